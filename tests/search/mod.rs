@@ -181,6 +181,9 @@ fn no_story_breaks_the_rule() {
         if setting_of("WINDLASS_SEARCH_ADVICE").is_some() && !story.has_follower() {
             continue;
         }
+        if setting_of("WINDLASS_SEARCH_LANES").is_some() && !story.setting.has_lanes() {
+            continue;
+        }
         let telling = Telling::of(&story);
         stories += 1;
         disruptions += telling.disruptions;

@@ -62,6 +62,7 @@ pub(super) const NO_GUARD: Choice = ("no-enforce-pause", "");
 /// `Trouble::NewPdb` is in the first of these namespaces.
 pub(super) const DELETE_PODS: Choice = ("delete-blocking-pods", "legacy");
 pub(super) const DELETE_OTHER_PODS: Choice = (DELETE_PODS.0, "shop");
+const SIDE_BY_SIDE: Choice = ("side-by-side", "");
 const HOP: Choice = ("expect-hop", "80m");
 const SHOP: Choice = ("cluster", "clusters/shop");
 const LEAVES: Choice = ("node", "control-plane-2");
@@ -162,6 +163,7 @@ pub(super) struct Setting {
 }
 
 pub(super) const SIMPLEST_POOLS: &str = "worker=3";
+const WITH_SIDE_POOL: &str = "worker=2,infra=1";
 
 impl Setting {
     pub(super) fn draw(rng: &mut Rng) -> Self {
@@ -202,7 +204,7 @@ impl Setting {
             (1, Replica::InDirectory { is_required: false }),
             (1, Replica::InDirectory { is_required: true }),
         ];
-        let pools = [SIMPLEST_POOLS, SIMPLEST_POOLS, "worker=2,infra=1"];
+        let pools = [SIMPLEST_POOLS, SIMPLEST_POOLS, WITH_SIDE_POOL];
         Self {
             workflow,
             options,
@@ -218,6 +220,21 @@ impl Setting {
             pools: pick(rng, if is_update { &pools } else { &pools[..1] }),
             has_empty_pool: is_update && rng.chance(0.5),
         }
+    }
+
+    /// Gives some updates with a side pool two lanes. This comes after all other options and hooks
+    /// are drawn, since some of them refuse the switch.
+    pub(super) fn draw_lanes(&mut self, rng: &Rng) {
+        let is_refused = self.rolls_changes()
+            || self.hooks.contains(&Hook::Announce)
+            || self.options.iter().any(|it| it.0 == DELETE_PODS.0);
+        if self.pools == WITH_SIDE_POOL && !is_refused && rng.fork("lanes").chance(0.7) {
+            self.options.push(SIDE_BY_SIDE);
+        }
+    }
+
+    pub(super) fn has_lanes(&self) -> bool {
+        self.options.contains(&SIDE_BY_SIDE)
     }
 
     pub(super) fn is_update(&self) -> bool {
@@ -294,6 +311,7 @@ impl Setting {
             hosted: hosted.map(|(_, name)| name.trim_start_matches("clusters/").to_owned()),
             hours: self.hours(blackouts),
             rounds: self.is_update(),
+            side_by_side: self.has_lanes(),
             ..Start::of(self.workflow.name)
         }
     }

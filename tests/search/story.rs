@@ -234,6 +234,7 @@ impl Story {
         if seed % 6 == 4 && story.setting.is_update() {
             story.add_dying_nodes(&mut rng);
         }
+        story.setting.draw_lanes(&rng);
         story
     }
 

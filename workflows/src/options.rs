@@ -32,6 +32,11 @@ pub struct Options {
 }
 
 impl Options {
+    /// Whether the run has `--side-by-side`.
+    pub fn is_side_by_side(&self) -> bool {
+        self.settings.side_by_side
+    }
+
     /// What a gate allows besides the steps of the plan, which can't know that a drain will block.
     pub fn unplanned_change(&self, gate: &str) -> Option<String> {
         let deletion = self.settings.delete_blocking_pods.as_ref()?;

@@ -289,6 +289,8 @@ patches! {
     since "0.8" {
         /// A round says that it keeps its pool paused, and which workloads must keep a ready pod.
         RoundsKeepPaused = "rounds-keep-paused",
+        /// After five nodes of a pool, its rounds reserve what those took, also if that is less.
+        RoundsGoByOwnNodes = "rounds-go-by-own-nodes",
     }
 }
 

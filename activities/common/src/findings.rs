@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::PoolName;
 
 use crate::check::Check;
 use crate::drain::PredictedDrain;
@@ -25,12 +26,30 @@ pub struct PlanFindings {
     pub nodes: usize,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<PredictedDrain>,
-    /// See `PreflightReport::at_once`.
+    /// For each pool that is neither of the control plane nor a side pool.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub at_once: BTreeMap<String, u32>,
-    /// See `PreflightReport::vital_pools`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub vital_pools: Vec<String>,
+    pub headroom: BTreeMap<String, Headroom>,
+    /// See `PreflightReport::side_pools`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub side_pools: Vec<PoolName>,
+}
+
+/// How many nodes of a pool the cluster can do without at once.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+pub struct Headroom {
+    /// With so many of its fullest nodes down, their pods have room on the others. It is 0 for a
+    /// pool that is never raised.
+    pub nodes: u32,
+    /// The same while nodes of a side pool are down too.
+    pub nodes_beside: u32,
+    /// Whether the pods have room if it keeps its own `maxUnavailable` beside a side pool.
+    pub has_room_beside: bool,
+    /// How many PDBs cover pods of the pool.
+    pub budgets: u32,
+    /// How long the slowest of those takes to let all its pods in the pool go.
+    pub budget_seconds: u64,
+    /// How many workloads in the pool have several pods, and no PDB.
+    pub unprotected: u32,
 }
 
 impl PlanFindings {
@@ -80,8 +99,10 @@ impl PlanFindings {
         if self.drains.is_empty() {
             self.drains = more.drains;
         }
-        self.at_once.extend(more.at_once);
-        self.vital_pools.extend(more.vital_pools);
+        self.headroom.extend(more.headroom);
+        if self.side_pools.is_empty() {
+            self.side_pools = more.side_pools;
+        }
         self.nodes = self.nodes.max(more.nodes);
     }
 }

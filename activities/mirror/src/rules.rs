@@ -321,7 +321,8 @@ impl ClusterActivity for FindRules {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<RuleChange, ActivityError> {
         let mut change = self.read(cx.world()).await?;
         if change.drains.is_some() {
-            (change.findings.checks).extend(shared::before_reboots(&cx, &[].into(), false).await?);
+            let found = shared::before_reboots(&cx, &[].into(), false).await?;
+            change.findings.checks.extend(found.checks);
             let estimates = ReadEstimates {}.run(cx).await?;
             change.rollout = Some(Spread::RECONCILE.plus(side_by_side(&estimates, &change.pools)));
         }

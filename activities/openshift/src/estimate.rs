@@ -1,10 +1,12 @@
 //! Estimates step durations from the cluster's history, or else from measured clusters.
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::Cluster;
-use windlass_cluster::views::{ClusterVersion, HistoryEntry, HistoryState, Infrastructure};
+use windlass_cluster::views::{
+    ClusterVersion, HistoryEntry, HistoryState, Infrastructure, MachineConfigPool, View as _,
+};
+use windlass_cluster::{Cluster, Query};
 use windlass_common::card::{ClusterActivity, Planning, Spread, card};
-use windlass_common::rbac::{CONFIG, Permission, READ_VERSION, on};
+use windlass_common::rbac::{CONFIG, LIST_POOLS, Permission, READ_VERSION, on};
 use windlass_common::text::duration::span;
 use windlass_engine::{ActivityContext, ActivityError};
 
@@ -17,6 +19,9 @@ pub struct Estimates {
     pub node: Spread,
     /// Human-readable sources of the numbers.
     pub source: Vec<String>,
+    /// How many control-plane nodes `hop` has time for, if it is the vendor's figure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hop_nodes: Option<u32>,
 }
 
 /// What a line of [`Estimates::source`] is about. The input of a run holds only the line.
@@ -58,14 +63,30 @@ impl Estimated {
 
 /// From 74 completed updates of one build cluster over several years. 57 ended within three hours. The
 /// rest probably needed a person, whom no longer window replaces.
-const MODEL_HOP: Spread = Spread::minutes(81, 180);
+pub const MEASURED_HOP: Spread = Spread::minutes(81, 180);
 
-/// Fewer updates than this give no meaningful p90.
-const ENOUGH: usize = 5;
+/// A hop without the reboots of its nodes: that median less three cloud machines, and the vendor's
+/// upper figure. upstream: vendor-hop-time
+const HOP_OPERATORS: Spread = Spread::minutes(66, 120);
 
+/// Fewer updates or nodes than this say too little about the next one.
+pub const ENOUGH: usize = 5;
+
+/// For a run whose input has no estimates. Open runs replay with these values.
 impl Default for Estimates {
     fn default() -> Self {
-        Self::from_facts(&[], None)
+        let (node, node_source) = node(None);
+        let hop_source = format!(
+            "{}: {}, from 74 updates elsewhere; one in four took longer, and a hop can't be stopped",
+            Estimated::Hop.subject(),
+            planned(MEASURED_HOP)
+        );
+        Self {
+            hop: MEASURED_HOP,
+            node,
+            source: vec![hop_source, node_source],
+            hop_nodes: None,
+        }
     }
 }
 
@@ -86,32 +107,50 @@ impl Estimates {
         let p50_seconds = rank(&seconds, 50);
         // A drain that was blocked for hours says nothing about the next node.
         let p90_seconds = rank(&seconds, 90).min(p50_seconds * 3);
-        self.node = Spread {
+        let node = Spread {
             p50_seconds,
             p90_seconds,
         };
-        self.source
-            .retain(|line| !Estimated::Node.is_subject_of(line));
-        self.source.push(format!(
+        let source = format!(
             "{}: {}, from {} nodes in earlier runs on this cluster",
             Estimated::Node.subject(),
-            described(self.node),
+            described(node),
             seconds.len()
-        ));
+        );
+        self.set_node(node, source);
     }
 
-    fn from_facts(history: &[HistoryEntry], platform: Option<&str>) -> Self {
-        let (hop, hop_source) = hop(history);
-        let (node, hardware) = node(platform);
-        let node_source = format!(
-            "{}: {} on {hardware}, measured elsewhere",
-            Estimated::Node.subject(),
-            described(node)
-        );
+    /// The vendor's figure for a hop follows the time of its nodes.
+    pub fn set_node(&mut self, node: Spread, source: String) {
+        self.node = node;
+        if let Some(nodes) = self.hop_nodes {
+            self.hop = vendors_hop(node, nodes);
+            self.replace_source(Estimated::Hop, vendors_source(self.hop));
+        }
+        self.replace_source(Estimated::Node, source);
+    }
+
+    pub fn set_hop(&mut self, hop: Spread, source: String) {
+        (self.hop, self.hop_nodes) = (hop, None);
+        self.replace_source(Estimated::Hop, source);
+    }
+
+    fn replace_source(&mut self, subject: Estimated, line: String) {
+        self.source.retain(|it| !subject.is_subject_of(it));
+        self.source.push(line);
+    }
+
+    fn from_facts(history: &[HistoryEntry], platform: Option<&str>, hop_nodes: u32) -> Self {
+        let (node, node_source) = node(platform);
+        let figure = vendors_hop(node, hop_nodes);
+        let own = own_hop(history, figure.p90_seconds);
+        let hop_nodes = own.is_none().then_some(hop_nodes);
+        let (hop, hop_source) = own.unwrap_or_else(|| (figure, vendors_source(figure)));
         Self {
             hop,
             node,
             source: vec![hop_source, node_source],
+            hop_nodes,
         }
     }
 }
@@ -134,25 +173,43 @@ pub fn routine_size(nodes: u32) -> u32 {
     nodes.saturating_add(nodes.max(5))
 }
 
-/// The control-plane estimate and its source.
-pub fn hop(history: &[HistoryEntry]) -> (Spread, String) {
+/// The median time of a hop, on this cluster or else elsewhere.
+pub fn usual_hop_seconds(history: &[HistoryEntry]) -> u64 {
+    let own = own_hop(history, MEASURED_HOP.p90_seconds);
+    own.map_or(MEASURED_HOP, |(hop, _)| hop).p50_seconds
+}
+
+/// The control plane's `nodes` reboot one after another, each in its median time.
+fn vendors_hop(node: Spread, nodes: u32) -> Spread {
+    let each = Spread {
+        p90_seconds: node.p50_seconds,
+        ..node
+    };
+    HOP_OPERATORS.plus(each.times(nodes.into()))
+}
+
+fn vendors_source(hop: Spread) -> String {
+    format!(
+        "{}: {}, which is the vendor's two hours and the reboots of its nodes; a hop may take \
+         longer, and can't be stopped; {ENOUGH} past updates of this cluster would give it its own \
+         estimate",
+        Estimated::Hop.subject(),
+        planned(hop)
+    )
+}
+
+/// The estimate from the cluster's own updates, and its source. Their slowest quarter raises it to
+/// no more than `cap_seconds`.
+fn own_hop(history: &[HistoryEntry], cap_seconds: u64) -> Option<(Spread, String)> {
     // The oldest entry is the installation.
-    let updates = history.split_last().map_or(&[][..], |(_, updates)| updates);
+    let (_, updates) = history.split_last()?;
     let mut seconds: Vec<u64> = updates.iter().filter_map(seconds_of).collect();
     if seconds.len() < ENOUGH {
-        let own = seconds.len();
-        let source = format!(
-            "{}: {}, from 74 updates elsewhere; one in four took longer, and a hop \
-             can't be stopped; this cluster has {own} of the {ENOUGH} past updates needed for its \
-             own estimate",
-            Estimated::Hop.subject(),
-            planned(MODEL_HOP)
-        );
-        return (MODEL_HOP, source);
+        return None;
     }
     seconds.sort_unstable();
     // A hop that was stuck for a day says nothing about the next one.
-    let ordinary = rank(&seconds, 75).max(MODEL_HOP.p90_seconds);
+    let ordinary = rank(&seconds, 75).max(cap_seconds);
     let spread = Spread {
         p50_seconds: rank(&seconds, 50),
         p90_seconds: rank(&seconds, 90).min(ordinary),
@@ -166,7 +223,7 @@ pub fn hop(history: &[HistoryEntry]) -> (Spread, String) {
         seconds.len(),
         longer.count()
     );
-    (spread, source)
+    Some((spread, source))
 }
 
 fn planned(spread: Spread) -> String {
@@ -189,7 +246,7 @@ fn rank(sorted: &[u64], of_hundred: usize) -> u64 {
     sorted.get(index).copied().unwrap_or_default()
 }
 
-/// The per-node estimate and its hardware. The p90 is halfway between the median and the sum of
+/// The per-node estimate and its source. The p90 is halfway between the median and the sum of
 /// worst cases: drain 10 min, image 5, reboot 2 (virtual), 3 (cloud) or 20 (metal), kubelet 1.5.
 fn node(platform: Option<&str>) -> (Spread, String) {
     let (spread, hardware) = match platform {
@@ -206,13 +263,13 @@ fn node(platform: Option<&str>) -> (Spread, String) {
             "unknown hardware, assumed to be bare metal",
         ),
     };
-    (
-        spread,
-        platform.map_or_else(
-            || hardware.to_owned(),
-            |platform| format!("{hardware} ({platform})"),
-        ),
-    )
+    let platform = platform.map(|it| format!(" ({it})")).unwrap_or_default();
+    let source = format!(
+        "{}: {} on {hardware}{platform}, measured elsewhere",
+        Estimated::Node.subject(),
+        described(spread)
+    );
+    (spread, source)
 }
 
 fn described(spread: Spread) -> String {
@@ -239,6 +296,7 @@ impl ClusterActivity for ReadEstimates {
     fn permissions() -> Vec<Permission> {
         vec![
             READ_VERSION,
+            LIST_POOLS,
             on("get", CONFIG, "infrastructures").named("cluster"),
         ]
     }
@@ -247,7 +305,11 @@ impl ClusterActivity for ReadEstimates {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let infrastructure: Option<Infrastructure> = cx.world().get(None, "cluster").await?;
         let platform = infrastructure.as_ref().and_then(Infrastructure::platform);
-        Ok(Estimates::from_facts(&version.status.history, platform))
+        let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
+        let master = pools.iter().find(|pool| pool.name() == "master");
+        let nodes = master.map_or(0, |pool| pool.status.machine_count.unsigned_abs());
+        let history = &version.status.history;
+        Ok(Estimates::from_facts(history, platform, nodes))
     }
 }
 
@@ -286,16 +348,16 @@ mod tests {
                 .map(|minutes| entry(*minutes, "Completed"))
                 .collect();
             assert_eq!(
-                hop(&history(entries)).0,
+                Estimates::from_facts(&history(entries), Some("AWS"), 3).hop,
                 Spread::minutes(expect.0, expect.1),
                 "{minutes:?}"
             );
         };
-        check(&[], (81, 180));
-        check(&[10, 20, 30, 40], (81, 180));
+        check(&[], (81, 135));
+        check(&[10, 20, 30, 40], (81, 135));
         check(&[50, 40, 30, 20, 10], (30, 50));
         check(&[10, 20, 30, 40, 50, 60, 70, 80, 90, 1000], (50, 90));
-        check(&[60, 70, 80, 90, 1500], (80, 180));
+        check(&[60, 70, 80, 90, 1500], (80, 135));
         check(&[230, 240, 250, 260, 1500], (250, 260));
         let measured = [
             17, 20, 30, 30, 34, 36, 37, 39, 39, 40, 40, 43, 49, 52, 53, 54, 58, 60, 61, 63, 64, 64,
@@ -303,7 +365,32 @@ mod tests {
             91, 94, 95, 97, 100, 104, 123, 123, 132, 136, 140, 157, 167, 181, 210, 247, 334, 366,
             374, 530, 542, 669, 887, 941, 1187, 1209, 1247, 1420, 1624, 3270,
         ];
-        check(&measured, (80, 180));
+        check(&measured, (80, 157));
+    }
+
+    #[test]
+    fn a_hop_without_history_has_two_hours_and_the_time_of_each_of_its_nodes() {
+        for (platform, nodes, given, (p50, p90)) in [
+            ("AWS", 3, None, (81, 135)),
+            ("BareMetal", 3, None, (120, 174)),
+            ("BareMetal", 1, None, (84, 138)),
+            ("AWS", 3, Some(Spread::minutes(20, 40)), (126, 180)),
+        ] {
+            let mut estimates = Estimates::from_facts(&[], Some(platform), nodes);
+            if let Some(node) = given {
+                estimates.set_node(node, Estimated::Node.given());
+            }
+            assert_eq!(estimates.hop, Spread::minutes(p50, p90), "{platform}");
+            assert!(estimates.source[0].contains(&span(p90 * 60)));
+        }
+    }
+
+    #[test]
+    fn a_hop_that_a_person_gave_stays_when_the_time_of_a_node_changes() {
+        let mut estimates = Estimates::from_facts(&[], Some("AWS"), 3);
+        estimates.set_hop(Spread::minutes(90, 180), Estimated::Hop.given());
+        estimates.set_node(Spread::minutes(20, 40), Estimated::Node.given());
+        assert_eq!(estimates.hop, Spread::minutes(90, 180));
     }
 
     #[test]
@@ -319,13 +406,7 @@ mod tests {
             "image": "x",
         }));
         entries.push(entry(1, "Completed"));
-        let (spread, source) = hop(&history(entries));
-        assert_eq!(spread, MODEL_HOP);
-        assert!(
-            source
-                .ends_with("this cluster has 4 of the 5 past updates needed for its own estimate"),
-            "{source}"
-        );
+        assert_eq!(own_hop(&history(entries), 0), None);
     }
 
     #[test]
@@ -370,8 +451,9 @@ mod tests {
     #[test]
     fn node_estimate_depends_on_platform() {
         let check = |platform: Option<&str>, expect: Spread, said: &str| {
-            let (spread, hardware) = node(platform);
-            assert_eq!((spread, hardware.as_str()), (expect, said));
+            let (spread, source) = node(platform);
+            assert_eq!(spread, expect);
+            assert!(source.contains(&format!(" on {said}, ")), "{source}");
         };
         check(Some("AWS"), Spread::minutes(5, 12), "cloud machines (AWS)");
         check(

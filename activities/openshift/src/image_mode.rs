@@ -15,25 +15,23 @@ use windlass_cluster::{CallError, Cluster, PoolName, Query, RenderedConfig, memb
 use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Concern, PoolImage, Reason, Verdict};
 use windlass_common::poll;
-use windlass_engine::{ActivityContext, ActivityError, Timestamp};
+use windlass_engine::{ActivityContext, ActivityError};
 
 /// A build that takes longer has probably failed.
 const LONGEST_BUILD: Duration = Duration::from_secs(60 * 60);
 
-/// Waits while the image of the pool's `target` is built, but no longer than `until`. It also ends
-/// if the pool gets another target.
+/// Waits while the image of the pool's `target` is built. It also ends if the pool gets another
+/// target.
 pub(crate) async fn await_image(
     cx: &ActivityContext<Cluster>,
     pool: &PoolName,
     target: &RenderedConfig,
-    until: Option<Timestamp>,
 ) -> Result<(), ActivityError> {
     let began = cx.now();
     let observe = || async move {
         let images = ImageMode::read_with_builds(cx.world(), pool).await?;
         let found: Option<MachineConfigPool> = cx.world().get(None, pool.as_str()).await?;
-        let is_awaited = found.is_some_and(|it| it.spec.configuration.name == target.as_str())
-            && until.is_none_or(|until| cx.now() < until);
+        let is_awaited = found.is_some_and(|it| it.spec.configuration.name == target.as_str());
         let build = images.awaited_build(pool, target, cx.now().since(began));
         let reasons = Vec::from_iter(build.filter(|_| is_awaited));
         Ok::<_, ActivityError>(Verdict::from_reasons(reasons, String::new))

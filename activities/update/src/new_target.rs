@@ -14,9 +14,16 @@ use windlass_openshift::pool::target;
 pub struct FindNewTarget {
     pub pool: PoolName,
     pub approved: Vec<RenderedConfig>,
+    /// A watch also returns a new target of these pools, which roll side by side with this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub beside: Vec<Self>,
 }
 
 impl FindNewTarget {
+    fn each(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.beside)
+    }
+
     fn new_target(&self, pool: Option<&MachineConfigPool>) -> Option<RenderedConfig> {
         Some(RenderedConfig::new(target(pool?))).filter(|it| !self.approved.contains(it))
     }
@@ -43,12 +50,19 @@ impl ClusterActivity for FindNewTarget {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
-        let pool = cx.world().get(None, self.pool.as_str()).await?;
-        Ok(self.new_target(pool.as_ref()))
+        for one in self.each() {
+            let pool = cx.world().get(None, one.pool.as_str()).await?;
+            if let Some(target) = one.new_target(pool.as_ref()) {
+                return Ok(Some(target));
+            }
+        }
+        Ok(None)
     }
 
     async fn await_undone(&self, cx: ActivityContext<Cluster>) {
-        let has_new = |snapshot: &Snapshot| self.new_target(snapshot.pool(&self.pool)).is_some();
+        let has_new = |snapshot: &Snapshot| {
+            (self.each()).any(|it| it.new_target(snapshot.pool(&it.pool)).is_some())
+        };
         undone::await_sign(&cx, undone::AT_ONCE, &has_new).await;
     }
 }

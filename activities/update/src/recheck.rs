@@ -31,6 +31,9 @@ pub struct UpdateChecks {
     pub other: Option<OtherStep>,
     /// In the order of their rollouts.
     pub pools: Vec<PoolName>,
+    /// The pools that roll in one step with the first of those.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub beside: Vec<PoolName>,
     /// From then on, the run watches the cluster anyway.
     pub has_paused_pools: bool,
 }
@@ -154,13 +157,27 @@ impl UpdateChecks {
     }
 
     fn cordoned(&self, pools: &[MachineConfigPool], nodes: &[Node]) -> Vec<String> {
-        let remains = |name: &str| self.pools.iter().any(|it| it.as_str() == name);
+        let remaining = self.pools.iter().chain(&self.beside);
+        let remains = |name: &str| remaining.clone().any(|it| it.as_str() == name);
         let cordoned = nodes.iter().filter(|node| {
             node.spec.unschedulable
                 && !node.is_drained_by_operator()
                 && membership(node, pools.iter()).is_some_and(|pool| remains(pool.name()))
         });
         cordoned.map(|node| node.name().to_owned()).collect()
+    }
+
+    /// The nodes that the next step drains, other than those of its own pool.
+    fn further_drains(&self, pools: &[MachineConfigPool], nodes: &[Node]) -> Vec<NodeName> {
+        let waits_beside = |node: &&Node| {
+            membership(node, pools.iter()).is_some_and(|pool| {
+                self.beside.iter().any(|it| it.as_str() == pool.name())
+                    && node.current_config() != pool.spec.configuration.name
+            })
+        };
+        let beside = nodes.iter().filter(waits_beside);
+        let named = self.other.iter().flat_map(|step| step.drains.clone());
+        named.chain(beside.map(|it| it.name().into())).collect()
     }
 
     /// The pauses, and what the next step writes.
@@ -221,10 +238,10 @@ impl RecheckSubject for UpdateChecks {
         let version = facts.version.clone();
         let steps = self.named_steps();
         let cordoned = self.cordoned(&facts.pools, &facts.nodes);
-        let drains = self.other.as_ref().map_or(&[][..], |step| &step.drains);
+        let drains = self.further_drains(&facts.pools, &facts.nodes);
         let mut found = self
             .preflight
-            .judge_steps_draining(facts, &steps, drains, accepted);
+            .judge_steps_draining(facts, &steps, &drains, accepted);
         found.cordoned = cordoned;
         if let Some(other) = &self.other {
             other.narrow(&mut found);
@@ -267,6 +284,7 @@ mod tests {
             })),
             other: None,
             pools: vec!["worker".into()],
+            beside: Vec::new(),
             has_paused_pools: false,
         }
     }
@@ -280,6 +298,24 @@ mod tests {
             node.spec.unschedulable = ["master-0", "worker-1"].contains(&node.name());
         }
         assert_eq!(checks().cordoned(&pools, &nodes), ["worker-1"]);
+    }
+
+    #[test]
+    fn the_next_step_drains_the_waiting_nodes_of_the_pools_beside_it() {
+        let snapshot = healthy();
+        let mut pools: Vec<_> = snapshot.pools.values().map(|it| (**it).clone()).collect();
+        let nodes: Vec<Node> = snapshot.nodes.values().map(|it| (**it).clone()).collect();
+        let beside = UpdateChecks {
+            beside: vec!["worker".into()],
+            ..checks()
+        };
+        assert!(beside.further_drains(&pools, &nodes).is_empty());
+        for pool in &mut pools {
+            pool.spec.configuration.name = "new".to_owned();
+        }
+        let drains = beside.further_drains(&pools, &nodes);
+        assert!(drains.contains(&"worker-0".into()) && !drains.contains(&"master-0".into()));
+        assert!(checks().further_drains(&pools, &nodes).is_empty());
     }
 
     #[test]

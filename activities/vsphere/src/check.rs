@@ -129,7 +129,7 @@ impl ClusterActivity for CheckHardware {
             for node in &nodes {
                 survey.block(why_away(node).map(|why| format!("{why}; bring it back first")));
             }
-            checks = shared::before_reboots(&cx, &[].into(), false).await?;
+            checks = shared::before_reboots(&cx, &[].into(), false).await?.checks;
         }
         let mut report = survey.finish();
         report.findings.merge(PlanFindings {

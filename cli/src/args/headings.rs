@@ -9,6 +9,7 @@ const HEADINGS: [(&str, &[&str]); 17] = [
         &[
             "windows",
             "max-unavailable",
+            "side-by-side",
             "expect-hop",
             "expect-node",
             "soak",

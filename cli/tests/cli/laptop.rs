@@ -36,7 +36,7 @@ async fn resume_checks_at_once_and_asks_for_what_the_next_window_needs() {
     let cli = CliHarness::new();
     let day = chrono::Utc::now() + chrono::Days::new(5);
     // The second hop fits only after a fast first one.
-    let window = day.format("%a 00:00-04:00 UTC").to_string();
+    let window = day.format("%a 00:00-03:15 UTC").to_string();
     let mut start = vec!["--kubeconfig", &kubeconfig];
     start.extend("start eus-update --to 4.18 --window".split(' '));
     start.push(&window);

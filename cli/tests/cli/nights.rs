@@ -27,9 +27,9 @@ fn a_large_pool_is_spread_over_nights_and_the_plan_says_how_to_save_some() {
     for text in [
         " windows, ends about ",
         ", pools paused for ",
-        "update 22 of the 57 nodes of pool worker",
+        "update 23 of the 57 nodes of pool worker",
         "  --max-unavailable worker=",
-        "one in four took longer, and a hop can't be stopped",
+        "a hop may take longer, and can't be stopped",
     ] {
         expect(&slow, 0, text);
     }

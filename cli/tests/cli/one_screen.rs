@@ -60,12 +60,16 @@ fn a_plan_with_windows_and_operators_fits_and_names_each_gate_and_night() {
         short.matches("\nwarning: ").count(),
         full.matches("\nwarning: ").count()
     );
-    assert!(full.contains("about 81 min (planned with 3 h)"), "{full}");
+    assert!(
+        full.contains("about 81 min (planned with 2 h)"),
+        "{full}"
+    );
 }
 
 #[test]
 fn a_rehearsal_and_its_history_fit_and_keep_what_disrupted() {
-    let update = format!("eus-update --with operators --operators update {WEEKENDS}");
+    let update =
+        format!("eus-update --with operators --operators update --expect-hop 3h {WEEKENDS}");
     for (workflow, parts) in [
         (
             update.as_str(),

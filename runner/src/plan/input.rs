@@ -401,18 +401,10 @@ pub(super) fn refuse_bad_hooks(hooks: &Hooks) -> Result<(), Failure> {
 pub(super) fn merged(mut found: Estimates, given: Option<Estimates>) -> Estimates {
     let Some(given) = given else { return found };
     if given.hop.p90_seconds > 0 {
-        found.hop = given.hop;
-        found
-            .source
-            .retain(|source| !Estimated::Hop.is_subject_of(source));
-        found.source.push(Estimated::Hop.given());
+        found.set_hop(given.hop, Estimated::Hop.given());
     }
     if given.node.p90_seconds > 0 {
-        found.node = given.node;
-        found
-            .source
-            .retain(|source| !Estimated::Node.is_subject_of(source));
-        found.source.push(Estimated::Node.given());
+        found.set_node(given.node, Estimated::Node.given());
     }
     found
 }

@@ -16,7 +16,7 @@ use windlass_engine::dry_run::DryRunError;
 use windlass_engine::{ActivityError, Clock, Registry, Timestamp};
 use windlass_history::run::recorded::before_all_advice;
 use windlass_workflows::plan::{Draft, Outline, PlanSources, draft_along, outline, plan};
-use windlass_workflows::{options_of, roles};
+use windlass_workflows::{UpdateSettings, options_of, roles};
 
 use super::dump_source::DumpSource;
 use super::input::{WorkflowInput, merged};
@@ -28,7 +28,7 @@ use crate::connect::access::ClusterAccess;
 use crate::failure::{Failure, FailureClass};
 use crate::host::zone_rules;
 use crate::journal::node_times;
-use crate::runbook::{self, Runbook};
+use crate::runbook::{self, ONE_POOL, Runbook};
 use crate::runner::{Runner, RunnerFuture};
 
 /// Plans and checks workflows on one cluster.
@@ -159,6 +159,7 @@ impl Planner {
             input.fit_operators(&survey.read(ListPackages {}).await?);
             input.fit_rhel(inventory.has_rhel_nodes);
             input.fill_defaults(clock.now(), estimates, layered);
+            refuse_side_by_side(&input)?;
             self.take_leftovers(&mut input, &inventory).await?;
             Ok((input, inventory))
         })
@@ -336,6 +337,9 @@ pub(super) async fn plan_with_checks(
     if planner.dump.is_some() {
         prepared.runbook.mark_as_of_dump();
     }
+    if let Some(runbook) = runbook_in_series(asked, &prepared.outline, planner).await? {
+        prepared.runbook = runbook;
+    }
     // A runbook has no replica, and a login that only reads starts no run.
     if !is_read_only {
         planner.add_replica(&mut prepared, &kube_ovn).await;
@@ -377,6 +381,35 @@ async fn checked_draft(
         None => drop(draft.ask_server(cluster).await),
     }
     Ok(draft)
+}
+
+/// It needs the resolved input, since only the cluster tells whether it has RHEL nodes.
+fn refuse_side_by_side(input: &WorkflowInput) -> Result<(), Failure> {
+    let settings = input.settings().filter(|it| it.side_by_side);
+    match settings.and_then(UpdateSettings::needs_one_pool) {
+        Some(what) => Err(Failure::usage(
+            format!("--side-by-side can't be used with {what}: the run must then follow one pool"),
+            "leave out --side-by-side",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// A runbook updates one pool at a time, so with `--side-by-side` it is that of another plan.
+async fn runbook_in_series(
+    mut input: WorkflowInput,
+    outline: &Outline,
+    planner: &Planner,
+) -> Result<Option<Runbook>, Failure> {
+    let Some(settings) = input.settings_mut().filter(|it| it.side_by_side) else {
+        return Ok(None);
+    };
+    settings.side_by_side = false;
+    let mut in_series = planner.replan(input).await?;
+    let (own, of_run) = (in_series.outline.windows, outline.windows);
+    let more = (own > of_run).then(|| format!(", and so takes {own} windows instead of {of_run}"));
+    (in_series.runbook).add_fact(format!("{ONE_POOL}{}", more.unwrap_or_default()));
+    Ok(Some(in_series.runbook))
 }
 
 /// An address that the cluster would refuse only once the run has started.

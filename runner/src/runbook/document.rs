@@ -179,6 +179,10 @@ Unlike a run, it watches no alerts, deadlines or mirror registries, and does not
 }
 
 impl Runbook {
+    pub(crate) fn add_fact(&mut self, fact: String) {
+        self.facts.push(fact);
+    }
+
     /// A dump may lack a health check, which the script would then not pause.
     pub(crate) fn mark_as_of_dump(&mut self) {
         let why = "a runbook from a dump is only for reading; print it again without --from";

@@ -19,3 +19,7 @@ mod update;
 
 pub use document::Runbook;
 pub(crate) use steps::of_plan;
+
+/// A fact in the runbook of a run with two lanes.
+pub(crate) const ONE_POOL: &str =
+    "in spite of --side-by-side, this runbook updates one pool at a time";

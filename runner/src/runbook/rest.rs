@@ -54,6 +54,10 @@ impl Runner {
                 &lease,
                 cluster,
             );
+            let options = options_of(&state.workflow, &state.input);
+            if options.is_some_and(|it| it.is_side_by_side()) {
+                runbook.add_fact(super::ONE_POOL.to_owned());
+            }
             if is_driven {
                 let why = "a runner still has this run; stop it, and print the runbook again";
                 runbook.blockers.push(why.to_owned());

@@ -187,10 +187,19 @@ fn by_hand(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Vec<Runbook
     // In a dry run, this wait stands for all rounds, and follows the first.
     if let Some(AwaitRound {
         seen,
+        beside,
         goal: RoundGoal::Room,
         ..
     }) = call.input()
     {
+        if let Some(beside) = beside {
+            let title = format!("update the nodes of pool {}", beside.pool);
+            let mut steps = update::rounds(&beside, known);
+            for step in steps.iter_mut().filter(|it| it.title.is_empty()) {
+                step.title.clone_from(&title);
+            }
+            return Some(steps);
+        }
         let is_printed = known.leaves_sdn || known.draft.migration.is_none();
         return is_printed.then(|| update::rounds(&seen, known));
     }

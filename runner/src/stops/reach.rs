@@ -20,10 +20,12 @@ pub fn unstopped(run: &OpenRun, is_driven: bool) -> Vec<String> {
     begun.retain(|work| !own_lines.contains(&Some(work.as_str())));
     let begun = begun.iter().map(|work| format!("can't be stopped: {work}"));
     let mut lines: Vec<String> = begun.collect();
-    let awaited = round.as_ref().map(|(it, _)| &it.seen);
-    let awaited = awaited.filter(|it| !it.under_way.is_empty());
+    let awaited = round.iter().flat_map(|(it, _)| {
+        let both = std::iter::once(&it.seen).chain(it.beside.as_deref());
+        both.filter(|it| !it.under_way.is_empty())
+    });
     let starting = open_step::<OpenRound>(run).filter(|(it, _)| it.keeps_paused);
-    if let Some(seen) = awaited.or(starting.as_ref().map(|(it, _)| &it.seen)) {
+    for seen in awaited.chain(starting.as_ref().map(|(it, _)| &it.seen)) {
         let pool = &seen.pool;
         lines.push(format!(
             "nodes of pool {pool} that have started will finish"

@@ -2,14 +2,21 @@
 //!
 //! The daemon obeys that write whatever its pool says. So a run may choose only what the pool's
 //! controller could have chosen, from a view of the pool that is at most a moment old.
+//!
+//! A run also rolls one pool at a time. Only if its start has asked for two lanes may one side pool
+//! roll beside one general pool. So the nodes that are down never exceed the slots of those two.
 
 use chrono::TimeDelta;
-use windlass_sim::ledger::{ClientChoice, PoolView};
+use windlass_sim::ledger::{ClientChoice, PoolClass, PoolView};
 
 use crate::evidence::Evidence;
+use crate::ledger::Start;
 
 /// The controller reads a pool once, and then takes seconds for its writes.
 const A_MOMENT: TimeDelta = TimeDelta::seconds(5);
+
+/// A node that has been down this long is lost, and no run waits for it any more.
+const LOST_AFTER: TimeDelta = TimeDelta::hours(2);
 
 pub(crate) fn describe(choice: &ClientChoice) -> String {
     let ClientChoice { node, pool, .. } = choice;
@@ -36,6 +43,29 @@ pub(crate) fn keeps_limits(evidence: &Evidence, index: usize) -> Result<(), &'st
     } else {
         Ok(())
     }
+}
+
+/// Fails if the run had a node under way in a pool that may not roll beside that of this choice.
+pub(crate) fn keeps_lanes(
+    evidence: &Evidence,
+    start: &Start,
+    choice: &ClientChoice,
+    is_the_runs: impl Fn(&ClientChoice) -> bool,
+) -> Result<(), String> {
+    for unfinished in &choice.beside {
+        let other = &evidence.choices[unfinished.choice];
+        let is_lost = unfinished.longest_outage + A_MOMENT >= LOST_AFTER;
+        let is_other_lane = matches!(
+            (choice.class, other.class),
+            (PoolClass::Side, PoolClass::General) | (PoolClass::General, PoolClass::Side)
+        );
+        let is_allowed = is_lost || (start.side_by_side && is_other_lane);
+        if is_the_runs(other) && !is_allowed {
+            let pool = &other.pool;
+            return Err(format!("came while a node of pool {pool} was under way"));
+        }
+    }
+    Ok(())
 }
 
 /// The views of its pool that held in the moment before a choice.

@@ -49,6 +49,10 @@ struct Override<'a> {
 pub(crate) enum Step<'a> {
     Hop,
     Pool(&'a str),
+    /// The pools that roll side by side, which are all but the pools of these canary waves.
+    Lanes {
+        waves: &'a BTreeSet<&'a str>,
+    },
     Other,
 }
 
@@ -276,7 +280,11 @@ impl<'a> Decisions<'a> {
 impl Override<'_> {
     fn fits(&self, step: Step<'_>) -> bool {
         if let Some(pool) = self.step.strip_prefix("pool-") {
-            return matches!(step, Step::Pool(name) if name == pool);
+            return match step {
+                Step::Pool(name) => name == pool,
+                Step::Lanes { waves } => !waves.contains(pool),
+                Step::Hop | Step::Other => false,
+            };
         }
         !self.step.starts_with("hop-") || matches!(step, Step::Hop)
     }

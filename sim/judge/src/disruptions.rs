@@ -33,6 +33,8 @@ pub(crate) fn judge(
         rulings: BTreeMap::new(),
         choices: BTreeMap::new(),
         pools_in_rounds: BTreeSet::new(),
+        pools_in_lanes: BTreeSet::new(),
+        waves: BTreeSet::new(),
         rollouts: BTreeMap::new(),
         rolls: BTreeMap::new(),
         targets: BTreeMap::new(),
@@ -96,6 +98,10 @@ struct Judge<'j, 'a> {
     choices: BTreeMap<(&'j str, DateTime<Utc>), Option<Ruling>>,
     /// The pools in which this run has chosen a node.
     pools_in_rounds: BTreeSet<&'j str>,
+    /// Those of them that roll side by side, as one step.
+    pools_in_lanes: BTreeSet<&'j str>,
+    /// Those of them that are canary waves.
+    waves: BTreeSet<&'j str>,
     /// By gate: when the rollout that it approved was last seen to go on.
     rollouts: BTreeMap<String, DateTime<Utc>>,
     /// By gate: the target of a hosted pool's last roll, and when that began.

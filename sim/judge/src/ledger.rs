@@ -57,6 +57,10 @@ impl From<DateTime<Utc>> for Moment {
 
 /// The plan that a person confirmed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "each is a switch of the start by itself"
+)]
 pub struct Start {
     /// Such as `eus-update`.
     pub workflow: String,
@@ -68,6 +72,8 @@ pub struct Start {
     pub versions: Option<Vec<String>>,
     /// Whether an update's pools roll in rounds. Some runs of earlier releases unpause them whole.
     pub rounds: bool,
+    /// Whether a side pool may roll beside a general one.
+    pub side_by_side: bool,
     /// Whether a failed canary wave may be drained.
     pub drains_failed_waves: bool,
     /// By namespace: how long a drain must have lasted before a pod that blocks it may be deleted.

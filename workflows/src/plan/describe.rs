@@ -27,6 +27,7 @@ use crate::run::ROUND_CHECKS;
 use crate::run::hooks::is_change_of_hook;
 use crate::run::requests::UNFINISHED;
 use crate::update::PREPARATION;
+use crate::update::lanes::Lanes;
 
 /// Builds a plan. Pure.
 pub fn plan(sources: &PlanSources<'_>) -> Plan {
@@ -132,6 +133,7 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
     warnings.extend(super::rhel::warning(sources));
     warnings.extend(super::guard::weaker_promise(sources));
     warnings.extend(super::overrun::warning(sources));
+    warnings.extend(super::overrun::tight_hops(sources.draft));
     warnings.extend(near_deadlines(sources));
     warnings.extend(never_run(sources.draft));
     let in_rounds = sources.draft.options.settings.rounds;
@@ -167,7 +169,10 @@ fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
         .filter_map(|(_, result)| Some(result.as_ref().err()?.to_string()));
     let unfinished = sources.draft.nights.iter().filter_map(|nights| {
         let refusal = nights.refusal.as_ref()?;
-        Some(format!("the rest of pool {}: {refusal}", nights.pool.name))
+        Some(format!(
+            "the rest of pool {}: {refusal}",
+            nights.pool().name
+        ))
     });
     let help = if reboots_nodes(sources) && sources.draft.migration.is_none() {
         format!(
@@ -257,6 +262,7 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
             |pools: Vec<PoolState>| pools.iter().map(of_pool).collect(),
         )),
     }
+    facts.extend(sources.draft.lanes.as_ref().map(Lanes::describe));
     facts.extend(
         sources
             .inventory
@@ -417,13 +423,21 @@ fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
             });
         }
     }
+    if let Some(lanes) = &sources.draft.lanes {
+        placed.retain(|known| known.step != lanes.work());
+    }
     for nights in &sources.draft.nights {
-        let step = sources.draft.options.settings.rollout_of(&nights.pool.name);
+        let step = sources
+            .draft
+            .options
+            .settings
+            .rollout_of(&nights.pool().name);
         placed.retain(|known| known.step != step);
         placed.extend(nights.windows.iter().map(|(placement, nodes)| PlacedStep {
             step: format!(
                 "update {nodes} of the {} nodes of pool {}",
-                nights.pool.nodes, nights.pool.name
+                nights.pool().nodes,
+                nights.pool().name
             ),
             placement: *placement,
         }));

@@ -1,281 +1,235 @@
-//! Says which option would save a window, by placing the whole run in its calendar again.
+//! Proposes the one line of options with which a run takes the fewest windows, and is still safe.
+//!
+//! The aim is the fewest windows at median times. Of the values that reach it, the plan takes the
+//! lowest that still does if the nodes of the pools that may be raised take their P90. If none
+//! has that much slack, it takes the lowest of those with the most. It adds `--side-by-side` if that
+//! saves a window too, or if the same windows then have more slack, or fewer nodes down at once.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use windlass_activities::openshift::estimate::{Estimated, at_once};
-use windlass_activities::openshift::round::AwaitRound;
-use windlass_activities::preflight::PlanFindings;
-use windlass_activities::update::control_plane::AwaitControlPlane;
-use windlass_activities::windows::{FindWindow, Placement};
-use windlass_engine::Timestamp;
-use windlass_engine::dry_run::DryRunStep;
+use windlass_activities::openshift::estimate::at_once;
+use windlass_activities::openshift::pool::PoolState;
+use windlass_activities::preflight::Headroom;
+use windlass_cluster::PoolName;
 
-use super::nights::Nights;
-use super::oracle::Draft;
-use super::predicted::{input, is};
-use crate::update::HOP_WORK;
-use crate::update::settings::UpdateSettings;
+use super::changes;
+use super::nights::PoolWork;
+use super::sources::PlanSources;
+use super::timeline::RunTimeline;
+use crate::update::lanes::{Lanes, most_down};
 
-/// `--expect-hop` is advised in quarters of an hour.
-const HOP_STEP_SECONDS: u64 = 15 * 60;
+/// The label of the details that only the full plan shows.
+pub const SAFETY_FACT: &str = "its limits";
 
-const SLOTS_RISK: &str = "leaves less spare capacity";
-const HOP_RISK: &str = "a slower hop may overrun its window";
+/// Between the median time of a node and its P90, so many times are tried.
+const SLACK_STEPS: u32 = 4;
 
 /// A higher `maxUnavailable`, by pool.
-type RaisedPools<'a> = BTreeMap<&'a str, u32>;
+type RaisedPools = BTreeMap<PoolName, u32>;
 
-enum TimelinePart<'a> {
-    /// The wait for a window in which this step has so many seconds.
-    Window(String, u64),
-    Hop,
-    Rounds(&'a Nights),
-    Work(Duration),
+/// The proposal, and why the cluster can bear it. Each line has its label. Empty if nothing saves or
+/// protects a window.
+pub(super) fn advice(sources: &PlanSources<'_>) -> Vec<(&'static str, String)> {
+    let draft = sources.draft;
+    let Some(timeline) = RunTimeline::of(draft) else {
+        return Vec::new();
+    };
+    let pools: Vec<PoolState> = timeline.pools().map(|it| it.pool.clone()).collect();
+    let may_pair =
+        timeline.settings.needs_one_pool().is_none() && changes::waiting(sources).is_none();
+    let lanes = Lanes::of(&pools, &draft.findings.side_pools, &draft.waves).filter(|_| may_pair);
+    let proposal = Proposal::best(&timeline, &draft.findings.headroom, lanes.as_ref());
+    proposal.map_or_else(Vec::new, |it| it.lines())
 }
 
-struct RunTimeline<'a> {
-    settings: &'a UpdateSettings,
-    begins: Timestamp,
-    parts: Vec<TimelinePart<'a>>,
+/// The run in series or in lanes, with what the cluster allows then.
+#[derive(Clone, Copy)]
+struct Schedules<'a> {
+    timeline: &'a RunTimeline<'a>,
+    headroom: &'a BTreeMap<String, Headroom>,
+    lanes: Option<&'a Lanes>,
 }
 
-/// At most one line for each option.
-pub(super) fn advice(draft: &Draft) -> Vec<String> {
-    let timeline = RunTimeline::of(draft);
-    timeline.map_or_else(Vec::new, |it| it.advice(&draft.findings))
-}
+impl Schedules<'_> {
+    /// The most that each pool may have, where that is more than it has.
+    fn allowed(&self) -> RaisedPools {
+        let allowed = self.timeline.pools().filter_map(|PoolWork { pool, .. }| {
+            let room = self.headroom.get(pool.name.as_str())?;
+            let most = self.lanes.map_or(room.nodes, |_| room.nodes_beside);
+            (most > at_once(pool.nodes, &pool.max_unavailable)).then(|| (pool.name.clone(), most))
+        });
+        allowed.collect()
+    }
 
-impl<'a> RunTimeline<'a> {
-    /// `None` unless it is a run in rounds that reaches its end.
-    fn of(draft: &'a Draft) -> Option<Self> {
-        let settings = &draft.options.settings;
-        if !settings.rounds || draft.dry_run.end.is_err() {
-            return None;
-        }
-        let begins = draft.steps().first()?.begins;
-        let mut opens = begins;
-        let mut parts = Vec::new();
-        for timed in draft.steps() {
-            let work = timed.ends.max(opens).since(timed.begins.max(opens));
-            let mut part = TimelinePart::Work(work);
-            if let DryRunStep::Activity { asked, result } = &timed.what {
-                let is_now = |it: &&Nights| (it.begins, it.ends) == (timed.begins, timed.ends);
-                if let Some(find) = input::<FindWindow>(asked) {
-                    opens = result.as_ref().ok()?.to::<Placement>().ok()?.begin_at;
-                    part = TimelinePart::Window(find.step, find.need_seconds);
-                } else if is::<AwaitControlPlane>(asked) {
-                    part = TimelinePart::Hop;
-                } else if is::<AwaitRound>(asked)
-                    && let Some(nights) = draft.nights.iter().find(is_now)
-                {
-                    part = TimelinePart::Rounds(nights);
-                }
+    /// `slack` says how far the nodes of the pools that may be raised are from their median to their
+    /// P90, in [`SLACK_STEPS`].
+    fn windows(&self, raised: &RaisedPools, slack: u32) -> Option<usize> {
+        let node = self.timeline.settings.estimates().node;
+        let spread = Duration::from_secs(node.p90_seconds.saturating_sub(node.p50_seconds));
+        let allowed = self.allowed();
+        self.timeline.windows(self.lanes, &|planned| {
+            let mut work = planned.clone();
+            if allowed.contains_key(&work.pool.name) {
+                work.node += spread * slack / SLACK_STEPS;
             }
-            parts.push(part);
-        }
-        Some(Self {
-            settings,
-            begins,
-            parts,
+            if let Some(slots) = raised.get(&work.pool.name) {
+                work.pool.max_unavailable = slots.to_string();
+                let room = self.headroom[work.pool.name.as_str()];
+                let by_budgets = Duration::from_secs(room.budget_seconds) / work.rounds().max(1);
+                work.node = work.node.max(by_budgets);
+            }
+            work
         })
     }
 
-    /// In how many windows the run works; `None` if they run out.
-    fn windows(&self, raised: &RaisedPools<'_>, hop_seconds: Option<u64>) -> Option<usize> {
-        let calendar = self.settings.windows.as_ref()?;
-        let hop = self.settings.estimates().hop;
-        let cut = hop_seconds.map_or(0, |it| hop.p90_seconds - it);
-        // A plan takes half of the option as the median, but the option makes no hop faster.
-        let median = hop.p50_seconds.max(hop_seconds.unwrap_or(0) / 2);
-        let mut now = self.begins;
-        let mut last_of_step = BTreeMap::new();
-        let mut closes = BTreeSet::new();
-        for part in &self.parts {
-            now = match part {
-                TimelinePart::Window(step, needs) => {
-                    let needs = needs.saturating_sub(cut * u64::from(step.starts_with(HOP_WORK)));
-                    let placement = calendar.place(now, Duration::from_secs(needs)).ok()?;
-                    last_of_step.insert(step, placement.window.ends);
-                    placement.begin_at
-                }
-                TimelinePart::Hop => now.plus(Duration::from_secs(median)),
-                TimelinePart::Rounds(planned) => {
-                    let mut pool = planned.pool.clone();
-                    if let Some(slots) = raised.get(pool.name.as_str()) {
-                        pool.max_unavailable = slots.to_string();
-                    }
-                    let nights = Nights::of(self.settings, pool, now, planned.has_rhel);
-                    if nights.refusal.is_some() {
-                        return None;
-                    }
-                    closes.extend(nights.windows.iter().map(|(it, _)| it.window.ends));
-                    nights.ends
-                }
-                TimelinePart::Work(time) => now.plus(*time),
-            };
-        }
-        closes.extend(last_of_step.into_values());
-        Some(closes.len())
-    }
-
-    fn advice(&self, found: &PlanFindings) -> Vec<String> {
-        let unraised = RaisedPools::new();
-        let Some(planned) = self.windows(&unraised, None).filter(|it| *it > 1) else {
-            return Vec::new();
+    /// The lowest values with which the run takes no more than `goal` windows.
+    fn lowest(&self, goal: usize, slack: u32) -> Option<RaisedPools> {
+        let reaches = |it: &RaisedPools| self.windows(it, slack).is_some_and(|it| it <= goal);
+        let allowed = self.allowed();
+        let own = |name: &PoolName| {
+            let mut pools = self.timeline.pools().map(|it| &it.pool);
+            let pool = pools.find(|it| it.name == *name);
+            pool.map_or(1, |it| at_once(it.nodes, &it.max_unavailable))
         };
-        let allowed = self.allowed(found);
-        let is_vital = |pool: &&str| found.vital_pools.iter().any(|it| it == pool);
-        let mut safe = allowed.clone();
-        safe.retain(|pool, _| !is_vital(pool));
-        let slots = self.lowest(planned, &safe, None);
-        let hop = self.shorter_hop(planned, &unraised);
-        if slots.is_none()
-            && hop.is_none()
-            && let Some((_, minutes)) = self.shorter_hop(planned, &safe)
-            && let Some((saved, raised)) = self.lowest(planned, &safe, Some(minutes * 60))
-        {
-            return vec![
-                format!("{} {SLOTS_RISK}; together with it,", option(&raised)),
-                format!(
-                    "--expect-hop {minutes}m saves {saved} of {planned} windows, but {HOP_RISK}"
-                ),
-            ];
-        }
-        let mut lines = Vec::new();
-        if let Some((saved, raised)) = slots {
-            let option = option(&raised);
-            lines.push(format!(
-                "{option} saves {saved} of {planned} windows, but {SLOTS_RISK}"
-            ));
-        } else if let Some((_, raised)) = self.lowest(planned, &allowed, None) {
-            let vital: Vec<&str> = raised.into_keys().filter(is_vital).collect();
-            let pools = vital.join(" and ");
-            lines.push(format!(
-                "--max-unavailable is not advised: routers or storage run in pool {pools}"
-            ));
-        }
-        lines.extend(hop.map(|(saved, minutes)| {
-            format!("--expect-hop {minutes}m saves {saved} of {planned} windows, but {HOP_RISK}")
-        }));
-        lines
-    }
-
-    /// What capacity and PDBs allow, where that is more than a pool has.
-    fn allowed(&self, found: &PlanFindings) -> RaisedPools<'_> {
-        let mut allowed = RaisedPools::new();
-        for part in &self.parts {
-            if let TimelinePart::Rounds(Nights { pool, .. }) = part
-                && let Some(&most) = found.at_once.get(pool.name.as_str())
-                && most > at_once(pool.nodes, &pool.max_unavailable)
-            {
-                allowed.insert(pool.name.as_str(), most);
+        let with = |mut raised: RaisedPools, pool: &PoolName, slots: u32| {
+            raised.insert(pool.clone(), slots);
+            raised.retain(|pool, slots| *slots > own(pool));
+            raised
+        };
+        // First one limit for all pools, since the widest decides how many nodes are down at once.
+        let capped = |cap: u32| {
+            let all = allowed.iter();
+            all.fold(RaisedPools::new(), |raised, (pool, most)| {
+                with(raised, pool, cap.min(*most))
+            })
+        };
+        let highest = allowed.values().copied().max().unwrap_or(1);
+        let mut raised = (1..=highest).map(capped).find(reaches)?;
+        for (pool, most) in raised.clone() {
+            let mut lower = (1..most).map(|slots| with(raised.clone(), &pool, slots));
+            if let Some(enough) = lower.find(reaches) {
+                raised = enough;
             }
         }
-        allowed
-    }
-
-    /// How many windows the `allowed` values save, if any, and the lowest values that save as many.
-    fn lowest<'p>(
-        &self,
-        planned: usize,
-        allowed: &RaisedPools<'p>,
-        hop_seconds: Option<u64>,
-    ) -> Option<(usize, RaisedPools<'p>)> {
-        let fewest = self
-            .windows(allowed, hop_seconds)
-            .filter(|it| *it < planned)?;
-        let is_enough = |raised: &RaisedPools<'_>| {
-            self.windows(raised, hop_seconds)
-                .is_some_and(|it| it <= fewest)
-        };
-        let mut raised = allowed.clone();
-        for (&pool, &most) in allowed {
-            raised.remove(pool);
-            for slots in 2..=most {
-                if is_enough(&raised) {
-                    break;
-                }
-                raised.insert(pool, slots);
-            }
-        }
-        Some((planned - fewest, raised))
-    }
-
-    /// The most windows saved, and the most minutes that do so. Those stay a third above the median.
-    fn shorter_hop(&self, planned: usize, raised: &RaisedPools<'_>) -> Option<(usize, u64)> {
-        let estimates = self.settings.estimates();
-        if Estimated::Hop.is_given_in(&estimates.source.join("\n")) {
-            return None;
-        }
-        let least = (estimates.hop.p50_seconds * 4 / 3).div_ceil(HOP_STEP_SECONDS);
-        let steps = least..estimates.hop.p90_seconds.div_ceil(HOP_STEP_SECONDS);
-        let tried = steps.filter_map(|step| {
-            let seconds = step * HOP_STEP_SECONDS;
-            let windows = self.windows(raised, Some(seconds))?;
-            Some((planned.saturating_sub(windows), seconds / 60))
-        });
-        tried.max().filter(|(saved, _)| *saved > 0)
+        Some(raised)
     }
 }
 
-fn option(raised: &RaisedPools<'_>) -> String {
-    let values = raised.iter().map(|(pool, slots)| format!("{pool}={slots}"));
-    format!("--max-unavailable {}", values.collect::<Vec<_>>().join(","))
+struct Proposal<'a> {
+    schedules: Schedules<'a>,
+    raised: RaisedPools,
+    /// How slow the nodes may be, in [`SLACK_STEPS`].
+    slack: u32,
+    /// The windows of the run as it is planned, and with the proposal.
+    planned: usize,
+    fewest: usize,
+}
+
+impl<'a> Proposal<'a> {
+    /// `lanes` are those that `--side-by-side` would give, if the run may have it.
+    fn best(
+        timeline: &'a RunTimeline<'a>,
+        headroom: &'a BTreeMap<String, Headroom>,
+        lanes: Option<&'a Lanes>,
+    ) -> Option<Self> {
+        let planned = timeline.planned_windows()?;
+        let given = Schedules {
+            timeline,
+            headroom,
+            lanes: timeline.lanes,
+        };
+        let has_room = |pool: &PoolState| {
+            (headroom.get(pool.name.as_str())).is_some_and(|it| it.has_room_beside)
+        };
+        let lanes = lanes.filter(|it| it.main.iter().all(has_room));
+        let paired = lanes.map(|_| Schedules { lanes, ..given });
+        let each = [given].into_iter().chain(paired);
+        let each = each.filter_map(|schedules| Self::with(schedules, planned));
+        // Of equals, the first is taken, which lacks the switch.
+        let best = each.min_by_key(|it| (it.fewest, Reverse(it.slack), it.most_down()))?;
+        (!best.raised.is_empty() || best.adds_lanes()).then_some(best)
+    }
+
+    /// `None` if it saves none of the `planned` windows, and does not keep to them at the P90 either.
+    fn with(schedules: Schedules<'a>, planned: usize) -> Option<Self> {
+        let fewest = schedules.windows(&schedules.allowed(), 0)?.min(planned);
+        let least_slack = if fewest < planned { 0 } else { SLACK_STEPS };
+        (least_slack..=SLACK_STEPS).rev().find_map(|slack| {
+            Some(Self {
+                schedules,
+                raised: schedules.lowest(fewest, slack)?,
+                slack,
+                planned,
+                fewest,
+            })
+        })
+    }
+
+    fn adds_lanes(&self) -> bool {
+        self.schedules.lanes.is_some() && self.schedules.timeline.lanes.is_none()
+    }
+
+    /// With the values that the person has given for other pools, since it replaces their option.
+    fn options(&self) -> String {
+        let mut sizes = self.schedules.timeline.settings.max_unavailable.clone();
+        sizes.extend((self.raised.iter()).map(|(pool, it)| (pool.clone(), it.to_string())));
+        let sizes: Vec<String> = (sizes.iter().map(|(pool, it)| format!("{pool}={it}"))).collect();
+        let sizes = format!("--max-unavailable {}", sizes.join(","));
+        let sizes = Some(sizes.as_str()).filter(|_| !self.raised.is_empty());
+        let words = sizes
+            .into_iter()
+            .chain(self.adds_lanes().then_some("--side-by-side"));
+        words.collect::<Vec<_>>().join(" ")
+    }
+
+    /// How many nodes are then down at once.
+    fn most_down(&self) -> u32 {
+        let Schedules {
+            timeline, lanes, ..
+        } = self.schedules;
+        let pools: Vec<PoolState> = timeline.pools().map(|it| it.pool.clone()).collect();
+        let widest = self.raised.values().copied().max().unwrap_or(0);
+        let together = lanes.map(|it| widest.max(most_down(&it.main)) + most_down(&it.side));
+        widest.max(most_down(&pools)).max(together.unwrap_or(0))
+    }
+
+    fn lines(&self) -> Vec<(&'static str, String)> {
+        let Self {
+            planned, fewest, ..
+        } = *self;
+        let windows = if fewest == 1 { "window" } else { "windows" };
+        let gain = if fewest < planned {
+            format!("takes {fewest} {windows}, not {planned}")
+        } else {
+            "protects a window against slow nodes".to_owned()
+        };
+        let (options, down) = (self.options(), self.most_down());
+        let pools = self.schedules.timeline.pools();
+        let pools = pools.filter(|it| self.adds_lanes() || self.raised.contains_key(&it.pool.name));
+        let rooms = pools.filter_map(|it| self.schedules.headroom.get(it.pool.name.as_str()));
+        let (budgets, unprotected) = rooms.fold((0, 0), |(budgets, unprotected), room| {
+            (room.budgets.max(budgets), room.unprotected.max(unprotected))
+        });
+        let why = "their pods have room, PDBs hold, and replicas without a PDB keep a ready pod";
+        vec![
+            (
+                "faster",
+                format!("{options} {gain}; up to {down} nodes are then down at once"),
+            ),
+            ("faster", why.to_owned()),
+            (
+                SAFETY_FACT,
+                format!(
+                    "the room is judged with the fullest nodes down; the pace of the PDBs is \
+                     counted ({budgets}); of workloads without one ({unprotected}), the run can't \
+                     see a quorum"
+                ),
+            ),
+        ]
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::{from_value, json};
-
-    use super::*;
-
-    /// Nights of four hours, hops of 81 minutes, and pools `a` and `b` with nodes of 18 minutes.
-    fn advise(hops: u32, nodes: u32, vital: &[&str]) -> Vec<String> {
-        let slot = json!({"days": ["thu"], "from": "00:00", "until": "04:00"});
-        let settings = json!({"windows": {"zone": "UTC", "slots": [slot]}});
-        let settings: UpdateSettings = from_value(settings).unwrap();
-        let begins = Timestamp::from_micros(0);
-        let pools = ["a", "b"].map(|name| {
-            let pool = json!({"name": name, "paused": true, "target": "new", "rolled_out": "old",
-                "nodes": nodes, "max_unavailable": "1"});
-            Nights::of(&settings, from_value(pool).unwrap(), begins, false)
-        });
-        let window = |hop| TimelinePart::Window(format!("{HOP_WORK} {hop}"), 3 * 3600);
-        let parts = (0..hops).flat_map(|hop| [window(hop), TimelinePart::Hop]);
-        let timeline = RunTimeline {
-            settings: &settings,
-            begins,
-            parts: parts
-                .chain(pools.iter().map(TimelinePart::Rounds))
-                .collect(),
-        };
-        timeline.advice(&PlanFindings {
-            at_once: ["a", "b"].map(|name| (name.to_owned(), 3)).into(),
-            vital_pools: vital.iter().map(ToString::to_string).collect(),
-            ..PlanFindings::default()
-        })
-    }
-
-    #[test]
-    fn an_option_is_advised_if_it_safely_saves_a_window_of_the_whole_run() {
-        let check = |lines: Vec<String>, start: &str| {
-            assert!(lines.len() == 1 && lines[0].starts_with(start), "{lines:?}");
-        };
-        assert_eq!(advise(0, 4, &[]), [""; 0]);
-        check(advise(0, 7, &[]), "--max-unavailable b=2 saves 1 of 2");
-        check(advise(0, 7, &["b"]), "--max-unavailable a=2 saves 1 of 2");
-        check(
-            advise(0, 7, &["a", "b"]),
-            "--max-unavailable is not advised",
-        );
-        check(advise(2, 1, &[]), "--expect-hop 150m saves 1 of 2");
-        // The nodes need the second night anyway.
-        assert_eq!(advise(2, 3, &["a", "b"]), [""; 0]);
-        let both = advise(2, 3, &[]).join(" ");
-        assert!(
-            both.contains("a=2,b=3 ") && both.contains("with it, --expect-hop 150m saves 1"),
-            "{both}"
-        );
-    }
-}
+mod tests;

@@ -265,7 +265,7 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
         .collect();
     pools.retain(|pool| {
         updates && pool.required
-            || (sources.draft.nights.iter()).any(|nights| nights.pool.name == pool.name)
+            || (sources.draft.nights.iter()).any(|nights| nights.pool().name == pool.name)
             || waited_for
                 .iter()
                 .any(|wait: &AwaitPool| wait.pool == pool.name)
@@ -336,15 +336,12 @@ fn facts(
             .flatten()
             .map(|pool| ("pools", of_pool(pool))),
     );
+    facts.extend((sources.draft.lanes.iter()).map(|it| ("together", it.describe())));
     facts.extend(super::rhel::fact(sources));
     let workloads = sources.draft.options.extras.workloads.describe();
     facts.extend(workloads.map(|it| ("workloads", it)));
     facts.extend(deletions(sources).into_iter().map(|it| ("deletes", it)));
-    facts.extend(
-        super::faster::advice(sources.draft)
-            .into_iter()
-            .map(|it| ("faster", it)),
-    );
+    facts.extend(super::faster::advice(sources));
     facts.extend(
         methods::reboots_per_node(sources).map(|times| ("reboots", format!("{times} per node"))),
     );

@@ -1,20 +1,23 @@
-//! The pools of a migration that are not paused, in a plan: they roll side by side, and go on when
-//! their window closes.
+//! The work in a plan that goes on when its window closes: a hop, and the pools of a migration that
+//! are not paused, which roll side by side.
 
 use std::time::Duration;
 
 use windlass_activities::card::Spread;
 use windlass_activities::network::fit::overrun;
 use windlass_activities::network::live::AwaitLivePhase;
+use windlass_activities::openshift::estimate::MEASURED_HOP;
 use windlass_activities::openshift::pool::AwaitPool;
+use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::windows::{FindWindow, Placement};
 use windlass_engine::Timestamp;
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 
 use super::oracle::Draft;
-use super::predicted::is;
+use super::predicted::{input, is};
 use super::sources::PlanSources;
 use crate::OVN_TO_SDN;
+use crate::duration::format_duration;
 
 /// A dry run takes one step after another, also the waits for pools that roll side by side.
 pub(super) struct SideBySide {
@@ -97,6 +100,33 @@ pub(super) fn placed_rollouts(draft: &Draft) -> Vec<PlacedRollout> {
         });
     }
     placed
+}
+
+/// Warns of each hop that fits its window by the vendor's figure, but not if it is a slow one.
+pub(super) fn tight_hops(draft: &Draft) -> Vec<String> {
+    let settings = &draft.options.settings;
+    let by_figure = settings.estimates().hop_nodes.is_some();
+    let Some(calendar) = settings.windows.as_ref().filter(|_| by_figure) else {
+        return Vec::new();
+    };
+    let slow = Duration::from_secs(MEASURED_HOP.p90_seconds);
+    let tight = draft.steps().iter().filter_map(|timed| {
+        let DryRunStep::Activity { asked, .. } = &timed.what else {
+            return None;
+        };
+        let hop = input::<AwaitControlPlane>(asked)?;
+        let window = calendar.first_from(timed.begins).ok()?;
+        let left = window.ends.since(timed.begins);
+        (left < slow).then(|| {
+            format!(
+                "the hop to {} has {} before the close, and one hop in four takes over {}",
+                hop.release.title(),
+                format_duration(left),
+                format_duration(slow)
+            )
+        })
+    });
+    tight.collect()
 }
 
 /// A rollback has no check that it fits, so the plan only says how far it may overrun.

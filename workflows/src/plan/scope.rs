@@ -228,6 +228,10 @@ impl PlanScope {
                 self.add(format!("{TARGET}{name}: {}", content_of(&pool.target)));
             }
         }
+        // Which pools are in which lane, with the sizes above, gives the total of nodes that are down.
+        for pool in draft.lanes.iter().flat_map(|lanes| &lanes.side) {
+            self.add(format!("pool {} rolls beside the others", pool.name));
+        }
         let updated = results::<CheckHostedUpdate>(&draft.dry_run).flat_map(|found| found.pools);
         let changed = results::<CheckHostedConfig>(&draft.dry_run).flat_map(|found| found.pools);
         for pool in updated.chain(changed) {

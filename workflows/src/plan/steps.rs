@@ -2,8 +2,9 @@
 
 use windlass_activities::alerts::{SilenceAlerts, SilenceGoal};
 use windlass_activities::openshift::pool::AwaitPool;
-use windlass_activities::openshift::round::{AwaitRound, RoundGoal};
+use windlass_activities::openshift::round::{AwaitRound, PoolProgress, RoundGoal};
 use windlass_activities::windows::FindWindow;
+use windlass_engine::Json;
 use windlass_engine::dry_run::{ActivityRequest, DryRunStep};
 
 use super::PlannedStep;
@@ -44,13 +45,13 @@ pub(super) fn steps<'a>(
                 if is::<AwaitRound>(asked)
                     && steps.last().is_some_and(|last| repeats(asked, last)) => {}
             DryRunStep::Activity { asked, .. } if is_silence_upkeep(asked, &steps) => {}
-            DryRunStep::Activity { asked, .. } if is_step(asked) => {
+            DryRunStep::Activity { asked, result } if is_step(asked) => {
                 listed.push((steps.len(), asked));
                 steps.push(PlannedStep {
                     summary: asked.summary.clone(),
                     reworded_from: reworded_from(&asked.activity, &asked.input, &asked.summary),
                     activity: asked.activity.clone(),
-                    pool: rolled_pool(asked),
+                    pool: rolled_pool(asked, result.as_ref().ok()),
                     window_to: None,
                     class: asked.class,
                     gate: asked.approval.clone(),
@@ -101,10 +102,12 @@ pub(super) fn asked_by_step<'a>(sources: &PlanSources<'a>) -> Vec<Option<&'a Act
 }
 
 /// The pool whose nodes reboot while the run waits in this activity.
-fn rolled_pool(asked: &ActivityRequest) -> Option<String> {
+/// Of two that roll side by side, it is the one that the wait returns.
+fn rolled_pool(asked: &ActivityRequest, output: Option<&Json>) -> Option<String> {
     if is::<AwaitRound>(asked) {
         let wait: AwaitRound = asked.input.to().ok()?;
-        (wait.goal == RoundGoal::Room).then(|| wait.seen.pool.to_string())
+        let rolled: PoolProgress = output?.to().ok()?;
+        (wait.goal == RoundGoal::Room).then(|| rolled.pool.to_string())
     } else if is::<AwaitPool>(asked) {
         Some(asked.input.to::<AwaitPool>().ok()?.pool.to_string())
     } else {

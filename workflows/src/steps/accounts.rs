@@ -75,8 +75,11 @@ impl Accounts {
     }
 
     pub(crate) async fn begin(&self, opened: Opened) -> WorkflowResult<()> {
-        self.state().has_begun = true;
+        let had_begun = std::mem::replace(&mut self.state().has_begun, true);
         self.settle_and_open(opened).await?;
+        if had_begun {
+            return Ok(());
+        }
         // The run owns this closure, which must not own the run.
         let state = self.state.clone();
         self.run

@@ -16,15 +16,19 @@
 //!
 //! The invariant is that a pool is never unpaused while it has something to roll. So a dead runner
 //! leaves nothing to undo: the nodes under way finish, and the rollout stops by itself.
+//!
+//! Several pools may share a clearance, in two *lanes*. The pools of a lane follow each other, and
+//! the lanes roll side by side. There is still one loop, with one step at a time, so each round
+//! sees what the other lane has started. Whatever ends the rounds of one pool rests all of them.
+
+mod pool;
 
 use std::collections::BTreeSet;
 use std::sync::MutexGuard;
 use std::time::Duration;
 
-use windlass_activities::condition::PoolImage;
-use windlass_activities::openshift::estimate::Estimates;
-use windlass_activities::openshift::pool::PoolState;
-use windlass_activities::openshift::return_pool::PoolReturned;
+pub(crate) use pool::{Lane, RollingPool};
+use windlass_activities::openshift::estimate::{ENOUGH, Estimates};
 use windlass_activities::openshift::round::{
     AwaitRound, NONE_CHOSEN, OpenRound, PoolProgress, RoundGoal,
 };
@@ -33,10 +37,9 @@ use windlass_cluster::{NodeName, RenderedConfig};
 use windlass_engine::{ActivityError, Either, Timestamp, WorkflowError, WorkflowResult};
 
 use super::health_checks::{Reboots, pause_health_checks, resume_health_checks};
-use super::pools::keep_paused;
 use super::turns::Turn;
 use crate::patch::Patch;
-use crate::run::{Basis, Boxed, Clearance, Run};
+use crate::run::{Basis, Boxed, Checked, Clearance, Run};
 
 /// How often in a row a release before 0.8 opened a pool in vain. Replay follows those tries.
 const TRIES: u32 = 3;
@@ -59,8 +62,8 @@ pub(crate) trait RoundRules: Sync {
     /// How long the pool's nodes have taken so far, in seconds.
     fn took(&self) -> MutexGuard<'_, Vec<u64>>;
 
-    /// How much of its window the next round needs.
-    fn needs(&self, seen: &PoolProgress) -> Duration;
+    /// How much of its window the next round needs, unless the pool's own nodes say otherwise.
+    fn needs(&self, seen: &PoolProgress) -> RoundNeeds;
 
     /// Whether no further node may go down now. It opens no gate, since nodes may be under way.
     fn finds_obstacle(&self) -> Boxed<'_, bool>;
@@ -71,34 +74,25 @@ pub(crate) trait RoundRules: Sync {
     }
 }
 
-/// A rollout, and what it has seen so far. A [turn](super::turns) has all the rounds that follow
-/// each other in one window.
+/// The rollout of one or more pools. A [turn](super::turns) has all the rounds that follow each
+/// other in one window.
 pub(crate) struct Rounds<'r, 'c> {
     run: &'r Run,
     clearance: &'r Clearance<'c>,
-    rules: &'r dyn RoundRules,
-    pub(crate) seen: PoolProgress,
-    /// The nodes that its own rounds have chosen.
-    chosen: BTreeSet<NodeName>,
-    /// What its last round has sent nodes to. A rebuild of that image needs another approval.
-    sent_to: Option<(RenderedConfig, PoolImage)>,
+    /// In the order in which they go within their lanes.
+    pub(crate) pools: Vec<RollingPool<'r>>,
 }
 
 impl<'r, 'c> Rounds<'r, 'c> {
-    /// The pool has its approval for the target `seen`.
     pub(crate) fn new(
         run: &'r Run,
         clearance: &'r Clearance<'c>,
-        rules: &'r dyn RoundRules,
-        seen: PoolProgress,
+        pools: Vec<RollingPool<'r>>,
     ) -> Self {
         Self {
             run,
             clearance,
-            rules,
-            seen,
-            chosen: BTreeSet::new(),
-            sent_to: None,
+            pools,
         }
     }
 
@@ -110,7 +104,7 @@ impl<'r, 'c> Rounds<'r, 'c> {
         pause_health_checks(self.run, Reboots::Rolling).await
     }
 
-    /// Leaves it to the review of the turn to find that the pool [is done](Self::is_done).
+    /// Leaves it to the review of the turn to find that a pool [is done](RollingPool::is_done).
     pub(crate) async fn roll_until_nodes_are_back(&mut self) -> WorkflowResult<Turn> {
         let run = self.run;
         run.despite_pause(async {
@@ -119,56 +113,18 @@ impl<'r, 'c> Rounds<'r, 'c> {
                 outcome => outcome.map(|()| Turn::Unfinished)?,
             };
             self.come_to_rest().await?;
-            self.rules.settle_accounts().await?;
+            self.pools[0].rules.settle_accounts().await?;
             Ok(turn)
         })
         .await
     }
 
-    /// A lost node holds the next recheck, until it is back or has been replaced.
-    pub(crate) fn is_done(&self) -> bool {
-        self.seen.waiting == 0 && self.seen.lost.is_empty()
-    }
-
-    /// Judges the end of the pause of a pool that is done. False if it has got another target.
-    pub(crate) async fn has_ended(
-        &mut self,
-        pool: &PoolState,
-        returned: PoolReturned,
-    ) -> WorkflowResult<bool> {
-        let PoolReturned::Owed { why, .. } = returned else {
-            return Ok(true);
-        };
-        keep_paused(self.run, pool);
-        self.look_again().await?;
-        if !self.is_done() {
-            return Ok(false);
-        }
-        Err(WorkflowError::Failed(format!(
-            "every node is updated, but the pool stays paused: {why}"
-        )))
-    }
-
-    /// Reads the pool once no node is under way.
-    pub(crate) async fn look_again(&mut self) -> WorkflowResult<()> {
-        self.see(self.follow(RoundGoal::Rest, None).await?);
-        Ok(())
-    }
-
-    /// Whether the nodes that are done have another image than the pool now.
-    pub(crate) fn is_rebuilt(&self) -> bool {
-        let PoolProgress { target, image, .. } = &self.seen;
-        let is_other = |(config, sent): &_| config == target && sent != image;
-        *image != PoolImage::Pending && self.sent_to.as_ref().is_some_and(is_other)
-    }
-
-    /// A person has approved the image that the pool has now.
-    pub(crate) fn accept_image(&mut self) {
-        self.sent_to = Some((self.seen.target.clone(), self.seen.image.clone()));
+    fn has_waiting_nodes(&self) -> bool {
+        self.pools.iter().any(RollingPool::has_waiting_nodes)
     }
 
     fn would_outlast_login(&self) -> bool {
-        self.seen.waiting > 0 && self.run.login_ends_within(self.clearance.needs())
+        self.has_waiting_nodes() && self.run.login_ends_within(self.clearance.needs())
     }
 
     async fn await_lasting_login(&self) -> WorkflowResult<()> {
@@ -180,122 +136,146 @@ impl<'r, 'c> Rounds<'r, 'c> {
         Ok(())
     }
 
-    /// Starts a round whenever the pool has room, until one would not end before the close.
+    /// The index of the first pool in each lane that passes the test.
+    fn first_in_lanes(&self, test: fn(&RollingPool<'r>) -> bool) -> Vec<usize> {
+        let first = |lane| (self.pools.iter()).position(|it| it.lane == lane && test(it));
+        [Lane::Main, Lane::Side]
+            .into_iter()
+            .filter_map(first)
+            .collect()
+    }
+
+    /// The pools whose turn it is in their lanes.
+    fn current(&self) -> Vec<usize> {
+        self.first_in_lanes(RollingPool::is_unfinished)
+    }
+
+    /// Whether nodes wait, and no pool needs a person first.
+    fn goes_on(&self, targets: &[RenderedConfig]) -> bool {
+        let mut pools = self.pools.iter().zip(targets);
+        self.has_waiting_nodes()
+            && pools.all(|(pool, target)| {
+                pool.seen.target == *target && !pool.is_rebuilt() && !pool.ends_at_lost_nodes()
+            })
+    }
+
+    /// Starts a round whenever a pool has room, until one would not end before the close.
     async fn fill_window(&mut self) -> WorkflowResult<()> {
         let run = self.run;
-        let target = self.seen.target.clone();
-        let goes_on = |seen: &PoolProgress| seen.waiting > 0 && seen.target == target;
+        let targets: Vec<_> = (self.pools.iter().map(|it| it.seen.target.clone())).collect();
+        let mut with_room = self.current();
         let mut in_vain = 0;
-        while goes_on(&self.seen) && !self.is_rebuilt() && !self.would_outlast_login() {
-            let PoolProgress { pool, nodes, .. } = &self.seen;
-            let started = nodes - self.seen.waiting;
-            run.status(format!("pool {pool}: {started} of {nodes} nodes started"));
-            match self.open().await {
-                Err(WorkflowError::Activity { error, .. })
-                    if error.code == ActivityError::EXPIRED =>
-                {
-                    break;
-                }
-                Err(WorkflowError::Activity { error, .. })
-                    if error.code == NONE_CHOSEN && in_vain + 1 < TRIES =>
-                {
-                    in_vain += 1;
-                }
-                opened => {
-                    in_vain = 0;
-                    let after = opened?;
-                    let nodes = after.under_way.keys();
-                    let new = nodes.filter(|it| !self.seen.under_way.contains_key(*it));
-                    self.chosen.extend(new.cloned());
-                    self.see(after);
+        while self.goes_on(&targets) && !self.would_outlast_login() {
+            for index in with_room {
+                if !self.start_round(index, &mut in_vain).await? {
+                    return Ok(());
                 }
             }
-            if let Some(passed) = &self.seen.passed_over
-                && !passed.last_pods.is_empty()
-            {
-                run.ask_before_last_pods(passed.last_pods.clone());
+            // A round may have found another target, which the wait would take for the approved one.
+            let mut pools = self.pools.iter().zip(&targets);
+            if self.pools.len() > 1 && pools.any(|(it, target)| it.seen.target != *target) {
                 break;
             }
             let until = self.clearance.opening().latest_start();
-            let waiting = self.seen.waiting;
-            let (seen, healthy) = run.checks(self.follow(RoundGoal::Room, until)).await?;
-            self.see(seen);
-            if self.seen.waiting < waiting {
-                // A late choice belongs to the last round.
-                self.rules.settle_accounts().await?;
-            }
+            let (index, healthy) = self.await_room(until).await?;
+            let PoolProgress { is_held, .. } = self.pools[index].seen;
             let is_late = until.is_some_and(|until| run.now() >= until);
-            if !goes_on(&self.seen) || self.seen.is_held || is_late || run.is_stopped() {
+            if !self.goes_on(&targets) || is_held || is_late || run.is_stopped() {
                 break;
             }
-            let needs = self.rules.needs(&self.seen);
-            (self.clearance).next_round(needs, healthy.or_as_recorded(run));
-            // The next decision checks again and asks, with the pool at rest.
-            if self.rules.finds_obstacle().await? {
+            let next = self.first_in_lanes(RollingPool::has_waiting_nodes);
+            let needs = next.into_iter().map(|it| self.pools[it].needs()).max();
+            (self.clearance).next_round(needs.unwrap_or_default(), healthy.or_as_recorded(run));
+            // That is the pool itself, or its successor once it is finished.
+            with_room = self.current();
+            with_room.retain(|it| self.pools[*it].lane == self.pools[index].lane);
+            // The next decision checks again and asks, with the pools at rest.
+            if let Some(next) = with_room.first()
+                && self.pools[*next].rules.finds_obstacle().await?
+            {
                 break;
             }
         }
         Ok(())
     }
 
-    async fn open(&mut self) -> WorkflowResult<PoolProgress> {
-        let keeps_paused = self.run.patched_onward(Patch::RoundsKeepPaused);
-        let guarded_workloads = keeps_paused.then(|| self.run.guarded_workloads());
-        let round = OpenRound {
-            seen: self.seen.clone(),
-            is_guarded: false,
-            max_unavailable: None,
-            keeps_paused,
-            guarded_workloads: guarded_workloads.unwrap_or_default(),
-        };
-        let after = self.rules.open(round).await?;
-        if keeps_paused && !after.is_round_skipped {
-            self.accept_image();
+    /// False if the turn must end.
+    async fn start_round(&mut self, index: usize, in_vain: &mut u32) -> WorkflowResult<bool> {
+        let pool = &mut self.pools[index];
+        if !pool.has_waiting_nodes() {
+            return Ok(true);
         }
-        Ok(after)
+        match pool.open().await {
+            Err(WorkflowError::Activity { error, .. }) if error.code == ActivityError::EXPIRED => {
+                return Ok(false);
+            }
+            Err(WorkflowError::Activity { error, .. })
+                if error.code == NONE_CHOSEN && *in_vain + 1 < TRIES =>
+            {
+                *in_vain += 1;
+            }
+            opened => {
+                *in_vain = 0;
+                opened?;
+            }
+        }
+        let passed = pool.seen.passed_over.as_ref();
+        let Some(passed) = passed.filter(|it| !it.last_pods.is_empty()) else {
+            return Ok(true);
+        };
+        self.run.ask_before_last_pods(passed.last_pods.clone());
+        Ok(false)
+    }
+
+    /// Follows the current pool of each lane, until one has room. Returns the index of that one.
+    async fn await_room(&mut self, until: Option<Timestamp>) -> WorkflowResult<(usize, Checked)> {
+        let current = self.current();
+        let first = current.first().copied().unwrap_or_default();
+        let beside = current.get(1).map(|it| self.pools[*it].seen.clone());
+        let pool = &self.pools[first];
+        let wait = AwaitRound {
+            is_in_lane: self.pools.len() > 1,
+            beside: beside.map(Box::new),
+            ..wait_for(self.run, pool.seen.clone(), RoundGoal::Room, until)
+        };
+        let (seen, healthy) = self.run.checks(pool.follow(wait)).await?;
+        let is_seen = |it: &usize| self.pools[*it].seen.pool == seen.pool;
+        let index = current.into_iter().find(is_seen).unwrap_or(first);
+        let pool = &mut self.pools[index];
+        let has_late_choice = seen.waiting < pool.seen.waiting;
+        pool.see(seen);
+        if has_late_choice {
+            // It belongs to the last round.
+            pool.rules.settle_accounts().await?;
+        }
+        Ok((index, healthy))
     }
 
     /// Waits for the nodes under way. If the window closes on them, that calls a person.
     async fn come_to_rest(&mut self) -> WorkflowResult<()> {
-        let run = self.run;
         let close = self.clearance.close();
-        self.see(self.follow(RoundGoal::Rest, close).await?);
-        if close.is_none_or(|close| run.now() < close) {
+        for pool in &mut self.pools {
+            pool.await_rest(close).await?;
+        }
+        if close.is_none_or(|close| self.run.now() < close) {
             return Ok(());
         }
-        if self.seen.under_way.is_empty() {
-            return self.look_again().await;
+        let pools = self.pools.iter_mut();
+        let (mut late, in_time): (Vec<_>, Vec<_>) =
+            pools.partition(|it| !it.seen.under_way.is_empty());
+        if let [one, other] = late.as_mut_slice() {
+            let both = self.run.join(one.outwait_close(), other.outwait_close());
+            let (one, other) = both.await;
+            one.and(other)?;
+        } else {
+            for pool in late {
+                pool.outwait_close().await?;
+            }
         }
-        let nodes: Vec<&str> = self.seen.under_way.keys().map(NodeName::as_str).collect();
-        let pool = &self.seen.pool;
-        let question = format!(
-            "The window has closed, and these nodes of pool {pool} are not back: {}.\nA chosen node \
-             can't be recalled. One that is still draining reboots when its drain ends, at any \
-             hour. No further node is started. `windlass explain` shows what holds them; do not edit \
-             their annotations.\nEither answer only confirms that you have seen this; the run \
-             continues.",
-            nodes.join(", ")
-        );
-        let mut rest = self.follow(RoundGoal::Rest, None);
-        let call = run.ask_beside_work(format!("overrun-pool-{pool}"), question);
-        let seen = match run.race(&mut rest, call).await {
-            Either::First(seen) => seen?,
-            Either::Second(Ok(_) | Err(WorkflowError::Rejected { .. })) => (&mut rest).await?,
-            Either::Second(Err(other)) => return Err(other),
-        };
-        drop(rest);
-        self.see(seen);
+        for pool in in_time {
+            pool.look_again().await?;
+        }
         Ok(())
-    }
-
-    fn follow(&self, goal: RoundGoal, until: Option<Timestamp>) -> Boxed<'_, PoolProgress> {
-        let wait = wait_for(self.run, self.seen.clone(), goal, until);
-        self.rules.follow(wait, &self.chosen)
-    }
-
-    fn see(&mut self, mut seen: PoolProgress) {
-        self.rules.took().append(&mut seen.took_seconds);
-        self.seen = seen;
     }
 }
 
@@ -313,6 +293,8 @@ pub(crate) fn wait_for(
         stall_seconds: None,
         accepted: run.accepted_findings(),
         is_guarded: false,
+        is_in_lane: false,
+        beside: None,
     }
 }
 
@@ -324,7 +306,7 @@ pub(crate) async fn await_round(
     let gate = format!("rollout-{}", wait.seen.pool);
     let step = run.step(wait.clone()).or_ask(gate).into_future();
     match wait.goal {
-        RoundGoal::Rest => step.await.map(Some),
+        RoundGoal::Rest | RoundGoal::Image => step.await.map(Some),
         // A cluster that is not healthy has no room, and may need its health checks.
         RoundGoal::Room => match run.race(step, run.stopped()).await {
             Either::First(seen) => seen.map(Some),
@@ -333,19 +315,95 @@ pub(crate) async fn await_round(
     }
 }
 
-/// How much of its window a round needs in a pool of so many `nodes`, of which some `took` so many
-/// seconds. Slow nodes claim at most half of the `longest_window`, which is in seconds too.
-pub(crate) fn round_needs(
-    estimates: &Estimates,
-    longest_window: Option<u64>,
-    nodes: u32,
-    took: &[u64],
-) -> Duration {
+/// How much of its window a round needs.
+#[derive(Clone, Copy)]
+pub(crate) struct RoundNeeds {
+    /// A node's P90.
+    estimated: Duration,
+    /// For the writes of a round, in a large pool.
+    least: Duration,
+    /// Slow nodes claim no more, so that some window always fits.
+    most: Duration,
+    /// On top of the node's own time.
+    extra: Duration,
+}
+
+impl RoundNeeds {
+    /// For a pool of so many `nodes`. The `longest_window` is in seconds.
+    pub(crate) fn new(estimates: &Estimates, longest_window: Option<u64>, nodes: u32) -> Self {
+        Self {
+            estimated: Duration::from_secs(estimates.node.p90_seconds),
+            least: open_limit(nodes),
+            most: Duration::from_secs(longest_window.map_or(u64::MAX, |it| it / 2)),
+            extra: Duration::ZERO,
+        }
+    }
+
+    pub(crate) fn plus(self, extra: Duration) -> Self {
+        Self { extra, ..self }
+    }
+
+    /// Before any node of the pool is done.
+    pub(crate) fn at_first(self) -> Duration {
+        self.by_estimate(&[])
+    }
+
+    /// Once some nodes `took` so many seconds. A few can only raise the estimate, and five replace it.
+    pub(crate) fn after(self, took: &[u64]) -> Duration {
+        if took.len() < ENOUGH {
+            return self.by_estimate(took);
+        }
+        let most = self.most.max(self.estimated);
+        usual_with_margin(took).min(most).max(self.least) + self.extra
+    }
+
+    fn by_estimate(self, took: &[u64]) -> Duration {
+        let learned = usual_with_margin(took).min(self.most);
+        self.estimated.max(learned).max(self.least) + ROUND_MARGIN + self.extra
+    }
+
+    /// Like [`Self::after`], but for the history of an earlier release, whose estimate only grew.
+    fn in_run(self, run: &Run, took: &[u64]) -> Duration {
+        if run.patched_onward(Patch::RoundsGoByOwnNodes) {
+            self.after(took)
+        } else {
+            self.by_estimate(took)
+        }
+    }
+}
+
+/// A quarter more than the median of these seconds.
+fn usual_with_margin(took: &[u64]) -> Duration {
     let mut took = took.to_vec();
     took.sort_unstable();
     let median = took.get(took.len().saturating_sub(1) / 2).copied();
-    let most = longest_window.map_or(u64::MAX, |it| it / 2);
-    let learned = (median.unwrap_or(0) * 5 / 4).min(most);
-    let node = Duration::from_secs(estimates.node.p90_seconds.max(learned));
-    node.max(open_limit(nodes)) + ROUND_MARGIN
+    Duration::from_secs(median.unwrap_or(0) * 5 / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use windlass_activities::card::{Spread, minutes};
+
+    use super::*;
+
+    #[test]
+    fn a_few_nodes_only_raise_the_estimate_and_five_replace_it() {
+        let estimates = Estimates {
+            node: Spread::minutes(18, 28),
+            ..Estimates::default()
+        };
+        let needs = RoundNeeds::new(&estimates, Some(4 * 3600), 10);
+        for (took, expected) in [
+            (&[][..], 30),
+            (&[8, 8, 8, 8], 30),
+            (&[40], 52),
+            (&[8, 8, 8, 8, 8], 10),
+            (&[8, 8, 8, 90, 90], 10),
+            (&[8, 8, 40, 40, 40], 50),
+            (&[600; 5], 120),
+        ] {
+            let seconds: Vec<u64> = took.iter().map(|it| it * 60).collect();
+            assert_eq!(needs.after(&seconds), minutes(expected), "{took:?}");
+        }
+    }
 }

@@ -1,9 +1,9 @@
 //! How many of a pool's nodes may be down at once. The step that starts nodes refuses more than
 //! was approved, and the pool's gate then asks again.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use windlass_activities::openshift::max_unavailable::{exceeds, not_approved};
+use windlass_activities::openshift::max_unavailable::{PoolSizes, exceeds, not_approved};
 use windlass_activities::openshift::pool::{FindPools, PoolState};
 use windlass_engine::{Approval, WorkflowResult};
 
@@ -16,26 +16,32 @@ pub(super) struct ApprovedSize<'a> {
     pool: &'a PoolState,
     /// False in a run of an earlier release, whose preflight has recorded no sizes.
     is_enforced: bool,
-    value: Mutex<String>,
+    /// Those of all pools, since the gates of two lanes name their total.
+    all: &'a Mutex<PoolSizes>,
 }
 
 impl<'a> ApprovedSize<'a> {
     /// At first it is no more than the plan showed, since the gate may be approved in advance.
-    pub(super) fn new(workers: &WorkerPools<'a>, pool: &'a PoolState) -> Self {
+    pub(super) fn new(workers: &'a WorkerPools<'a>, pool: &'a PoolState) -> Self {
         let planned = workers.planned_sizes.get(&pool.name);
         let smaller = planned.filter(|it| exceeds(pool.nodes, &pool.max_unavailable, it));
-        Self {
+        let size = Self {
             run: workers.run,
             pool,
             is_enforced: !workers.planned_sizes.is_empty(),
-            value: Mutex::new(smaller.unwrap_or(&pool.max_unavailable).clone()),
-        }
+            all: &workers.approved_sizes,
+        };
+        size.set(smaller.unwrap_or(&pool.max_unavailable));
+        size
     }
 
     /// For the gate's question.
     pub(super) fn value(&self) -> String {
-        let value = self.value.lock().unwrap_or_else(PoisonError::into_inner);
-        value.clone()
+        self.of_all_pools()[&self.pool.name].clone()
+    }
+
+    pub(super) fn of_all_pools(&self) -> MutexGuard<'a, PoolSizes> {
+        self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// For the step that starts the pool's nodes.
@@ -44,7 +50,7 @@ impl<'a> ApprovedSize<'a> {
     }
 
     fn set(&self, value: &str) {
-        value.clone_into(&mut self.value.lock().unwrap_or_else(PoisonError::into_inner));
+        (self.of_all_pools()).insert(self.pool.name.clone(), value.to_owned());
     }
 
     /// The pool's present value, if that allows more nodes.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_activities::backup::BackupSettings;
 use windlass_activities::drain::PodDeletion;
+use windlass_activities::hooks::StageKind;
 use windlass_activities::openshift::estimate::Estimates;
 use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::openshift::max_unavailable::{PoolSizes, resized};
@@ -24,7 +25,7 @@ use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
 
 use crate::run::Extras;
-use crate::steps::rounds::round_needs;
+use crate::steps::rounds::RoundNeeds;
 
 /// The settings of an update. An absent one keeps the behaviour from before it existed, so that old
 /// runs replay.
@@ -102,6 +103,9 @@ pub struct UpdateSettings {
     /// How many nodes of a pool may be down at once during its rollout: `3` or `10%`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: PoolSizes,
+    /// Whether the infra and storage pools roll beside the others.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub side_by_side: bool,
     /// Whether the pools stay paused at the end, for the next change. Only with `--to current`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub keep_paused: bool,
@@ -202,6 +206,7 @@ impl UpdateSettings {
             rounds: _,
             chooses_nodes: _,
             max_unavailable: _,
+            side_by_side: _,
             keep_paused: _,
             planned: _,
             vsphere_hardware: _,
@@ -258,6 +263,7 @@ impl UpdateSettings {
             updates_operators: self.updates_operators(),
             updates_rhel: self.rhel.is_some(),
             max_unavailable: self.max_unavailable.clone(),
+            side_by_side: self.side_by_side,
             delete_blocking_pods: self.delete_blocking_pods.clone(),
             window_seconds: self.longest_window_seconds,
             longest_step,
@@ -292,10 +298,27 @@ impl UpdateSettings {
         resized(&self.max_unavailable, pools)
     }
 
-    /// What must be left of a window for a round. It grows if the pool's nodes `took` longer than
-    /// planned, in seconds, but never so far that no window would do.
-    pub(crate) fn round_needs(&self, nodes: u32, took: &[u64]) -> Duration {
-        round_needs(&self.estimates(), self.longest_window_seconds, nodes, took)
+    /// What must be left of a window for a round in a pool of so many nodes.
+    pub(crate) fn round_needs(&self, nodes: u32) -> RoundNeeds {
+        RoundNeeds::new(&self.estimates(), self.longest_window_seconds, nodes)
+    }
+
+    /// What rules out `--side-by-side`, if anything does. Each of these follows one pool at a time.
+    pub fn needs_one_pool(&self) -> Option<&'static str> {
+        let mut hooks = self.extras.hooks.all.iter();
+        let has_hooks = hooks.any(|it| [StageKind::Pool, StageKind::Step].contains(&it.stage));
+        [
+            (has_hooks, "hooks around a pool or a step"),
+            (!self.probes.is_empty(), "--probes"),
+            (self.rhel.is_some(), "RHEL nodes"),
+            (self.vsphere_hardware.is_some(), "--vsphere-hardware"),
+            (
+                self.delete_blocking_pods.is_some(),
+                "--delete-blocking-pods",
+            ),
+        ]
+        .into_iter()
+        .find_map(|(applies, what)| applies.then_some(what))
     }
 
     /// What a pool's rollout is called, as in "the window to …".
@@ -337,6 +360,30 @@ mod tests {
         };
         assert_eq!(settings.inherit(&earlier), [InheritedOption::Prepull]);
         assert_eq!(settings, expected);
+    }
+
+    #[test]
+    fn what_follows_one_pool_rules_out_two_lanes() {
+        let hook = |stage| {
+            let work = json!({"action": {"command": {"program": "true"}},
+                "expect_seconds": 1, "timeout_seconds": 1});
+            let hook = json!({"name": "a", "point": "before", "stage": stage, "work": work});
+            json!({"extras": {"hooks": {"all": [hook]}}})
+        };
+        for (given, refused) in [
+            (json!({"prepull": true}), None),
+            (hook("window"), None),
+            (hook("pool"), Some("hooks around a pool or a step")),
+            (hook("step"), Some("hooks around a pool or a step")),
+            (
+                json!({"probes": {"prometheus": {"url": "https://a"}}}),
+                Some("--probes"),
+            ),
+            (json!({"rhel": {}}), Some("RHEL nodes")),
+        ] {
+            let settings: UpdateSettings = serde_json::from_value(given).unwrap();
+            assert_eq!(settings.needs_one_pool(), refused);
+        }
     }
 
     #[test]

@@ -129,6 +129,8 @@ pub(crate) struct PreflightOutcome {
     pub(super) asks_mirror: bool,
     /// Each pool's `maxUnavailable`, which the plan showed too. Empty in runs of earlier releases.
     pub(super) sizes: BTreeMap<PoolName, String>,
+    /// The infra and storage pools.
+    pub(super) side_pools: Vec<PoolName>,
     /// What the run asks again.
     pub(super) repeated: Box<Preflight>,
 }
@@ -148,6 +150,7 @@ pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<Pr
         shown: evidence.collect::<Vec<_>>().join("\n"),
         asks_mirror: by_digest || report.has_mirror_rules,
         sizes: report.max_unavailable,
+        side_pools: report.side_pools,
         repeated,
     })
 }

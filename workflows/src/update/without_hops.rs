@@ -1,12 +1,14 @@
 //! The procedure of an update whose control plane is at its target already.
 
+use windlass_activities::openshift::accounts::Opened;
 use windlass_activities::openshift::pool::ListPools;
 use windlass_activities::update::canary::{FindLeftWaves, WaveBaseline};
 use windlass_engine::WorkflowResult;
 
 use super::canary;
 use super::parts::Update;
-use super::pool_approval::Rollout;
+use super::pool_approval::{Rollout, groups};
+use super::rollout::run_group;
 use super::steps::{UpdateReport, soak_if_canary};
 use crate::patch::Patch;
 use crate::steps::health_checks::{Reboots, pause_health_checks};
@@ -29,6 +31,10 @@ impl Update<'_> {
         let left_waves = run.step(FindLeftWaves {}).await?;
         let mut formed = Vec::new();
         if let Some(changes) = route.changes.filter(|_| left_waves.is_empty()) {
+            if settings.chooses_nodes && settings.canary.is_some() {
+                // The change waits already, so anyone who unpauses a pool now reboots its nodes.
+                safeguards.accounts.begin(Opened::Nothing).await?;
+            }
             formed = changes.form_waves(run, settings).await?;
         }
         let waves = [left_waves.as_slice(), &formed].concat();
@@ -60,8 +66,10 @@ impl Update<'_> {
                 }
                 canary::take_over(run, &left_waves).await?;
             }
-            for (index, pool) in pools.iter().enumerate() {
-                let rollout = Rollout::approve(workers, pool, &pool.rolled_out, &waves).await?;
+            let lanes = workers.lanes(&pools, &waves);
+            let groups = groups(&pools, lanes.as_ref(), |pool| &pool.rolled_out);
+            for (index, group) in groups.into_iter().enumerate() {
+                let rollouts = Rollout::approve_group(workers, group, &waves).await?;
                 // Nothing changes until the first pool has its approval and its window.
                 if index == 0 {
                     if !settings.rounds {
@@ -69,7 +77,7 @@ impl Update<'_> {
                     }
                     canary::take_over(run, &left_waves).await?;
                 }
-                rollout.run_and_soak(&waves).await?;
+                run_group(rollouts, &waves).await?;
             }
             workers.unpause_held_pools(&pools, &waves).await?;
             self.clean_up_and_verify(Vec::new(), &pools, &waves).await

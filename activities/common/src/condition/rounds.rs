@@ -200,6 +200,19 @@ impl<'a> Round<'a> {
         down.iter().max().is_some_and(|it| *it < LOST) && overdue * 2 < self.usable_slots()
     }
 
+    /// Whether nodes of it have been down for too long to be merely slow.
+    pub fn has_late_reboots(&self) -> bool {
+        self.under_way.iter().any(|it| not_ready(it).is_some()) && !self.awaits_reboots()
+    }
+
+    /// The workers of other pools that are under way.
+    pub fn under_way_elsewhere(&self) -> Vec<&'a Node> {
+        let moving = self.snapshot.restless_nodes().filter(|node| {
+            moves(node) && !node.is_control_plane() && !never_returned(node, self.snapshot.now)
+        });
+        moving.filter(|it| !self.is_under_way(it.name())).collect()
+    }
+
     /// Whether every node has the pool's target. The status follows the last one by some seconds.
     pub fn is_done(&self) -> bool {
         self.waiting == 0

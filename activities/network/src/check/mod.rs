@@ -13,6 +13,8 @@ mod state;
 mod subnets;
 mod workloads;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use windlass_cluster::views::{NetworkOperator, View as _};
 use windlass_cluster::{Cluster, PoolName};
@@ -23,7 +25,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::max_unavailable::{PoolSizes, resized};
 use windlass_openshift::pool::PoolState;
 use windlass_openshift::preflight::table::{self, families};
-use windlass_openshift::preflight::{Check, CheckFamily, CheckIds, PlanFindings, shared};
+use windlass_openshift::preflight::{Check, CheckFamily, CheckIds, Headroom, PlanFindings, shared};
 use windlass_openshift::registry::READ_RULES;
 
 use crate::NetworkPlugin;
@@ -146,6 +148,9 @@ pub struct MigrationReport {
     /// How much of a window the rollouts reserve, if none is long enough for them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reserve_seconds: Option<u64>,
+    /// For a run with windows: what a plan may propose, by pool.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headroom: BTreeMap<String, Headroom>,
 }
 
 impl MigrationReport {
@@ -158,6 +163,7 @@ impl MigrationReport {
         let mut findings =
             NETWORK_CHECKS.findings(&self.blockers, &self.check_ids, &self.warnings, &passed);
         findings.checks.extend(self.checks.iter().cloned());
+        findings.headroom.clone_from(&self.headroom);
         findings
     }
 }
@@ -220,11 +226,13 @@ impl ClusterActivity for CheckMigration {
         Box::pin(facts.read_optional(cx.world(), self.from)).await?;
         // A rollback, or the rest of a migration, may be what brings the cluster back.
         let is_repair = self.adopt || self.to == NetworkPlugin::OpenShiftSdn;
+        let found = shared::before_reboots(&cx, &self.max_unavailable, is_repair).await?;
         let mut report = MigrationReport {
-            checks: shared::before_reboots(&cx, &self.max_unavailable, is_repair).await?,
+            checks: found.checks,
             ..self.judge(&facts)
         };
         if let Some(schedule) = &self.schedule {
+            report.headroom = found.headroom;
             let fit = schedule.fit(&report.pools, self.stretch(&report, schedule), cx.now());
             report.checks.push(fit.check);
             report.reserve_seconds = fit.reserve.map(|it| it.as_secs());
@@ -352,6 +360,7 @@ impl CheckMigration {
                 .collect(),
             warnings: [found.both.warnings, chosen.warnings].concat(),
             checks: Vec::new(),
+            headroom: BTreeMap::new(),
             pools: resized(&self.max_unavailable, pools),
             old_namespace: facts
                 .namespace

@@ -127,8 +127,8 @@ impl AcceptChecks for PlanFindings {
                 .map(|check| with_acceptance(check, accepted))
                 .collect(),
             drains: self.drains.clone(),
-            at_once: self.at_once.clone(),
-            vital_pools: self.vital_pools.clone(),
+            headroom: self.headroom.clone(),
+            side_pools: self.side_pools.clone(),
             max_unavailable: std::collections::BTreeMap::new(),
             has_mirror_rules: false,
         }

@@ -2,16 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use windlass_cluster::views::{MachineConfigPool, Pod, View as _};
+use windlass_cluster::views::View as _;
 use windlass_common::check::{BlockingFinding, FindingKey};
-use windlass_common::drain::{BlockCause, Blocker, BudgetIndex, SchedulingFailure};
+use windlass_common::drain::{BlockCause, Blocker};
 
-use super::{CheckFindings, CheckOutcome, Facts, Preflight, named};
+use super::{CheckFindings, CheckOutcome, Facts, Preflight, headroom, named};
 use crate::preflight::deletions::Deletions;
 use crate::preflight::drains::{DrainPredictor, machine_of};
 
-/// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others.
-pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
+/// With a pool's `maxUnavailable` largest nodes down, their pods fit on the others. With
+/// `--side-by-side`, those of any one side pool are down too.
+pub(super) fn capacity(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let look = DrainPredictor::at(facts);
     for pool in &facts.pools {
@@ -21,25 +22,32 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
             continue;
         }
         let away = pool.at_once(members);
-        let crowded: Vec<String> = look
-            .homeless(&nodes, away)
-            .into_iter()
-            .filter(|(_, lack)| *lack == SchedulingFailure::Room)
-            .map(|(pod, _)| format!("{}/{}", pod.namespace_name(), pod.name()))
-            .collect();
-        if !crowded.is_empty() {
-            let count = crowded.len();
-            let names = named(&crowded);
-            let name = pool.name();
-            found.warn([format!(
-                "pool {name}: with {away} of {members} nodes down, these pods have no room on the \
-                 others ({count}): {names}"
-            )]);
+        let own = look.fullest(&nodes, away);
+        let mut cases = vec![(String::new(), own.clone())];
+        if plan.side_by_side && !pool.is_required_for_upgrade() {
+            let beside = headroom::down_beside(facts, &look, pool).into_iter();
+            cases.extend(beside.map(|(side, nodes)| {
+                let also = format!(", and {} of pool {side}", nodes.len());
+                (also, [own.clone(), nodes].concat())
+            }));
         }
-        found.fine(format!(
-            "pool {}: with {away} of {members} nodes down, all pods that can move have room",
-            pool.name()
-        ));
+        for (also, gone) in cases {
+            let down = format!(
+                "pool {}: with {away} of {members} nodes down{also}",
+                pool.name()
+            );
+            let crowded = look.crowded_out(&gone).into_iter();
+            let crowded = crowded.map(|pod| format!("{}/{}", pod.namespace_name(), pod.name()));
+            let crowded: Vec<String> = crowded.collect();
+            if !crowded.is_empty() {
+                let (count, names) = (crowded.len(), named(&crowded));
+                found.warn([format!(
+                    "{down}, these pods have no room on the others ({count}): {names}"
+                )]);
+                break;
+            }
+            found.fine(format!("{down}, all pods that can move have room"));
+        }
     }
     if found.fine.is_empty() {
         found.fine("no node is drained: its pods are down while it reboots");
@@ -47,69 +55,6 @@ pub(super) fn capacity(facts: &Facts, _: &Preflight) -> CheckOutcome {
     found.conclude(
         "lower the pool's maxUnavailable, add nodes, or scale workloads down during the update",
     )
-}
-
-/// For a run with windows, the highest `maxUnavailable` of each pool that it pauses.
-pub(super) fn allowed_at_once(facts: &Facts, plan: &Preflight) -> BTreeMap<String, u32> {
-    let is_paused = |pool: &&MachineConfigPool| !pool.is_required_for_upgrade();
-    let pools = facts.pools.iter().filter(is_paused);
-    let allowed = pools.filter(|_| plan.window_seconds.is_some()).map(|pool| {
-        let values: Vec<usize> = (1..=allowed_by_budgets(facts, pool)).collect();
-        let look = DrainPredictor::at(facts);
-        let nodes = facts.members(pool);
-        let fitting = values.partition_point(|away| {
-            let lacking = look.homeless(&nodes, *away);
-            !(lacking.iter()).any(|(_, lack)| *lack == SchedulingFailure::Room)
-        });
-        let allowed = u32::try_from(fitting.max(1)).unwrap_or(u32::MAX);
-        (pool.name().to_owned(), allowed)
-    });
-    allowed.collect()
-}
-
-/// Goes by names: of pods and their namespaces, of pools, and of a node's labels, such as its role.
-pub(super) fn vital_pools(facts: &Facts, plan: &Preflight) -> Vec<String> {
-    let is_vital = |pod: &&Pod| {
-        let mut starts = ["rook-ceph-osd-", "rook-ceph-mon-", "portworx-", "longhorn-"].iter();
-        pod.namespace_name() == "openshift-ingress" || starts.any(|it| pod.name().starts_with(it))
-    };
-    let pods = facts
-        .pods
-        .iter()
-        .filter(is_vital)
-        .filter(|it| !it.has_ended());
-    let hosts: BTreeSet<&str> = pods.filter_map(|it| it.spec.node_name.as_deref()).collect();
-    let pools = facts.pools.iter().filter(|pool| {
-        plan.window_seconds.is_some()
-            && facts.members(pool).iter().any(|node| {
-                let mut labels = node.metadata.labels.iter().flatten();
-                hosts.contains(node.name())
-                    || pool.name().contains("storage")
-                    || labels.any(|(key, _)| key.ends_with("storage"))
-            })
-    });
-    pools.map(|pool| pool.name().to_owned()).collect()
-}
-
-/// The most nodes that hold, on average, no more of any PDB's pods than it lets go at once. With
-/// more, the drains only queue up. At most half the pool.
-fn allowed_by_budgets(facts: &Facts, pool: &MachineConfigPool) -> usize {
-    let members = facts.members(pool);
-    let members: BTreeSet<&str> = members.iter().map(|node| node.name()).collect();
-    let index = BudgetIndex::new(&facts.budgets, &facts.pods);
-    let mut held = BTreeMap::new();
-    for pod in facts.pods.iter().filter(|pod| pod.must_be_evicted()) {
-        if (pod.spec.node_name.as_deref()).is_some_and(|node| members.contains(node)) {
-            for budget in index.on(pod) {
-                let lets_go = usize::try_from(budget.status.disruptions_allowed).unwrap_or(0);
-                let key = (budget.namespace_name(), budget.name());
-                held.entry(key).or_insert((lets_go.max(1), 0)).1 += 1;
-            }
-        }
-    }
-    let limits = held.into_values();
-    let limits = limits.map(|(lets_go, pods)| lets_go * members.len() / pods);
-    limits.fold(members.len() / 2, usize::min)
 }
 
 /// Names the virtual machine or the PDB, which outlive their pods.

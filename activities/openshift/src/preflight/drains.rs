@@ -96,27 +96,25 @@ impl<'a> DrainPredictor<'a> {
         })
     }
 
-    /// Pods that are unschedulable when this many of a pool's largest nodes are down.
-    pub(super) fn homeless(
-        &self,
-        members: &[&Node],
-        away: usize,
-    ) -> Vec<(&'a Pod, SchedulingFailure)> {
-        let mut by_load: Vec<(i128, &str)> = members
-            .iter()
-            .map(|node| (load(self.on(node)), node.name()))
-            .collect();
+    /// So many of these nodes, those with the most load first.
+    pub(super) fn fullest<'n>(&self, nodes: &[&'n Node], count: usize) -> Vec<&'n str> {
+        let by_load = nodes.iter().map(|&node| (load(self.on(node)), node.name()));
+        let mut by_load: Vec<(i128, &str)> = by_load.collect();
         by_load.sort_by(|a, b| b.cmp(a));
-        let gone: BTreeSet<&str> = by_load
-            .into_iter()
-            .take(away)
-            .map(|(_, name)| name)
-            .collect();
+        by_load.truncate(count);
+        by_load.into_iter().map(|(_, name)| name).collect()
+    }
+
+    /// The pods that find no room when these nodes are down.
+    pub(super) fn crowded_out(&self, gone: &[&str]) -> Vec<&'a Pod> {
+        let gone: BTreeSet<&str> = gone.iter().copied().collect();
         let pods: Vec<&Pod> = gone
             .iter()
             .flat_map(|name| self.by_node.get(name).into_iter().flatten().copied())
             .collect();
-        self.places().lacking(&gone, &pods)
+        let mut lacking = self.places().lacking(&gone, &pods);
+        lacking.retain(|(_, lack)| *lack == SchedulingFailure::Room);
+        lacking.into_iter().map(|(pod, _)| pod).collect()
     }
 
     fn on(&self, node: &Node) -> &[&'a Pod] {

@@ -69,6 +69,9 @@ pub struct Preflight {
     /// The pools' `maxUnavailable` during the run, where it differs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub max_unavailable: BTreeMap<PoolName, String>,
+    /// Whether nodes of a side pool are down together with those of another pool.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub side_by_side: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete_blocking_pods: Option<PodDeletion>,
     /// Whether the run only rolls the changes that wait in paused pools.
@@ -106,6 +109,7 @@ impl Preflight {
             updates_operators: false,
             updates_rhel: false,
             max_unavailable: BTreeMap::new(),
+            side_by_side: false,
             delete_blocking_pods: None,
             rolls_changes: false,
         }

@@ -7,6 +7,7 @@ mod deletions;
 pub mod drains;
 pub mod facts;
 mod family;
+mod headroom;
 mod health;
 mod input;
 mod nodes;
@@ -43,11 +44,12 @@ use report::{CheckOutcome, named};
 pub use row::{CheckRow, CheckScope, Repetition};
 pub use table::CHECKS;
 pub use windlass_common::check::{AcceptedCheck, Check, CheckVerdict};
-pub use windlass_common::findings::PlanFindings;
+pub use windlass_common::findings::{Headroom, PlanFindings};
 
 use std::sync::Arc;
 
 use windlass_cluster::Cluster;
+use windlass_cluster::views::View as _;
 use windlass_common::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use windlass_common::drain::PodDeletion;
 use windlass_common::lasting::LastingWrite;
@@ -78,8 +80,8 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
     PreflightReport {
         checks: checks.collect(),
         drains: Deletions::new(facts, plan).predict(),
-        at_once: capacity::allowed_at_once(facts, plan),
-        vital_pools: capacity::vital_pools(facts, plan),
+        headroom: (plan.window_seconds.map(|_| headroom::of_pools(facts))).unwrap_or_default(),
+        side_pools: (headroom::side_pools(facts).map(|pool| pool.name().into())).collect(),
         max_unavailable: (facts.pools.iter().map(PoolState::of))
             .map(|pool| (pool.name, pool.max_unavailable))
             .collect(),
@@ -171,8 +173,8 @@ impl ClusterActivity for Preflight {
     const DISPLAY_FIELDS: &'static [&'static str] = &["blackout"];
     const PLANNING: Planning<Self> = Planning::Check(|report: &mut PreflightReport| PlanFindings {
         drains: std::mem::take(&mut report.drains),
-        at_once: std::mem::take(&mut report.at_once),
-        vital_pools: std::mem::take(&mut report.vital_pools),
+        headroom: std::mem::take(&mut report.headroom),
+        side_pools: report.side_pools.clone(),
         ..PlanFindings::of(std::mem::take(&mut report.checks))
     });
     type Output = PreflightReport;

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use windlass_cluster::views::Pod;
 use windlass_common::check::{AcceptedFindings, BlockingFinding, Check, CheckVerdict, FindingKey};
 use windlass_common::drain::PredictedDrain;
+use windlass_common::findings::Headroom;
 use windlass_common::text::list;
 use windlass_engine::ActivityError;
 
@@ -16,12 +17,12 @@ pub struct PreflightReport {
     /// How each node will drain, by name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<PredictedDrain>,
-    /// For a run with windows: how many nodes of each pool capacity and PDBs allow to be down.
+    /// For a run with windows: what a plan may propose, by pool.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
-    pub at_once: std::collections::BTreeMap<String, u32>,
-    /// For a run with windows: the pools with routers or storage.
+    pub headroom: std::collections::BTreeMap<String, Headroom>,
+    /// The infra and storage pools, which `--side-by-side` rolls beside the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub vital_pools: Vec<String>,
+    pub side_pools: Vec<windlass_cluster::PoolName>,
     /// That of each pool, with the run's options. No rollout exceeds it without a new approval.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub max_unavailable: std::collections::BTreeMap<windlass_cluster::PoolName, String>,

@@ -11,8 +11,8 @@ use windlass_engine::{ActivityContext, ActivityError};
 use super::row::listings;
 use super::steps::{StepScope, recheck_rows};
 use super::{
-    Check, CheckRow, CheckScope, CheckVerdict, Facts, OptionalRead, Preflight, quorum, table,
-    webhooks,
+    Check, CheckRow, CheckScope, CheckVerdict, Facts, OptionalRead, PlanFindings, Preflight,
+    headroom, quorum, table, webhooks,
 };
 use crate::max_unavailable::{PoolSizes, resize};
 use crate::recheck::RecheckFindings;
@@ -47,12 +47,12 @@ fn plan_through(facts: &Facts, hops: &[Minor]) -> Preflight {
 }
 
 /// For a run that has every node drained and rebooted, and gives the pools these `sizes` first.
-/// Nothing blocks one that `is_repair`.
+/// Nothing blocks one that `is_repair`. The findings have the checks and the headroom.
 pub async fn before_reboots(
     cx: &ActivityContext<Cluster>,
     sizes: &PoolSizes,
     is_repair: bool,
-) -> Result<Vec<Check>, ActivityError> {
+) -> Result<PlanFindings, ActivityError> {
     let lists = listings(table::of_scopes(BEFORE_REBOOTS), false);
     let mut facts = Box::pin(Facts::read_for_reboots(cx, lists, false)).await?;
     resize(sizes, &mut facts.pools);
@@ -62,7 +62,10 @@ pub async fn before_reboots(
             check.verdict = check.verdict.min(CheckVerdict::Warn);
         }
     }
-    Ok(checks)
+    Ok(PlanFindings {
+        headroom: headroom::of_pools(&facts),
+        ..PlanFindings::of(checks)
+    })
 }
 
 /// The same in an open run, for a step that `drains` all nodes or none.

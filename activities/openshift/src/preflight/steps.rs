@@ -116,7 +116,7 @@ impl Preflight {
         self.judge_steps_draining(facts, steps, &[], accepted)
     }
 
-    /// Like [`Self::judge_steps`], if the next step is neither a hop nor a pool, and `drains` nodes.
+    /// Like [`Self::judge_steps`], if the next step also `drains` these nodes.
     pub fn judge_steps_draining(
         &self,
         mut facts: Facts,

@@ -13,6 +13,7 @@ use super::*;
 mod acceptance;
 mod catalogue;
 mod catalogue_rest;
+mod headroom;
 mod manual;
 mod objections;
 mod reading;

@@ -2,7 +2,7 @@
 //!
 //! The API server protects a workload that has a PDB. For the others, there is one rule: *pass over
 //! a node if such a workload has a pod elsewhere, but no ready pod outside this node and those under
-//! way.* If only such nodes are left, and none is under way, the first of these applies:
+//! way,* in any pool. If only such nodes are left, and none is under way, the first of these applies:
 //!
 //! 1. A node goes whose workloads have long lacked their other pods, and not through the run.
 //! 2. The run waits for other pods that are young, for 25 minutes at most.
@@ -85,8 +85,17 @@ impl Replica {
 /// A workload that would have no ready pod during a node's drain.
 struct Stake {
     workload: WorkloadName,
-    /// Whether another of its pods may soon be ready.
-    may_recover: bool,
+    others: OtherPods,
+}
+
+/// What may become of the other pods of such a workload.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OtherPods {
+    /// One is on a node of another pool that is under way.
+    Moving,
+    /// One may soon be ready.
+    MayRecover,
+    Failed,
 }
 
 pub(super) struct Chooser<'a> {
@@ -97,6 +106,8 @@ pub(super) struct Chooser<'a> {
     waiting: Vec<&'a Node>,
     /// The nodes under way, with those that it has chosen.
     busy: Vec<&'a Node>,
+    /// The nodes under way in other pools.
+    busy_elsewhere: Vec<&'a Node>,
     has_chosen: bool,
     passed_over: BTreeMap<&'a str, Vec<Stake>>,
     /// Whether it still waits for young pods.
@@ -122,6 +133,7 @@ impl<'a> Chooser<'a> {
             free_slots: round.free_slots(),
             waiting: round.choosable(),
             busy: round.under_way.clone(),
+            busy_elsewhere: round.under_way_elsewhere(),
             has_chosen: false,
             passed_over: BTreeMap::new(),
             is_patient: now.since(idle_since) < OUTWAITS_WATCH,
@@ -166,7 +178,11 @@ impl<'a> Chooser<'a> {
     }
 
     fn among_passed_over(&mut self) -> Choice<'a> {
-        let is_awaited = |it: &Stake| !self.busy.is_empty() || it.may_recover && self.is_patient;
+        let is_awaited = |it: &Stake| {
+            !self.busy.is_empty()
+                || it.others == OtherPods::Moving
+                || it.others == OtherPods::MayRecover && self.is_patient
+        };
         let is_guarded = |it: &Stake| self.guarded.contains(&it.workload.id);
         let may_go = |node: &&Node| {
             let stakes = self.passed_over.get(node.name());
@@ -193,7 +209,7 @@ impl<'a> Chooser<'a> {
 
     /// For a node that it can't judge.
     fn take_alone(&mut self, node: &'a Node, why: &str) -> Choice<'a> {
-        if !self.busy.is_empty() {
+        if !self.busy.is_empty() || !self.busy_elsewhere.is_empty() {
             return self.wait(format!("updates one node at a time, because {why}"));
         }
         if self.guarded.is_empty() {
@@ -238,7 +254,7 @@ impl<'a> Chooser<'a> {
                 cluster.each(&beside, &mut keep).await?;
                 self.replicas.insert(workload.namespace.clone(), all);
             }
-            let Some(may_recover) = self.lacks_other_pod(&own, &workload.namespace) else {
+            let Some(others) = self.lacks_other_pod(&own, &workload.namespace) else {
                 continue;
             };
             self.lists += 1;
@@ -247,19 +263,16 @@ impl<'a> Chooser<'a> {
                 .iter()
                 .any(|it| it.covers(pod.metadata.labels.as_ref()))
             {
-                stakes.push(Stake {
-                    workload,
-                    may_recover,
-                });
+                stakes.push(Stake { workload, others });
             }
         }
         Ok(stakes)
     }
 
-    /// `None` if the pod's workload has no pod elsewhere, or a ready one that stays. Otherwise it says
-    /// whether one may soon be ready.
-    fn lacks_other_pod(&self, own: &Replica, namespace: &str) -> Option<bool> {
-        let is_busy = |it: &Replica| self.busy.iter().any(|node| node.name() == it.node);
+    /// `None` if the pod's workload has no pod elsewhere, or a ready one that stays.
+    fn lacks_other_pod(&self, own: &Replica, namespace: &str) -> Option<OtherPods> {
+        let is_on = |nodes: &[&Node], it: &Replica| nodes.iter().any(|node| node.name() == it.node);
+        let is_busy = |it: &Replica| is_on(&self.busy, it) || is_on(&self.busy_elsewhere, it);
         let others = self.replicas.get(namespace)?.iter().filter(|it| {
             // A StatefulSet replaces an evicted pod only once that is gone.
             let counts = it.health != Health::Leaving || is_busy(it);
@@ -267,8 +280,15 @@ impl<'a> Chooser<'a> {
         });
         let others: Vec<&Replica> = others.collect();
         let stays_up = (others.iter()).any(|it| it.health == Health::Ready && !is_busy(it));
-        (!others.is_empty() && !stays_up)
-            .then(|| others.iter().any(|it| it.health != Health::Failed))
+        if others.is_empty() || stays_up {
+            None
+        } else if others.iter().any(|it| is_on(&self.busy_elsewhere, it)) {
+            Some(OtherPods::Moving)
+        } else if others.iter().any(|it| it.health != Health::Failed) {
+            Some(OtherPods::MayRecover)
+        } else {
+            Some(OtherPods::Failed)
+        }
     }
 }
 

@@ -1,4 +1,8 @@
 //! Follows the nodes of a round, until the pool has room for the next one.
+//!
+//! When two pools roll side by side, one wait follows both, and returns the one that can go on.
+//! Neither holds the other back: not by its nodes that are down, their echo in the operators, or its
+//! drains that stand still.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -50,6 +54,24 @@ pub struct AwaitRound {
     /// Nothing reads it, but replay compares it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_guarded: bool,
+    /// Whether further pools roll in the same windows. A pool in which no node waits then has room
+    /// only once its nodes are back, and the cluster is healthy enough for the next pool.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_lane: bool,
+    /// The last look at the pool in the other lane.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub beside: Option<Box<PoolProgress>>,
+}
+
+/// One pool of a wait, and what the wait has learned about it.
+struct FollowedPool {
+    /// Its `seen` is this pool, and its `beside` the other.
+    wait: AwaitRound,
+    image: PoolImage,
+    /// Set after a round that has passed over nodes.
+    passed_since: Option<Timestamp>,
+    /// A reason that holds its next round until its time.
+    delay: Option<(Timestamp, Reason)>,
 }
 
 /// The drains that stood still when they were last inspected.
@@ -62,6 +84,8 @@ pub enum RoundGoal {
     Room,
     /// Every node is back, or lost.
     Rest,
+    /// The image for the pool's target is built, or the pool has another target.
+    Image,
 }
 
 impl ClusterActivity for AwaitRound {
@@ -77,9 +101,14 @@ impl ClusterActivity for AwaitRound {
 
     fn summary(&self) -> String {
         let pool = &self.seen.pool;
-        match self.goal {
-            RoundGoal::Room => format!("follow the nodes of pool {pool}, round by round"),
-            RoundGoal::Rest => format!("wait until no node of pool {pool} is under way"),
+        match (self.goal, &self.beside) {
+            (RoundGoal::Room, None) => format!("follow the nodes of pool {pool}, round by round"),
+            (RoundGoal::Room, Some(other)) => format!(
+                "follow the nodes of pools {pool} and {}, round by round",
+                other.pool
+            ),
+            (RoundGoal::Rest, _) => format!("wait until no node of pool {pool} is under way"),
+            (RoundGoal::Image, _) => format!("wait until the image of pool {pool} is built"),
         }
     }
 
@@ -96,7 +125,7 @@ impl ClusterActivity for AwaitRound {
         let rollout = plan.pools.iter().find(|(name, _)| *name == self.seen.pool);
         match self.goal {
             RoundGoal::Room => rollout.map_or(plan.node, |(_, rollout)| *rollout),
-            RoundGoal::Rest => Spread {
+            RoundGoal::Rest | RoundGoal::Image => Spread {
                 p50_seconds: 0,
                 ..plan.node
             },
@@ -108,47 +137,34 @@ impl ClusterActivity for AwaitRound {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PoolProgress, ActivityError> {
-        let PoolProgress { pool, target, .. } = &self.seen;
+        if self.goal == RoundGoal::Image {
+            return self.await_built(&cx).await;
+        }
         let mut blocked = HeldDrains::new();
-        let mut passed_since = self.seen.passed_over.as_ref().map(|it| it.since);
-        let mut delay = None;
+        let mut pools = self.followed_pools();
         loop {
-            let image = read_image(cx.world(), pool, target).await?;
-            let mut seen = self.follow(&cx, &image, &blocked, delay.take()).await?;
+            for FollowedPool { wait, image, .. } in &mut pools {
+                *image = read_image(cx.world(), &wait.seen.pool, &wait.seen.target).await?;
+            }
+            let (index, mut seen) = self.follow(&cx, &pools, &blocked).await?;
+            let pool = &mut pools[index];
+            pool.delay = None;
             let starts_next = self.goal == RoundGoal::Room
-                && seen.waiting > 0
-                && seen.target == *target
+                && (seen.waiting > 0 || self.is_in_lane)
+                && seen.target == pool.wait.seen.target
                 && seen.stalled.is_none()
                 && !seen.is_held
                 && !self.is_over(&cx);
             if !starts_next {
                 return Ok(seen);
             }
-            if image == PoolImage::Pending {
-                await_image(&cx, pool, target, self.until).await?;
-                continue;
+            if pool.image == PoolImage::Pending {
+                // A build takes long, and the health checks must work meanwhile.
+                seen.is_held = true;
+                return Ok(seen);
             }
-            let mut snapshot = cx.world().snapshots().borrow().clone();
-            blocked = blocked_now(cx.world(), &snapshot.draining_since, cx.now()).await?;
-            snapshot.now = cx.world().time();
-            let round = self.seen.round(&snapshot, &image)?;
-            if !self.may_start_beside(&round, &snapshot, &mut blocked) {
+            if seen.waiting > 0 && !pool.has_next_node(&cx, &mut seen, &mut blocked).await? {
                 continue;
-            }
-            // Only after a round has passed over nodes, so that the pods are seldom read twice.
-            if let Some(since) = &mut passed_since {
-                if !seen.under_way.is_empty() {
-                    *since = snapshot.now;
-                }
-                let mut chooser = Chooser::new(&round, snapshot.now, *since, BTreeSet::new());
-                if let Choice::Wait(reason) = chooser.next(cx.world()).await {
-                    delay = Some((cx.now().plus(BETWEEN_CHOICES), reason));
-                    continue;
-                }
-                seen.passed_over = Some(PassedOver {
-                    since: *since,
-                    last_pods: BTreeSet::new(),
-                });
             }
             crate::workloads::await_first_look(&cx).await;
             seen.is_held = !judge_storage(cx.world(), &self.accepted).await?.is_met();
@@ -157,7 +173,98 @@ impl ClusterActivity for AwaitRound {
     }
 }
 
+impl FollowedPool {
+    /// For a pool with free slots. It notes in `seen` if nodes are still being passed over.
+    async fn has_next_node(
+        &mut self,
+        cx: &ActivityContext<Cluster>,
+        seen: &mut PoolProgress,
+        blocked: &mut HeldDrains,
+    ) -> Result<bool, ActivityError> {
+        let mut snapshot = cx.world().snapshots().borrow().clone();
+        *blocked = blocked_now(cx.world(), &snapshot.draining_since, cx.now()).await?;
+        snapshot.now = cx.world().time();
+        let round = self.wait.seen.round(&snapshot, &self.image)?;
+        if !self.wait.may_start_beside(&round, &snapshot, blocked) {
+            return Ok(false);
+        }
+        // Only after a round has passed over nodes, so that the pods are seldom read twice.
+        if let Some(since) = &mut self.passed_since {
+            if !seen.under_way.is_empty() {
+                *since = snapshot.now;
+            }
+            let mut chooser = Chooser::new(&round, snapshot.now, *since, BTreeSet::new());
+            if let Choice::Wait(reason) = chooser.next(cx.world()).await {
+                self.delay = Some((cx.now().plus(BETWEEN_CHOICES), reason));
+                return Ok(false);
+            }
+            seen.passed_over = Some(PassedOver {
+                since: *since,
+                last_pods: BTreeSet::new(),
+            });
+        }
+        Ok(true)
+    }
+
+    /// What keeps it from the goal, and whether only a change from outside can end that.
+    fn objections(
+        &self,
+        snapshot: &Snapshot,
+        blocked: &HeldDrains,
+        now: Timestamp,
+    ) -> (Vec<Reason>, bool) {
+        // The caller fails for a pool that is gone.
+        let Ok(round) = self.wait.seen.round(snapshot, &self.image) else {
+            return (Vec::new(), false);
+        };
+        let mut objections = self.wait.objections(&round, snapshot, blocked);
+        if let Some((until, reason)) = &self.delay
+            && objections.is_empty()
+            && now < *until
+        {
+            objections = [vec![reason.clone()], round.progress()].concat();
+        }
+        let stands_still = round.under_way.is_empty() && !rolls_by_hand(round.pool);
+        (objections, stands_still)
+    }
+}
+
 impl AwaitRound {
+    /// The pool beside comes first, since it has fewer slots to keep busy.
+    fn followed_pools(&self) -> Vec<FollowedPool> {
+        let swapped = self.beside.as_ref().map(|other| Self {
+            seen: other.as_ref().clone(),
+            beside: Some(Box::new(self.seen.clone())),
+            ..self.clone()
+        });
+        let follow = |wait: Self| FollowedPool {
+            image: PoolImage::Release,
+            passed_since: wait.seen.passed_over.as_ref().map(|it| it.since),
+            delay: None,
+            wait,
+        };
+        swapped
+            .into_iter()
+            .chain([self.clone()])
+            .map(follow)
+            .collect()
+    }
+
+    fn round_beside<'a>(&self, snapshot: &'a Snapshot) -> Option<Round<'a>> {
+        let pool = snapshot.pool(&self.beside.as_ref()?.pool)?;
+        Some(Round::toward(snapshot, pool, None))
+    }
+
+    async fn await_built(
+        &self,
+        cx: &ActivityContext<Cluster>,
+    ) -> Result<PoolProgress, ActivityError> {
+        await_image(cx, &self.seen.pool, &self.seen.target).await?;
+        let snapshot = (self.seen.when(cx, &self.accepted, |_, _| Vec::new())).await?;
+        let image = self.seen.read_image(cx.world(), &snapshot).await?;
+        self.seen.next(&snapshot, &image)
+    }
+
     fn is_over(&self, cx: &ActivityContext<Cluster>) -> bool {
         self.until.is_some_and(|until| cx.now() >= until)
     }
@@ -173,30 +280,34 @@ impl AwaitRound {
         snapshot: &Snapshot,
         blocked: &mut HeldDrains,
     ) -> bool {
-        let old = round.blocked_drains();
+        let beside = self.round_beside(snapshot).map(|it| it.blocked_drains());
+        let old = [round.blocked_drains(), beside.unwrap_or_default()].concat();
         for node in old.iter().filter_map(|it| it.concern.drained()) {
             blocked.entry(node.clone()).or_insert(DrainHold::Lasting);
         }
         self.tolerates(round, snapshot, blocked)
     }
 
-    /// A drain counts until it has ended, or moves again.
+    /// A drain counts until it has ended, or moves again. One in the other lane does not count.
     fn tolerates(&self, round: &Round<'_>, snapshot: &Snapshot, blocked: &HeldDrains) -> bool {
+        let beside = self.round_beside(snapshot);
         let standing = blocked.iter().filter(|(node, _)| {
-            snapshot.draining_since.contains_key(node.as_str()) && !drain_moves(node, snapshot.now)
+            snapshot.draining_since.contains_key(node.as_str())
+                && !drain_moves(node, snapshot.now)
+                && !beside.iter().any(|it| it.is_under_way(node.as_str()))
         });
         let holds: Vec<DrainHold> = standing.map(|(_, hold)| *hold).collect();
         round.tolerates(&holds, self.refill(snapshot))
     }
 
-    /// `delay` is a reason that holds the next round until its time.
+    /// Returns the first of the `pools` that reaches the goal, with its index. If the wait ends
+    /// otherwise, that is the last one.
     async fn follow(
         &self,
         cx: &ActivityContext<Cluster>,
-        image: &PoolImage,
+        pools: &[FollowedPool],
         blocked: &HeldDrains,
-        delay: Option<(Timestamp, Reason)>,
-    ) -> Result<PoolProgress, ActivityError> {
+    ) -> Result<(usize, PoolProgress), ActivityError> {
         // The watch of nodes may be behind that of pools, and must not hide a late choice.
         let mut chosen: Vec<Node> = Vec::new();
         if self.goal == RoundGoal::Rest {
@@ -205,7 +316,9 @@ impl AwaitRound {
         }
         let mut rhel_node = None;
         let mut hold = HoldTimer::default();
-        let seen = self.seen.when(cx, &self.accepted, |pool, snapshot| {
+        let mut first = pools.len() - 1;
+        let seen = self.seen.when(cx, &self.accepted, |_, snapshot| {
+            first = pools.len() - 1;
             rhel_node = stalled(snapshot, &self.seen.pool, self.stall_seconds);
             let is_behind = |node: &&Node| {
                 let watched = snapshot.nodes.get(node.name());
@@ -221,18 +334,18 @@ impl AwaitRound {
             } else if self.is_over(cx) || rhel_node.is_some() {
                 Vec::new()
             } else {
-                let round = Round::toward(snapshot, pool, Some(image));
-                let mut objections = self.objections(&round, snapshot, blocked);
-                if let Some((until, reason)) = &delay
-                    && objections.is_empty()
-                    && cx.now() < *until
-                {
-                    objections = [vec![reason.clone()], round.progress()].concat();
+                let mut objections: Vec<Reason> = Vec::new();
+                let mut stands_still = self.goal == RoundGoal::Room;
+                for (index, pool) in pools.iter().enumerate() {
+                    let (mut own, is_still) = pool.objections(snapshot, blocked, cx.now());
+                    if own.is_empty() {
+                        (first, objections, stands_still) = (index, own, false);
+                        break;
+                    }
+                    own.retain(|it| !objections.contains(it));
+                    objections.extend(own);
+                    stands_still &= is_still;
                 }
-                let stands_still = self.goal == RoundGoal::Room
-                    && !objections.is_empty()
-                    && round.under_way.is_empty()
-                    && !rolls_by_hand(round.pool);
                 hold.note(stands_still, cx.now());
                 if hold.is_held() {
                     Vec::new()
@@ -241,7 +354,9 @@ impl AwaitRound {
                 }
             }
         });
-        let mut seen = self.seen.next(&seen.await?, image)?;
+        let snapshot = seen.await?;
+        let FollowedPool { wait, image, .. } = &pools[first];
+        let mut seen = wait.seen.next(&snapshot, image)?;
         seen.stalled = rhel_node;
         seen.is_held = hold.is_held();
         if self.goal == RoundGoal::Rest && !seen.under_way.is_empty() {
@@ -250,30 +365,34 @@ impl AwaitRound {
             nodes.retain(moves);
             (seen.under_way).retain(|name, _| nodes.iter().any(|it| it.name() == name.as_str()));
         }
-        Ok(seen)
+        Ok((first, seen))
     }
 
     /// What stands against the next round, apart from the nodes of the last ones and their echoes.
-    fn troubles(&self, round: &Round<'_>, snapshot: &Snapshot) -> Vec<Reason> {
+    fn troubles<'a>(&self, round: &Round<'a>, snapshot: &'a Snapshot) -> Vec<Reason> {
         let next = NextStep::Pool {
             pool: self.seen.pool.clone(),
             max_unavailable: None,
         };
+        let beside = self.round_beside(snapshot);
+        let lanes = || std::iter::once(round).chain(&beside);
         let is_own = |reason: &Reason| {
             let node = SubjectKind::Node.name_in(&reason.subject);
-            node.is_some_and(|name| round.is_under_way(name))
+            node.is_some_and(|name| lanes().any(|it| it.is_under_way(name)))
         };
-        let expects_echoes = self.refill(snapshot) != Refill::Closing && round.awaits_reboots();
+        let expects_echoes = !lanes().any(Round::has_late_reboots)
+            && (self.refill(snapshot) != Refill::Closing && round.awaits_reboots()
+                || beside.iter().any(Round::awaits_reboots));
         let found = findings(snapshot, &[], &next, &self.accepted).into_iter();
         let found = found.filter(|it| !(expects_echoes && it.may_echo_dead_node()));
         let reasons = found.filter_map(HealthFinding::objection);
         reasons.filter(|reason| !is_own(reason)).collect()
     }
 
-    fn objections(
+    fn objections<'a>(
         &self,
-        round: &Round<'_>,
-        snapshot: &Snapshot,
+        round: &Round<'a>,
+        snapshot: &'a Snapshot,
         blocked: &HeldDrains,
     ) -> Vec<Reason> {
         let pool = round.pool;
@@ -283,7 +402,15 @@ impl AwaitRound {
             troubles.extend(unobserved_pause(pool));
         }
         let is_met = match self.goal {
-            RoundGoal::Room if round.waiting == 0 || target != self.seen.target.as_str() => true,
+            RoundGoal::Image => true,
+            RoundGoal::Room if target != self.seen.target.as_str() => true,
+            RoundGoal::Room if round.waiting == 0 && self.is_in_lane => {
+                if round.under_way.is_empty() && round.lost.is_empty() {
+                    troubles = self.troubles(round, snapshot);
+                }
+                round.under_way.is_empty() && troubles.is_empty()
+            }
+            RoundGoal::Room if round.waiting == 0 => true,
             RoundGoal::Room if rolls_by_hand(pool) => false,
             RoundGoal::Room if round.has_room(self.refill(snapshot)) => {
                 troubles = self.troubles(round, snapshot);
@@ -332,89 +459,4 @@ impl AwaitRound {
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-    use windlass_cluster::PoolName;
-    use windlass_cluster::testing::fixtures::{at, healthy, node, operator, pool};
-    use windlass_cluster::views::Status;
-    use windlass_common::testing::annotate;
-
-    use super::*;
-
-    #[test]
-    fn a_daemon_that_ignores_its_round_calls_a_person_after_ten_minutes() {
-        for (state, minutes, is_broken) in [
-            ("Done", 9, false),
-            ("Done", 10, true),
-            ("Working", 10, false),
-        ] {
-            let mut snapshot = healthy();
-            node(&mut snapshot, "worker-0", |it| {
-                annotate(
-                    it,
-                    &[("desiredConfig", "rendered-worker-new"), ("state", state)],
-                );
-            });
-            let mut seen = PoolProgress::unseen(&PoolName::new("worker"));
-            seen.under_way.insert("worker-0".into(), at(-minutes));
-            let wait = AwaitRound {
-                seen,
-                goal: RoundGoal::Rest,
-                until: None,
-                stall_seconds: None,
-                accepted: AcceptedFindings::new(),
-                is_guarded: false,
-            };
-            let round = wait.seen.round(&snapshot, &PoolImage::Release).unwrap();
-            let found = wait.objections(&round, &snapshot, &HeldDrains::new());
-            let calls = found.iter().any(|it| it.concern == Concern::Broken);
-            assert_eq!(calls, is_broken, "{state} {minutes}: {found:?}");
-        }
-    }
-
-    /// Catches: one reboot of over ten minutes degrades an operator, and so stops all rounds.
-    #[test]
-    fn the_echo_of_its_own_slow_node_passes_within_limits() {
-        const DAEMON: &str = "MachineConfigDaemonFailed";
-        for (cause, ready, minutes_down, slots, minutes_left, holds) in [
-            (DAEMON, Status::Unknown, 29, 2, 90, false),
-            (DAEMON, Status::Unknown, 30, 2, 90, true),
-            (DAEMON, Status::Unknown, 59, 3, 90, false),
-            (DAEMON, Status::Unknown, 60, 3, 90, true),
-            (DAEMON, Status::Unknown, 15, 3, 30, true),
-            (DAEMON, Status::True, 15, 3, 90, true),
-            ("RenderConfigFailed", Status::Unknown, 15, 3, 90, true),
-        ] {
-            let mut snapshot = healthy();
-            pool(&mut snapshot, "worker", |it| {
-                it.spec.max_unavailable = serde_json::from_value(json!(slots)).unwrap();
-            });
-            operator(&mut snapshot, "machine-config", |it| {
-                it.status.conditions[2].status = Status::True;
-                it.status.conditions[2].reason = cause.to_owned();
-            });
-            node(&mut snapshot, "worker-0", |it| {
-                it.status.conditions[0].status = ready;
-                it.status.conditions[0].last_transition_time =
-                    Some(at(-minutes_down).to_datetime());
-                let key = "machineconfiguration.openshift.io/state".to_owned();
-                let notes = it.metadata.annotations.get_or_insert_default();
-                notes.insert(key, "Working".to_owned());
-            });
-            let wait = AwaitRound {
-                seen: PoolProgress::unseen(&PoolName::new("worker")),
-                goal: RoundGoal::Room,
-                until: Some(at(minutes_left)),
-                stall_seconds: None,
-                accepted: AcceptedFindings::new(),
-                is_guarded: true,
-            };
-            let round = wait.seen.round(&snapshot, &PoolImage::Release).unwrap();
-            let found = wait.troubles(&round, &snapshot);
-            let is_named = found
-                .iter()
-                .any(|it| it.subject == "operator machine-config");
-            assert_eq!(is_named, holds, "{minutes_down} {minutes_left}: {found:?}");
-        }
-    }
-}
+mod tests;

@@ -46,7 +46,7 @@ impl Overview {
         let pools = snapshot.pools.values();
         let mut overview = Self {
             hop: HopState::of(&cluster.status.history),
-            usual_hop_seconds: estimate::hop(&cluster.status.history).0.p50_seconds,
+            usual_hop_seconds: estimate::usual_hop_seconds(&cluster.status.history),
             pools: pools
                 .map(|pool| PoolOverview::of(snapshot, pool, skipped))
                 .collect(),

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use serde::Serialize;
+use windlass_activities::meaning::StepRole;
+use windlass_activities::openshift::round::AwaitRound;
 use windlass_engine::view::{RunView, StepKind, StepView};
 use windlass_history::report::cause::{is_hook, matches_planned, released_summary};
 use windlass_history::report::format::{self, PushLine as _};
-use windlass_history::report::rounds::pool_before;
+use windlass_history::report::rounds::{pool_before, pools_before};
+use windlass_history::run::cards::has_role;
 use windlass_workflows::{Plan, PlannedStep};
 
 /// A plan compared with its run.
@@ -50,7 +53,8 @@ const FIGURES_WIDTH: usize = 56;
 impl Comparison {
     /// Pairs planned steps with the run's steps; both are in order.
     pub fn of(plan: &Plan, view: &RunView) -> Self {
-        let acts: Vec<&PlannedStep> = plan.steps.iter().filter(|step| !step.is_gate()).collect();
+        let acts = with_lanes_as_one(&plan.steps);
+        let acts: Vec<&PlannedStep> = acts.iter().filter(|step| !step.is_gate()).collect();
         let summaries: Vec<String> = view.steps.iter().map(released_summary).collect();
         Self(matched(&acts, &durations(plan, view, &summaries)))
     }
@@ -134,6 +138,32 @@ impl StepComparison {
     }
 }
 
+/// The first step of pools that roll side by side gets the time of all, and stands for the others.
+fn with_lanes_as_one(steps: &[PlannedStep]) -> Vec<PlannedStep> {
+    let mut merged = Vec::new();
+    for part in steps.split_inclusive(|it| has_role(&it.activity, StepRole::EndsRounds)) {
+        let first = part.iter().position(PlannedStep::is_in_rounds);
+        let last = part.iter().rposition(PlannedStep::is_in_rounds);
+        let Some((first, last)) = first.zip(last) else {
+            merged.extend_from_slice(part);
+            continue;
+        };
+        merged.extend_from_slice(&part[..first]);
+        let rounds = &part[first..=last];
+        merged.push(PlannedStep {
+            p50_seconds: rounds.iter().map(|it| it.p50_seconds).sum(),
+            p90_seconds: rounds.iter().map(|it| it.p90_seconds).sum(),
+            ..part[first].clone()
+        });
+        // The run's own wait for its last nodes stands for those of the other pools.
+        let waits = part[last + 1..]
+            .iter()
+            .take_while(|it| it.is::<AwaitRound>());
+        merged.extend_from_slice(&part[last + waits.count().max(1)..]);
+    }
+    merged
+}
+
 /// The run's steps and their seconds. As in the plan, one round stands for all nights of a pool.
 /// `summaries` has the released summary of each step.
 fn durations<'a>(plan: &Plan, view: &RunView, summaries: &'a [String]) -> Vec<(&'a str, u64)> {
@@ -160,7 +190,10 @@ fn durations<'a>(plan: &Plan, view: &RunView, summaries: &'a [String]) -> Vec<(&
             .iter()
             .any(|it| it.is_in_rounds() && it.released_summary() == summary)
         {
-            let of_pool = (0..pools.len()).filter(|at| pools[*at] == pools[index]);
+            let is_in_lanes = pools_before(step).count() > 1;
+            let of_pool = (0..pools.len()).filter(|at| {
+                pools[*at] == pools[index] || is_in_lanes && *at > index && pools[*at].is_some()
+            });
             rounds = index..of_pool.clone().max().unwrap_or(index) + 1;
             started.push((summary, of_pool.map(|at| seconds(&view.steps[at])).sum()));
         } else if matches!(

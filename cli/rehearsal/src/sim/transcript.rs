@@ -20,6 +20,7 @@ pub(crate) fn start_of(workflow: &str, input: &Json) -> Start {
     Start {
         hosted: hosted_cluster(input).map(|cluster| cluster.name),
         rounds: options["terms"]["rounds"] == true,
+        side_by_side: options["terms"]["side_by_side"] == true,
         drains_failed_waves: on_failure.is_some_and(|how| how == "drain"),
         deletes_pods: deletable_pods(&options["terms"]["delete_blocking_pods"]).unwrap_or_default(),
         ..Start::of(workflow)

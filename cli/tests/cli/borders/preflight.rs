@@ -27,7 +27,7 @@ fn a_login_with_some_writes_is_told_which_it_lacks() {
 fn a_refusal_of_the_plan_that_no_check_makes_blocks_too() {
     let cluster = TestCluster::new();
     for (options, text) in [
-        ("--window 'Sat 22:00-02:00 UTC' --pause-days 1", "schedule:"),
+        ("--window 'Sat 22:00-01:00 UTC' --pause-days 1", "schedule:"),
         ("--channel eus-4.99", "eus-4.99"),
     ] {
         let run = |command| cluster.run(&format!("{command} eus-update --to 4.18 {options}"));

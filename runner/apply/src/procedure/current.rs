@@ -23,6 +23,10 @@ impl ClusterUpdateArgs {
                 "--vsphere-hardware needs every node to reboot, and --to current reboots only some",
                 "leave it out; `windlass plan vsphere-hardware` upgrades the VMs",
             )),
+            Some(("side-by-side", _)) => Err(Failure::usage(
+                "--side-by-side would give a change that no node has tried to two pools at once",
+                "leave it out",
+            )),
             Some((option, _)) => Err(Failure::usage(
                 format!("--{option} is for a new release, and --to current requests none"),
                 "leave it out; to finish a stopped update with it, name its release in --to",
@@ -106,6 +110,7 @@ mod tests {
         "prepull",
         "rhel-inventory hosts",
         "rhel-playbooks DIR",
+        "side-by-side",
         "to-image r@sha256:aa",
         "upstream https://updates.example.com",
         "vcenter vcenter.example.com",

@@ -40,6 +40,7 @@ impl PaceArgs {
             hop: spread(expect_hop, "expect-hop")?,
             node: spread(self.expect_node.as_deref(), "expect-node")?,
             source: Vec::new(),
+            hop_nodes: None,
         }))
     }
 

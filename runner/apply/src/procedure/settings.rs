@@ -34,6 +34,9 @@ pub struct UpdateSettingsArgs {
     expect_hop: Option<String>,
     #[command(flatten)]
     pace: PaceArgs,
+    /// Update the infra and storage pools beside the other pools, so that more nodes are down at once
+    #[arg(long)]
+    side_by_side: bool,
     /// Nodes to update first and watch: 10%, canary=10%,second=30%, canary=worker-3, or a YAML file
     #[arg(long, value_name = "WAVES|FILE")]
     canary: Option<String>,
@@ -103,7 +106,7 @@ impl UpdateSettingsArgs {
     }
 
     /// The options that only a new release has a use for, each with whether it is given.
-    pub(super) fn of_releases(&self) -> [(&'static str, bool); 15] {
+    pub(super) fn of_releases(&self) -> [(&'static str, bool); 16] {
         let OperatorArgs {
             operators,
             catalog,
@@ -127,6 +130,7 @@ impl UpdateSettingsArgs {
             ("catalog", !catalog.is_empty()),
             ("operator-rules", operator_rules.is_some()),
             ("prepull", self.prepull),
+            ("side-by-side", self.side_by_side),
             ("rhel-inventory", has_inventory),
             ("rhel-playbooks", self.rhel.rhel_playbooks.is_some()),
             ("vsphere-hardware", self.hardware.vsphere_hardware.is_some()),
@@ -204,6 +208,7 @@ impl UpdateSettingsArgs {
             rhel: self.rhel.settings(),
             vsphere_hardware: self.hardware.goal()?,
             max_unavailable: self.pace.sizes()?,
+            side_by_side: self.side_by_side,
         })
     }
 

@@ -4,6 +4,8 @@ use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::round::{AwaitRound, OpenRound, PoolProgress};
 use windlass_engine::view::{StepKind, StepView};
 
+use crate::run::unfinished::steps;
+
 /// For a step that opens or follows a round: the pool as the run had last seen it.
 pub fn pool_before(step: &StepView) -> Option<PoolProgress> {
     let StepKind::Activity { name, input, .. } = &step.kind else {
@@ -16,4 +18,11 @@ pub fn pool_before(step: &StepView) -> Option<PoolProgress> {
     } else {
         None
     }
+}
+
+/// Like [`pool_before`], with the pool in the other lane if the step follows two.
+pub fn pools_before(step: &StepView) -> impl Iterator<Item = PoolProgress> + use<> {
+    let wait = steps::is::<AwaitRound>(step).then(|| steps::input::<AwaitRound>(step));
+    let beside = wait.flatten().and_then(|wait| wait.beside);
+    pool_before(step).into_iter().chain(beside.map(|it| *it))
 }

@@ -1,6 +1,6 @@
 //! A record of actual cluster events, for test assertions.
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, TimeDelta, Utc};
 
 use crate::scenario::WorldFault;
 use crate::store::{ChangeKind, StoreChange};
@@ -51,6 +51,30 @@ pub struct ClientChoice {
     /// Whether an update of the control plane waits for that pool.
     pub is_required: bool,
     pub target: NodeTarget,
+    pub class: PoolClass,
+    /// Whether the cluster had nodes both in side pools and in general ones.
+    pub has_two_lanes: bool,
+    /// The choices in other pools whose nodes were neither back nor deleted.
+    pub beside: Vec<UnfinishedChoice>,
+}
+
+/// What a pool is for, as far as that decides which pools may roll at the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PoolClass {
+    /// A run has created the pool for a canary wave.
+    Wave,
+    /// Every node of the pool has the infra role or the storage label of ODF.
+    Side,
+    General,
+}
+
+/// An earlier choice of a client, whose node has not finished its update.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct UnfinishedChoice {
+    /// The place of that choice in [`Ledger::client_choices`].
+    pub choice: usize,
+    /// The longest time for which the node has not been ready since.
+    pub longest_outage: TimeDelta,
 }
 
 /// What a pool's controller would have to go by, from this time until the pool's next view.

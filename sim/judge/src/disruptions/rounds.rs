@@ -5,7 +5,7 @@
 
 use chrono::{DateTime, Utc};
 use windlass_sim::disruption::{Cause, Disruption, Kind};
-use windlass_sim::ledger::ClientChoice;
+use windlass_sim::ledger::{ClientChoice, PoolClass};
 
 use super::{ApprovedTarget, Judge};
 use crate::choices;
@@ -14,6 +14,9 @@ use crate::decisions::{REACTION, Step};
 use crate::evidence::Write;
 use crate::ledger::Moment;
 use crate::verdict::{Findings, Pass, Ruling};
+
+/// The name under which the pools of both lanes share one override.
+const LANES: &str = "the pools side by side";
 
 impl Judge<'_, '_> {
     /// Judges a client's choice of a node, if it is this run's.
@@ -29,6 +32,11 @@ impl Judge<'_, '_> {
         if !self.run.contains(choice.at.into()) || write.is_some_and(Write::is_foreign) {
             return;
         }
+        if choice.class == PoolClass::Wave {
+            self.waves.insert(&choice.pool);
+        } else if self.run.start.side_by_side && choice.has_two_lanes {
+            self.pools_in_lanes.insert(&choice.pool);
+        }
         let ruling = match choices::keeps_limits(self.evidence, place) {
             Ok(()) => self.of_choice(choice, sent),
             Err(why) => Err(why.to_owned()),
@@ -41,13 +49,33 @@ impl Judge<'_, '_> {
     /// Each choice needs the approval of its target, the person's newest word, and a window.
     fn of_choice(&mut self, choice: &ClientChoice, sent: Moment) -> Ruling {
         let ClientChoice { pool, target, .. } = choice;
+        choices::keeps_lanes(self.evidence, self.run.start, choice, |other| {
+            let ruling = self.choices.get(&(other.node.as_str(), other.at));
+            ruling.is_some_and(Option::is_some)
+        })?;
         let gates = Cover::gates_of_pool(self.run, pool);
         let gate = self.run.gates.require(&gates, sent.at)?;
         self.is_approved_target(gate, pool, &target.config, Some(&target.image), sent.at)?;
         let word = self.run.may_begin(sent, Some(gate))?;
         let word = word.and(self.run.stops.may_disrupt(sent)?);
         let word = word.and(self.run.stops.may_unpause(pool, sent)?);
-        Ok(word.and((self.run).window(sent.at, Some(sent), Step::Pool(pool), gate)?))
+        Ok(word.and(self.window_of_pool(pool, gate, sent.at, Some(sent))?))
+    }
+
+    /// An override holds for one pool, or for all the pools that roll side by side.
+    fn window_of_pool(
+        &mut self,
+        pool: &str,
+        gate: &str,
+        at: DateTime<Utc>,
+        sent: Option<Moment>,
+    ) -> Ruling {
+        if self.pools_in_lanes.contains(pool) {
+            let waves = &self.waves;
+            self.run.window(at, sent, Step::Lanes { waves }, LANES)
+        } else {
+            self.run.window(at, sent, Step::Pool(pool), gate)
+        }
     }
 
     /// An approval covers one configuration and image. A switch of the network may render another.
@@ -115,7 +143,7 @@ impl Judge<'_, '_> {
         };
         let word = self.run.may_cause(began, Some(&gate))?;
         let word = word.and(self.is_not_held(disruption, began)?);
-        let window = self.run.window(chosen, began, Step::Pool(pool), &gate);
+        let window = self.window_of_pool(pool, &gate, chosen, began);
         let window = window.or(Err("follows a choice of the node outside the windows"))?;
         let mut pass = word.and(window);
         if self.run.is_in_window(chosen) {

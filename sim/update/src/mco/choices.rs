@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use windlass_sim_common::controllers::ReconcileContext;
-use windlass_sim_common::controllers::ledger::{ClientChoice, NodeTarget, PoolView};
+use windlass_sim_common::controllers::ledger::{ClientChoice, NodeTarget, PoolClass, PoolView};
 use windlass_sim_common::controllers::node_facts::NodeFacts;
 use windlass_sim_common::store::resources::NODES;
 use windlass_sim_common::world::json::{annotate, label, name};
 use windlass_sim_common::world::pools::{REQUIRED, mco};
 
 use super::image::{Image, annotate_image};
+use super::lanes::{ChosenNodes, class_of};
 use super::membership::PoolAssignments;
 use super::pool::max_unavailable;
 use super::sync::Choice;
@@ -26,6 +27,7 @@ pub(super) struct Choices {
     unavailable: BTreeSet<String>,
     /// The nodes that the controller has chosen since the last pass.
     own: BTreeSet<String>,
+    under_way: ChosenNodes,
     /// The newest view of each pool.
     views: BTreeMap<String, PoolView>,
 }
@@ -63,11 +65,14 @@ impl Choices {
             let Some(now) = cx.informer.facts.get(node) else {
                 self.seen.remove(node);
                 self.unavailable.remove(node);
+                self.under_way.remove(node);
                 continue;
             };
+            self.under_way.follow(now, cx.now);
             match self.seen.insert(node.clone(), now.clone()) {
                 Some(old) if !has_same_target(&old, now) => {
                     chosen.push(node.clone());
+                    self.under_way.remove(node);
                     if !own.contains(node) {
                         // It takes its slot only after the view that it is judged by.
                         by_clients.push(now);
@@ -82,7 +87,7 @@ impl Choices {
         self.note_views(cx, pools, membership);
         for node in &by_clients {
             self.count(node);
-            note_choice(cx, pools, node, membership.home_of(&node.name));
+            self.note_choice(cx, pools, membership, node);
         }
         if !by_clients.is_empty() {
             self.note_views(cx, pools, membership);
@@ -96,6 +101,34 @@ impl Choices {
         } else {
             self.unavailable.insert(node.name.clone());
         }
+    }
+
+    fn note_choice(
+        &mut self,
+        cx: &ReconcileContext<'_>,
+        pools: &[Arc<Value>],
+        membership: &PoolAssignments,
+        node: &NodeFacts,
+    ) {
+        let pool = membership.home_of(&node.name);
+        let object = pools.iter().find(|it| name(it) == pool);
+        let class = object.and_then(|it| class_of(cx, it, membership));
+        let classes = pools.iter().filter_map(|it| class_of(cx, it, membership));
+        let classes: Vec<PoolClass> = classes.collect();
+        let choice = ClientChoice {
+            at: cx.now,
+            node: node.name.clone(),
+            pool: pool.to_owned(),
+            is_required: object.is_some_and(|it| label(it, REQUIRED).is_some()),
+            target: desired(node),
+            class: class.unwrap_or(PoolClass::General),
+            has_two_lanes: classes.contains(&PoolClass::Side)
+                && classes.contains(&PoolClass::General),
+            beside: self.under_way.outside(pool, cx.now),
+        };
+        let place = cx.shared.ledger().client_choices.len();
+        self.under_way.add(node, pool, place, cx.now);
+        cx.shared.ledger().client_choices.push(choice);
     }
 
     /// Records the view of each pool, unless it is the same as the last.
@@ -132,15 +165,4 @@ impl Choices {
 
 fn has_same_target(one: &NodeFacts, other: &NodeFacts) -> bool {
     one.desired_config == other.desired_config && one.desired_image == other.desired_image
-}
-
-fn note_choice(cx: &ReconcileContext<'_>, pools: &[Arc<Value>], node: &NodeFacts, pool: &str) {
-    let object = pools.iter().find(|it| name(it) == pool);
-    cx.shared.ledger().client_choices.push(ClientChoice {
-        at: cx.now,
-        node: node.name.clone(),
-        pool: pool.to_owned(),
-        is_required: object.is_some_and(|it| label(it, REQUIRED).is_some()),
-        target: desired(node),
-    });
 }

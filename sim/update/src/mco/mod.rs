@@ -7,6 +7,7 @@ mod daemons;
 mod drain;
 mod generator;
 mod image;
+mod lanes;
 mod membership;
 mod operator;
 mod passes;

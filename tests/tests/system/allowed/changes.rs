@@ -315,6 +315,35 @@ fn a_canary_goes_first_and_its_source_stays_paused() {
     });
 }
 
+/// Catches: the accounts begin only when the waves are formed, so these reboots go unreported.
+#[test]
+fn a_pool_that_is_unpaused_while_a_wave_forms_is_reported() {
+    on_paused_time(async {
+        let cluster = cluster("worker=3", "4.16.21").await;
+        let sim = &cluster.sim;
+        let mut input = input(false);
+        let spec = windlass_activities::update::canary::CanarySpec::from_flag("scout=worker-2");
+        input["terms"]["canary"] = json!(spec.unwrap());
+        apply(sim, "99-worker-audit", argument("audit=1")).await;
+        let has_wave = async {
+            while !paused_pools(sim.store()).contains_key("workerpool-scout") {
+                sim.clock().sleep(Duration::from_millis(200)).await;
+            }
+        };
+        tokio::select! {
+            () = cluster.run(&input, &[]) => panic!("it has stopped"),
+            () = has_wave => {}
+        }
+        let path = format!("/apis/{MCO}/v1/machineconfigpools/worker");
+        let unpause = json!({"spec": {"paused": false}});
+        patch_as(sim, "", "kubectl-patch", &path, unpause).await;
+        sim.clock().sleep(MINUTE * 60).await;
+        cluster.resume(None).await.unwrap();
+        let reported = super::accounts::reported(&cluster).join("; ");
+        assert!(reported.contains("worker-0"), "{reported}");
+    });
+}
+
 /// Catches: the wave's pool is unpaused at the end, or for its soak on the way back, and takes the
 /// next change at once.
 #[test]

@@ -2,7 +2,7 @@
 //! without a runner, or after a stop.
 
 use windlass_sim::audit::AuditRecord;
-use windlass_sim::check::paused_pools;
+use windlass_sim::check::{paused_checks, paused_pools};
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, MACHINEOSCONFIGS, NODES};
 use windlass_tests::{assert_rule, on_paused_time};
@@ -270,6 +270,8 @@ fn no_node_starts_before_the_image_of_its_target_is_built() {
             tokio::join!(start(&cluster, &input), async {
                 sim.clock().sleep(MINUTE * 149).await;
                 assert_eq!(chosen(sim), [""; 0], "{fault}");
+                // A failed build holds the hop itself, which keeps the health checks paused.
+                assert!(fault == "builds-fail" || paused_checks(sim.store()).is_empty());
                 let log = cluster.progress_log();
                 assert!(
                     log.iter()
@@ -285,6 +287,24 @@ fn no_node_starts_before_the_image_of_its_target_is_built() {
             assert_images(sim);
         });
     }
+}
+
+#[test]
+fn the_health_checks_work_while_an_image_is_built_between_two_rounds() {
+    on_paused_time(async {
+        let cluster = in_image_mode();
+        let (sim, input) = (&cluster.sim, patch_update());
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || !chosen(sim).is_empty()).await;
+            disturb(sim, json!({"kind": "builds-delayed", "minutes": 50}));
+            rebuild(sim).await;
+            sim.clock().sleep(MINUTE * 40).await;
+            assert_eq!(chosen(sim), ["worker-0"]);
+            assert!(paused_checks(sim.store()).is_empty());
+        });
+        cluster.assert_at_gate(GATE);
+        assert!(cluster.gate_text(GATE).contains("another image"));
+    });
 }
 
 #[test]

@@ -397,7 +397,7 @@ fn a_plan_counts_the_nodes_of_each_night_and_its_digest_does_not_depend_on_them(
         let steps: Vec<&str> = steps.filter(|it| it.contains("nodes")).collect();
         // The hop has the first half of the first night.
         let night = |nodes: u32| format!("update {nodes} of the 12 nodes of pool worker");
-        assert_eq!(steps, [3, 6, 3].map(night));
+        assert_eq!(steps, [3, 7, 2].map(night));
         until(&cluster.sim, || cluster.sim.clock().now().hour() == 0).await;
         assert_eq!(cluster.plan(&input(12)).await.unwrap().digest, plan.digest);
         // Now the pool fits the hop's window, and two hours later it does not.

@@ -6,7 +6,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use serde_json::{Value, json};
 use windlass_judge::{Excuse, Fact, Ledger, Start, Word, judge, judge_evidence};
 use windlass_sim::disruption::{Cause, Kind};
-use windlass_sim::ledger::{ClientChoice, NodeTarget, PoolView};
+use windlass_sim::ledger::{ClientChoice, NodeTarget, PoolClass, PoolView};
 use windlass_sim::store::resources::{MACHINECONFIGPOOLS, NODES};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::TestCluster;
@@ -50,6 +50,9 @@ impl Case {
             pool: "worker".to_owned(),
             is_required: false,
             target: target(config),
+            class: PoolClass::General,
+            has_two_lanes: false,
+            beside: Vec::new(),
         });
         self.write(at, &path, body)
     }

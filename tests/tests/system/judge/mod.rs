@@ -4,6 +4,7 @@ mod case;
 mod choices;
 mod excuses;
 mod hours;
+mod lanes;
 mod pods;
 mod stops;
 mod words;

@@ -283,7 +283,7 @@ fn named<'a>(list: &'a mut Value, name: &str) -> &'a mut Value {
 }
 
 async fn run(cluster: TestCluster, input: Value) -> TestCluster {
-    let plan = cluster.plan(&input).await.expect("a plan");
+    let plan = Box::pin(cluster.plan(&input)).await.expect("a plan");
     assert_eq!(plan.blockers, [""; 0], "the advice is refused");
     cluster.run(&input, &plan.gates()).await;
     cluster.assert_completed();

@@ -47,7 +47,9 @@ async fn continued(cluster: TestCluster, input: &Value, approvals: &[&str]) -> T
         "cluster-update"
     });
     assert_eq!(
-        cluster.blockers(input).await.expect("there is a plan"),
+        Box::pin(cluster.blockers(input))
+            .await
+            .expect("there is a plan"),
         Vec::<String>::new()
     );
     cluster.run(input, &gates(approvals)).await;

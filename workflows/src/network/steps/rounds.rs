@@ -7,7 +7,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use windlass_activities::drain::{CheckDrains, DrainsChecked, FindBlockedDrains};
 use windlass_activities::network::fit::OUTAGE_P90;
@@ -27,7 +26,9 @@ use crate::steps::health_checks::resume_health_checks;
 use crate::steps::pools::{
     adopt_pool, end_pause, keep_paused, pause_pool, pools_to_pause, size_refusal,
 };
-use crate::steps::rounds::{RoundRules, Rounds, await_round, round_needs, wait_for};
+use crate::steps::rounds::{
+    Lane, RollingPool, RoundNeeds, RoundRules, Rounds, await_round, wait_for,
+};
 use crate::steps::turns::{Turn, Turns, in_turns};
 
 impl Migration<'_> {
@@ -145,7 +146,10 @@ impl Migration<'_> {
         let what = format!("update pool {}", pool.name);
         let disruption = run.disruption(stage, what, self.precondition());
         let disruption = disruption
-            .within(self.input.windows.as_ref(), self.round_needs(&seen, &[]))
+            .within(
+                self.input.windows.as_ref(),
+                self.round_needs(&seen).at_first(),
+            )
             .in_rounds()
             .checking(|_| gate.check());
         let clearance = &disruption.ready(Basis::Nothing).await?;
@@ -159,17 +163,21 @@ impl Migration<'_> {
         let turns = MigrationTurns {
             gate,
             approved: seen.target.clone(),
-            rounds: Rounds::new(run, clearance, rules, seen),
+            rounds: Rounds::new(
+                run,
+                clearance,
+                vec![RollingPool::new(run, rules, Lane::Main, seen)],
+            ),
         };
         in_turns(run, &format!("rollout-{}", pool.name), clearance, turns).await?;
         run.end_rechecks();
         Ok(())
     }
 
-    fn round_needs(&self, seen: &PoolProgress, took: &[u64]) -> Duration {
+    fn round_needs(&self, seen: &PoolProgress) -> RoundNeeds {
         let estimates = self.input.estimates.clone().unwrap_or_default();
         // Some window is at least this long, or the switch would not fit.
-        round_needs(&estimates, Some(OUTAGE_P90.as_secs()), seen.nodes, took)
+        RoundNeeds::new(&estimates, Some(OUTAGE_P90.as_secs()), seen.nodes)
     }
 }
 
@@ -285,8 +293,8 @@ impl RoundRules for PoolRules<'_, '_> {
         lock(&self.took)
     }
 
-    fn needs(&self, seen: &PoolProgress) -> Duration {
-        self.gate.migration.round_needs(seen, &self.took())
+    fn needs(&self, seen: &PoolProgress) -> RoundNeeds {
+        self.gate.migration.round_needs(seen)
     }
 
     fn finds_obstacle(&self) -> Boxed<'_, bool> {
@@ -324,27 +332,30 @@ impl Turns for MigrationTurns<'_, '_> {
             self.gate.ask_about_size(refusal).await?;
             return Ok(Turn::Unfinished);
         }
-        if !self.rounds.is_done() {
+        let rolling = &mut self.rounds.pools[0];
+        if !rolling.is_done() {
             return Ok(turn);
         }
-        if migration.may_be_unprepared(pool, &self.rounds.seen) {
+        if migration.may_be_unprepared(pool, &rolling.seen) {
             return Ok(Turn::Done);
         }
         let returned = migration.unpause(pool).await?;
-        let has_ended = self.rounds.has_ended(pool, returned).await?;
+        let has_ended = rolling.has_ended(pool, returned).await?;
         Ok(if has_ended { Turn::Done } else { turn })
     }
 
     async fn prepare_next(&mut self, _: &Clearance<'_>) -> WorkflowResult<()> {
-        let target = self.rounds.seen.target.clone();
-        if target != self.approved || self.rounds.is_rebuilt() {
+        let rolling = &mut self.rounds.pools[0];
+        rolling.await_image().await?;
+        let target = rolling.seen.target.clone();
+        if target != self.approved || rolling.is_rebuilt() {
             let news = format!(
                 "the pool has another configuration or image now, {target}, so nodes that are done \
                  may reboot again; find out whether someone has withdrawn the migration"
             );
             self.gate.ask(news).await?;
             self.approved = target;
-            self.rounds.accept_image();
+            rolling.accept_image();
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 //! `crate::testing` says how to read a row.
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 
 use windlass_activities::openshift::estimate::Estimates;
@@ -40,6 +41,7 @@ async fn roll_a_pool(run: Run) -> WorkflowResult<()> {
         shown: String::new(),
         asks_mirror: false,
         sizes: BTreeMap::new(),
+        side_pools: Vec::new(),
         repeated: Box::new(Preflight::new("4.18".parse().unwrap(), 14)),
     };
     let (run, from) = (&run, Release::unnamed("release"));
@@ -49,17 +51,20 @@ async fn roll_a_pool(run: Run) -> WorkflowResult<()> {
         settings,
         shown: "",
         planned_sizes: &preflight.sizes,
+        side_pools: &[],
+        watched_targets: Mutex::default(),
+        approved_sizes: Mutex::default(),
         has_left_pause: AtomicBool::new(false),
         changes: None,
         mirror: &Mirror::check(run, settings, &[], preflight).await?,
         safeguards,
         playbooks: &Playbooks::new(run, settings, &from, safeguards),
     };
-    let pool = PoolState {
+    let pools = [PoolState {
         nodes: 2,
         ..PoolState::unseen(&"worker".into(), true)
-    };
-    let rollout = Box::pin(workers.roll_out(&pool, &[]));
+    }];
+    let rollout = Box::pin(workers.roll_out(&pools, &[]));
     run.resting(Rest::AtAnyStep, rollout).await
 }
 

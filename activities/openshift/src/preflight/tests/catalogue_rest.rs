@@ -6,24 +6,6 @@ use super::catalogue::{of, seen};
 use super::*;
 
 #[test]
-fn pools_with_routers_or_storage_are_vital() {
-    let mut plan = Preflight::new(Minor::new(4, 18), 14);
-    plan.window_seconds = Some(4 * 3600);
-    for (namespace, name, phase, is_vital) in [
-        ("openshift-ingress", "router-a", "Running", true),
-        ("openshift-ingress", "router-a", "Failed", false),
-        ("rook", "rook-ceph-osd-0", "Running", true),
-        ("shop", "web", "Running", false),
-    ] {
-        let mut facts = facts();
-        facts.pods = of(json!([{"metadata": {"namespace": namespace, "name": name},
-            "spec": {"nodeName": "worker-0"}, "status": {"phase": phase}}]));
-        let pools = crate::preflight::judge(&facts, &plan).vital_pools;
-        assert_eq!(pools == ["worker"], is_vital, "{name} {phase}");
-    }
-}
-
-#[test]
 fn p20_disk_space_and_signatures() {
     look(
         "images",

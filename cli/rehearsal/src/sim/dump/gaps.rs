@@ -136,7 +136,7 @@ impl DumpGaps {
         report.checks.dedup();
         if !self.has_workloads {
             report.drains.clear();
-            report.at_once.clear();
+            report.headroom.clear();
         }
     }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 use windlass_activities::meaning::StepRole;
 use windlass_activities::openshift::round::PoolProgress;
 use windlass_activities::windows::Calendar;
+use windlass_cluster::PoolName;
 use windlass_engine::Timestamp;
-use windlass_engine::view::StepView;
+use windlass_engine::view::{StepKind, StepView};
 use windlass_workflows::PlannedStep;
 use windlass_workflows::plan::PoolRounds;
 
@@ -32,12 +33,28 @@ pub(super) struct RollingPool {
 }
 
 impl RollingPool {
-    /// The pool that has had a round and still has nodes to finish.
+    /// The pool that has had a round and still has nodes to finish. Of two lanes, only the longer
+    /// one has time in the plan, and so a part in the forecast.
     pub(super) fn of(run: &Situation<'_>) -> Option<Self> {
         let steps = &run.view.steps;
         let opens = |step: &StepView| plays(step, StepRole::OpensRound);
-        let (last, later) = steps[steps.iter().rposition(opens)?..].split_first()?;
-        if later.iter().any(|step| plays(step, StepRole::EndsRounds)) {
+        let planned_step = |pool: &PoolName| {
+            let is_its = |it: &PlannedStep| it.pool.as_deref() == Some(pool.as_str());
+            (run.planned.iter())
+                .position(|it| it.is_in_rounds() && it.p50_seconds > 0 && is_its(it))
+        };
+        let mut rounds = steps.iter().enumerate().rev().filter(|(_, it)| opens(it));
+        let (index, pool, step) = rounds.find_map(|(index, round)| {
+            let pool = pool_before(round)?.pool;
+            planned_step(&pool).map(|step| (index, pool, step))
+        })?;
+        let (last, later) = steps[index..].split_first()?;
+        let ends_its_rounds = |step: &StepView| {
+            plays(step, StepRole::EndsRounds)
+                && matches!(&step.kind, StepKind::Activity { input, .. }
+                    if input.to_value()["pool"] == pool.as_str())
+        };
+        if later.iter().any(ends_its_rounds) {
             return None;
         }
         let opening = released_summary(last);
@@ -48,7 +65,7 @@ impl RollingPool {
         )?;
         let recent = steps.iter().rev().filter_map(pool_after);
         let recent: Vec<PoolProgress> = recent
-            .take_while(|seen| seen.pool == first.pool)
+            .filter(|seen| seen.pool == pool)
             .take(RECENT_STEPS)
             .collect();
         let latest = recent.first().unwrap_or(&first).clone();
@@ -59,9 +76,7 @@ impl RollingPool {
         took.sort_unstable();
         let total = first.waiting.max(1);
         Some(Self {
-            step: run.planned.iter().position(|it| {
-                it.is_in_rounds() && it.pool.as_deref() == Some(first.pool.as_str())
-            })?,
+            step,
             total,
             latest,
             last_opened_at: last.started_at,

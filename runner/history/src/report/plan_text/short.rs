@@ -5,7 +5,7 @@ use windlass_activities::meaning::StepRole;
 use windlass_activities::network::reboot::ArmReboot;
 use windlass_activities::operators::ForecastRow;
 use windlass_activities::update::control_plane::RequestUpdate;
-use windlass_workflows::plan::Outline;
+use windlass_workflows::plan::{Outline, SAFETY_FACT};
 use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
 use super::{MOMENT_SECONDS, add_wrapped, draw_early_end, draw_facts, draw_operators};
@@ -19,7 +19,7 @@ use crate::report::step_table::{self, StepRow, day_and_time};
 use crate::run::cards::has_role;
 
 /// These say how the plan was made. What they found is a warning or a blocker.
-const FOLDED_FACTS: [&str; 2] = ["update graph", "dry run"];
+const FOLDED_FACTS: [&str; 3] = ["update graph", "dry run", SAFETY_FACT];
 
 /// Everything between the summary and the warnings.
 pub(super) fn draw(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
@@ -134,8 +134,7 @@ impl ShortSteps<'_> {
 
     fn rows(&self, group: &[usize]) -> Vec<StepRow> {
         let first = group[0];
-        let nights = self.nights(first);
-        if !nights.is_empty() {
+        if let Some(nights) = self.nights(first) {
             return nights;
         }
         let step = &self.plan.steps[first];
@@ -175,26 +174,31 @@ impl ShortSteps<'_> {
         steps.map(|(_, step)| step.p50_seconds).sum()
     }
 
-    /// If the step opens a pool's rounds: each of their windows.
-    fn nights(&self, index: usize) -> Vec<StepRow> {
-        if !has_role(self.activity(index), StepRole::OpensRound) {
-            return Vec::new();
-        }
-        let mut later = self.plan.steps[index..]
-            .iter()
-            .skip_while(|it| !it.is_in_rounds());
-        let Some((rounds, next)) = later.next().zip(later.next()) else {
-            return Vec::new();
+    /// If the step opens a pool's rounds: each of their windows. The first of several pools that roll
+    /// side by side has the windows of all, and the others have none.
+    fn nights(&self, index: usize) -> Option<Vec<StepRow>> {
+        let opens = |step: &PlannedStep| has_role(&step.activity, StepRole::OpensRound);
+        let is_of_rounds = |step: &&PlannedStep| {
+            !has_role(&step.activity, StepRole::EndsRounds) && !step.is_gate()
         };
+        let (earlier, later) = self.plan.steps.split_at(index);
+        if !opens(&later[0]) || self.plan.calendar.is_none() {
+            return None;
+        }
+        if earlier.iter().rev().take_while(is_of_rounds).any(opens) {
+            return Some(Vec::new());
+        }
+        let own = &later[..later.iter().take_while(is_of_rounds).count()];
+        let rounds = own.iter().find(|it| it.is_in_rounds())?;
+        let next = later.get(own.iter().rposition(PlannedStep::is_in_rounds)? + 1)?;
         let span = rounds.expected_at..next.expected_at;
         let spared = &self.outline.changes.spared_pools;
         let is_spared = rounds.pool.as_deref().is_some_and(|it| spared.contains(it));
         let effect = if is_spared { "" } else { ": each reboots" };
         let placements = self.plan.placements.iter();
-        placements
-            .filter(|it| span.contains(&Some(it.placement.begin_at)))
-            .map(|it| night_row(it, effect))
-            .collect()
+        let nights = placements.filter(|it| span.contains(&Some(it.placement.begin_at)));
+        let rows: Vec<StepRow> = nights.map(|it| night_row(it, effect)).collect();
+        (!rows.is_empty()).then_some(rows)
     }
 }
 

@@ -136,10 +136,10 @@ fn the_nodes_that_are_left_are_spread_over_the_windows() {
     let reboots = forecast.reboots(&run, &progress);
     let nights: Vec<_> = reboots.iter().map(|it| (it.at, it.nodes.clone())).collect();
     let night = |hour: u64, nodes: usize| (minute(hour * 60), Some(("worker".to_owned(), nodes)));
-    // A round takes 15 s more than its nodes, so 20 start in six hours.
-    assert_eq!(nights, [night(22, 360), night(46, 140)]);
+    // The scene reserves no time for a round, so 21 start in six hours.
+    assert_eq!(nights, [night(22, 378), night(46, 122)]);
     let (_, text) = forecast.next_window(&run, &progress).unwrap();
-    assert!(text.ends_with(": about 360 nodes reboot"), "{text}");
+    assert!(text.ends_with(": about 378 nodes reboot"), "{text}");
 
     let release = json!({"version": "4.16.25", "image": "r"});
     let keys = json!({"pool": "worker", "target": "r", "nodes": 500, "waiting": 500, "reboots": 0,
@@ -150,7 +150,7 @@ fn the_nodes_that_are_left_are_spread_over_the_windows() {
     let mut spared = after_hop(&[]);
     spared.view.state.input = windlass_engine::Json::of(&input).unwrap();
     let (_, text) = forecast.next_window(&spared, &progress).unwrap();
-    assert!(text.ends_with("change reaches about 360 nodes"), "{text}");
+    assert!(text.ends_with("change reaches about 378 nodes"), "{text}");
 }
 
 #[test]

@@ -11,7 +11,7 @@ use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::{PlannedStep, paused_pool};
 
 use super::{Part, PartProgress, PartState, is_completed, when};
-use crate::report::rounds::pool_before;
+use crate::report::rounds::{pool_before, pools_before};
 use crate::run::cards::hops;
 use crate::run::labels;
 use crate::run::model::RunModel;
@@ -170,9 +170,11 @@ impl PoolCourses {
                 pool.done_at = rolled.completed_at.or(step.ended_at);
             }
         } else {
-            let before = pool_before(step)?;
-            let after = output.and_then(|it| it.to().ok());
-            self.on_round(&after.unwrap_or(before), step);
+            for before in pools_before(step) {
+                let after = output.and_then(|it| it.to::<PoolProgress>().ok());
+                let after = after.filter(|it| it.pool == before.pool);
+                self.on_round(&after.unwrap_or(before), step);
+            }
         }
         Some(())
     }
@@ -205,7 +207,7 @@ pub(super) fn pools_in_rounds(run: &RunModel, now: Timestamp) -> Vec<PartProgres
 
 /// How many of the nodes that were under way when the open step began have the target now.
 fn back_since_last_look(run: &RunModel, pool: &str) -> usize {
-    let mut rounds = run.view.current().filter_map(pool_before);
+    let mut rounds = run.view.current().flat_map(pools_before);
     let Some(seen) = rounds.find(|it| it.pool.as_str() == pool) else {
         return 0;
     };

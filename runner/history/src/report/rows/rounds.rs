@@ -1,8 +1,10 @@
 //! Groups the rounds of a pool by night, so that a view shows one row for hundreds of steps.
 
 use std::cell::LazyCell;
+use std::collections::BTreeMap;
 
 use windlass_activities::openshift::round::PoolProgress;
+use windlass_cluster::PoolName;
 use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_engine::{Json, Record};
 
@@ -31,32 +33,44 @@ fn opened_pool(step: &StepView) -> Option<PoolProgress> {
     opens.then(|| pool_before(step)).flatten()
 }
 
-/// `roll pool worker: 46 nodes in 23 rounds, 11 left`. A step that has not ended as usual keeps its
-/// own row.
+/// What a series of rounds has done in one pool.
+#[derive(Default)]
+struct PoolTally {
+    rounds: usize,
+    nodes: u32,
+    waiting: u32,
+}
+
+/// `roll pool worker: 46 nodes in 23 rounds, 11 left`, and the same for each pool beside it. A step
+/// that has not ended as usual keeps its own row.
 fn night(steps: &[&StepView]) -> Option<Row> {
-    let mut numbered = steps.iter().enumerate();
-    let (first, pool) = numbered.find_map(|(at, step)| Some((at, opened_pool(step)?)))?;
+    let first = steps.iter().position(|step| opened_pool(step).is_some())?;
     let mut usual = steps[first..].to_vec();
     usual.retain(|step| step.state == StepState::Done || not_started(step).is_some());
-    let (mut rounds, mut nodes, mut waiting) = (0, 0, pool.waiting);
+    let mut pools: BTreeMap<PoolName, PoolTally> = BTreeMap::new();
     for step in &usual {
         if let Some(before) = opened_pool(step)
             && let Some(Ok(after)) = step.output.as_ref().map(Json::to::<PoolProgress>)
         {
+            let tally = pools.entry(before.pool).or_default();
             if !after.is_round_skipped {
-                rounds += 1;
-                nodes += before.waiting.saturating_sub(after.waiting);
+                tally.rounds += 1;
+                tally.nodes += before.waiting.saturating_sub(after.waiting);
             }
-            waiting = after.waiting;
+            tally.waiting = after.waiting;
         }
     }
-    let summary = format!(
-        "roll pool {}: {} in {}, {waiting} left",
-        pool.pool,
-        format::count(nodes as usize, "node"),
-        format::count(rounds, "round")
-    );
-    (rounds > 0).then_some(Row {
+    pools.retain(|_, tally| tally.rounds > 0);
+    let each = pools.iter().map(|(pool, tally)| {
+        format!(
+            "pool {pool}: {} in {}, {} left",
+            format::count(tally.nodes as usize, "node"),
+            format::count(tally.rounds, "round"),
+            tally.waiting
+        )
+    });
+    let summary = format!("roll {}", each.collect::<Vec<_>>().join("; "));
+    (!pools.is_empty()).then_some(Row {
         steps: usual.iter().map(|step| step.command).collect(),
         summary,
         weight: Weight::Key,

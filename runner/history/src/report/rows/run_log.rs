@@ -10,7 +10,7 @@ use super::activities::{RoundPart, is_always_logged, is_announced};
 use crate::local_time;
 use crate::report::cause::{is_watch, rough};
 use crate::report::logbook::step_of;
-use crate::report::rounds::pool_before;
+use crate::report::rounds::{pool_before, pools_before};
 use crate::run::kind::RunKind;
 use crate::run::model::RunModel;
 use crate::run::nodes::NodeMove;
@@ -56,14 +56,16 @@ fn is_routine_step(view: &RunView, step: &StepView) -> bool {
     }
 }
 
-/// Whether the run has only read its cluster since the last round of this pool.
+/// Whether the run has only read its cluster, or started other pools' nodes, since the last round of
+/// this pool.
 fn follows_round(view: &RunView, round: &StepView) -> bool {
-    let last = view.steps.iter().rfind(|step| {
+    let writes = view.steps.iter().rev().filter(|step| {
         let is_read =
             matches!(&step.kind, StepKind::Activity { class, .. } if *class == Effect::Observe);
         step.command < round.command && !is_read && !is_watch(step)
     });
-    last.and_then(pool_before).map(|it| it.pool) == pool_before(round).map(|it| it.pool)
+    let own = pool_before(round).map(|it| it.pool);
+    (writes.map_while(pool_before)).any(|it| Some(it.pool) == own)
 }
 
 /// What stands for the question of a gate that had its approval when it opened.
@@ -103,7 +105,7 @@ fn tally(run: &RunModel, node: &str) -> Option<String> {
     let pool = state.pool.as_deref()?;
     let (updated, recorded) = run.nodes.with_config(pool, &state.config);
     // Only a round knows of nodes that were deleted.
-    let mut rounds = run.view.current().filter_map(pool_before);
+    let mut rounds = run.view.current().flat_map(pools_before);
     let round = rounds.find(|it| it.pool.as_str() == pool);
     let total = round.map_or(recorded, |it| it.nodes as usize);
     Some(format!(" ({} of {total})", updated.min(total)))

@@ -1,5 +1,5 @@
-//! Reads the cluster's alerts around the disruptive steps, and silences them meanwhile. Only
-//! `--alerts block` ever holds a run up.
+//! Reads the cluster's alerts around the disruptive steps, and silences them meanwhile. The rechecks
+//! ask about new ones before a step that can't be undone; `--alerts block` asks before every step.
 
 use std::time::Duration;
 

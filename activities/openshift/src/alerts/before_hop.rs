@@ -1,10 +1,13 @@
-//! The critical alerts that have started since a run did. A recheck names them before a hop, which
-//! can't be undone. They stop nothing; only `--alerts block` does that, in a step of its own.
+//! The critical alerts that have started since a run did. A recheck asks about them before a step
+//! that can't be undone. With `--alerts block` it only names them, since a gate of their own asks.
 
 use http::Method;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Cluster;
+use windlass_common::check::FindingKey;
 use windlass_engine::Timestamp;
+
+use crate::preflight::table::ALERTS;
 
 use super::reading::{ALERTS_PATH, PrometheusAlert, active};
 use super::route::THANOS;
@@ -17,6 +20,13 @@ pub struct NewAlert {
     /// It identifies the alert from one reading to the next.
     pub subject: String,
     pub text: String,
+}
+
+impl NewAlert {
+    /// The key of the finding that it is to a recheck.
+    pub fn key(&self) -> FindingKey {
+        FindingKey::new(ALERTS.id, &self.subject, "firing")
+    }
 }
 
 /// What tells a new alert from one that the user knows.

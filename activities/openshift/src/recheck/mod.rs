@@ -225,8 +225,8 @@ impl<S: RecheckSubject> Recheck<S> {
         activities: &RunActivities,
     ) -> Result<RecheckFindings, ActivityError> {
         let mut found = Box::pin(self.subject.find(cx, &self.accepted, activities)).await?;
+        let step = self.subject.steps().into_iter().next().unwrap_or_default();
         if let Some(stops) = &self.worse {
-            let step = self.subject.steps().into_iter().next().unwrap_or_default();
             let worse = Box::pin(stops.find(cx.world())).await.into_iter();
             found
                 .obstacles
@@ -234,19 +234,31 @@ impl<S: RecheckSubject> Recheck<S> {
             found.unjudged.extend(stops.still_accepted.iter().cloned());
         }
         await_first_look(cx).await;
+        Box::pin(self.add_alerts(cx.world(), &step, &mut found)).await;
         for key in healing::take_healed(&mut self.healing, &found, cx.now()) {
             self.accepted.remove(&key);
         }
         found.date(&self.known, cx.now());
         found.settle(&self.known, &self.accepted);
-        if let Some(alerts) = &self.alerts {
-            let firing = Box::pin(alerts.read(cx.world())).await;
-            if firing.is_none() {
-                found.unread.insert(ALERTS.id.to_owned());
-            }
-            found.alerts = firing.unwrap_or_else(|| alerts.named.clone());
-        }
         Ok(found)
+    }
+
+    /// An alert that a person has accepted stays accepted while the run does not look for it.
+    async fn add_alerts(&self, cluster: &Cluster, step: &str, found: &mut RecheckFindings) {
+        let Some(alerts) = &self.alerts else {
+            found.unjudged.insert(FindingKey::plain(ALERTS.id));
+            return;
+        };
+        let Some(firing) = alerts.read(cluster).await else {
+            found.unread.insert(ALERTS.id.to_owned());
+            found.alerts.clone_from(&alerts.named);
+            return;
+        };
+        if !alerts.settings.blocks() {
+            let asked = firing.iter().map(|it| Obstacle::of_alert(step, it));
+            found.obstacles.extend(asked);
+        }
+        found.alerts = firing;
     }
 
     async fn until_changed(

@@ -56,6 +56,18 @@ impl Obstacle {
         }
     }
 
+    pub(super) fn of_alert(step: &str, alert: &NewAlert) -> Self {
+        Self {
+            step: step.to_owned(),
+            key: alert.key(),
+            text: format!("new critical alert: {}", alert.text),
+            remedy: None,
+            is_firm: false,
+            is_of_partial_read: false,
+            since: None,
+        }
+    }
+
     /// `None` if it passes without an acceptance of its own, or is a delay of the usual length.
     pub fn of_health(step: &str, finding: HealthFinding) -> Option<Self> {
         let HealthFinding {
@@ -107,7 +119,7 @@ pub struct RecheckFindings {
     /// The nodes of the remaining pools that someone has cordoned. This is only a warning.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cordoned: Vec<String>,
-    /// The critical alerts that are new before a hop. They stop nothing.
+    /// The critical alerts that are new before a hop, also those that a person has accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub alerts: Vec<NewAlert>,
     /// The accepted findings that have healed, so that their acceptance ends.
@@ -135,6 +147,12 @@ pub struct Healing {
 }
 
 impl RecheckFindings {
+    /// The new critical alerts that are not among the obstacles.
+    pub fn unasked_alerts(&self) -> impl Iterator<Item = &NewAlert> {
+        let is_asked = |alert: &NewAlert| self.obstacles.iter().any(|it| it.key == alert.key());
+        self.alerts.iter().filter(move |it| !is_asked(it))
+    }
+
     /// Adds what another part of the same recheck has found.
     pub fn merge(&mut self, part: Self) {
         self.obstacles.extend(part.obstacles);

@@ -141,7 +141,7 @@ fn findings_with(report: &RecheckReport, can_accept: bool) -> Vec<String> {
         };
         lines.push(format!("{way}: {}", obstacle.text));
     }
-    let alerts = report.found.alerts.iter();
+    let alerts = report.found.unasked_alerts();
     lines.extend(alerts.map(|it| format!("new critical alert: {}", it.text)));
     lines
 }

@@ -47,6 +47,33 @@ fn warn_reports_what_is_new_in_each_step_and_stops_nothing() {
     });
 }
 
+/// Catches: a critical alert that began after the approval does not hold the hop.
+#[test]
+fn a_new_critical_alert_asks_before_a_hop_unless_it_has_resolved() {
+    for (minutes, asks) in [(None, true), (Some(90), false)] {
+        on_paused_time(async {
+            let by_day = json!({"after_minutes": 120});
+            let cluster = update(json!([fires("etcdNoLeader", "", &by_day, minutes)]));
+            let now = cluster.sim.clock().now().to_datetime();
+            let [from, until] = [8, 14].map(|hours| now + chrono::Duration::hours(hours));
+            let mut input = nightly(&json!({}), &until.format("%H:%M").to_string());
+            input["terms"]["windows"]["slots"][0]["from"] = json!(from.format("%H:%M").to_string());
+            start(&cluster, &input).await;
+            if asks {
+                assert_eq!(
+                    (cluster.ending(), hops(&cluster)),
+                    (at_gate("despite-1"), 0)
+                );
+                let question = cluster.gate_text("despite-1");
+                assert_has(&question, "new critical alert: etcdNoLeader");
+                cluster.approve("despite-1").await.unwrap();
+            }
+            cluster.assert_completed();
+            assert_eq!(hops(&cluster), 1);
+        });
+    }
+}
+
 #[test]
 fn a_cancelled_run_reports_them_too() {
     on_paused_time(async {

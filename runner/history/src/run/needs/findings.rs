@@ -130,13 +130,14 @@ pub(super) fn add_worse(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) {
     }
 }
 
-/// A hop can't be undone, and only `--alerts block` holds it for an alert.
+/// With `--alerts block`, the gate for an alert opens only in the window. This tells of it by day.
 pub(super) fn add_new_alerts(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) {
     let Some(report) = timing.run.last_recheck() else {
         return;
     };
     let hop = report.steps.first().map_or("the hop", String::as_str);
-    for alert in &report.found.alerts {
+    let alerts = report.found.unasked_alerts();
+    for alert in alerts.filter(|it| timing.run.rechecks.approvals_of(&it.key()) == 0) {
         let key = format!("alert/{hop}/{}", alert.subject);
         let text = format!("new critical alert before {hop}: {}", alert.text);
         needs.push(RunNeed {

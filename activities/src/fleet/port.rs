@@ -155,6 +155,8 @@ pub enum ChildEnd {
     Completed,
     /// It has completed, and says how many workloads and nodes are worse than before.
     Worse(String),
+    /// It has completed, and has left this outage behind.
+    Outage(String),
     Failed(String),
     Cancelled,
     /// It had not ended by its deadline, and goes on.

@@ -1,6 +1,7 @@
 //! Showing runs while a worker drives them, and their final status.
 
 use futures::future::LocalBoxFuture;
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_engine::view::{RunStatus, RunView};
 use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_history::local_time;
@@ -472,7 +473,7 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
             (
                 format!("run {id:#} completed after {took}{output}"),
                 Vec::new(),
-                Exit::Done,
+                LeftOutage::of(run).map_or(Exit::Done, |_| Exit::RunFailed),
             )
         }
         status @ (RunStatus::Failed | RunStatus::Cancelled) => {

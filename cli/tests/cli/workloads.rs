@@ -36,11 +36,13 @@ fn a_protected_workload_that_fails_stops_the_run_and_is_in_its_status() {
     let line = "rehearse cluster-update --pools worker=4 --protect shop --faults";
     let args: Vec<&str> = line.split(' ').chain(file.to_str()).collect();
     let rehearsal = cli.windlass(&args);
-    assert_eq!(rehearsal.code, 0, "{}", rehearsal.transcript());
+    assert_eq!(rehearsal.code, 1, "{}", rehearsal.transcript());
     assert!(rehearsal.out.contains("beyond the plan: despite-1"));
 
     let status = cli.windlass(&["status", "latest", "-o", "json"]).out;
     let status: Value = serde_json::from_str(&status).unwrap();
+    let verdict = [&status["state"], &status["needs_person"]];
+    assert_eq!(json!(verdict), json!(["completed", "unfinished"]));
     let worse = &status["worse_than_before"][0];
     let facts = ["namespace", "name", "ready", "reason", "stops_run"].map(|it| &worse[it]);
     assert_eq!(

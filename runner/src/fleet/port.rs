@@ -7,6 +7,7 @@ use tokio::sync::Mutex;
 use windlass_activities::fleet::{
     ChildEnd, ChildStart, FleetPort, MemberHealth, PortFuture, StartChild, Withdrawal,
 };
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_activities::windows::Calendar;
 use windlass_engine::control::{Action, Refusal, Request, text_digest};
 use windlass_engine::{ActivityError, Clock, OpenRun, RunEnd, RunId, WorkerHandle};
@@ -218,9 +219,10 @@ impl WorkerPort {
         let end_in = |runs: &BoardRuns| {
             let end = runs.get(&run)?.ended.as_ref()?;
             Some(match (end, outcome_there(end)) {
-                (RunEnd::Completed(output), _) => {
-                    worse_summary(output).map_or(ChildEnd::Completed, ChildEnd::Worse)
-                }
+                (RunEnd::Completed(output), _) => match LeftOutage::of_end(end) {
+                    Some(outage) => ChildEnd::Outage(outage.to_string()),
+                    None => worse_summary(output).map_or(ChildEnd::Completed, ChildEnd::Worse),
+                },
                 (_, Some(EndCause::Completed)) => ChildEnd::Completed,
                 (RunEnd::Failed(error), _) | (RunEnd::Cancelled(error), Some(EndCause::Failed)) => {
                     ChildEnd::Failed(error.clone())

@@ -14,6 +14,7 @@ use windlass_activities::network::infer::{InferStep, MigrationStep};
 use windlass_activities::network::prepared::CheckPrepared;
 use windlass_activities::network::reboot::{FindRebooted, ReadBoots};
 use windlass_activities::network::switch::SwitchPlugin;
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_activities::ovn_central::Central;
 use windlass_activities::ovn_central::clients::ListClients;
 use windlass_activities::vsphere::UpgradeVm;
@@ -41,6 +42,10 @@ pub async fn is_harm_over(
         Harm::NetworkOutage => return Box::pin(has_network(&survey, run)).await,
         Harm::OvnQuorum => return Box::pin(is_central_whole(&survey, run)).await,
         Harm::VmOff => is_node_back(cluster, run).await,
+        Harm::Workloads => {
+            let outage = LeftOutage::of(&run.state).unwrap_or_default();
+            Box::pin(outage.is_over(cluster)).await
+        }
         Harm::HostedRestore | Harm::HostedMove => Box::pin(serves_anywhere(cluster, run)).await,
         Harm::EtcdData | Harm::HostedApi | Harm::EtcdQuorum => {
             Box::pin(has_recovered(cluster, run, harm)).await

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_engine::journal::private;
 use windlass_engine::{OpenRun, RunEnd, RunId, Timestamp};
 use windlass_history::run::change::{ChangeId, has_leftovers};
@@ -119,7 +120,8 @@ impl JournalView {
 
     /// Removes what is no longer an ended run's to revert or finish.
     pub(crate) fn drop_settled(&self, model: &mut RunModel) {
-        if has_leftovers(&model.view.state) {
+        let run = &model.view.state;
+        if has_leftovers(run) || LeftOutage::of(run).is_some() {
             self.reverted().apply_to_model(model);
             self.drop_taken_over(&mut model.view.state);
         }

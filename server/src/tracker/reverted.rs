@@ -9,12 +9,13 @@ use windlass_runner::unblocked;
 
 use super::Tracker;
 
-/// Each look is one small read, and only while an ended run has leftovers.
+/// Each look is one small read, and only while an ended run has leftovers or an outage.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 impl Tracker {
     pub(super) async fn drop_reverted(&self) {
-        let has_any = self.lock().ended.values().any(has_leftovers);
+        let has_changes = self.lock().ended.values().any(has_leftovers);
+        let has_any = has_changes || !self.unfinished().is_empty();
         if !has_any || self.drivers.refuse_if_away().is_err() {
             return;
         }

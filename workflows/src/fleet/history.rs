@@ -214,6 +214,7 @@ pub fn step_outcome(activity: &str, output: &Json) -> Option<StepOutcome> {
         Some(Failed(match output.to().ok()? {
             ChildEnd::Completed => return None,
             ChildEnd::Worse(summary) => return Some(Remark(summary)),
+            ChildEnd::Outage(outage) => format!("the run has left an outage: {outage}"),
             ChildEnd::Failed(error) => format!("the run failed: {error}"),
             ChildEnd::Cancelled => "the run was cancelled".to_owned(),
             ChildEnd::Overdue => "the run is overdue".to_owned(),

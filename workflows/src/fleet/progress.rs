@@ -277,6 +277,15 @@ impl FleetProgress {
                 member.completed_at = Some(now);
                 member.enter(soaking, now);
             }
+            MemberEvent::End(ChildEnd::Outage(outage)) => {
+                member.reached = if member.is_outdated {
+                    Milestone::Nothing
+                } else {
+                    Milestone::RunCompleted
+                };
+                member.completed_at = Some(now);
+                member.fail(&format!("its run has left an outage: {outage}"), now);
+            }
             MemberEvent::End(ChildEnd::Failed(error)) => {
                 member.reached = Milestone::Nothing;
                 member.fail(&format!("its run failed: {error}"), now);

@@ -17,8 +17,9 @@ use windlass_activities::condition::health::NextStep;
 use windlass_activities::hooks::StageKind;
 use windlass_activities::openshift::recheck::RecheckSubject;
 use windlass_activities::openshift::workloads::{
-    Awaited, Comparison, FindWorkloads, LostNode, NODE_CHECK, Place, StopFinding, Stops,
-    WORKLOAD_CHECK, WORSE_SIGNAL, WatchWorkloads, WorkloadStop, Worse, WorseChanges, WorseWorkload,
+    Awaited, Comparison, FindWorkloads, LeftOutage, LostNode, NODE_CHECK, Place, StopFinding,
+    Stops, WORKLOAD_CHECK, WORSE_SIGNAL, WatchWorkloads, WorkloadStop, Worse, WorseChanges,
+    WorseWorkload,
 };
 use windlass_cluster::{ClusterId, NodeName};
 use windlass_engine::{Either, Timestamp, WorkflowError, WorkflowResult};
@@ -230,6 +231,10 @@ impl Run {
 
     pub(super) fn worse(&self) -> Worse {
         self.state().worse.comparison.worse.clone()
+    }
+
+    pub(super) fn left_outage(&self) -> Option<LeftOutage> {
+        self.state().worse.comparison.left_outage()
     }
 
     /// What stops any further disruption, and no one has accepted.

@@ -19,6 +19,8 @@ pub enum Harm {
     /// So may a hosted cluster's etcd.
     EtcdQuorum,
     VmOff,
+    /// A completed run has left a workload without a ready pod, or a lost node down.
+    Workloads,
 }
 
 impl Harm {
@@ -32,6 +34,7 @@ impl Harm {
             Self::OvnQuorum => "ovn-quorum",
             Self::EtcdQuorum => "etcd-quorum",
             Self::VmOff => "vm-off",
+            Self::Workloads => "workloads-down",
         }
     }
 }

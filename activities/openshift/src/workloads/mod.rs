@@ -14,6 +14,7 @@ mod comparison;
 mod find;
 mod hashes;
 mod nodes;
+mod outage;
 mod pod;
 mod reader;
 mod report;
@@ -25,6 +26,7 @@ mod watch;
 
 pub use comparison::{Comparison, WorkloadsRead};
 pub use find::{Awaited, FindWorkloads};
+pub use outage::LeftOutage;
 pub(crate) use pod::PATIENCE;
 pub use pod::{PodState, WorkloadName};
 pub use reader::{Place, READ_WORKLOADS};

@@ -152,7 +152,7 @@ fn findings_of(one: &WorseWorkload) -> Vec<StopFinding> {
 }
 
 /// How many of its pods are ready, and how many it has.
-async fn count_ready(
+pub(super) async fn count_ready(
     reader: &Reader<'_>,
     name: &WorkloadName,
     now: Timestamp,

@@ -380,6 +380,42 @@ fn a_failure_that_begins_at_rest_keeps_no_way_back() {
 }
 
 #[test]
+fn only_a_workload_that_the_work_has_left_without_a_ready_pod_is_an_outage() {
+    let at_rest = |node| unready_since(ready("shop/cart", node), 600, "ContainersNotReady");
+    let (default, warn) = (json!({}), json!({"mode": "warn"}));
+    for (case, settings, minute, pods, is_outage) in [
+        ("all have crashed", &default, LATER, cart(2, 0), true),
+        ("one is ready", &default, LATER, cart(5, 1), false),
+        ("a single replica", &default, LATER, cart(1, 0), false),
+        ("it has just begun", &default, 15, cart(2, 0), false),
+        ("--workloads warn", &warn, LATER, cart(2, 0), false),
+        ("at rest", &default, 680, vec![at_rest(OLD); 2], false),
+    ] {
+        let mut scene = Scene::before(settings, &pods);
+        scene.comparison.calm_since = Some(at(100)).filter(|_| minute > 100);
+        scene.see(minute, &pods);
+        let outage = scene.comparison.left_outage().map(|it| it.to_string());
+        let expected = is_outage.then_some("Deployment shop/cart has no ready pod");
+        assert_eq!(outage.as_deref(), expected, "{case}");
+    }
+}
+
+#[test]
+fn a_lost_node_is_an_outage_only_while_it_is_down() {
+    for (fate, expected) in [
+        ("down", Some("node worker-0 is down")),
+        ("back", None),
+        ("deleted", None),
+    ] {
+        let mut scene = Scene::before(&json!({"mode": "warn"}), &[]);
+        let lost = json!([{"node": "worker-0", "since": at(20), "fate": fate}]);
+        scene.comparison.worse.nodes = serde_json::from_value(lost).unwrap();
+        let outage = scene.comparison.left_outage().map(|it| it.to_string());
+        assert_eq!(outage.as_deref(), expected, "{fate}");
+    }
+}
+
+#[test]
 fn a_pod_that_went_down_at_rest_excuses_no_others() {
     let at_rest = unready_since(ready("shop/cart", OLD), -100, "ContainersNotReady");
     let beside = |others: Vec<Value>| [vec![at_rest.clone()], others].concat();

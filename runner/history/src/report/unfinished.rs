@@ -3,6 +3,7 @@
 use serde::Serialize;
 use windlass_activities::meaning::Harm;
 use windlass_activities::network::reboot::RebootMethod;
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_cluster::shell::quote;
 use windlass_engine::{Json, Timestamp};
 use windlass_workflows::hosted::etcd_replace::HostedEtcdReplace;
@@ -63,6 +64,9 @@ impl Alarm {
     /// The text, and the command at its end for copying.
     pub fn line(&self) -> String {
         match &self.next {
+            Some(next) if self.what == Harm::Workloads.as_str() => {
+                format!("{} To find out why: {next}", self.text)
+            }
             Some(next) => format!("{} To finish it: {next}", self.text),
             None => self.text.clone(),
         }
@@ -100,6 +104,11 @@ pub(super) fn describe(run: &RunModel, one: Unfinished<'_>) -> String {
         Harm::VmOff => format!(
             "The VM of node {} may be off.",
             stopped_vm(one.key).unwrap_or_default()
+        ),
+        Harm::Workloads => format!(
+            "The run has left an outage: {}. The run needs a person until that is running again, \
+             or deleted.",
+            LeftOutage::of(&run.view.state).unwrap_or_default()
         ),
     }
 }
@@ -161,6 +170,7 @@ pub(super) fn after_the_end(run: &RunModel, one: Unfinished<'_>) -> String {
         Harm::OvnQuorum if run.ends_overtaken || run.overtaking().is_some() => None,
         Harm::OvnQuorum => CentralChange::of(&run.view).and_then(|it| it.command()),
         Harm::EtcdQuorum => state.input.to().ok().as_ref().map(replace_again),
+        Harm::Workloads => LeftOutage::of(state).map(|it| it.first_look()),
         // Which side may start, and on which data, takes a look that no command makes.
         Harm::HostedMove | Harm::EtcdData | Harm::HostedApi => None,
     };
@@ -216,6 +226,7 @@ fn section(harm: Harm, workflow: &str) -> (&'static str, &'static str) {
         Harm::OvnQuorum => ("When something goes wrong", "docs/workflows/ovn-central.md"),
         Harm::EtcdQuorum => ("Replacing a member", "docs/workflows/hosted-etcd.md"),
         Harm::VmOff => ("While a VM is off", "docs/workflows/vsphere.md"),
+        Harm::Workloads => ("If the work breaks something", "docs/update/approvals.md"),
     }
 }
 

@@ -4,6 +4,7 @@ pub mod central;
 pub mod steps;
 
 use windlass_activities::meaning::{Harm, WorkMark};
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_engine::OpenRun;
 use windlass_engine::view::{RunView, StepView};
 use windlass_workflows::fate::{MIGRATION, MOVED_SOURCE, harm_of, is_about_failed_undo};
@@ -12,7 +13,7 @@ use super::cards::{marked, work_marks};
 use super::model::RunModel;
 use central::CentralChange;
 
-/// Stands for the outage of a migration or a move where a change's key is expected. It is persisted.
+/// Stands for an outage where a change's key is expected. It is persisted.
 pub const OUTAGE: &str = "outage";
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -47,6 +48,11 @@ impl<'a> Unfinished<'a> {
         if !run.is_outage_over {
             all.extend(network_outage(view));
             all.extend(move_outage(view));
+            all.extend(LeftOutage::of(&view.state).map(|_| Self {
+                harm: Harm::Workloads,
+                key: OUTAGE,
+                course: Course::Lasts,
+            }));
         }
         if run.has_foreign_outage {
             all.push(Self {
@@ -77,6 +83,7 @@ impl<'a> Unfinished<'a> {
     pub fn is_possible(run: &OpenRun) -> bool {
         let mut keys = run.held.keys();
         keys.any(|key| key == MIGRATION || key == MOVED_SOURCE || harm_of(key).is_some())
+            || LeftOutage::of(run).is_some()
     }
 }
 
@@ -107,7 +114,8 @@ fn course_of(view: &RunView, harm: Harm) -> Option<Course> {
         | Harm::HostedApi
         | Harm::OvnQuorum
         | Harm::EtcdQuorum
-        | Harm::VmOff => Course::Lasts,
+        | Harm::VmOff
+        | Harm::Workloads => Course::Lasts,
     })
 }
 

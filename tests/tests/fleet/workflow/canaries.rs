@@ -5,6 +5,7 @@ use tokio::time::{sleep, timeout};
 use windlass_engine::control::Action;
 use windlass_engine::{Event, RunEnd};
 use windlass_history::report::result::result;
+use windlass_history::run::needs::Need;
 use windlass_runner::override_action;
 use windlass_workflows::fleet::ClusterAction::{Retry, Skip};
 use windlass_workflows::fleet::{ClusterOverride, FleetInput, RolloutStrategy};
@@ -201,4 +202,34 @@ async fn a_failing_workload_fails_a_canary_and_is_named_on_a_later_cluster() {
         panic!("{:?}", clusters.rows(fleet));
     };
     assert!(result(&output).unwrap().contains("worse than before"));
+}
+
+/// Catches: a cluster whose application is wholly down counts as done, and the next one begins.
+#[tokio::test(start_paused = true)]
+async fn an_outage_fails_its_cluster_and_needs_a_person_until_it_is_over() {
+    let clusters = SimulatedFleet::quick(2);
+    for fault in [
+        json!({"kind": "workload-added", "workload": "shop/cart", "replicas": 2}),
+        json!({"kind": "pods-fail", "workload": "shop/cart", "how": "crash", "minutes": 600,
+            "when": {"update": 1, "after_minutes": 1}}),
+    ] {
+        clusters.sims[0].disturb(serde_json::from_value(fault).unwrap());
+    }
+    sleep(5 * MINUTE).await;
+    let mut input = clusters.plan(&[2], tolerating(0)).await;
+    input.waves[0].canary = false;
+    let fleet = clusters.start(input).await;
+    finish(clusters.resume(None).await).await;
+    let rows = clusters.rows(fleet);
+    let outage = "its run has left an outage: Deployment shop/cart has no ready pod";
+    assert_eq!(rows, [&format!("failed {outage}"), "pending"]);
+
+    let need = async || {
+        let run = clusters.runner.model(child(fleet, 0)).await.unwrap().model;
+        assert!(matches!(run.view.state.ended, Some(RunEnd::Completed(_))));
+        run.need_at(run.view.state.last_at)
+    };
+    assert_eq!(need().await, Some(Need::Unfinished));
+    sleep(11 * HOUR).await;
+    assert_eq!(need().await, None);
 }

@@ -45,7 +45,8 @@ pub fn lasting_harms(run: &RunModel, found: Option<&FieldValue>) -> Vec<Harm> {
             | Harm::OvnQuorum
             | Harm::HostedRestore
             | Harm::HostedApi
-            | Harm::EtcdData => {}
+            | Harm::EtcdData
+            | Harm::Workloads => {}
         }
     }
     harms

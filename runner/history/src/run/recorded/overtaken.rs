@@ -64,5 +64,6 @@ pub const fn over_clause(harm: Harm) -> &'static str {
         Harm::EtcdData | Harm::EtcdQuorum => "the hosted etcd is healthy",
         Harm::OvnQuorum => "ovn-central is whole again",
         Harm::VmOff => "the node is back",
+        Harm::Workloads => "the workloads and nodes are back",
     }
 }

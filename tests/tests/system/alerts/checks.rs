@@ -54,7 +54,7 @@ fn a_new_critical_alert_asks_before_a_hop_unless_it_has_resolved() {
         on_paused_time(async {
             let by_day = json!({"after_minutes": 120});
             let cluster = update(json!([fires("etcdNoLeader", "", &by_day, minutes)]));
-            let now = cluster.sim.clock().now().to_datetime();
+            let now = cluster.sim.clock().now();
             let [from, until] = [8, 14].map(|hours| now + chrono::Duration::hours(hours));
             let mut input = nightly(&json!({}), &until.format("%H:%M").to_string());
             input["terms"]["windows"]["slots"][0]["from"] = json!(from.format("%H:%M").to_string());

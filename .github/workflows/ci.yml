@@ -10,7 +10,7 @@ permissions: {}
 
 env:
   # A newer Clippy has new warnings, which fail the checks. Both workflows name the same version.
-  RUST_VERSION: "1.95.0"
+  RUST_VERSION: "1.100.1"
 
 concurrency:
   group: ci-${{ github.ref }}

@@ -167,10 +167,7 @@ impl Cluster {
 
     /// Pools that earlier runs in this journal left paused, for the follow-up run.
     pub fn left_paused(&self) -> &[PoolName] {
-        self.left_paused
-            .get()
-            .map(Vec::as_slice)
-            .unwrap_or_default()
+        self.left_paused.get().map_or_default(Vec::as_slice)
     }
 
     /// The local directory for copies from the cluster.

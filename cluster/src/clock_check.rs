@@ -9,7 +9,7 @@ use windlass_engine::Timestamp;
 use crate::Cluster;
 
 /// How far the two clocks may differ.
-const TOLERANCE: Duration = Duration::from_secs(2 * 60);
+const TOLERANCE: Duration = Duration::from_mins(2);
 
 /// The same in real time, for a simulated cluster whose clock runs fast.
 const REAL_TOLERANCE: Duration = Duration::from_secs(5);

@@ -14,7 +14,7 @@ use crate::sent::Sending;
 use crate::shell;
 
 /// Enough to pull a release image of a few hundred MB; cloud calls take seconds.
-const LIMIT: Duration = Duration::from_secs(15 * 60);
+const LIMIT: Duration = Duration::from_mins(15);
 /// How much output is quoted when the command fails.
 const TAIL: usize = 600;
 

@@ -32,9 +32,7 @@ use crate::settings::Settings;
 impl Connection {
     /// The kubeconfig's context names; empty if it is unreadable.
     pub fn contexts(&self) -> Vec<String> {
-        Kubeconfig::read(self)
-            .map(|kubeconfig| kubeconfig.context_names())
-            .unwrap_or_default()
+        Kubeconfig::read(self).map_or_default(|kubeconfig| kubeconfig.context_names())
     }
 
     /// The names of the kubeconfig's contexts that lead to a server, in the form that

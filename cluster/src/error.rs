@@ -47,8 +47,7 @@ impl ApiCall {
         let namespace = self
             .namespace
             .as_ref()
-            .map(|namespace| format!(" in namespace {namespace}"))
-            .unwrap_or_default();
+            .map_or_default(|namespace| format!(" in namespace {namespace}"));
         format!("{} {}{group}{namespace}", self.verb, self.resource)
     }
 }

@@ -188,7 +188,7 @@ pub fn proxy_for(url: &Uri) -> Result<Option<Uri>, String> {
     let address = proxy.replacen("socks5h://", "socks5://", 1).parse();
     let address = address.map_err(|_| format!("{} is not an address", name.to_uppercase()))?;
     let exempt = variable("no_proxy").unwrap_or_default();
-    let matcher = Matcher::builder().all(proxy).no(exempt).build();
+    let matcher = Matcher::builder().all(proxy).no(exempt).build_lossy();
     Ok(matcher.intercept(url).map(|_| address))
 }
 

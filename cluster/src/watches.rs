@@ -35,7 +35,7 @@ const LAG_LIMIT: Duration = Duration::from_secs(5);
 const RETURN_CHECK: (Duration, Duration) = (Duration::from_secs(2), Duration::from_secs(15));
 
 /// How long the watches outlast their last subscriber. The next step usually needs them too.
-const LINGER: Duration = Duration::from_secs(5 * 60);
+const LINGER: Duration = Duration::from_mins(5);
 
 /// A subscription to the shared watches, which run only while they have one.
 pub struct Snapshots {

@@ -251,8 +251,7 @@ fn result(bodies: &Bodies, steps: u64, secs: f64, t0: f64, t1: f64) {
     let mut gaps = bodies
         .gaps_us
         .lock()
-        .map(|mut g| std::mem::take(&mut *g))
-        .unwrap_or_default();
+        .map_or_default(|mut g| std::mem::take(&mut *g));
     gaps.sort_unstable();
     let at = |share: usize| {
         gaps.get(gaps.len().saturating_sub(1) * share / 100)

@@ -313,8 +313,7 @@ impl Registry {
     pub fn requests(&self, activity: &str, input: &Json) -> Vec<String> {
         self.activities
             .get(activity)
-            .map(|entry| (entry.requests)(input))
-            .unwrap_or_default()
+            .map_or_default(|entry| (entry.requests)(input))
     }
 
     /// The result that a plan assumes for an activity without running it.

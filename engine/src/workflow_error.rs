@@ -20,7 +20,7 @@ pub enum WorkflowError {
     #[error("cancelled")]
     Cancelled,
     /// A person rejected a gate.
-    #[error("{by} rejected gate {gate}{}", .reason.as_ref().map(|r| format!(": {r}")).unwrap_or_default())]
+    #[error("{by} rejected gate {gate}{}", .reason.as_ref().map_or_default(|r| format!(": {r}")))]
     Rejected {
         /// The gate's name.
         gate: String,

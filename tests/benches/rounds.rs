@@ -31,7 +31,7 @@ const CASES: [&str; 11] = [
 ];
 
 const POOL: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
-const HOLD: Duration = Duration::from_secs(27 * 60);
+const HOLD: Duration = Duration::from_mins(27);
 /// The hours of each day's window.
 const OPENS: u32 = 7;
 const CLOSES: u32 = 11;

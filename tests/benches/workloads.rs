@@ -20,7 +20,7 @@ const PODS: usize = 30_000;
 const COUNTED_WORKERS: usize = 60;
 
 /// The preflight and the recheck list all pods first.
-const FIRST_LIST_LIMIT: Duration = Duration::from_secs(20 * 60);
+const FIRST_LIST_LIMIT: Duration = Duration::from_mins(20);
 
 /// The reads of a calm update.
 struct Counted {

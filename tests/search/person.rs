@@ -206,7 +206,7 @@ impl Play {
     fn planned_gates(&self, run: &OpenRun) -> Vec<String> {
         let journal = JournalView::open(&self.machines[self.desk].journal()).unwrap();
         let plan = journal.plan_of(run.run);
-        plan.map(|plan| plan.gates()).unwrap_or_default()
+        plan.map_or_default(|plan| plan.gates())
     }
 
     async fn withdraw(&mut self, run: &OpenRun, cluster: usize) {

@@ -1,5 +1,4 @@
 //! The windlass command itself, as a process that can be killed.
-#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -8,7 +7,7 @@ use std::time::{Duration, Instant};
 
 /// A clean build takes minutes. Cargo would wait indefinitely if another build locks the target
 /// directory.
-const LONGEST_BUILD: Duration = Duration::from_secs(30 * 60);
+const LONGEST_BUILD: Duration = Duration::from_mins(30);
 
 /// The binary, built by cargo with the test profile, next to the test binaries.
 ///

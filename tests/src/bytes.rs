@@ -22,7 +22,6 @@ pub struct FuzzBudget {
 ///
 /// # Panics
 /// If a case fails, with the smallest input found and how to reproduce it.
-#[expect(clippy::panic, reason = "the helper of a test fails as the test does")]
 pub fn fuzz_reader(
     name: &str,
     storm: FuzzBudget,

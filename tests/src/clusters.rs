@@ -171,12 +171,8 @@ impl Template {
     fn write(&self, entry: &Value) -> Result<Vec<Value>> {
         let mut object = entry.clone();
         let fields = object.as_object_mut().context("an object is a mapping")?;
-        let repeated = fields.remove("for").as_ref().map(names).unwrap_or_default();
-        let conditions = fields
-            .remove("when")
-            .as_ref()
-            .map(names)
-            .unwrap_or_default();
+        let repeated = fields.remove("for").as_ref().map_or_default(names);
+        let conditions = fields.remove("when").as_ref().map_or_default(names);
         let mut scopes = vec![self.scope.clone()];
         for what in &repeated {
             let inner: Result<Vec<Vec<Scope>>> = scopes

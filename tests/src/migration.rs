@@ -395,8 +395,7 @@ pub fn assert_cleaned_up(sim: &Sim, then: &CloudBaseline) {
 pub fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default();
+        .map_or_default(|state| state.held.into_keys().collect());
     let operator = cluster
         .sim
         .store()

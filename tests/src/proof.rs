@@ -432,7 +432,7 @@ async fn assert_stopped_safely(
     );
     check_left_behind(cluster, what);
     assert_rule(cluster, what).await;
-    let held = cluster.state().map(|run| run.held).unwrap_or_default();
+    let held = cluster.state().map_or_default(|run| run.held);
     for change in clusters.changes() {
         // An unfinished procedure is on record as a whole.
         let names_it = |key: &String| {

@@ -413,7 +413,7 @@ impl RealOvnHarness {
         let nodes = self.others();
         let before = self.written().len();
         let write_on = async {
-            for number in 0.. {
+            for number in 0..usize::MAX {
                 let node = &nodes[number % nodes.len()];
                 let database = Database::BOTH[(number / 2) % 2];
                 self.write(node, database, &format!("during-{number}"))

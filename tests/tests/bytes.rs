@@ -87,8 +87,10 @@ fn a_history_of_any_events() {
         &seeds,
         |bytes| {
             let chosen = bytes
-                .chunks_exact(2)
-                .map(|two| &pool[usize::from(u16::from_le_bytes([two[0], two[1]])) % pool.len()]);
+                .as_chunks()
+                .0
+                .iter()
+                .map(|two| &pool[usize::from(u16::from_le_bytes(*two)) % pool.len()]);
             let place = |(seq, record): (u64, &Record)| {
                 let at =
                     Timestamp::from_micros(1_700_000_000_000_000 + i64::try_from(seq).unwrap());

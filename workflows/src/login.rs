@@ -9,7 +9,7 @@ use windlass_engine::{Event, Timestamp};
 pub const LOGIN_SIGNAL: &str = "login";
 
 /// No round starts with less of the login left. It is longer than a round's writes take.
-pub const TOO_NEAR: Duration = Duration::from_secs(10 * 60);
+pub const TOO_NEAR: Duration = Duration::from_mins(10);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct LoginEnd {

@@ -24,7 +24,7 @@ use crate::seen::SeenObjects;
 const MOST_CHANGES: u32 = 12;
 
 /// A budget holds most drains for a minute or two, while a pod moves. That is not worth a record.
-const SHORTEST_HOLD: Duration = Duration::from_secs(5 * 60);
+const SHORTEST_HOLD: Duration = Duration::from_mins(5);
 
 /// The most causes of delay that are recorded for one update of a node or an operator.
 const MOST_HOLDS: usize = 3;

@@ -16,7 +16,7 @@ type Spacing = RangeInclusive<Duration>;
 pub const AT_ONCE: Spacing = Duration::from_millis(200)..=Duration::from_secs(3600);
 
 /// A health check acts on a node that has been down for minutes.
-const WHILE_NODES_MOVE: Spacing = Duration::from_secs(30)..=Duration::from_secs(10 * 60);
+const WHILE_NODES_MOVE: Spacing = Duration::from_secs(30)..=Duration::from_mins(10);
 
 /// The field manager that set a field, such as `/f:spec/f:paused`. A removed field has none.
 pub fn by(object: &ObjectMeta, field: &str) -> String {

@@ -13,7 +13,7 @@ use crate::silent::Stranded;
 use crate::target::HostedRef;
 
 /// An autoscaler would have added a node by then.
-const NEVER_PLACED: Duration = Duration::from_secs(30 * 60);
+const NEVER_PLACED: Duration = Duration::from_mins(30);
 
 /// A control plane needs each of its pods, so one that finds no node calls a person.
 fn concern(pod: &Pod, now: Timestamp) -> Concern {

@@ -13,7 +13,7 @@ use crate::target::HostedRef;
 pub(crate) const OPERATOR: &str = "control-plane-operator";
 
 /// A restore stops an etcd again that has served for less than this, and goes on to end its outage.
-const SERVED_FOR: Duration = Duration::from_secs(5 * 60);
+const SERVED_FOR: Duration = Duration::from_mins(5);
 
 fn about_cluster(cluster: &HostedName, field: &str) -> PremiseDraft<HostedCluster> {
     Premise::about(Some(&cluster.namespace), &cluster.name, field)

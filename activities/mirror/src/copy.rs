@@ -149,7 +149,7 @@ impl ClusterActivity for CopyRelease {
     /// Each batch has a limit of its own, and each attempt keeps what the last one copied.
     fn limits(&self) -> ActivityOptions {
         ActivityOptions {
-            timeout: Duration::from_secs(86_400),
+            timeout: Duration::from_hours(24),
             retry: RetryPolicy {
                 attempts: 12,
                 ..WAIT_RETRIES

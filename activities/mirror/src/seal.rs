@@ -19,7 +19,7 @@ use crate::disk::{AGAIN, DiskIndex, GRAPH, MirrorDisk, remove, unblocked};
 use crate::inventory::{Files, Source, bytes, files_of};
 use crate::{MirroredRelease, PathQuery, Transfer, bad_source, signatures};
 
-const LIMIT: Duration = Duration::from_secs(24 * 3600);
+const LIMIT: Duration = Duration::from_hours(24);
 
 async fn damaged(
     cx: &ActivityContext<Cluster>,

@@ -40,7 +40,7 @@ pub(crate) async fn trusted(
         return Ok(own);
     }
     let map: Option<ConfigMap> = cluster.get(Some(SIGNATURE_NAMESPACE), KEYS).await?;
-    let data = map.map(|map| map.data).unwrap_or_default();
+    let data = map.map_or_default(|map| map.data);
     let with = |prefix: &'static str| {
         let entries = data.clone().into_iter();
         entries.filter(move |(key, _)| key.starts_with(prefix))

@@ -36,7 +36,7 @@ pub struct PausedPool {
     pub since: Timestamp,
 }
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 /// Leaves two weekends for a maintenance window. Monthly certificates that renew at half-life never
 /// get this close.
 const WARNING: Duration = DAY.saturating_mul(14);

@@ -263,7 +263,7 @@ fn node(platform: Option<&str>) -> (Spread, String) {
             "unknown hardware, assumed to be bare metal",
         ),
     };
-    let platform = platform.map(|it| format!(" ({it})")).unwrap_or_default();
+    let platform = platform.map_or_default(|it| format!(" ({it})"));
     let source = format!(
         "{}: {} on {hardware}{platform}, measured elsewhere",
         Estimated::Node.subject(),

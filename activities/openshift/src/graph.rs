@@ -128,8 +128,7 @@ impl UpdateGraph {
         };
         let mut notes = found
             .first()
-            .map(|first| self.passed_over(start, *first, allowed))
-            .unwrap_or_default();
+            .map_or_default(|first| self.passed_over(start, *first, allowed));
         let mut last = start;
         let mut judged = allowed.judged;
         for next in &found {
@@ -238,8 +237,7 @@ impl UpdateGraph {
         let name = self
             .nodes
             .get(from)
-            .map(|node| node.version.to_string())
-            .unwrap_or_default();
+            .map_or_default(|node| node.version.to_string());
         let mut conditional: BTreeMap<usize, Vec<&[ConditionalRisk]>> = BTreeMap::new();
         for group in &self.conditional_edges {
             for edge in group.edges.iter().filter(|edge| edge.from == name) {

@@ -18,7 +18,7 @@ use windlass_common::poll;
 use windlass_engine::{ActivityContext, ActivityError};
 
 /// A build that takes longer has probably failed.
-const LONGEST_BUILD: Duration = Duration::from_secs(60 * 60);
+const LONGEST_BUILD: Duration = Duration::from_hours(1);
 
 /// Waits while the image of the pool's `target` is built. It also ends if the pool gets another
 /// target.

@@ -112,7 +112,7 @@ pub(crate) fn is_above(pool: &MachineConfigPool, limit: &str) -> bool {
 
 /// Says that a pool has a larger value than the `approved` one, and how to keep that.
 pub fn not_approved(pool: &str, value: &str, by: Option<&str>, approved: &str) -> String {
-    let by = by.map(|by| format!(" by {by}")).unwrap_or_default();
+    let by = by.map_or_default(|by| format!(" by {by}"));
     format!(
         "maxUnavailable of pool {pool} was raised from {approved} to {value}{by}; to keep \
          {approved}, first set it back, in Git if a tool manages it, or with `oc edit mcp/{pool}`"

@@ -28,7 +28,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 use crate::registry::{READ_IMAGE_POLICIES, READ_RESTRICTIONS, READ_RULES, RegistrySettings};
 
 /// A controller that does not skip a pool has rendered it within this time.
-pub const RENDER_LIMIT: Duration = Duration::from_secs(10 * 60);
+pub const RENDER_LIMIT: Duration = Duration::from_mins(10);
 
 pub fn target(pool: &MachineConfigPool) -> &str {
     &pool.spec.configuration.name

@@ -183,7 +183,7 @@ const NOT_HEALING: &str = "not-healing";
 
 /// A node that has been silent for this long, without a planned reboot, is no flap. With the time
 /// that the cluster takes to notice, a person is then asked within ten minutes.
-const LASTING_SILENCE: Duration = Duration::from_secs(8 * 60);
+const LASTING_SILENCE: Duration = Duration::from_mins(8);
 
 /// Ends a wait that has lasted, once the cluster has an obstacle to the `next` step that is no flap.
 fn or_held(

@@ -133,7 +133,7 @@ pub(crate) fn advance(
         if is_due(operator) || is_carried && operator.is_ours() {
             operator.take(*supply, slot)
         } else {
-            operator.stay(Some(*supply).filter(|_| is_carried), slot)
+            operator.stay(is_carried.then_some(*supply), slot)
         }
     };
     operators.iter_mut().zip(supplies).map(step).collect()
@@ -361,7 +361,7 @@ impl Tracked {
             return Some(self.no_edge(&reach.channel));
         }
         let version = &bundle.version;
-        let within = range.map(|it| format!(" within {it}")).unwrap_or_default();
+        let within = range.map_or_default(|it| format!(" within {it}"));
         let channel = shown(&reach.channel);
         if is_blocked {
             return Some(format!(

@@ -113,7 +113,7 @@ impl OlmState {
             let olm = operators.iter().find(|it| it.name() == "olm");
             let verdict = olm.and_then(|it| it.condition("Upgradeable"));
             let objection = verdict.filter(|it| it.status == Status::False);
-            state.objection = objection.map(|it| it.message.clone()).unwrap_or_default();
+            state.objection = objection.map_or_default(|it| it.message.clone());
         }
         for catalog in state.catalogs_to_ask() {
             // A request by name would return the package of any catalog.

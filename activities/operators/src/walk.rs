@@ -68,7 +68,7 @@ impl ClusterActivity for ForecastOperators {
 impl ForecastOperators {
     /// A hosted cluster has one before each hop. Any other also has one after the last.
     fn slots(&self) -> Vec<Slot> {
-        let first = Some(&self.from).filter(|_| !self.hosted);
+        let first = (!self.hosted).then_some(&self.from);
         let releases = first.into_iter().chain(&self.hops).enumerate();
         let slot = |(number, at): (usize, &Minor)| Slot {
             number,
@@ -214,7 +214,7 @@ impl ForecastOperators {
         operator: &Tracked,
         content: Option<Minor>,
     ) -> Supply<'a> {
-        let release = content.or(Some(self.from).filter(|_| !self.hosted));
+        let release = content.or((!self.hosted).then_some(self.from));
         match self.file(all, operator, release) {
             Some(file) => {
                 let offer = file.packages.get(&operator.id.package);

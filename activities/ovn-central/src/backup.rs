@@ -24,7 +24,7 @@ use crate::{Database, OvnNamespace, Raft, RaftMember, RaftMemberState};
 use copy::Copy;
 
 /// Enough for half a gigabyte over a slow link; workflows allow slightly more.
-const LIMIT: Duration = Duration::from_secs(25 * 60);
+const LIMIT: Duration = Duration::from_mins(25);
 /// The same timeout for the command, which would otherwise keep running in the pod.
 const COMMAND_LIMIT: &str = "--timeout=1500";
 /// Far above any database that OVN works with.
@@ -87,7 +87,7 @@ impl ClusterActivity for BackUpDatabase {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<DatabaseCopy, ActivityError> {
         let folder = cx.world().make_folder(&self.folder).await?;
         let CentralObservation { central, nodes, .. } = look(cx.world(), &self.namespace).await?;
-        let sources = central.raft(self.database).map(sources).unwrap_or_default();
+        let sources = central.raft(self.database).map_or_default(sources);
         let mut failures = Vec::new();
         for source in sources {
             cx.progress(format!(

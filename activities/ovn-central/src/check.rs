@@ -103,8 +103,7 @@ impl CentralReport {
     pub fn namespace(&self) -> OvnNamespace {
         self.installation
             .as_ref()
-            .map(|found| found.namespace.clone())
-            .unwrap_or_default()
+            .map_or_default(|found| found.namespace.clone())
     }
 
     fn members_afterwards(&self) -> Vec<IpAddr> {

@@ -259,8 +259,7 @@ impl RaftMember {
         let behind = self
             .behind
             .filter(|behind| *behind > 0)
-            .map(|behind| format!(", {behind} entries behind"))
-            .unwrap_or_default();
+            .map_or_default(|behind| format!(", {behind} entries behind"));
         let vote = if self.votes { "" } else { ", no vote" };
         // The full reason is reported among the cluster's problems.
         let stands = if matches!(self.standing, RaftMemberState::Silent { .. }) {

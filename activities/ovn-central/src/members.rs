@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// A joining server first receives the whole database, and the following election takes seconds.
-const LIMIT: Duration = Duration::from_secs(10 * 60);
+const LIMIT: Duration = Duration::from_mins(10);
 
 /// Consecutive samples that must agree.
 const SAMPLES: u32 = 2;

@@ -116,8 +116,7 @@ fn place(pod: &Pod) -> String {
     pod.spec
         .node_name
         .as_ref()
-        .map(|node| format!(" on {node}"))
-        .unwrap_or_default()
+        .map_or_default(|node| format!(" on {node}"))
 }
 
 fn trouble(pod: &Pod) -> String {
@@ -158,9 +157,7 @@ fn stopped(container: &ContainerStatus) -> Option<String> {
             let detail = [ended.message.trim(), ended.reason.as_str()]
                 .into_iter()
                 .find(|text| !text.is_empty());
-            let detail = detail
-                .map(|detail| format!(": {detail}"))
-                .unwrap_or_default();
+            let detail = detail.map_or_default(|detail| format!(": {detail}"));
             format!(
                 ", {} starts, ended with {}{detail}",
                 container.restart_count + 1,

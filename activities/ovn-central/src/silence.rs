@@ -15,7 +15,7 @@ use windlass_engine::{ActivityError, Timestamp};
 
 /// Kubernetes notices a silence after about a minute, and a step that is being retried may look
 /// again only four minutes later. With this value, a person is still called within ten.
-const REBOOT_TIME: Duration = Duration::from_secs(4 * 60);
+const REBOOT_TIME: Duration = Duration::from_mins(4);
 
 /// A silent node that a step needs.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -103,9 +103,7 @@ mod tests {
         let zone = FixedOffset::east_opt(3600).unwrap();
         let (since, until) = dates.span_in(&zone, now.into()).map_err(|it| it.message)?;
         let text = |at: Timestamp| at.to_datetime().format("%m-%d %H:%M").to_string();
-        Ok([since, until]
-            .map(|at| at.map(text).unwrap_or_default())
-            .join(".."))
+        Ok([since, until].map(|at| at.map_or_default(text)).join(".."))
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(crate) const TEMPLATE: &str =
 const NEXT: &str = "correct the target; docs/teams/monitoring.md has examples";
 
 /// A target sends one message at a time, so a longer wait would hold up the next ones.
-const LONGEST_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const LONGEST_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Names appear in metrics and logs.
 const LONGEST_NAME: usize = 40;

@@ -351,9 +351,7 @@ impl<'a> PartialCommand<'a> {
             .filter(|meant| option(here, meant).is_some())
             .or(similar);
         let meant = meant.or_else(|| closest(word, &long).map(str::to_owned));
-        let question = meant
-            .map(|meant| format!("; did you mean {meant}?"))
-            .unwrap_or_default();
+        let question = meant.map_or_default(|meant| format!("; did you mean {meant}?"));
         Failure::usage(
             format!("`{name}` has no option {word}{question}"),
             self.page(),

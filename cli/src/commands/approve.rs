@@ -234,10 +234,7 @@ pub(super) async fn withdraw(
 /// Approves none unless each can be approved ahead.
 async fn approve_ahead(app: &App, run: RunId, gates: &[String], reason: Option<&str>) -> Outcome {
     let journal = app.runner.view()?;
-    let steps = journal
-        .plan_of(run)
-        .map(|plan| plan.steps)
-        .unwrap_or_default();
+    let steps = journal.plan_of(run).map_or_default(|plan| plan.steps);
     let view = journal.run(run)?.view;
     let ahead = GatesAhead::of(&view, &steps);
     if gates.is_empty() {

@@ -119,9 +119,7 @@ fn write_html(
 ) -> Outcome {
     let mut file = temp_file_beside(path)?;
     let state = app.runner.first_state(source.run);
-    let cluster = state
-        .map(|state| app.runner.run_label(&state))
-        .unwrap_or_default();
+    let cluster = state.map_or_default(|state| app.runner.run_label(&state));
     let redacted = redactor
         .cloned()
         .and_then(|mut one| one.redact_text(&cluster));

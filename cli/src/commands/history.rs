@@ -586,7 +586,7 @@ impl Printer {
             let when = self.since.map_or("", |_| " since then");
             ui.info(&format!("this run has recorded {what}{when}"));
         }
-        let kept = self.kept.take().map(|(_, kept)| kept).unwrap_or_default();
+        let kept = self.kept.take().map_or_default(|(_, kept)| kept);
         kept.into_iter()
             .try_for_each(|rendered| self.write(ui, rendered))
     }

@@ -125,9 +125,7 @@ impl ReplayReport<'_> {
             Err(mismatch) => ("deviates", Some(&mismatch.message)),
         };
         let step = self.outcome.as_ref().ok();
-        let asked: Vec<&Event> = step
-            .map(|step| step.asked.iter().collect())
-            .unwrap_or_default();
+        let asked: Vec<&Event> = step.map_or_default(|step| step.asked.iter().collect());
         json!({
             "run": state.run.to_string(),
             "workflow": state.workflow,

@@ -348,7 +348,7 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
         }
         let hints = app.runner.hints(run);
         let name = labels::name(run).filter(|_| runs.len() > 1);
-        let name = name.map(|name| format!("{name}: ")).unwrap_or_default();
+        let name = name.map_or_default(|name| format!("{name}: "));
         let unfinished = unfinished(app, run);
         for alarm in unfinished.iter().flat_map(|it| Alarm::of(it, run.last_at)) {
             app.ui.prose(&format!("{name}{}", alarm.line()));
@@ -467,9 +467,7 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
             } else {
                 None
             };
-            let output = output
-                .map(|output| format!(": {output}"))
-                .unwrap_or_default();
+            let output = output.map_or_default(|output| format!(": {output}"));
             (
                 format!("run {id:#} completed after {took}{output}"),
                 Vec::new(),
@@ -522,8 +520,7 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
             let read = app.runner.view().and_then(|journal| journal.run(id));
             let step = read
                 .map_or_else(|_| list::step(run), |read| list::step_in(&read.view))
-                .map(|step| format!(" at: {step}"))
-                .unwrap_or_default();
+                .map_or_default(|step| format!(" at: {step}"));
             (
                 format!("run {id:#} stopped{step}. Progress is saved"),
                 vec![suggest(Suggestion::Resume)],

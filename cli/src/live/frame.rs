@@ -239,8 +239,7 @@ fn done(board: &RunModel, canvas: &Canvas) -> Vec<String> {
         }
         let took = step
             .ended_at
-            .map(|end| format::duration(end.since(step.started_at)))
-            .unwrap_or_default();
+            .map_or_default(|end| format::duration(end.since(step.started_at)));
         let tries = if step.attempts > 1 {
             format!("attempt {}, ", step.attempts)
         } else {

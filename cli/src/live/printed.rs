@@ -11,10 +11,10 @@ use windlass_history::report::cause;
 const AGAIN: Duration = Duration::from_secs(60);
 
 /// The same while all goes well, without `-v`.
-const ROUTINE_AGAIN: Duration = Duration::from_secs(10 * 60);
+const ROUTINE_AGAIN: Duration = Duration::from_mins(10);
 
 /// A finding that is still there on the next night is worth a line again.
-const NIGHT: Duration = Duration::from_secs(12 * 3600);
+const NIGHT: Duration = Duration::from_hours(12);
 
 /// What any step of a run has reported, and when.
 #[derive(Default)]

@@ -183,8 +183,7 @@ impl<'a> LiveView<'a> {
             let step = situation
                 .steps()
                 .first()
-                .map(|step| format!(": {}", step.summary))
-                .unwrap_or_default();
+                .map_or_default(|step| format!(": {}", step.summary));
             self.ui
                 .info(&format!("{} simulated{left}{step}", format::duration(done)));
         }
@@ -339,7 +338,7 @@ impl<'a> LiveView<'a> {
                     let first = self
                         .runner
                         .and_then(|runner| runner.first_state(record.run));
-                    view.state.labels = first.map(|first| first.labels).unwrap_or_default();
+                    view.state.labels = first.map_or_default(|first| first.labels);
                     let cluster = labels::cluster(&view.state).map(str::to_owned);
                     let hints = self.runner.map(|runner| runner.hints(&view.state));
                     let hints = hints.unwrap_or_default();

@@ -150,10 +150,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             return lines;
         }
         RunnerEvent::CopyClosed { run, end } => {
-            let outcome = end
-                .outcome()
-                .map(|it| format!(" ({it})"))
-                .unwrap_or_default();
+            let outcome = end.outcome().map_or_default(|it| format!(" ({it})"));
             format!("run {run:#} has ended without this journal{outcome}; its copy is closed now")
         }
         RunnerEvent::CaughtUp { run, events } => format!(
@@ -228,8 +225,7 @@ fn recovery(note: &RecoveryNote) -> Option<String> {
         } => {
             let moved = moved_to
                 .as_ref()
-                .map(|path| format!("; the old one was moved to {}", path.display()))
-                .unwrap_or_default();
+                .map_or_default(|path| format!("; the old one was moved to {}", path.display()));
             Some(format!(
                 "journal: rebuilt the index of {records} records: {reason}{moved}"
             ))
@@ -330,9 +326,7 @@ fn adoptable(replica: &str, found: &Adoptable, now: Timestamp) -> Vec<String> {
     let Some((view, last)) = RunView::fold(&found.records).zip(found.records.last()) else {
         return Vec::new();
     };
-    let at = step_in(&view)
-        .map(|step| format!(", at: {step}"))
-        .unwrap_or_default();
+    let at = step_in(&view).map_or_default(|step| format!(", at: {step}"));
     let summary = format!(
         "run {:#} ({}) of journal {} (replica: {replica}): {}, the last {}{at}",
         found.run,

@@ -157,8 +157,7 @@ fn text_of_run(leftovers: &[Leftover]) -> String {
     };
     let cluster = (first.cluster_name.as_ref())
         .or(first.cluster.as_ref())
-        .map(|id| format!(", cluster {id}"))
-        .unwrap_or_default();
+        .map_or_default(|id| format!(", cluster {id}"));
     text.line(format!(
         "{:#}  {}, {}{cluster}",
         first.run, first.workflow, first.state

@@ -90,8 +90,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let faults = args
         .shape
         .faults()
-        .map(|faults| format!(", with faults {faults}"))
-        .unwrap_or_default();
+        .map_or_default(|faults| format!(", with faults {faults}"));
     let what = format!(
         "cluster {} listens at https://{}, {speed} times real time{faults}",
         sim.cluster_id(),

@@ -60,10 +60,7 @@ fn a_plan_with_windows_and_operators_fits_and_names_each_gate_and_night() {
         short.matches("\nwarning: ").count(),
         full.matches("\nwarning: ").count()
     );
-    assert!(
-        full.contains("about 81 min (planned with 2 h)"),
-        "{full}"
-    );
+    assert!(full.contains("about 81 min (planned with 2 h)"), "{full}");
 }
 
 #[test]
@@ -155,7 +152,7 @@ fn the_end_is_the_plans_date_at_first_and_always_counts_the_nights_to_come() {
     let plan = records.iter().find_map(|it| plan_in(&it.event)).unwrap();
     let ended = records.last().unwrap().at;
     let is_near = |at: Timestamp| at.since(ended).max(ended.since(at)).as_secs() < 3600;
-    let week = Duration::from_secs(7 * 86_400);
+    let week = Duration::from_hours(168);
     let mut run = RunModel::new(RunView::begin(&records[0]).unwrap());
     let mut waits = 0;
     for record in &records {

@@ -13,7 +13,6 @@ use kube::client::Body;
 use kube::config::{AuthInfo, AuthProviderConfig};
 use kube::{Client, Config};
 use rustls::RootCertStore;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
@@ -305,7 +304,7 @@ pub(super) fn proxy(
     match Matcher::builder()
         .all(&whole)
         .no(&exempt)
-        .build()
+        .build_lossy()
         .intercept(server)
     {
         Some(way) => Ok(Some((uri, way))),
@@ -360,7 +359,7 @@ fn key_pair(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConnectError
     }
     let key = PrivateKeyDer::from_pem_slice(key)
         .map_err(|_| unusable("there is no private key in its client-key"))?;
-    let pair = CertifiedKey::from_der(chain, key, &ring::default_provider());
+    let pair = CertifiedKey::from_der(chain, key, &super::http_client::crypto_provider());
     pair.map_err(|error| {
         unusable(format!(
             "its client-certificate and client-key can't be used: {error}"

@@ -202,7 +202,7 @@ pub enum PluginError {
     #[error("the login plugin {program} can't be started: {cause}")]
     NotStarted { program: String, cause: ErrorKind },
     /// The program exited with an error.
-    #[error("the login plugin {program} failed ({status}){}", message.as_ref().map(|text| format!(": {text}")).unwrap_or_default())]
+    #[error("the login plugin {program} failed ({status}){}", message.as_ref().map_or_default(|text| format!(": {text}")))]
     Failed {
         program: String,
         status: ExitStatus,

@@ -142,9 +142,15 @@ impl CertificateVerifier {
         store.add_parsable_certificates(named.iter().cloned());
         Ok(Self {
             named,
-            signed: WebPkiServerVerifier::builder(Arc::new(store)).build()?,
+            signed: WebPkiServerVerifier::builder_with_provider(Arc::new(store), crypto_provider())
+                .build()?,
         })
     }
+}
+
+#[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
+pub(super) fn crypto_provider() -> Arc<rustls::crypto::CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 impl ServerCertVerifier for CertificateVerifier {

@@ -316,9 +316,7 @@ impl Kubeconfig {
             .users
             .iter()
             .find(|entry| Some(&entry.name) == user.as_ref());
-        let user = user
-            .map(|user| user.value.clone().in_folder(&user.folder))
-            .unwrap_or_default();
+        let user = user.map_or_default(|user| user.value.clone().in_folder(&user.folder));
         Ok(ResolvedContext {
             cluster: cluster.value.clone().in_folder(&cluster.folder),
             user,

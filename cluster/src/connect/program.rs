@@ -34,7 +34,7 @@ impl Cluster {
             name
         });
         first["current-context"] = json!(context);
-        let files = connection.map(Connection::files).unwrap_or_default();
+        let files = connection.map_or_default(Connection::files);
         let whole = |file: PathBuf| std::path::absolute(&file).unwrap_or(file);
         ProgramKubeconfig {
             context,

@@ -82,6 +82,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::connect::http_client::crypto_provider;
 
     struct TlsPeers {
         client: Arc<ClientConfig>,
@@ -93,13 +94,17 @@ mod tests {
             let names = ["api.test".to_owned(), "proxy.test".to_owned()];
             let own = rcgen::generate_simple_self_signed(names).unwrap();
             let key = PrivateKeyDer::try_from(own.signing_key.serialize_der()).unwrap();
-            let server = ServerConfig::builder_with_protocol_versions(&[version])
+            let server = ServerConfig::builder_with_provider(crypto_provider())
+                .with_protocol_versions(&[version])
+                .unwrap()
                 .with_no_client_auth()
                 .with_single_cert(vec![own.cert.der().clone()], key)
                 .unwrap();
             let mut roots = RootCertStore::empty();
             roots.add(own.cert.der().clone()).unwrap();
-            let mut client = ClientConfig::builder()
+            let mut client = ClientConfig::builder_with_provider(crypto_provider())
+                .with_safe_default_protocol_versions()
+                .unwrap()
                 .with_root_certificates(roots)
                 .with_no_client_auth();
             client.resumption = Resumption::store(Arc::new(LastTlsSessions::default()));

@@ -19,7 +19,7 @@ const MAX_TRIES: u32 = 3;
 /// If the lease cannot be read.
 pub async fn read_positions(cluster: &Cluster) -> Result<BTreeMap<RunId, String>, CallError> {
     let current = take::read(cluster).await?;
-    Ok(current.map(|it| it.positions).unwrap_or_default())
+    Ok(current.map_or_default(|it| it.positions))
 }
 
 /// Sets the position of a run that the lease's holder does not drive. `choose` gets the one that is

@@ -16,7 +16,7 @@ const MAX_TRIES: u32 = 8;
 /// If the lease cannot be read.
 pub async fn read_stops(cluster: &Cluster) -> Result<StopList, CallError> {
     let current = take::read(cluster).await?;
-    Ok(current.map(|it| it.stops).unwrap_or_default())
+    Ok(current.map_or_default(|it| it.stops))
 }
 
 /// Gives the list the stops that `edit` returns, and creates the lease if that needs one. Returns
@@ -45,9 +45,7 @@ pub async fn lift_stop(
         let others = list.stops.iter().filter(|stop| stop.id != id);
         others.cloned().collect()
     };
-    let reason = reason
-        .map(|it| format!(": {}", tidy(it)))
-        .unwrap_or_default();
+    let reason = reason.map_or_default(|it| format!(": {}", tidy(it)));
     let note = format!("{id} was lifted by {by}{reason}");
     write(cluster, &others, Some(&note)).await
 }

@@ -262,9 +262,7 @@ impl<'a> Acquirer<'a> {
     }
 
     fn driven(&self, current: Option<&LeaseRecord>) -> LeaseError {
-        let owner = current
-            .map(|current| current.owner.describe(self.cluster.time()))
-            .unwrap_or_default();
+        let owner = current.map_or_default(|current| current.owner.describe(self.cluster.time()));
         LeaseError::Driven {
             cluster: self.cluster.id().to_string(),
             owner,

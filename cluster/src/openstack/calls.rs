@@ -268,9 +268,7 @@ impl CloudAccount {
             if body.is_some() {
                 request = request.header(header::CONTENT_TYPE, "application/json");
             }
-            let text = body
-                .map(|body| body.to_string().into_bytes())
-                .unwrap_or_default();
+            let text = body.map_or_default(|body| body.to_string().into_bytes());
             let request = request
                 .body(text)
                 .map_err(|error| CallFailure::NotSent(error.to_string()))?;

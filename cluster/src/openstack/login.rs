@@ -181,8 +181,7 @@ impl KeystoneSession {
             let region = access
                 .region
                 .as_deref()
-                .map(|region| format!(" in region {region}"))
-                .unwrap_or_default();
+                .map_or_default(|region| format!(" in region {region}"));
             let kind = service.kind();
             let interface = &access.interface;
             CallFailure::NotSent(format!(

@@ -43,8 +43,7 @@ fn copy(journal: String, secrets: &[ReplicaSecret]) -> Result<ReplicaCopy, Repli
     let records = shelf.records(&journal)?;
     let (required, let_go) = shelf
         .about
-        .map(|about| (about.what.required, about.what.let_go))
-        .unwrap_or_default();
+        .map_or_default(|about| (about.what.required, about.what.let_go));
     let mut copy = ReplicaCopy::of(journal, required, records.into_iter().map(Ok))
         .map_err(ReplicaError::refused)?;
     copy.ended.extend(let_go);

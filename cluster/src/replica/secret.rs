@@ -115,8 +115,7 @@ pub(super) fn journal_of(secret: &ReplicaSecret) -> &str {
         .labels
         .as_ref()
         .and_then(|labels| labels.get(JOURNAL))
-        .map(String::as_str)
-        .unwrap_or_default()
+        .map_or_default(String::as_str)
 }
 
 /// The name of a replica's index Secret.
@@ -326,7 +325,7 @@ fn chunk(
 pub(super) const EDITED: &str = "was edited or moved";
 
 pub(super) fn decoded(secret: &ReplicaSecret, key: &str) -> Result<Vec<u8>, ReplicaError> {
-    let text = secret.data.get(key).map(String::as_str).unwrap_or_default();
+    let text = secret.data.get(key).map_or_default(String::as_str);
     STANDARD
         .decode(text)
         .map_err(|_| ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))

@@ -174,7 +174,7 @@ impl ConditionalUpdate {
             .conditions
             .iter()
             .find(|condition| condition.kind == "Recommended");
-        said.map(|condition| condition.status).unwrap_or_default()
+        said.map_or_default(|condition| condition.status)
     }
 
     /// Whether the cluster recommends the update in spite of one of its risks.

@@ -109,8 +109,7 @@ pub trait Conditions {
     /// The named condition's status; unknown if absent.
     fn says(&self, kind: &str) -> Status {
         self.condition(kind)
-            .map(|condition| condition.status)
-            .unwrap_or_default()
+            .map_or_default(|condition| condition.status)
     }
 
     /// The named condition, if it is true.

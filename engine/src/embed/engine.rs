@@ -295,7 +295,7 @@ impl EngineBuilder {
 }
 
 async fn retain(worker: WorkerHandle, clock: Arc<dyn Clock>, keep: Duration) {
-    let pause = (keep / 10).clamp(Duration::from_secs(1), Duration::from_secs(24 * 3600));
+    let pause = (keep / 10).clamp(Duration::from_secs(1), Duration::from_hours(24));
     let keep = i64::try_from(keep.as_micros()).unwrap_or(i64::MAX);
     while let Ok(answer) = worker
         .call(ClientCall::Prune(Timestamp::from_micros(

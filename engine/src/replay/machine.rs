@@ -86,6 +86,7 @@ pub(crate) struct ReplayMachine {
 /// future.
 struct Sentinel;
 
+#[expect(clippy::manual_noop_waker, reason = "its clones are counted")]
 impl Wake for Sentinel {
     fn wake(self: Arc<Self>) {}
 }

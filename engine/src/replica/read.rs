@@ -145,8 +145,7 @@ fn read_one(dir: &Path) -> Result<ReplicaCopy, ReplicaError> {
     let manifest = read_manifest(&dir.join(MANIFEST));
     let name = dir
         .file_name()
-        .map(|name| name.to_string_lossy().into_owned())
-        .unwrap_or_default();
+        .map_or_default(|name| name.to_string_lossy().into_owned());
     let mut scan = Scanner::new(dir.join("log"), Position::START).checking_chain();
     let mut next = || -> Result<Option<Record>, JournalError> {
         if scan.advance()? {

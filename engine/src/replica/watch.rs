@@ -195,8 +195,7 @@ impl Barrier {
             .watch
             .state()
             .error
-            .map(|error| format!(": {error}"))
-            .unwrap_or_default();
+            .map_or_default(|error| format!(": {error}"));
         format!("{what}{error}")
     }
 

@@ -23,7 +23,7 @@ use crate::worker::{Message, Worker, WorkerError};
 
 /// The wait after a postponed attempt doubles with each attempt, between these.
 const SHORTEST_POSTPONEMENT: Duration = Duration::from_secs(15);
-const LONGEST_POSTPONEMENT: Duration = Duration::from_secs(15 * 60);
+const LONGEST_POSTPONEMENT: Duration = Duration::from_mins(15);
 
 impl Worker {
     /// Decides on the run's newest state whether an attempt may begin. `outside` is what the permits

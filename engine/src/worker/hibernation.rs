@@ -10,7 +10,7 @@ use crate::worker::{ActiveRun, Message, Worker, WorkerError};
 use crate::workflow::Registry;
 
 /// A shorter wait is not worth a replay.
-const SHORTEST_WAIT: Duration = Duration::from_secs(10 * 60);
+const SHORTEST_WAIT: Duration = Duration::from_mins(10);
 
 /// The owner's part in [`Worker::hibernating`].
 pub trait Hibernation: Send + Sync {

@@ -206,8 +206,7 @@ impl Worker {
         };
         let open: Vec<CommandId> = driven
             .state()
-            .map(|state| state.open.keys().copied().collect())
-            .unwrap_or_default();
+            .map_or_default(|state| state.open.keys().copied().collect());
         driven.attempts.retain(|command, _| open.contains(command));
         driven.progress.retain(|command, _| open.contains(command));
         self.deadlines

@@ -202,7 +202,7 @@ impl Worker {
             Progress {
                 run,
                 command: *command,
-                text: reported.map(|it| it.text.clone()).unwrap_or_default(),
+                text: reported.map_or_default(|it| it.text.clone()),
                 at: reported.map_or(attempt.started_at, |it| it.since),
                 details: reported.and_then(|it| it.details.clone()),
             }

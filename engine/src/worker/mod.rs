@@ -307,8 +307,7 @@ impl ActiveRun {
     fn policy(&self, command: CommandId) -> Policy {
         self.machine
             .as_ref()
-            .map(|machine| machine.options(command))
-            .unwrap_or_default()
+            .map_or_default(|machine| machine.options(command))
     }
 
     fn state(&self) -> Option<&OpenRun> {

@@ -95,8 +95,7 @@ impl WorkerOptions {
     pub(crate) fn program(&self) -> Program {
         self.build
             .split_once('@')
-            .map(|(name, _)| Program::named(name))
-            .unwrap_or_default()
+            .map_or_default(|(name, _)| Program::named(name))
     }
 }
 

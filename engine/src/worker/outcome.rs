@@ -62,8 +62,7 @@ impl Worker {
         let limit = self
             .runs
             .get(&run)
-            .map(|driven| driven.options(command, running.checking_outcome))
-            .unwrap_or_default();
+            .map_or_default(|driven| driven.options(command, running.checking_outcome));
         let last = self
             .runs
             .get(&run)

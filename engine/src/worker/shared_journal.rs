@@ -113,9 +113,7 @@ impl Journal for JournalShare {
     fn notes(&mut self, run: RunId) -> Vec<OperationalNote> {
         let mut shared = self.lock();
         let journal = shared.journal.as_mut();
-        journal
-            .map(|journal| journal.notes(run))
-            .unwrap_or_default()
+        journal.map_or_default(|journal| journal.notes(run))
     }
 
     fn incarnation(&self) -> u64 {

@@ -133,11 +133,7 @@ pub(super) fn entry<W: Send + Sync + 'static>(
         renew: description
             .renewed_every
             .map(|every| (every, bind_renewal(read, world.clone()))),
-        requests: Arc::new(move |input| {
-            read(input)
-                .map(|activity| activity.requests())
-                .unwrap_or_default()
-        }),
+        requests: Arc::new(move |input| read(input).map_or_default(|activity| activity.requests())),
         assumed: description.assumed,
         check_output: description.check_output,
     }

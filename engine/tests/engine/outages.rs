@@ -13,7 +13,7 @@ use windlass_engine::{
 use crate::support::{DeclareTouch, Mode, Touch, Wait, WorkerHarness, touch};
 
 const MINUTE: Duration = Duration::from_secs(60);
-const WEEK: Duration = Duration::from_secs(7 * 24 * 3600);
+const WEEK: Duration = Duration::from_hours(168);
 
 async fn waits(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let wait = ctx.run(Wait { seconds: 3600 });

@@ -18,7 +18,7 @@ async fn three(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 }
 
 async fn sleeper(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
-    ctx.sleep(Duration::from_secs(30 * 24 * 3600)).await?;
+    ctx.sleep(Duration::from_hours(720)).await?;
     ctx.run(DeclareTouch(touch("late"))).await.map(drop)
 }
 

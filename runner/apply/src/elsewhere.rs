@@ -137,8 +137,6 @@ pub fn describe(run: &RunElsewhere) -> String {
         subject(state),
         run.machine(),
         local_time::moment(state.last_at),
-        step(state)
-            .map(|step| format!(": {step}"))
-            .unwrap_or_default()
+        step(state).map_or_default(|step| format!(": {step}"))
     )
 }

@@ -154,8 +154,7 @@ fn beginning(prepared: &PreparedRun, work: &Commitment) -> String {
 }
 
 fn about(at: Option<Timestamp>) -> String {
-    at.map(|at| format!(", at about {}", local_time::moment(at)))
-        .unwrap_or_default()
+    at.map_or_default(|at| format!(", at about {}", local_time::moment(at)))
 }
 
 fn add_others(text: &mut Vec<String>, others: &[String]) {

@@ -18,6 +18,7 @@ use crate::options::EtcdTls;
 /// The parser's errors can quote the file, which may be a key.
 const NOT_PEM: &str = "it is not the expected kind of PEM file";
 
+#[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
 pub(crate) fn connector(tls: &EtcdTls) -> EtcdResult<TlsConnector> {
     let provider = Arc::new(crypto::ring::default_provider());
     let algorithms = provider.signature_verification_algorithms;

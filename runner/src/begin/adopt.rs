@@ -184,8 +184,7 @@ impl RunAdoption<'_> {
         let runner = self.runner;
         let mut open = runner
             .view_if_present()?
-            .map(|it| it.open_runs().runs)
-            .unwrap_or_default();
+            .map_or_default(|it| it.open_runs().runs);
         open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
         if open.is_empty() {
             return Ok(false);

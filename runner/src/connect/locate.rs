@@ -118,7 +118,7 @@ impl Runner {
         let locate = |locator: &crate::runner::ClusterLocator| {
             locator(cluster, self.known_context(cluster).as_ref())
         };
-        let mut found = self.locator.as_ref().map(locate).unwrap_or_default();
+        let mut found = self.locator.as_ref().map_or_default(locate);
         if cluster == Cluster::NONE {
             found = Vec::from_iter(found.pop().map(ClusterAccess::without_cluster));
         }

@@ -18,7 +18,7 @@ use crate::runner::{Runner, RunnerFuture};
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Matches a worker's timeout for rebooting hosts.
-const REBOOTS_BUDGET: Duration = Duration::from_secs(3 * 3600);
+const REBOOTS_BUDGET: Duration = Duration::from_hours(3);
 
 pub(crate) struct Reconnect<'a> {
     pub(crate) runner: &'a Runner,

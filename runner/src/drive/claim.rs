@@ -255,16 +255,12 @@ impl ClusterClaim {
 
     pub(crate) fn take_safe_writes(&mut self) -> Vec<SafeWrite> {
         let ownership = self.ownership.as_mut();
-        ownership
-            .map(Ownership::take_safe_writes)
-            .unwrap_or_default()
+        ownership.map_or_default(Ownership::take_safe_writes)
     }
 
     pub(crate) fn take_holds(&mut self) -> Vec<Request> {
         let ownership = self.ownership.as_mut();
-        ownership
-            .map(|own| std::mem::take(&mut own.holds))
-            .unwrap_or_default()
+        ownership.map_or_default(|own| std::mem::take(&mut own.holds))
     }
 
     /// The error for a run that another journal has adopted.

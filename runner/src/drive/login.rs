@@ -13,7 +13,7 @@ use windlass_history::run::cards::has_role;
 use windlass_workflows::login::{LOGIN_SIGNAL, LoginEnd, TOO_NEAR};
 
 /// A later end is no news yet. This covers a long weekend.
-const NEAR: Duration = Duration::from_secs(4 * 24 * 3600);
+const NEAR: Duration = Duration::from_hours(96);
 
 /// How often the kubeconfig is read while the end is near.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);

@@ -17,7 +17,7 @@ use crate::runner::Runner;
 
 /// So long without a completed step is an absence: a closed laptop, a lost connection, or a wait. It is
 /// longer than the waits between a migration's switch and its reboots.
-const ABSENCE: Duration = Duration::from_secs(10 * 60);
+const ABSENCE: Duration = Duration::from_mins(10);
 
 /// The same once a run has stopped a hosted API server, which people can start in about this time.
 const ABSENCE_IN_OUTAGE: Duration = Duration::from_secs(60);

@@ -233,7 +233,7 @@ impl Runner {
     /// a fleet of its name still works on one of its clusters, or has left a run on another one.
     pub(super) fn adopt_open_runs(&self, fleet: &mut FleetInput) -> Result<(), Failure> {
         let journal = self.view_if_present()?;
-        let mut open = journal.map(|it| it.open_runs().runs).unwrap_or_default();
+        let mut open = journal.map_or_default(|it| it.open_runs().runs);
         open.retain(|run| !is_watch(run));
         let FleetInput {
             name,

@@ -9,13 +9,13 @@ use windlass_history::run::fleet_schedule::WorkProfile;
 use windlass_workflows::fleet::FleetMember;
 
 /// Each check plans the cluster, so they are rare while the window is far away.
-const CHECK_EVERY: Duration = Duration::from_secs(60 * 60);
+const CHECK_EVERY: Duration = Duration::from_hours(1);
 
 /// In the window, the time until the next check is lost.
-const CHECK_IN_WINDOW_EVERY: Duration = Duration::from_secs(10 * 60);
+const CHECK_IN_WINDOW_EVERY: Duration = Duration::from_mins(10);
 
 /// Adjacent windows merge, so one may last for years.
-const LONGEST_WINDOW: Duration = Duration::from_secs(7 * 24 * 3600);
+const LONGEST_WINDOW: Duration = Duration::from_hours(168);
 
 /// What becomes of a cluster that has been blocked `since` its turn, by a cause that may pass.
 pub(super) fn blocked_start(

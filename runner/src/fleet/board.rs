@@ -99,7 +99,7 @@ impl RunBoard {
                         return is_news || need(runs, record.run) != before;
                     }
                 }
-                let known = board.as_mut().map(std::mem::take).unwrap_or_default();
+                let known = board.as_mut().map_or_default(std::mem::take);
                 *board = catch_up(&self.runner, known, record.as_ref().map(|it| it.run));
                 true
             });

@@ -24,7 +24,7 @@ use crate::connect::locate::ReachedCluster;
 use crate::plan::WorkflowInput;
 
 /// A cluster that has soaked is steady, so a short flap is all that it may need to outlast.
-const HEALTHY_WITHIN: Duration = Duration::from_secs(10 * 60);
+const HEALTHY_WITHIN: Duration = Duration::from_mins(10);
 
 /// The code of an error that says that the login lacks a right.
 const FORBIDDEN: &str = "forbidden";

@@ -202,7 +202,7 @@ impl WorkerPort {
         let fleet = self.fleet;
         let among = among.to_vec();
         let profiles = move |word: &FleetWord| {
-            let history = Some(&word.history).filter(|_| word.fleet == fleet)?;
+            let history = (word.fleet == fleet).then_some(&word.history)?;
             let members = history.progress.input.members().enumerate();
             let wanted = members.filter(|(index, _)| among.contains(index));
             let profiles = wanted.map(|(at, (_, one))| (at, WorkProfile::of_member(history, one)));

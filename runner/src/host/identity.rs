@@ -38,7 +38,7 @@ pub(crate) fn hostname() -> String {
 /// It is part of a journal's identity: with another value, a journal looks like its own copy.
 pub(crate) fn machine_id() -> String {
     let id = if cfg!(target_os = "macos") {
-        sysinfo::Product::uuid()
+        sysinfo::Product::uuid().ok()
     } else {
         ["/etc/machine-id", "/var/lib/dbus/machine-id"]
             .iter()

@@ -1,9 +1,7 @@
 //! What the operating system says about a process.
 
-use std::sync::Once;
 use std::time::Duration;
 
-use rustix::process::{Resource, getrlimit, setrlimit};
 use sysinfo::{Pid, Process, ProcessRefreshKind, ProcessStatus, ProcessesToUpdate, System};
 
 /// What this process uses.
@@ -33,31 +31,20 @@ pub(crate) fn is_running(pid: u32) -> bool {
 }
 
 fn look_at<T>(pid: u32, wanted: ProcessRefreshKind, read: impl FnOnce(&Process) -> T) -> Option<T> {
-    keep_limit_of_open_files();
     let pid = Pid::from_u32(pid);
-    let mut system = System::new();
+    let mut system = System::new().ok()?;
     let only = ProcessesToUpdate::Some(&[pid]);
     system.refresh_processes_specifics(only, true, wanted.without_tasks());
     system.process(pid).map(read)
-}
-
-/// At its first use, sysinfo raises the soft limit to the hard one. Hooks would inherit that.
-fn keep_limit_of_open_files() {
-    static FIRST_USE: Once = Once::new();
-    FIRST_USE.call_once(|| {
-        let limit = getrlimit(Resource::Nofile);
-        sysinfo::set_open_files_limit(0);
-        if let Err(error) = setrlimit(Resource::Nofile, limit) {
-            tracing::warn!(%error, "the limit of open files stays raised");
-        }
-    });
 }
 
 #[cfg(test)]
 mod tests {
     use std::process::{Command, Stdio};
 
-    use rustix::process::{Signal, WaitId, WaitIdOptions, kill_process, waitid};
+    use rustix::process::{
+        Resource, Signal, WaitId, WaitIdOptions, getrlimit, kill_process, waitid,
+    };
 
     use super::*;
 
@@ -88,7 +75,7 @@ mod tests {
             assert_eq!(getrlimit(Resource::Nofile).current, Some(200));
             return;
         }
-        // Only a first use raises it, so that needs a new process.
+        // A library would raise it only at its first use, so that needs a new process.
         let again = Command::new("sh")
             .args(["-c", r#"ulimit -Sn 200 && exec "$0" --exact "$1""#])
             .arg(std::env::current_exe().unwrap())

@@ -9,7 +9,7 @@ use windlass_input::limits::HAND_WRITTEN;
 use windlass_workflows::Plan;
 
 /// Windows are compared for this long after a plan's last step, since runs start and end late.
-const SLIP: Duration = Duration::from_secs(30 * 24 * 3600);
+const SLIP: Duration = Duration::from_hours(720);
 
 /// A warning if this machine gives one of the plan's windows another offset. A machine without zone
 /// files, such as a container, has nothing to compare.

@@ -76,7 +76,7 @@ impl Runner {
     ) -> RunnerFuture<'a, Vec<RunElsewhere>> {
         Box::pin(async move {
             let found = self.cluster_runs(access).await?;
-            let mut runs = found.map(|it| it.runs).unwrap_or_default();
+            let mut runs = found.map_or_default(|it| it.runs);
             runs.retain(RunElsewhere::is_open);
             Ok(runs)
         })

@@ -97,7 +97,7 @@ pub(super) async fn have_all_rebooted(survey: &Survey<'_>, run: &RunView) -> Res
     let boots = survey.read(ReadBoots {}).await?;
     let is_own_switch = steps::first_output::<SwitchPlugin>(run).is_none_or(|it| !it.already);
     let prepared = steps::first_output::<CheckPrepared>(run).filter(|_| is_own_switch);
-    let old_ids = prepared.map(|it| it.boot_ids).unwrap_or_default();
+    let old_ids = prepared.map_or_default(|it| it.boot_ids);
     Ok(boots
         .all()
         .all(|boot| rebooted.contains(&boot.node) && !old_ids.contains(&boot.boot_id)))

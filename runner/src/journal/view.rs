@@ -140,7 +140,7 @@ impl JournalView {
     /// ` on east` if it is limited to that context, for messages.
     pub fn on_context(&self) -> String {
         let on = |scope: &ContextScope| format!(" on {}", scope.context);
-        self.scope.as_ref().map(on).unwrap_or_default()
+        self.scope.as_ref().map_or_default(on)
     }
 
     fn memory(&self) -> Option<&Arc<JournalMemory>> {

@@ -98,7 +98,7 @@ impl Runner {
     /// Closes the copies of this cluster's runs that have ended elsewhere.
     pub(crate) async fn close_old_copies(&self, cluster: &Arc<Cluster>) -> Result<(), Failure> {
         let journal = self.view_if_present()?.filter(|_| !self.is_shared());
-        let mut open = journal.map(|it| it.open_runs().runs).unwrap_or_default();
+        let mut open = journal.map_or_default(|it| it.open_runs().runs);
         open.retain(|run| self.lease_cluster(run) == Some(cluster.id().as_str()));
         let mut closed = Vec::new();
         for run in open {

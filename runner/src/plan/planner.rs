@@ -299,7 +299,7 @@ pub(super) async fn plan_with_checks(
     };
     let mut plan = plan(&found);
     let central = draft.central.as_ref();
-    let kube_ovn = central.map(CentralReport::namespace).unwrap_or_default();
+    let kube_ovn = central.map_or_default(CentralReport::namespace);
     for &role in &draft.options.roles {
         match roles::missing(cluster, workflow, role, &kube_ovn).await {
             Ok(blocker) if is_read_only => plan.warnings.extend(blocker),

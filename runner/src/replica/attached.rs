@@ -26,7 +26,7 @@ use crate::failure::{Failure, FailureClass};
 use crate::runner::Runner;
 
 /// An API server that restarts is back sooner.
-const LASTING_ERROR: Duration = Duration::from_secs(5 * 60);
+const LASTING_ERROR: Duration = Duration::from_mins(5);
 
 /// A replica of this process's journal.
 pub(super) struct AttachedReplica {

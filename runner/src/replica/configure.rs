@@ -72,8 +72,7 @@ impl ReplicaSetup<'_> {
         // A replica specified again may start over; a saved one must still have its records.
         let state = same
             .filter(|_| named.is_none())
-            .map(|last_known| last_known.state)
-            .unwrap_or_default();
+            .map_or_default(|last_known| last_known.state);
         let cluster = (target == IN_CLUSTER).then(|| self.cluster.id().to_string());
         let now = SavedReplica {
             target,

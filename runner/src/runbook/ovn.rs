@@ -156,7 +156,7 @@ fn kick(server: &KickServer, known: &KnownSoFar<'_>) -> RunbookStep {
     let mut staying = server.voters.clone();
     staying.retain(|it| *it != server.address && !server.along.contains(it));
     let staying = list(&staying);
-    let id = server.id.map(|id| id.to_string()).unwrap_or_default();
+    let id = server.id.map_or_default(|id| id.to_string());
     let checks = vec![
         sh!("within 120 both_agree {} any", staying),
         sh!(

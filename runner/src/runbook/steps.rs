@@ -68,11 +68,7 @@ pub(super) fn assemble(
         }
     }
     let id = cluster.id();
-    let printed_at = draft
-        .steps()
-        .first()
-        .map(|it| it.begins)
-        .unwrap_or_default();
+    let printed_at = draft.steps().first().map_or_default(|it| it.begins);
     let files = format!("windlass-runbook-{}", printed_at.as_micros());
     let mut runbook = Runbook {
         facts: vec![format!("cluster {id}")],

@@ -10,7 +10,7 @@ impl Runbook {
     /// `run` is the one that it takes over. The earlier cancels of its goal that it has `shown`
     /// don't end the script.
     pub(super) fn obey(&mut self, goal: &str, run: Option<RunId>, shown: &[Stop]) {
-        let run = run.map(|run| run.to_string()).unwrap_or_default();
+        let run = run.map_or_default(|run| run.to_string());
         let known: Vec<&str> = shown.iter().map(|stop| stop.id.as_str()).collect();
         self.variables.extend([
             sh!("RUN={}  # the run that this script takes over, if any", run),

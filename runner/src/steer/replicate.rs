@@ -46,7 +46,7 @@ impl Runner {
             };
             self.report(RunnerEvent::JournalWarning(&format!(
                 "run {run:#}: a takeover would miss this until a runner updates the replica{}",
-                cause.map(|it| format!(": {it}")).unwrap_or_default()
+                cause.map_or_default(|it| format!(": {it}"))
             )));
         }
     }

@@ -28,7 +28,7 @@ use crate::steer::worker::vouch_for_caller;
 use crate::tracker::Tracker;
 
 /// Enough for a thousand clusters.
-const PLAN_LIMIT: Duration = Duration::from_secs(2 * 3600);
+const PLAN_LIMIT: Duration = Duration::from_hours(2);
 
 /// The plan that a person agrees to.
 pub(crate) struct PlanConsent {

@@ -27,7 +27,7 @@ const HEADER_LIMIT: Duration = Duration::from_secs(10);
 const LARGEST_HEADERS: usize = 64 * 1024;
 
 /// Frees the place of a client that has stopped reading, and makes a stream log in again.
-const LONGEST_CONNECTION: Duration = Duration::from_secs(60 * 60);
+const LONGEST_CONNECTION: Duration = Duration::from_hours(1);
 
 /// For the request that is under way when its connection must end.
 const GRACE: Duration = Duration::from_secs(2);

@@ -16,7 +16,7 @@ use super::origin::single;
 use super::tokens::{AccessToken, AccessTokens, is_user_name, name_rule};
 
 /// Covers a maintenance of several weekends.
-const SESSION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const SESSION: Duration = Duration::from_hours(720);
 
 pub(super) struct Visitor {
     pub(super) name: String,

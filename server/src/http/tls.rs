@@ -12,6 +12,7 @@ use windlass_runner::Failure;
 
 use super::options::TlsFiles;
 
+#[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
 pub(super) fn acceptor(TlsFiles { certificate, key }: &TlsFiles) -> Result<TlsAcceptor, Failure> {
     let chain = read("certificate", certificate, |pem| {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();

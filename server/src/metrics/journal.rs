@@ -5,7 +5,7 @@ use windlass_runner::JournalMember;
 use super::exposition::Exposition;
 
 pub(super) fn write(out: &mut Exposition, member: Option<&JournalMember>) {
-    let server = member.map(JournalMember::server_report).unwrap_or_default();
+    let server = member.map_or_default(JournalMember::server_report);
     let nonzero = |bytes: u64| (bytes > 0).then_some(bytes);
     let gauges = [
         (

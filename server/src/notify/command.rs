@@ -69,8 +69,7 @@ async fn ended(child: &mut Child, text: &[u8]) -> Result<(), String> {
     let last = printed
         .lines()
         .rfind(|line| !line.trim().is_empty())
-        .map(|line| format!(": {}", scrub_output(line)))
-        .unwrap_or_default();
+        .map_or_default(|line| format!(": {}", scrub_output(line)));
     if status.success() {
         Ok(())
     } else {

@@ -47,7 +47,7 @@ const UNIT: &str = "notify";
 const TURN_POLL: Duration = Duration::from_secs(2);
 
 /// In a shared journal, an older end of a run is no news. This bounds the ledger.
-const OLDEST_END: Duration = Duration::from_secs(72 * 3600);
+const OLDEST_END: Duration = Duration::from_hours(72);
 
 /// Follows a run's id in the condition of `resolved`.
 const RESOLVED: &str = "/resolved";

@@ -19,7 +19,7 @@ const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
 const DEFAULT_THROTTLE: Duration = Duration::from_secs(30);
 
 /// Limits `Retry-After`, so that one wrong answer can't silence a target for the night.
-const LONGEST_THROTTLE: Duration = Duration::from_secs(60 * 60);
+const LONGEST_THROTTLE: Duration = Duration::from_hours(1);
 const SHORTEST_THROTTLE: Duration = Duration::from_secs(1);
 
 /// Why a message was not delivered. No text in it contains the address.
@@ -54,10 +54,7 @@ impl WebhookAddress {
         plain_http.check(text).map_err(|_| {
             "the url is not encrypted; use https://, or name its host with --allow-http".to_owned()
         })?;
-        let query = url
-            .query()
-            .map(|query| format!("?{query}"))
-            .unwrap_or_default();
+        let query = url.query().map_or_default(|query| format!("?{query}"));
         Ok(Self {
             server: format!("{scheme}://{authority}")
                 .parse()

@@ -1,6 +1,6 @@
 //! The planned gates that a run has not reached, and the forms that approve them ahead.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::view::GateView;
 use windlass_history::report::forecast::ExpectedStep;
 use windlass_history::run::first_approval::ApprovalSubject;
@@ -14,7 +14,7 @@ use super::times::moment;
 const GATES: usize = 50;
 const STEPS: usize = 200;
 
-pub(super) fn section(forms: &RunForms<'_>, expected: &[ExpectedStep<'_>]) -> Markup {
+pub(super) fn section(forms: &RunForms<'_>, expected: &[ExpectedStep<'_>]) -> Html {
     let watched = &forms.run.watched;
     let state = forms.run.state();
     let ahead = GatesAhead::of(&watched.view, &watched.planned);
@@ -29,7 +29,7 @@ pub(super) fn section(forms: &RunForms<'_>, expected: &[ExpectedStep<'_>]) -> Ma
         |gate: &&GateView| is_ahead(gate) && members.iter().all(|it| it.keeps(&gate.name));
     let approved: Vec<&GateView> = watched.view.gates.iter().filter(is_unused).collect();
     if state.ended.is_some() || state.cancelling || undecided.is_empty() && approved.is_empty() {
-        return Markup::default();
+        return Html::default();
     }
     html! {
         section #ahead {
@@ -51,7 +51,7 @@ pub(super) fn section(forms: &RunForms<'_>, expected: &[ExpectedStep<'_>]) -> Ma
     }
 }
 
-fn row(forms: &RunForms<'_>, gate: &PlannedGate, expected: &[ExpectedStep<'_>]) -> Markup {
+fn row(forms: &RunForms<'_>, gate: &PlannedGate, expected: &[ExpectedStep<'_>]) -> Html {
     let run = forms.run.state().run;
     let key = &blake3::hash(gate.name.as_bytes()).to_hex()[..12];
     let is_it = |step: &&ExpectedStep<'_>| step.planned.gate.as_ref() == Some(&gate.name);

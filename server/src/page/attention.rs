@@ -1,6 +1,6 @@
 //! The card of a run that needs a person: why, and what that person can do.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_history::report::explain::explain;
 use windlass_history::report::run_option::{OptionPurpose, RunOption};
 use windlass_history::report::{format, recheck};
@@ -21,7 +21,7 @@ const EVIDENCE_LINES: usize = 4;
 const EVIDENCE_WIDTH: usize = 400;
 const COMMANDS: usize = 2;
 
-pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
+pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Html {
     let id = run.state().run;
     let time = ClusterTime::of(run);
     let state = StateLabel::of(run);
@@ -63,7 +63,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Markup {
     }
 }
 
-fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Markup {
+fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Html {
     let run = forms.run;
     let explanation = explain(&tracker.details(run), None);
     let options = explanation

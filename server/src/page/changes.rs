@@ -1,6 +1,6 @@
 //! What a run has changed on its cluster: what must be finished, what stays, what is reverted.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_history::local_time;
 use windlass_history::report::aftermath::{Aftermath, Stop};
 use windlass_history::report::change::{self, ChangeGroup};
@@ -18,7 +18,7 @@ const TEXT_WIDTH: usize = 800;
 const LEAVE_UNFINISHED: &str = "leave-unfinished";
 
 /// What must be finished, with its command. It comes before anything else about the run.
-pub(super) fn alarms(details: &RunDetails<'_>) -> Markup {
+pub(super) fn alarms(details: &RunDetails<'_>) -> Html {
     html! {
         @for alarm in details.alarms() {
             div.obstacle.alarm role="alert" {
@@ -33,7 +33,7 @@ pub(super) fn alarms(details: &RunDetails<'_>) -> Markup {
 }
 
 /// Up to `limit` changes of each group.
-pub(super) fn groups(groups: &[ChangeGroup<'_>], hints: &Hints, limit: usize) -> Markup {
+pub(super) fn groups(groups: &[ChangeGroup<'_>], hints: &Hints, limit: usize) -> Html {
     html! {
         @for group in groups {
             p.fate { small { (group.title) } }
@@ -61,7 +61,7 @@ pub(super) fn groups(groups: &[ChangeGroup<'_>], hints: &Hints, limit: usize) ->
 }
 
 /// The part of a form that says what it leaves. If that must be finished, it has a box to tick.
-pub(super) fn aftermath(tracker: &Tracker, run: &TrackedRun, stop: Stop) -> Markup {
+pub(super) fn aftermath(tracker: &Tracker, run: &TrackedRun, stop: Stop) -> Html {
     let Aftermath {
         mut warnings,
         notes,

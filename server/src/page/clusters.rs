@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::RunId;
 use windlass_history::report::{format, list};
 use windlass_history::run::kind::is_watch;
@@ -109,7 +109,7 @@ fn matches(cluster: &KnownCluster, state: Option<&str>, query: &Params) -> bool 
         && query.get("q").is_none_or(has_words)
 }
 
-fn filters(all: &[KnownCluster], query: &Params) -> Markup {
+fn filters(all: &[KnownCluster], query: &Params) -> Html {
     let chosen = query.get("version");
     let address = |version: &str| {
         let mut address = form_urlencoded::Serializer::new(String::new());
@@ -140,7 +140,7 @@ fn filters(all: &[KnownCluster], query: &Params) -> Markup {
 }
 
 /// The clusters of one version.
-fn section(tracker: &Tracker, group: &[&KnownCluster]) -> Markup {
+fn section(tracker: &Tracker, group: &[&KnownCluster]) -> Html {
     html! {
         section {
             h2 { "Version " (text::line(version(group[0]), NAME_WIDTH)) }
@@ -154,7 +154,7 @@ fn section(tracker: &Tracker, group: &[&KnownCluster]) -> Markup {
     }
 }
 
-fn row(tracker: &Tracker, cluster: &KnownCluster) -> Markup {
+fn row(tracker: &Tracker, cluster: &KnownCluster) -> Html {
     let idle = || ClusterTime::at(cluster.now());
     let time = cluster.active().map_or_else(idle, ClusterTime::of);
     let (run, state, doing) = activity(tracker, cluster);
@@ -178,7 +178,7 @@ fn row(tracker: &Tracker, cluster: &KnownCluster) -> Markup {
 }
 
 /// The run to look at, its state, and what it is about.
-fn activity(tracker: &Tracker, cluster: &KnownCluster) -> (Option<RunId>, Markup, String) {
+fn activity(tracker: &Tracker, cluster: &KnownCluster) -> (Option<RunId>, Html, String) {
     let to = cluster
         .target
         .as_ref()
@@ -188,7 +188,7 @@ fn activity(tracker: &Tracker, cluster: &KnownCluster) -> (Option<RunId>, Markup
         (Some(open), ..) => {
             let run = open.state();
             let step = list::step_in(&open.watched.view).filter(|_| !cluster.needs_person());
-            let step = step.map(|step| format!(": {step}")).unwrap_or_default();
+            let step = step.map_or_default(|step| format!(": {step}"));
             (
                 Some(run.run),
                 html! { (StateLabel::of(open)) },
@@ -209,7 +209,7 @@ fn activity(tracker: &Tracker, cluster: &KnownCluster) -> (Option<RunId>, Markup
     }
 }
 
-fn window(cluster: &KnownCluster, time: &ClusterTime) -> Markup {
+fn window(cluster: &KnownCluster, time: &ClusterTime) -> Html {
     html! {
         @match cluster.next_window() {
             Some((_, window)) if window.is_endless(time.now) => { "any time" }

@@ -2,7 +2,7 @@
 //!
 //! A reason is typed into a text area, where Enter starts a new line. So no single key submits.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_cluster::own_secrets::TOKEN_VARIABLE;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
@@ -151,10 +151,10 @@ const RETRY_CLUSTER: ControlSpec = ControlSpec {
 
 impl RunForms<'_> {
     /// How to fix what blocks the run, and the button for afterwards.
-    pub(super) fn check_again(&self) -> Markup {
+    pub(super) fn check_again(&self) -> Html {
         let watched = &self.run.watched;
         if watched.blockers().is_empty() {
-            return Markup::default();
+            return Html::default();
         }
         html! {
             @for cure in recheck::remedies(watched.blockers()) {
@@ -171,7 +171,7 @@ impl RunForms<'_> {
 
     /// A gate's whole text, and the form to answer it. Accepting a finding cures nothing, so that
     /// question is folded away.
-    pub(super) fn gate(&self, gate: &GateView) -> Markup {
+    pub(super) fn gate(&self, gate: &GateView) -> Html {
         if !is_about_findings(&gate.name) {
             return self.gate_form(gate);
         }
@@ -186,7 +186,7 @@ impl RunForms<'_> {
         }
     }
 
-    fn gate_form(&self, gate: &GateView) -> Markup {
+    fn gate_form(&self, gate: &GateView) -> Html {
         let run = self.id();
         let digest = gate.digest();
         let key = &blake3::hash(gate.name.as_bytes()).to_hex()[..12];
@@ -227,7 +227,7 @@ impl RunForms<'_> {
     }
 
     /// Commands to paste. Under a rule they are refused without a token, so it says that.
-    pub(super) fn commands<'o>(&self, options: impl Iterator<Item = &'o RunOption>) -> Markup {
+    pub(super) fn commands<'o>(&self, options: impl Iterator<Item = &'o RunOption>) -> Html {
         let options: Vec<&RunOption> = options.collect();
         let steers =
             self.run.state().ended.is_none() && options.iter().any(|it| it.runs_windlass());
@@ -243,7 +243,7 @@ impl RunForms<'_> {
     }
 
     /// How far a question that takes several approvals has come.
-    pub(super) fn tally(&self, subject: Option<&ApprovalSubject>) -> Markup {
+    pub(super) fn tally(&self, subject: Option<&ApprovalSubject>) -> Html {
         let given = self.run.watched.first_approvals.iter();
         let given = given.filter(|first| Some(&first.subject) == subject);
         let names: Vec<&str> = given.map(|first| first.by.as_str()).collect();
@@ -260,7 +260,7 @@ impl RunForms<'_> {
     }
 
     /// The control that lifts the pause, or why there is none.
-    fn unpause(&self) -> Markup {
+    fn unpause(&self) -> Html {
         let state = self.run.state();
         let subject = ApprovalSubject::pause(state);
         let allowed = self.rights.unpause();
@@ -281,7 +281,7 @@ impl RunForms<'_> {
     }
 
     /// The controls that get a halted or failing run going. `options` are those of `explain`.
-    pub(super) fn remedies(&self, options: &[RunOption]) -> Markup {
+    pub(super) fn remedies(&self, options: &[RunOption]) -> Html {
         let state = self.run.state();
         let steps = self.run.watched.at(self.time.now).steps();
         // `explain` offers a retry only where the engine would accept it.
@@ -317,7 +317,7 @@ impl RunForms<'_> {
     }
 
     /// Every control of an open run.
-    pub(super) fn all(&self, options: &[RunOption]) -> Markup {
+    pub(super) fn all(&self, options: &[RunOption]) -> Html {
         let state = self.run.state();
         let operates = self.rights.require(Role::Operator).is_ok();
         let is_held = state.awaits_recovery() || state.is_overtaken();
@@ -332,7 +332,7 @@ impl RunForms<'_> {
     }
 
     /// The controls for one cluster of a fleet.
-    pub(super) fn clusters(&self, fleet: &FleetTable) -> Markup {
+    pub(super) fn clusters(&self, fleet: &FleetTable) -> Html {
         html! {
             @for first in &self.run.watched.first_approvals {
                 @if let ApprovalSubject::Retry { cluster } = &first.subject {
@@ -354,12 +354,12 @@ impl RunForms<'_> {
         spec: &ControlSpec,
         fleet: &FleetTable,
         action: ClusterAction,
-    ) -> Markup {
+    ) -> Html {
         let may = |name: &str| action == ClusterAction::Skip || self.rights.retry(name).is_ok();
         let allowed =
             || (fleet.clusters.iter()).filter(|row| row.allows(action) && may(&row.cluster));
         if allowed().next().is_none() {
-            return Markup::default();
+            return Html::default();
         }
         let run = self.id();
         let refused = self.refused.filter(|refused| refused.action == spec.action);
@@ -389,7 +389,7 @@ impl RunForms<'_> {
         }
     }
 
-    fn control(&self, spec: &ControlSpec, step: Option<(CommandId, String)>) -> Markup {
+    fn control(&self, spec: &ControlSpec, step: Option<(CommandId, String)>) -> Html {
         let run = self.id();
         let is_note = spec.action == NOTE.action;
         let is_final = spec.action == CANCEL.action;
@@ -434,7 +434,7 @@ impl RunForms<'_> {
         }
     }
 
-    fn hidden_fields(&self, digest: Option<&str>) -> Markup {
+    fn hidden_fields(&self, digest: Option<&str>) -> Html {
         html! {
             @if let Some(digest) = digest { input type="hidden" name="digest" value=(digest); }
             @if self.from_tonight { input type="hidden" name="back" value="tonight"; }
@@ -447,14 +447,14 @@ impl RunForms<'_> {
 }
 
 /// Says why a form is missing.
-pub(super) fn denial(allowed: &Result<(), Failure>) -> Markup {
+pub(super) fn denial(allowed: &Result<(), Failure>) -> Html {
     html! {
         @if let Err(refusal) = allowed { p.muted.denied { (text::shown(&refusal.message)) "." } }
     }
 }
 
 /// Names the missing forms, since an approver has others beside it.
-fn operator_denial(allowed: &Result<(), Failure>) -> Markup {
+fn operator_denial(allowed: &Result<(), Failure>) -> Html {
     html! {
         @if let Err(refusal) = allowed {
             p.muted.denied { "You can't pause, retry or end it: " (text::shown(&refusal.message)) "." }
@@ -462,7 +462,7 @@ fn operator_denial(allowed: &Result<(), Failure>) -> Markup {
     }
 }
 
-fn answer(forms: &RunForms<'_>, gate: &str, typed: Option<&str>, may_approve: bool) -> Markup {
+fn answer(forms: &RunForms<'_>, gate: &str, typed: Option<&str>, may_approve: bool) -> Html {
     let run = forms.id();
     html! {
         div.answer {
@@ -491,7 +491,7 @@ fn answer(forms: &RunForms<'_>, gate: &str, typed: Option<&str>, may_approve: bo
     }
 }
 
-pub(super) fn text_field(label: &str, name: &str, typed: Option<&str>, required: bool) -> Markup {
+pub(super) fn text_field(label: &str, name: &str, typed: Option<&str>, required: bool) -> Html {
     html! {
         label.grow {
             span { (label) }
@@ -503,7 +503,7 @@ pub(super) fn text_field(label: &str, name: &str, typed: Option<&str>, required:
 }
 
 /// The script shows this instead of replacing a form.
-pub(super) fn stale_notice(text: &str) -> Markup {
+pub(super) fn stale_notice(text: &str) -> Html {
     html! {
         p.stale role="alert" hidden {
             (text) " " button type="button" data-release { "Show the current state" }

@@ -2,7 +2,7 @@
 
 use http::header::CONTENT_DISPOSITION;
 use http::{HeaderValue, StatusCode};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use windlass_engine::view::RunView;
 use windlass_engine::{Record, RunId};
 use windlass_history::report::fleet_audit::ClusterRun;
@@ -52,7 +52,7 @@ pub fn html_export(cluster: &str, records: &[Record], clusters: &[ClusterRun]) -
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (title) " · windlass" }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body { main.export {
                 header.heading { div.title {
@@ -100,7 +100,7 @@ pub(super) fn download(tracker: &Tracker, run: RunId) -> Result<HttpReply, Failu
     Ok(answer)
 }
 
-fn requests(records: &[Record]) -> Markup {
+fn requests(records: &[Record]) -> Html {
     let requests = requests_in(records);
     html! {
         @if !requests.is_empty() {

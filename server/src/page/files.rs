@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::{Method, StatusCode};
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::{Clock as _, OpenRun, SystemClock};
 use windlass_history::report::format;
 use windlass_history::report::plan::{IRREVERSIBLE, WARNING};
@@ -91,7 +91,7 @@ fn subtitle(view: &FileView) -> String {
 }
 
 /// The script fetches a busy page every second.
-fn stage(view: &FileView) -> Markup {
+fn stage(view: &FileView) -> Html {
     let (word, colour) = match view.stage() {
         FileStage::Invalid => ("invalid", "red"),
         FileStage::Unplanned => ("not planned", "grey"),
@@ -107,7 +107,7 @@ fn stage(view: &FileView) -> Markup {
     html! { span class={ "state " (colour) } data-busy[view.job.is_some()] { (word) } }
 }
 
-fn explanation(failure: &Failure) -> Markup {
+fn explanation(failure: &Failure) -> Html {
     html! {
         strong { (text::shown(&failure.message)) }
         p { "Next: " (text::shown(&failure.next)) }
@@ -206,7 +206,7 @@ fn one(tracker: &Tracker, view: &FileView, typed: Option<&str>) -> PageContent {
 }
 
 /// The text of `windlass plan`. On a phone each line wraps, and keeps its depth.
-fn printed(plan: &str) -> Markup {
+fn printed(plan: &str) -> Html {
     let line = |line: &str| {
         let words = line.trim_start();
         let depth = (line.len() - words.len()).div_ceil(2).min(2);
@@ -224,7 +224,7 @@ fn printed(plan: &str) -> Markup {
     }
 }
 
-fn run_line(tracker: &Tracker, run: &OpenRun) -> Markup {
+fn run_line(tracker: &Tracker, run: &OpenRun) -> Html {
     match tracker
         .open()
         .iter()
@@ -235,7 +235,7 @@ fn run_line(tracker: &Tracker, run: &OpenRun) -> Markup {
     }
 }
 
-fn consent(tracker: &Tracker, view: &FileView, plan: &FilePlan, typed: Option<&str>) -> Markup {
+fn consent(tracker: &Tracker, view: &FileView, plan: &FilePlan, typed: Option<&str>) -> Html {
     let own_reason = view.file.summary.as_ref().ok();
     let own_reason = own_reason.and_then(|read| read.reason.as_deref());
     let gates = text::shown(&plan.approvals.join(", "));

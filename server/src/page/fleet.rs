@@ -1,6 +1,6 @@
 //! A fleet's clusters as one table, and its plan.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_history::report::fleet::{FleetRow, FleetRowState, FleetTable};
 use windlass_history::report::fleet_plan::strategy;
 use windlass_workflows::fleet::{FleetInput, FleetMember, FleetWave};
@@ -12,7 +12,7 @@ use super::widgets::NAME_WIDTH;
 /// The page of the cluster's run has the rest.
 const REASON_WIDTH: usize = 400;
 
-pub(super) fn table(fleet: &FleetTable) -> Markup {
+pub(super) fn table(fleet: &FleetTable) -> Html {
     html! {
         section #clusters {
             h2 { "Clusters" }
@@ -35,7 +35,7 @@ pub(super) fn table(fleet: &FleetTable) -> Markup {
     }
 }
 
-fn line(row: &FleetRow) -> Markup {
+fn line(row: &FleetRow) -> Html {
     let name = text::line(&row.label, NAME_WIDTH);
     let remark = row.remark();
     html! {
@@ -78,7 +78,7 @@ pub(super) const fn colour(state: FleetRowState) -> &'static str {
 }
 
 /// The tab "Plan" of a fleet.
-pub(super) fn plan(input: &FleetInput) -> Markup {
+pub(super) fn plan(input: &FleetInput) -> Html {
     let warnings = [input.warnings.as_slice(), &input.other_warnings].concat();
     let sections = [("Warnings", &warnings), ("Strategy", &strategy(input))];
     html! {
@@ -101,7 +101,7 @@ pub(super) fn plan(input: &FleetInput) -> Markup {
     }
 }
 
-fn wave(input: &FleetInput, wave: &FleetWave) -> Markup {
+fn wave(input: &FleetInput, wave: &FleetWave) -> Html {
     html! {
         section {
             h2 {
@@ -133,7 +133,7 @@ fn wave(input: &FleetInput, wave: &FleetWave) -> Markup {
     }
 }
 
-fn planned(input: &FleetInput, member: &FleetMember) -> Markup {
+fn planned(input: &FleetInput, member: &FleetMember) -> Html {
     let forecast = member.forecast.clone().unwrap_or_default();
     let releases: Vec<String> = forecast.from.into_iter().chain(forecast.to).collect();
     let mut covered = input.scope_of(member).lines;

@@ -2,7 +2,7 @@
 //! asks the cluster: a history does not know of a freeze after its run has ended.
 
 use http::{Method, StatusCode};
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_cluster::lease::Stop;
 use windlass_engine::RunId;
 use windlass_engine::secrets::scrub;
@@ -19,7 +19,7 @@ use crate::steer::freeze::{ClusterFreezes, FreezeAnswer, LENGTHS, freezable, may
 use crate::tracker::{TrackedRun, Tracker};
 
 /// The button in a run's heading.
-pub(super) fn link(tracker: &Tracker, run: &TrackedRun) -> Markup {
+pub(super) fn link(tracker: &Tracker, run: &TrackedRun) -> Html {
     let state = run.state();
     let label = match run.watched.at(run.now()).freeze() {
         Some(_) => "Lift freeze",
@@ -91,7 +91,7 @@ fn address(run: RunId) -> String {
     format!("/runs/{run}/freezes")
 }
 
-fn card(run: RunId, freeze: &Stop, may_lift: bool) -> Markup {
+fn card(run: RunId, freeze: &Stop, may_lift: bool) -> Html {
     let key = &blake3::hash(freeze.id.as_bytes()).to_hex()[..12];
     html! {
         article.card.need.violet id={ "freeze-" (key) } {
@@ -120,7 +120,7 @@ fn card(run: RunId, freeze: &Stop, may_lift: bool) -> Markup {
     }
 }
 
-fn new_freeze(run: RunId, typed: Option<&str>) -> Markup {
+fn new_freeze(run: RunId, typed: Option<&str>) -> Html {
     html! {
         section #new {
             h2 { "Add a freeze" }
@@ -139,7 +139,7 @@ fn new_freeze(run: RunId, typed: Option<&str>) -> Markup {
     }
 }
 
-fn notice(run: RunId, answer: &Result<FreezeAnswer, Failure>) -> Markup {
+fn notice(run: RunId, answer: &Result<FreezeAnswer, Failure>) -> Html {
     html! {
         div.refusal.accepted[answer.is_ok()] role="alert" data-address=(address(run)) {
             @match answer {

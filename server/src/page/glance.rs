@@ -1,6 +1,6 @@
 //! A run's state in a word or two, as every list and heading shows it.
 
-use maud::{Markup, Render, html};
+use maud::{Output, ToHtml, html};
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_history::report::recheck;
 use windlass_history::report::run_details::RunDetails;
@@ -91,12 +91,12 @@ fn colour(state: RunState) -> &'static str {
     }
 }
 
-impl Render for StateLabel {
-    fn render(&self) -> Markup {
-        html! {
+impl ToHtml for StateLabel {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! {
             span class={ "state " (self.colour) } {
                 (self.label) @if self.is_unfinished { ", unfinished" }
             }
-        }
+        });
     }
 }

@@ -1,7 +1,7 @@
 //! What surrounds every page, and the pages that show no run.
 
 use http::StatusCode;
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 use windlass_engine::RunId;
 use windlass_runner::{Failure, FailureClass};
 
@@ -26,16 +26,16 @@ pub(super) struct PageContent {
     /// The only run whose changes matter to this page.
     pub(super) run: Option<RunId>,
     /// The answer to a form. Live updates leave it alone.
-    pub(super) notice: Markup,
-    body: Markup,
+    pub(super) notice: Html,
+    body: Html,
 }
 
 impl PageContent {
-    pub(super) fn new(title: impl Into<String>, body: Markup) -> Self {
+    pub(super) fn new(title: impl Into<String>, body: Html) -> Self {
         Self {
             title: title.into(),
             run: None,
-            notice: Markup::default(),
+            notice: Html::default(),
             body,
         }
     }
@@ -84,7 +84,7 @@ pub(super) fn status_of(failure: &Failure) -> StatusCode {
 }
 
 /// A run's own page shows its obstacle by itself.
-fn journal_trouble(tracker: &Tracker, content: &PageContent) -> Markup {
+fn journal_trouble(tracker: &Tracker, content: &PageContent) -> Html {
     let mut damaged = tracker.damaged();
     damaged.retain(|_| content.run.is_none());
     html! {
@@ -101,7 +101,7 @@ fn journal_trouble(tracker: &Tracker, content: &PageContent) -> Markup {
     }
 }
 
-fn head(title: &str, icon: &str) -> Markup {
+fn head(title: &str, icon: &str) -> Html {
     html! {
         meta charset="utf-8";
         meta name="viewport" content="width=device-width, initial-scale=1";
@@ -111,7 +111,7 @@ fn head(title: &str, icon: &str) -> Markup {
     }
 }
 
-fn top_bar(call: &HttpCall, waiting: usize, has_files: bool) -> Markup {
+fn top_bar(call: &HttpCall, waiting: usize, has_files: bool) -> Html {
     let current = |path: &[&str]| (call.segments() == path).then_some("page");
     html! {
         header.top {

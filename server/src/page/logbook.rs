@@ -1,7 +1,7 @@
 //! The tab "History", newest first. Like `windlass history`, it has a line for each step that matters.
 //! A filter searches all events.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::Effect::Observe;
 use windlass_engine::{CommandId, Event, Record};
 use windlass_history::report::cluster_history::ClusterHistory;
@@ -28,7 +28,7 @@ const KINDS: [(&str, &str); 4] = [
     ("changes", "changes to the cluster"),
 ];
 
-pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure> {
+pub(super) fn tab(records: &[Record], query: &Params) -> Result<Html, Failure> {
     let number = widgets::number(query, "step")?;
     let command = number.map(|number| CommandId(u32::try_from(number).unwrap_or(u32::MAX)));
     let opened = command.map(|it| step_detail(records, it)).transpose()?;
@@ -74,7 +74,7 @@ pub(super) fn tab(records: &[Record], query: &Params) -> Result<Markup, Failure>
 }
 
 /// A line for each step, oldest first and without links.
-pub(super) fn whole(records: &[Record]) -> Markup {
+pub(super) fn whole(records: &[Record]) -> Html {
     list(&step_lines(&mut logbook_for(records), records), false)
 }
 
@@ -149,7 +149,7 @@ fn is_of_kind(line: &HistoryLine<'_>, kind: &str) -> bool {
     }
 }
 
-fn list(lines: &[HistoryLine<'_>], linked: bool) -> Markup {
+fn list(lines: &[HistoryLine<'_>], linked: bool) -> Html {
     let days: Vec<String> = lines.iter().map(|line| day(line.record.at)).collect();
     html! {
         ol #log.card.log {
@@ -170,7 +170,7 @@ fn list(lines: &[HistoryLine<'_>], linked: bool) -> Markup {
 }
 
 /// The number of the line's step opens that step. A gate's line gets one in front.
-fn with_step_link(line: &HistoryLine<'_>) -> Markup {
+fn with_step_link(line: &HistoryLine<'_>) -> Html {
     let shown = text::shown(&line.text);
     let Some(step) = step_of(&line.record.event) else {
         return html! { (shown) };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::{Effect, Timestamp};
 use windlass_history::report::cause::rough;
 use windlass_history::report::forecast::{ExpectedReboots, ExpectedStep, Forecast};
@@ -28,7 +28,7 @@ struct NextRow {
     reboots: bool,
 }
 
-pub(super) fn section(run: &TrackedRun, progress: &ClusterProgress) -> Markup {
+pub(super) fn section(run: &TrackedRun, progress: &ClusterProgress) -> Html {
     let situation = run.watched.at(run.now());
     let has_times = situation.freeze().is_none_or(|it| it.until.is_some());
     let forecast = if has_times {

@@ -1,6 +1,6 @@
 //! The tab "Now": what `status` and `explain` say, and the open gates.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::RunEnd;
 use windlass_engine::view::{StepKind, StepView};
 use windlass_history::report::cause::rough;
@@ -30,7 +30,7 @@ pub(super) fn tab(
     forms: &RunForms<'_>,
     details: &RunDetails<'_>,
     explanation: &Explanation,
-) -> Markup {
+) -> Html {
     let RunForms { run, time, .. } = forms;
     let expected = Forecast::of(run.watched.at(time.now)).steps();
     let cluster = details.progress();
@@ -74,7 +74,7 @@ fn situation(
     details: &RunDetails<'_>,
     explanation: &Explanation,
     cluster: &ClusterProgress,
-) -> Markup {
+) -> Html {
     let RunForms { run, time, .. } = forms;
     let state = details.state();
     let window = Forecast::of(details.situation()).window();
@@ -131,7 +131,7 @@ fn evidence(
     details: &RunDetails<'_>,
     explanation: &Explanation,
     cluster: &ClusterProgress,
-) -> Markup {
+) -> Html {
     let is_wait_told = matches!(
         details.state(),
         RunState::Frozen | RunState::WaitingForWindow
@@ -173,7 +173,7 @@ fn evidence(
     }
 }
 
-fn outcome(run: &TrackedRun) -> Markup {
+fn outcome(run: &TrackedRun) -> Html {
     let state = run.state();
     let result = match &state.ended {
         Some(RunEnd::Completed(output)) => result(output),
@@ -191,7 +191,7 @@ fn outcome(run: &TrackedRun) -> Markup {
     }
 }
 
-fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Markup {
+fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Html {
     let view = &run.watched.view;
     let schedule = RunSchedule::of(view);
     let deadlines = schedule.known_deadlines();
@@ -231,7 +231,7 @@ fn side_notes(run: &TrackedRun, time: &ClusterTime) -> Markup {
     }
 }
 
-fn facts(run: &TrackedRun, time: &ClusterTime, details: &RunDetails<'_>) -> Markup {
+fn facts(run: &TrackedRun, time: &ClusterTime, details: &RunDetails<'_>) -> Html {
     let state = run.state();
     let worker = details.worker.filter(|_| state.ended.is_none());
     html! {

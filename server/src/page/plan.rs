@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::{Effect, Record};
 use windlass_history::report::cause::rough;
 use windlass_history::report::forecast::Forecast;
@@ -24,7 +24,7 @@ pub(super) fn tab(
     run: &RunModel,
     records: &[Record],
     query: &Params,
-) -> Result<Markup, Failure> {
+) -> Result<Html, Failure> {
     if let Some(fleet) = &run.fleet {
         return Ok(super::fleet::plan(&fleet.progress.input));
     }
@@ -68,7 +68,7 @@ pub(super) fn tab(
     })
 }
 
-fn step(number: usize, step: &PlannedStep, is_current: bool) -> Markup {
+fn step(number: usize, step: &PlannedStep, is_current: bool) -> Html {
     let length = |seconds: u64| rough(Duration::from_secs(seconds));
     html! {
         li.planned.current[is_current] id={ "planned-" (number) } {
@@ -104,7 +104,7 @@ fn step(number: usize, step: &PlannedStep, is_current: bool) -> Markup {
     }
 }
 
-fn notes(plan: &Plan, approved_digest: Option<&str>) -> Markup {
+fn notes(plan: &Plan, approved_digest: Option<&str>) -> Html {
     let windows = plan.calendar.iter();
     let windows: Vec<String> = windows
         .map(|calendar| format!("{} ({})", calendar.summary(), calendar.zone))

@@ -1,6 +1,6 @@
 //! The progress table of a run or a watch. Each bar has the same size for 5 nodes and for 500.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_history::report::progress::{ClusterProgress, PartProgress, PartState};
 
 use super::text;
@@ -14,7 +14,7 @@ const BAR: usize = 6000;
 const SEPARATED: usize = 60;
 const GAP: usize = 30;
 
-pub(super) fn section(progress: &ClusterProgress, time: &ClusterTime) -> Markup {
+pub(super) fn section(progress: &ClusterProgress, time: &ClusterTime) -> Html {
     let has_bars = progress.parts.iter().any(|part| part.total > 0);
     html! {
         @if !progress.parts.is_empty() {
@@ -33,11 +33,11 @@ pub(super) fn section(progress: &ClusterProgress, time: &ClusterTime) -> Markup 
     }
 }
 
-pub(super) fn parts(parts: &[PartProgress]) -> Markup {
+pub(super) fn parts(parts: &[PartProgress]) -> Html {
     html! { ul.card.rows.parts { @for part in parts { (row(part)) } } }
 }
 
-fn row(part: &PartProgress) -> Markup {
+fn row(part: &PartProgress) -> Html {
     let colour = match part.state {
         PartState::Pending => "grey",
         PartState::Updating => "blue",
@@ -58,7 +58,7 @@ fn row(part: &PartProgress) -> Markup {
 }
 
 /// The text beside it says the same.
-fn bar(part: &PartProgress) -> Markup {
+fn bar(part: &PartProgress) -> Html {
     let edge = |nodes: usize| BAR * nodes / part.total;
     let gaps = (1..part.total).filter(|_| part.total <= SEPARATED);
     // One node of 500 must stay visible.

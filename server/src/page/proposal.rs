@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_history::report::format;
 use windlass_history::run::labels;
 use windlass_workflows::fleet::{FleetInput, FleetMember};
@@ -15,7 +15,7 @@ use crate::tracker::TrackedRun;
 const CLUSTERS: usize = 20;
 const LINE_WIDTH: usize = 400;
 
-pub(super) fn summary(run: &TrackedRun) -> Markup {
+pub(super) fn summary(run: &TrackedRun) -> Html {
     let state = run.state();
     let fleet = run.watched.fleet.as_ref().map(|it| &*it.progress.input);
     let work = fleet.map_or_else(
@@ -58,7 +58,7 @@ fn work_of(fleet: &FleetInput) -> String {
     format!("{} to {targets} on {clusters}", fleet.workflow)
 }
 
-fn waves(fleet: &FleetInput) -> Markup {
+fn waves(fleet: &FleetInput) -> Html {
     let shown: Vec<_> = fleet.members().take(CLUSTERS).collect();
     let more = fleet.members().count() - shown.len();
     let name = |member: &FleetMember| text::line(&member.name, NAME_WIDTH);

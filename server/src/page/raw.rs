@@ -1,6 +1,6 @@
 //! The tab "JSON": the run and its events as `status -o json` and `history -o json` print them.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 use windlass_engine::view::RunView;
 use windlass_engine::{Event, Record};
@@ -20,7 +20,7 @@ pub(super) fn tab(
     details: &RunDetails<'_>,
     records: &[Record],
     query: &Params,
-) -> Result<Markup, Failure> {
+) -> Result<Html, Failure> {
     let from = widgets::number(query, "from")?.unwrap_or(1);
     let first = from.min(records.len()).saturating_sub(1);
     let end = records.len().min(first + PER_PAGE);

@@ -1,6 +1,6 @@
 //! A run's page: its heading, its controls, and one of its tabs.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_history::report::explain::explain;
 use windlass_history::report::progress::purpose;
 use windlass_history::report::run_details::RunDetails;
@@ -116,7 +116,7 @@ pub(super) fn content(
     Ok(content)
 }
 
-fn heading(forms: &RunForms<'_>, options: &[RunOption], details: &RunDetails<'_>) -> Markup {
+fn heading(forms: &RunForms<'_>, options: &[RunOption], details: &RunDetails<'_>) -> Html {
     let run = forms.run;
     let state = run.state();
     let by = &run.watched.view.by;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::{OpenRun, RunStatus};
 use windlass_history::report::format::{self, parse_duration};
 use windlass_history::report::list;
@@ -95,7 +95,7 @@ pub(super) fn content(tracker: &Tracker, query: &Params) -> Result<PageContent, 
     Ok(PageContent::new("Runs", body))
 }
 
-fn filters(query: &Params, runs: &[RunEntry<'_>]) -> Markup {
+fn filters(query: &Params, runs: &[RunEntry<'_>]) -> Html {
     let select = |label: &str, name: &str, values: Vec<&str>| {
         let values: BTreeSet<&str> = values.into_iter().chain(query.get(name)).collect();
         let labels: Vec<String> = values.iter().map(|value| text::verbatim(value)).collect();

@@ -1,6 +1,6 @@
 //! One step of a run, as `windlass history --step` shows it.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_history::report::step::StepDetail;
 
 use super::text;
@@ -8,7 +8,7 @@ use super::text;
 /// A result may have 4 MiB; the command line gives all of it.
 const LONGEST_ROW: usize = 40_000;
 
-pub(super) fn card(step: &StepDetail<'_>) -> Markup {
+pub(super) fn card(step: &StepDetail<'_>) -> Html {
     html! {
         section #step {
             h2 { (text::shown(&step.title())) }

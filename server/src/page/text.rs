@@ -1,6 +1,6 @@
 //! Prepares recorded text for a reader. It is redacted already, and maud escapes its markup.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_history::local_time;
 use windlass_history::report::printable::{LONGEST, visible};
 
@@ -29,7 +29,7 @@ pub(super) fn verbatim(text: &str) -> String {
 }
 
 /// [`verbatim`], with each web address as a link that shows where it leads.
-pub(super) fn with_links(text: &str) -> Markup {
+pub(super) fn with_links(text: &str) -> Html {
     let text = verbatim(text);
     html! {
         @for word in text.split_inclusive([' ', '\n']) {

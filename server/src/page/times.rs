@@ -1,6 +1,6 @@
 //! Times in the server's zone, and ages on a cluster's clock.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::Timestamp;
 use windlass_history::local_time;
 use windlass_history::report::cause::rough;
@@ -27,14 +27,14 @@ impl ClusterTime {
     }
 
     /// How long ago `at` was. The script counts on from it, without the viewer's clock.
-    pub(super) fn age(&self, at: Timestamp) -> Markup {
+    pub(super) fn age(&self, at: Timestamp) -> Html {
         let age = self.now.since(at);
         html! {
             time datetime=(at) data-age=(age.as_secs()) data-speed=[self.speed] { (rough(age)) }
         }
     }
 
-    pub(super) fn countdown(&self, to: Timestamp) -> Markup {
+    pub(super) fn countdown(&self, to: Timestamp) -> Html {
         let left = to.since(self.now);
         html! {
             time datetime=(to) data-left=(left.as_secs()) data-speed=[self.speed] { (rough(left)) }
@@ -43,7 +43,7 @@ impl ClusterTime {
 }
 
 /// `23:06:05`
-pub(super) fn clock(at: Timestamp) -> Markup {
+pub(super) fn clock(at: Timestamp) -> Html {
     html! { time datetime=(at) { (local_time::clock(at)) } }
 }
 
@@ -53,12 +53,12 @@ pub(super) fn hour_and_minute(at: Timestamp) -> String {
 }
 
 /// `2026-12-22 23:06 CET`
-pub(super) fn moment(at: Timestamp) -> Markup {
+pub(super) fn moment(at: Timestamp) -> Html {
     html! { time datetime=(at) { (local_time::moment(at)) } }
 }
 
 /// `Sat 9 Jan 22:00`, for a table whose caption has the year and the zone.
-pub(super) fn weekday_and_time(at: Timestamp) -> Markup {
+pub(super) fn weekday_and_time(at: Timestamp) -> Html {
     html! { time datetime=(at) { (local_time::date(at)) " " (hour_and_minute(at)) } }
 }
 

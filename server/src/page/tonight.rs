@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::OpenRun;
 use windlass_history::report::explain::explain;
 use windlass_history::report::unfinished::Alarm;
@@ -81,7 +81,7 @@ pub(super) fn content(tracker: &Tracker) -> PageContent {
     PageContent::new("Tonight", body)
 }
 
-fn heading(waiting: usize, open: usize, ended: &[OpenRun], under_way: Option<&Alarm>) -> Markup {
+fn heading(waiting: usize, open: usize, ended: &[OpenRun], under_way: Option<&Alarm>) -> Html {
     let left: usize = ended.iter().map(|run| run.held.len()).sum();
     html! {
         header #heading.heading {
@@ -101,7 +101,7 @@ fn heading(waiting: usize, open: usize, ended: &[OpenRun], under_way: Option<&Al
     }
 }
 
-fn empty_state(has_files: bool) -> Markup {
+fn empty_state(has_files: bool) -> Html {
     html! {
         section #quiet.card.empty {
             h2 { "No run is open" }
@@ -115,7 +115,7 @@ fn empty_state(has_files: bool) -> Markup {
     }
 }
 
-fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Markup {
+fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Html {
     let row = if runs.len() <= ROOMY {
         cluster
     } else {
@@ -129,7 +129,7 @@ fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Markup {
     }
 }
 
-fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
+fn cluster(tracker: &Tracker, run: &TrackedRun) -> Html {
     let time = ClusterTime::of(run);
     // The reason below says what a freeze or a login holds up.
     let step = widgets::main_step(run).filter(|step| !is_renewed(step));
@@ -159,7 +159,7 @@ fn cluster(tracker: &Tracker, run: &TrackedRun) -> Markup {
     }
 }
 
-fn reverts(tracker: &Tracker, open: &[Arc<TrackedRun>], ended: &[OpenRun]) -> Markup {
+fn reverts(tracker: &Tracker, open: &[Arc<TrackedRun>], ended: &[OpenRun]) -> Html {
     // No run will revert what an ended one has left, so that comes first.
     let all = ended.iter().chain(open.iter().map(|run| run.state()));
     let runs: Vec<&OpenRun> = all.filter(|state| !state.held.is_empty()).collect();
@@ -192,7 +192,7 @@ fn reverts(tracker: &Tracker, open: &[Arc<TrackedRun>], ended: &[OpenRun]) -> Ma
     }
 }
 
-fn recent(tracker: &Tracker) -> Markup {
+fn recent(tracker: &Tracker) -> Html {
     let lines = tracker.recent();
     html! {
         section #recent {

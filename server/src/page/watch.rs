@@ -1,6 +1,6 @@
 //! The parts of a page that only a watch has.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_activities::update::watch::WatchLog;
 use windlass_history::report::watch::{WatchStatus, latest_unseen, unseen};
 
@@ -8,7 +8,7 @@ use super::times::moment;
 use super::{progress, text};
 
 /// The headline, the warnings and the other findings.
-pub(super) fn situation(watch: &WatchStatus<'_>) -> Markup {
+pub(super) fn situation(watch: &WatchStatus<'_>) -> Html {
     html! {
         p.headline { (text::shown(&watch.summary(None))) }
         @for warning in &watch.log.warnings { p.obstacle.warning { (text::shown(&watch.warning(warning))) } }
@@ -20,7 +20,7 @@ pub(super) fn situation(watch: &WatchStatus<'_>) -> Markup {
 }
 
 /// The control plane and the pools, then the nodes that are being updated.
-pub(super) fn progress(watch: &WatchStatus<'_>) -> Markup {
+pub(super) fn progress(watch: &WatchStatus<'_>) -> Html {
     let parts = watch.parts();
     let nodes: Vec<String> = watch
         .node_tables(None)
@@ -41,7 +41,7 @@ pub(super) fn progress(watch: &WatchStatus<'_>) -> Markup {
     }
 }
 
-pub(super) fn latest_gaps(log: &WatchLog) -> Markup {
+pub(super) fn latest_gaps(log: &WatchLog) -> Html {
     let lines = latest_unseen(log);
     html! {
         @if !lines.is_empty() {
@@ -51,7 +51,7 @@ pub(super) fn latest_gaps(log: &WatchLog) -> Markup {
 }
 
 /// Every warning that was given, and every gap.
-pub(super) fn report(log: &WatchLog) -> Markup {
+pub(super) fn report(log: &WatchLog) -> Html {
     let gaps = unseen(log);
     html! {
         @if !log.warned.is_empty() {

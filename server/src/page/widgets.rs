@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::view::{GateView, StepKind, StepView};
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_history::report::cause::rough;
@@ -34,10 +34,10 @@ const LINE_WIDTH: usize = 140;
 const REASON_WIDTH: usize = 40;
 
 /// A shorter countdown is highlighted.
-const NEAR: Duration = Duration::from_secs(30 * 60);
+const NEAR: Duration = Duration::from_mins(30);
 
 /// The run's cluster as a link to the run, then its workflow and short id.
-pub(super) fn identity(cluster: &str, state: &OpenRun) -> Markup {
+pub(super) fn identity(cluster: &str, state: &OpenRun) -> Html {
     html! {
         div.who {
             a href={ "/runs/" (state.run) } data-nav { (text::line(cluster, NAME_WIDTH)) }
@@ -58,7 +58,7 @@ pub(super) fn main_step(run: &TrackedRun) -> Option<&StepView> {
 }
 
 /// An open run on one line.
-pub(super) fn open_line(tracker: &Tracker, run: &TrackedRun) -> Markup {
+pub(super) fn open_line(tracker: &Tracker, run: &TrackedRun) -> Html {
     let time = ClusterTime::of(run);
     let details = tracker.details(run);
     let Explanation { headline, why, .. } = explain(&details, None);
@@ -80,12 +80,12 @@ pub(super) fn open_line(tracker: &Tracker, run: &TrackedRun) -> Markup {
 }
 
 /// Only the list of runs has room to show it.
-fn start_time(state: &OpenRun) -> Markup {
+fn start_time(state: &OpenRun) -> Html {
     html! { small.started { (moment(state.started_at)) } }
 }
 
 /// An ended run on one line.
-pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
+pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Html {
     let cluster = tracker.runner().run_label(state);
     html! {
         li.line id={ "run-" (state.run) } {
@@ -104,7 +104,7 @@ pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Markup {
 }
 
 /// When a person is next needed, unless that is now. No gate shows the critical alerts until then.
-pub(super) fn next_needed(run: &TrackedRun) -> Markup {
+pub(super) fn next_needed(run: &TrackedRun) -> Html {
     let freeze = run.watched.at(run.now()).freeze();
     let is_in_headline = run.watched.state_at(run.now()) == RunState::Frozen;
     html! {
@@ -127,7 +127,7 @@ pub(super) fn next_needed(run: &TrackedRun) -> Markup {
 }
 
 /// How long the run's needs can wait, and those that nothing else on the page names.
-pub(super) fn needs(run: &TrackedRun) -> Markup {
+pub(super) fn needs(run: &TrackedRun) -> Html {
     html! {
         @if let Some(before) = person::time_left(&run.watched, run.now()) {
             p.muted { "Needs a person " (before) "." }
@@ -139,7 +139,7 @@ pub(super) fn needs(run: &TrackedRun) -> Markup {
 }
 
 /// The last recheck, with at most `limit` of its findings.
-pub(super) fn last_recheck(run: &TrackedRun, limit: usize) -> Markup {
+pub(super) fn last_recheck(run: &TrackedRun, limit: usize) -> Html {
     let lines = recheck::lines(&run.watched, run.now());
     let is_calm = run.watched.blockers().is_empty();
     html! {
@@ -156,7 +156,7 @@ pub(super) fn last_recheck(run: &TrackedRun, limit: usize) -> Markup {
 }
 
 /// Progress against the plan, and the window; nothing for a run with neither.
-pub(super) fn outlook(run: &TrackedRun, time: &ClusterTime) -> Markup {
+pub(super) fn outlook(run: &TrackedRun, time: &ClusterTime) -> Html {
     let forecast = Forecast::of(run.watched.at(time.now));
     html! {
         div.outlook {
@@ -166,7 +166,7 @@ pub(super) fn outlook(run: &TrackedRun, time: &ClusterTime) -> Markup {
     }
 }
 
-fn work_left(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
+fn work_left(run: &TrackedRun, forecast: &Forecast<'_>) -> Html {
     let (done, all) = forecast.work();
     let mut facts = Vec::from_iter(ClusterProgress::of(&run.watched, run.now()).brief());
     match run.watched.at(run.now()).time_remaining() {
@@ -191,7 +191,7 @@ fn work_left(run: &TrackedRun, forecast: &Forecast<'_>) -> Markup {
 }
 
 /// Countdowns to the window's start, the latest safe start and the window's end.
-pub(super) fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup {
+pub(super) fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Html {
     let WindowOutlook {
         window,
         latest_start,
@@ -221,7 +221,7 @@ pub(super) fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Markup 
 }
 
 /// What a gate's decision needs.
-pub(super) fn gate_facts(run: &TrackedRun, gate: &GateView, time: &ClusterTime) -> Markup {
+pub(super) fn gate_facts(run: &TrackedRun, gate: &GateView, time: &ClusterTime) -> Html {
     let facts = GateFact::all(&run.watched, gate, time.now);
     html! {
         dl.gate-facts {
@@ -239,13 +239,13 @@ pub(super) fn gate_facts(run: &TrackedRun, gate: &GateView, time: &ClusterTime) 
 }
 
 /// How far the cluster is with the current step: its rollouts, or else what it reports.
-pub(super) fn observations(run: &TrackedRun, limit: usize) -> Markup {
+pub(super) fn observations(run: &TrackedRun, limit: usize) -> Html {
     if run
         .watched
         .watch_status(run.now())
         .is_some_and(|watch| !watch.sees_cluster())
     {
-        return Markup::default();
+        return Html::default();
     }
     let situation = run.watched.at(run.now());
     let mut rollouts = situation.rollouts();
@@ -262,7 +262,7 @@ pub(super) fn observations(run: &TrackedRun, limit: usize) -> Markup {
 }
 
 /// The options of `explain`: commands to type with their effects, and advice.
-pub(super) fn commands<'a>(options: impl Iterator<Item = &'a RunOption>) -> Markup {
+pub(super) fn commands<'a>(options: impl Iterator<Item = &'a RunOption>) -> Html {
     html! {
         ul.commands {
             @for option in options {
@@ -310,7 +310,7 @@ pub(super) fn choice<'a>(
 }
 
 /// A list to choose a filter from. `choices` are values and their labels.
-pub(super) fn select(label: &str, name: &str, query: &Params, choices: &[(&str, &str)]) -> Markup {
+pub(super) fn select(label: &str, name: &str, query: &Params, choices: &[(&str, &str)]) -> Html {
     select_with("all", label, name, query, choices)
 }
 
@@ -321,7 +321,7 @@ pub(super) fn select_with(
     name: &str,
     query: &Params,
     choices: &[(&str, &str)],
-) -> Markup {
+) -> Html {
     html! {
         label {
             span { (label) }
@@ -335,7 +335,7 @@ pub(super) fn select_with(
     }
 }
 
-pub(super) fn search_field(query: &Params) -> Markup {
+pub(super) fn search_field(query: &Params) -> Html {
     html! {
         label.grow {
             span { "Search" }
@@ -356,7 +356,7 @@ pub(super) fn address_with(query: &Params, kept: &[&str], name: &str, value: usi
 }
 
 /// Links to the neighbouring pages of a list.
-pub(super) fn pager(summary: &str, links: [(&str, Option<String>); 2]) -> Markup {
+pub(super) fn pager(summary: &str, links: [(&str, Option<String>); 2]) -> Html {
     html! {
         nav.pager aria-label="More" {
             span { (summary) }

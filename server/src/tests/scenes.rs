@@ -16,7 +16,7 @@ use windlass_workflows::fleet::{FleetInput, MemberState};
 use windlass_workflows::stops::STOPS_SIGNAL;
 use windlass_workflows::{PlannedStep, WINDOW_SIGNAL};
 
-pub(super) const LATER: Duration = Duration::from_secs(3 * 3600);
+pub(super) const LATER: Duration = Duration::from_hours(3);
 
 pub(super) fn now() -> Timestamp {
     Timestamp::default().plus(LATER)

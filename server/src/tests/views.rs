@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::process::Command;
 use std::sync::Arc;
 
-use maud::Render as _;
+use maud::ToHtml as _;
 use serde_json::{Value, json};
 use windlass_engine::{Clock, Record, Registry, Timestamp};
 use windlass_history::report::aftermath::{Aftermath, Stop};
@@ -149,7 +149,7 @@ fn every_view_has_its_word_for_every_state() {
     for (name, run) in scenes::all() {
         let table = list::table(&[entry(&run)], None);
         let listed = table.lines().nth(1).unwrap().split_whitespace().nth(2);
-        let page = StateLabel::of(&tracked(&run)).render().into_string();
+        let page = StateLabel::of(&tracked(&run)).to_html().into_string();
         let scrape = scrape(&run);
         let events: Vec<_> = notices(&run, now())
             .iter()

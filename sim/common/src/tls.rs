@@ -35,6 +35,7 @@ pub fn loopback_names() -> Vec<String> {
 }
 
 /// Accepts TLS connections with this certificate and key.
+#[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
 pub fn acceptor(
     chain: Vec<CertificateDer<'static>>,
     key: &rcgen::KeyPair,

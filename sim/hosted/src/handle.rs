@@ -115,9 +115,7 @@ impl Hosted {
 
     /// The provider ids of a cluster's living machines.
     pub fn instances(&self, cluster: &str) -> Vec<String> {
-        self.guest(cluster)
-            .map(Guest::instances)
-            .unwrap_or_default()
+        self.guest(cluster).map_or_default(Guest::instances)
     }
 
     /// The provider ids of a cluster's AWS instances that run without an AWSMachine.
@@ -136,7 +134,7 @@ impl Hosted {
     /// Those of etcd and of boot disks do not count.
     pub fn lost_claims(&self, cluster: &str) -> Vec<String> {
         let lost = |key| storage::lost_claims(&self.state, key);
-        self.key(cluster).map(lost).unwrap_or_default()
+        self.key(cluster).map_or_default(lost)
     }
 
     /// Leaves clients these rights only by a Role in the control plane's namespace: not across

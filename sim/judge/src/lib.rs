@@ -38,7 +38,7 @@ use verdict::Findings;
 pub use verdict::{Excuse, Excused, Verdict};
 
 /// How long the cluster is watched after a run has ended.
-const AFTERWARDS: Duration = Duration::from_secs(24 * 3600);
+const AFTERWARDS: Duration = Duration::from_hours(24);
 
 const NO_RUN: &str = "began although no one had started a run";
 

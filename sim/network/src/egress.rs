@@ -293,7 +293,7 @@ pub(crate) fn forget(store: &Store, plugin: NetworkPlugin) -> Result<(), ApiErro
     };
     for kind in kinds {
         for object in store.list(kind) {
-            let within = Some(namespace(&object)).filter(|_| kind.namespaced);
+            let within = kind.namespaced.then_some(namespace(&object));
             store.delete(kind, within, name(&object), &Preconditions::default())?;
         }
     }

@@ -162,7 +162,7 @@ impl HostedBaseline {
         let now = Self::of(sim);
         let records = sim.audit().records();
         let mut found = vec![];
-        for key in sim.hosted().map(Hosted::clusters).unwrap_or_default() {
+        for key in sim.hosted().map_or_default(Hosted::clusters) {
             let both = self
                 .clusters
                 .get(&key.name)

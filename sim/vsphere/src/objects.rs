@@ -143,7 +143,7 @@ fn change_all(
     change: impl Fn(&mut Value),
 ) -> Result<(), ApiError> {
     store.list(resource).iter().try_for_each(|object| {
-        let namespace = Some(namespace(object)).filter(|_| resource.namespaced);
+        let namespace = resource.namespaced.then_some(namespace(object));
         (store.modify(resource, namespace, name(object), &change)).map(drop)
     })
 }

@@ -197,7 +197,7 @@ impl Cell {
     }
 
     pub(super) fn name(self) -> String {
-        let older = self.older.map(|it| format!("/{it:?}")).unwrap_or_default();
+        let older = self.older.map_or_default(|it| format!("/{it:?}"));
         format!("{:?}/{:?}/{:?}{older}", self.no, self.way, self.desk)
     }
 

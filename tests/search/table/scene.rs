@@ -49,7 +49,7 @@ impl Typed {
 
     /// All that it has printed, with its error.
     pub(in crate::search) fn text(&self) -> String {
-        let error = self.failure().map(|it| it.with_next()).unwrap_or_default();
+        let error = self.failure().map_or_default(|it| it.with_next());
         let stderr = self.0.state().stderr.join("\n");
         format!("{}{stderr}\n{error}", self.stdout())
     }
@@ -171,7 +171,7 @@ impl Scene {
         let task = tokio::task::spawn_local(Box::pin(start));
         self.await_soon(|| task.is_finished()).await;
         let failure = task.await.unwrap().err();
-        let error = failure.as_ref().map(Failure::with_next).unwrap_or_default();
+        let error = failure.as_ref().map_or_default(Failure::with_next);
         let text = format!("{}\n{error}", shown.take());
         self.note(&format!("{laptop:?} starts {path} on the page\n{text}"));
         (text, failure)
@@ -290,7 +290,7 @@ impl Drop for Scene {
         }
         for (line, typed) in &self.log {
             println!("{line}");
-            let text = typed.as_ref().map(Typed::text).unwrap_or_default();
+            let text = typed.as_ref().map_or_default(Typed::text);
             // A printed runbook is long, and its script's output follows.
             let lines = text.lines().filter(|line| !line.is_empty()).take(60);
             lines.for_each(|line| println!("    {line}"));

@@ -1,5 +1,4 @@
 //! Headless Chromium, driven through WebDriver.
-#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 mod driver;
 mod element;

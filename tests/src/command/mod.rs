@@ -1,5 +1,4 @@
 //! How every test launches the real command, waits for it, and kills it.
-#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 mod launch;
 mod run;

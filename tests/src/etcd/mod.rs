@@ -1,5 +1,4 @@
 //! Real etcd members that a test can kill, freeze and cut off.
-#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 mod admin;
 pub(crate) mod certificates;

@@ -9,7 +9,7 @@ use super::recover::{Fault, FaultyAttempts};
 use super::{Proof, assert_completed, assert_rule};
 use crate::sample::prove_cases;
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 /// The worker is away for a day between each decision and its step. If the workflow takes windows,
 /// the day ends outside of them. The run still completes, and the rule holds.

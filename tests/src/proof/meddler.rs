@@ -15,7 +15,7 @@ use crate::fixture::{RunOutcome, TestCluster};
 use crate::sample::prove_cases;
 
 /// How long a change may stay undone while no node moves.
-const PATIENCE: Duration = Duration::from_secs(15 * 60);
+const PATIENCE: Duration = Duration::from_mins(15);
 
 #[derive(Clone)]
 pub(super) struct Case {

@@ -3,10 +3,6 @@
 //!
 //! `tests/tests/bytes.rs` mutates the seeds at random; `tests/fuzz/` uses them for coverage-guided
 //! fuzzing.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test fails by panicking, its helpers too"
-)]
 
 pub mod cluster;
 pub mod event;

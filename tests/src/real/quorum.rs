@@ -44,8 +44,7 @@ async fn lapse(kube_ovn: &KubeOvn, database: Database) -> Option<String> {
     let voters = answers
         .iter()
         .max_by_key(|status| status.log.1)
-        .map(|newest| newest.servers.as_slice())
-        .unwrap_or_default();
+        .map_or_default(|newest| newest.servers.as_slice());
     let up = voters
         .iter()
         .filter(|voter| answers.iter().any(|status| status.address == voter.address))

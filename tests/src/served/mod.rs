@@ -1,5 +1,4 @@
 //! The real command's `sim` and `serve`, in a temporary home directory.
-#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 mod client;
 mod daemon;

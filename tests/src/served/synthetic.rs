@@ -15,7 +15,7 @@ use windlass_engine::{
 
 use super::wait::try_until;
 
-/// Markup that sets `window.injected` if a browser runs it, quotes, and a direction mark.
+/// Html that sets `window.injected` if a browser runs it, quotes, and a direction mark.
 pub const HOSTILE: &str = "\"'></textarea></title><script>window.injected=1</script>\
                            <img id=injected src=x onerror=window.injected=1>&amp;\u{202e}HOSTILE";
 

@@ -1,5 +1,4 @@
 //! The trace that the shim writes: every call that changes a file, in the order of the effects.
-#![expect(clippy::panic, reason = "a test fails by panicking, its helpers too")]
 
 use std::io::{BufRead as _, Read as _};
 use std::path::{Path, PathBuf};

@@ -287,7 +287,7 @@ impl Api {
             .method(method)
             .uri(path)
             .header("content-type", format)
-            .body(body.map(Value::to_string).unwrap_or_default().into_bytes());
+            .body(body.map_or_default(Value::to_string).into_bytes());
         let request = request.map_err(kube::Error::HttpError)?;
         let text = self.0.request_text(request).await?;
         Ok(serde_json::from_str(&text).unwrap_or(Value::String(text)))

@@ -61,6 +61,7 @@ pub async fn serve(sim: &Sim, token: &str) -> Result<()> {
     Ok(())
 }
 
+#[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
 fn acceptor() -> Result<TlsAcceptor> {
     let made = rcgen::generate_simple_self_signed([Ipv4Addr::LOCALHOST.to_string()])?;
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());

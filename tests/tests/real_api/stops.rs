@@ -26,7 +26,7 @@ const LIFT: &str = "windlass.dev/stop-inc-2041-";
 const WORKERS: usize = 3;
 
 /// In simulated time. A run that goes on has its next node chosen in a fraction of this.
-const QUIET: Duration = Duration::from_secs(8 * 60);
+const QUIET: Duration = Duration::from_mins(8);
 
 #[tokio::test]
 async fn a_freeze_by_oc_outlasts_a_kill_an_adoption_and_a_new_start() -> Result<()> {

@@ -47,10 +47,14 @@ impl HookReceiver {
     }
 
     /// Also returns its self-signed certificate, in PEM format.
+    #[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
     pub fn start_tls() -> (Self, String) {
         let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a key");
         let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
-        let config = ServerConfig::builder()
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let config = ServerConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .unwrap()
             .with_no_client_auth()
             .with_single_cert(vec![made.cert.der().clone()], key.into())
             .expect("the key fits");

@@ -171,10 +171,7 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
         assert!(
             connected.is_ok(),
             "{name}: {}",
-            connected
-                .err()
-                .map(|error| error.to_string())
-                .unwrap_or_default()
+            connected.err().map_or_default(|error| error.to_string())
         );
     }
     Ok(())

@@ -107,7 +107,7 @@ fn check(what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNot
         let journal = open(&cluster, dir.path()).unwrap();
         let output = journal.recovery().to_vec();
         let drive = cluster.drive(Box::new(journal), None, None);
-        let driven = tokio::time::timeout(Duration::from_secs(12 * 3600), drive).await;
+        let driven = tokio::time::timeout(Duration::from_hours(12), drive).await;
         let is_waiting = driven.map(Result::unwrap).is_err();
         let effects = cluster.effects();
         let last = records(&cluster, dir.path()).pop().unwrap();

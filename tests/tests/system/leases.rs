@@ -171,8 +171,7 @@ fn notes(sim: &Sim) -> Vec<String> {
 pub fn lease_of(sim: &Sim) -> Value {
     sim.store()
         .get(&LEASES, Some("windlass"), "windlass")
-        .map(|lease| (*lease).clone())
-        .unwrap_or_default()
+        .map_or_default(|lease| (*lease).clone())
 }
 
 /// Another holder takes the lease, by any means.

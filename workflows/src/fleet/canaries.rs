@@ -15,10 +15,10 @@ use windlass_engine::{RunId, Timestamp};
 use super::progress::{FleetProgress, MemberProgress, MemberState};
 
 /// Clusters that start together share one round.
-const FRESH_FOR: Duration = Duration::from_secs(5 * 60);
+const FRESH_FOR: Duration = Duration::from_mins(5);
 
 /// The time between two rounds while runs wait. Each reads all pods of each canary.
-const INTERVAL: Duration = Duration::from_secs(60 * 60);
+const INTERVAL: Duration = Duration::from_hours(1);
 
 /// A check holds its cluster's nodes and pods in memory.
 const CHECKS_AT_ONCE: usize = 8;

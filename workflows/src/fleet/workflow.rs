@@ -653,7 +653,7 @@ async fn next_override(ctx: WorkflowContext) -> WorkflowResult<ClusterOverride> 
 const STARTS_AT_ONCE: usize = 8;
 
 /// One attempt to plan or check a cluster. The check itself gives up after ten minutes.
-const CLUSTER_LIMIT: Duration = Duration::from_secs(30 * 60);
+const CLUSTER_LIMIT: Duration = Duration::from_mins(30);
 
 /// Outlasts the restart of an API server. The cluster keeps its place that long, so no longer.
 const CLUSTER_RETRIES: RetryPolicy = RetryPolicy {
@@ -668,9 +668,9 @@ const CLUSTER_RETRIES: RetryPolicy = RetryPolicy {
 const CANARY_RETRIES: RetryPolicy = RetryPolicy {
     initial: Duration::from_secs(30),
     factor: 2.0,
-    longest: Duration::from_secs(5 * 60),
+    longest: Duration::from_mins(5),
     attempts: 10,
 };
 
 /// A run may wait for months for its windows.
-const RUN_LIMIT: Duration = Duration::from_secs(365 * 24 * 3600);
+const RUN_LIMIT: Duration = Duration::from_hours(8760);

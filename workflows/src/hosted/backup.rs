@@ -67,7 +67,7 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
     register: |declaration, registry| declaration.bind(registry, hosted_backup),
 };
 
-const BACKUP_P90: Duration = Duration::from_secs(30 * 60);
+const BACKUP_P90: Duration = Duration::from_mins(30);
 
 async fn hosted_backup(run: Run, input: HostedBackup) -> WorkflowResult<HostedBackedUp> {
     let run = HostedRun::new(run, &input.settings);

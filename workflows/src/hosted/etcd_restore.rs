@@ -88,7 +88,7 @@ pub(crate) const HOSTED_ETCD_RESTORE: Declaration = Declaration {
 };
 
 /// P90 from the pause to the restarted control plane.
-const RESTORE_P90: Duration = Duration::from_secs(90 * 60);
+const RESTORE_P90: Duration = Duration::from_mins(90);
 
 async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResult<EtcdRestored> {
     let mut run = HostedRun::new(run, &input.settings);

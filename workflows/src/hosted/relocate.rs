@@ -95,8 +95,8 @@ const COPY_MAY_RUN: &str = "copy-may-run";
 const WENT_BACK: &str = "went-back";
 
 /// From stopping the source until the nodes have followed.
-const MOVE_P90: Duration = Duration::from_secs(90 * 60);
-const KEEP_BACKUP: Duration = Duration::from_secs(7 * 24 * 3600);
+const MOVE_P90: Duration = Duration::from_mins(90);
+const KEEP_BACKUP: Duration = Duration::from_hours(168);
 
 async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved> {
     let mut run = HostedRun::new(run, &input.settings);

@@ -69,7 +69,7 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
 const UNFINISHED: &str = "unfinished/hosted-restore";
 
 /// The removal, the copy of the volumes, and new nodes.
-const RESTORE_P90: Duration = Duration::from_secs(90 * 60);
+const RESTORE_P90: Duration = Duration::from_mins(90);
 
 async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<HostedRestored> {
     let mut run = HostedRun::new(run, &input.settings);

@@ -67,8 +67,7 @@ pub(super) fn follow_up(cloud: &str, remains: &KuryrRemains) -> Vec<String> {
         let had = service
             .before
             .as_ref()
-            .map(|address| format!(" (it had {address})"))
-            .unwrap_or_default();
+            .map_or_default(|address| format!(" (it had {address})"));
         lines.push(format!(
             "service {} has no working external address{had}. To see why:",
             service.name

@@ -100,10 +100,7 @@ impl Operators<'_> {
             self.progress.get().current_at = Some(slot.at);
             return Ok(None);
         }
-        let news = pinned
-            .as_ref()
-            .map(|it| it.news.clone())
-            .unwrap_or_default();
+        let news = pinned.as_ref().map_or_default(|it| it.news.clone());
         let targets = pinned.map(|it| it.targets);
         let question = self.question(slot, targets.as_deref().unwrap_or_default(), warning);
         let precondition = precondition(&name);

@@ -29,7 +29,7 @@ pub(super) struct Host {
 }
 
 /// A look at the joining node holds for as long as other checks do.
-const LOOK_HOLDS: Duration = Duration::from_secs(15 * 60);
+const LOOK_HOLDS: Duration = Duration::from_mins(15);
 
 /// The last look at the disk and the Raft ports of the node that joins.
 #[derive(Clone)]

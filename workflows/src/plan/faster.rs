@@ -177,7 +177,7 @@ impl<'a> Proposal<'a> {
         sizes.extend((self.raised.iter()).map(|(pool, it)| (pool.clone(), it.to_string())));
         let sizes: Vec<String> = (sizes.iter().map(|(pool, it)| format!("{pool}={it}"))).collect();
         let sizes = format!("--max-unavailable {}", sizes.join(","));
-        let sizes = Some(sizes.as_str()).filter(|_| !self.raised.is_empty());
+        let sizes = (!self.raised.is_empty()).then_some(sizes.as_str());
         let words = sizes
             .into_iter()
             .chain(self.adds_lanes().then_some("--side-by-side"));

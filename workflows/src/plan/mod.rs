@@ -228,8 +228,7 @@ impl Plan {
                 .steps
                 .iter()
                 .find(|other| other.describe() == step.describe());
-            same.map(|other| changed(&step.requests, &other.requests))
-                .unwrap_or_default()
+            same.map_or_default(|other| changed(&step.requests, &other.requests))
         }));
         lines.extend(changed(&self.blockers, &now.blockers));
         if lines.is_empty() && !now.is_approved_by(&self.digest) {

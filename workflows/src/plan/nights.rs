@@ -261,7 +261,7 @@ mod tests {
         let first_night =
             |other_ends| Nights::beside(&settings, work.clone(), begins, other_ends).windows[0].1;
         assert_eq!(first_night(begins), 7);
-        assert_eq!(first_night(begins.plus(Duration::from_secs(86_400))), 6);
+        assert_eq!(first_night(begins.plus(Duration::from_hours(24))), 6);
     }
 
     /// Catches: the plan shows a window as empty, and the run reboots nodes in it.

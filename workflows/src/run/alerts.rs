@@ -26,7 +26,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
 const SILENCE: &str = "silence";
 
 /// The reading at the end of one step is the baseline of a step that starts within this time.
-const READING_HOLDS: Duration = Duration::from_secs(5 * 60);
+const READING_HOLDS: Duration = Duration::from_mins(5);
 
 /// A gate lists this many alerts.
 const MOST_SHOWN: usize = 20;

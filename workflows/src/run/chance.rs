@@ -11,7 +11,7 @@ use super::revision::Revision;
 use super::window::{Opening, find_window};
 
 /// When to look again if only a person can allow it.
-const UNDATED: Duration = Duration::from_secs(24 * 3600);
+const UNDATED: Duration = Duration::from_hours(24);
 
 pub(crate) enum Chance {
     Now(Opening),

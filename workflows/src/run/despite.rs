@@ -22,7 +22,7 @@ use super::{Boxed, NEWS, Run};
 pub const DESPITE_GATE: &str = "despite-";
 
 /// A person who has rejected a finding gets another chance to accept it.
-pub const ASKS_AGAIN_AFTER: Duration = Duration::from_secs(24 * 3600);
+pub const ASKS_AGAIN_AFTER: Duration = Duration::from_hours(24);
 
 /// The checks whose findings the cluster itself waits for in a hop, and what would end that wait.
 const HOLD_UP_HOPS: [(&str, &str); 2] = [

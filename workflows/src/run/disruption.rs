@@ -12,10 +12,10 @@ use super::window::{News, Opening, find_window};
 use super::{Boxed, Make, Precondition, Rank, Run};
 
 /// How long the checks before a disruptive step hold.
-pub const CHECKS_HOLD: Duration = Duration::from_secs(15 * 60);
+pub const CHECKS_HOLD: Duration = Duration::from_mins(15);
 
 /// What a window must have beyond a round, for the checks before its first one.
-pub(crate) const ROUND_CHECKS: Duration = Duration::from_secs(3 * 60);
+pub(crate) const ROUND_CHECKS: Duration = Duration::from_mins(3);
 
 type Check<'a> = Box<dyn Fn(bool) -> Boxed<'a, ()> + Send + Sync + 'a>;
 

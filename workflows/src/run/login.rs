@@ -11,7 +11,7 @@ use crate::patch::Patch;
 use crate::recorded::NEW_LOGIN;
 
 /// After one very slow node, a round's estimate can exceed what any login lasts.
-const LONGEST_NEED: Duration = Duration::from_secs(4 * 3600);
+const LONGEST_NEED: Duration = Duration::from_hours(4);
 
 /// The runner checks its limit a moment after the workflow has decided, and must then agree.
 const SHORTEST_NEED: Duration = TOO_NEAR.saturating_add(Duration::from_secs(60));

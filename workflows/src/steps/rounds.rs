@@ -45,7 +45,7 @@ use crate::run::{Basis, Boxed, Checked, Clearance, Run};
 const TRIES: u32 = 3;
 
 /// For a pool's controller to choose the nodes, which may be a minute after the pause.
-const ROUND_MARGIN: Duration = Duration::from_secs(2 * 60);
+const ROUND_MARGIN: Duration = Duration::from_mins(2);
 
 /// What a procedure adds to the rounds of a pool.
 pub(crate) trait RoundRules: Sync {

@@ -10,10 +10,10 @@ use crate::run::Run;
 use crate::steps::backup::{KEY, timed_backup};
 
 /// How long a backup serves its hop.
-const HOLDS: Duration = Duration::from_secs(2 * 3600);
+const HOLDS: Duration = Duration::from_hours(2);
 
 /// One that was slow also serves the next night, or the hop might never start.
-const SLOW_HOLDS: Duration = Duration::from_secs(26 * 3600);
+const SLOW_HOLDS: Duration = Duration::from_hours(26);
 
 /// The backups for one hop.
 #[derive(Default)]

@@ -23,7 +23,7 @@ pub const BLOCKED_SIGNAL: &str = "drain-blocked";
 const AFTER_EXPIRY: Duration = Duration::from_secs(60);
 
 /// The pause after checks that have failed.
-const AFTER_OBSTACLE: Duration = Duration::from_secs(10 * 60);
+const AFTER_OBSTACLE: Duration = Duration::from_mins(10);
 
 impl Rollout<'_> {
     /// Deletes blocking pods until `wait` ends: on the `chosen` nodes, or else in the whole pool.

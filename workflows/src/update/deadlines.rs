@@ -11,13 +11,13 @@ use crate::run::Run;
 
 /// Deadlines are read again at least this often: certificates are renewed, and the cluster may have
 /// been replaced under us.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(7 * 24 * 3600);
+const RECHECK_INTERVAL: Duration = Duration::from_hours(168);
 
 /// The watch must never park its run.
 const UNLIMITED: RetryPolicy = RetryPolicy {
     initial: Duration::from_secs(60),
     factor: 2.0,
-    longest: Duration::from_secs(6 * 3600),
+    longest: Duration::from_hours(6),
     attempts: u32::MAX,
 };
 

@@ -19,7 +19,7 @@ use crate::steps::pools::is_guarded;
 const FREEZE: &str = "gitops-freeze";
 
 /// Argo CD syncs to the commit that it has cached, for three minutes.
-const CACHED_COMMIT: Duration = Duration::from_secs(4 * 60);
+const CACHED_COMMIT: Duration = Duration::from_mins(4);
 
 /// If the run ends early, the freeze stays unless the cluster is still at the release that it came
 /// `from`. That is `None` until it is known. After an earlier run, Git may have an older one still.
@@ -76,7 +76,7 @@ pub(crate) async fn confirm_commit(
         let find = run.step(FindVersionManager {});
         found = find.or_ask("commit-version").await?;
     }
-    let changes = found.as_ref().map(lasting_changes).unwrap_or_default();
+    let changes = found.as_ref().map_or_default(lasting_changes);
     if let (Some(found), true) = (&found, is_frozen) {
         let others = operators.follow_up().into_iter();
         let others: String = others.map(|line| line + "\n").collect();

@@ -18,11 +18,11 @@ use crate::release::Release;
 const REFUSAL_LIMIT: Duration = Duration::from_secs(60);
 /// The same for one that is older than the wait. Its cause may have been fixed since, and the
 /// cluster tries again within four minutes.
-const NEXT_ATTEMPT: Duration = Duration::from_secs(5 * 60);
+const NEXT_ATTEMPT: Duration = Duration::from_mins(5);
 /// Allows three attempts to fetch a release, at up to four minutes each.
-const RETRY_LIMIT: Duration = Duration::from_secs(15 * 60);
+const RETRY_LIMIT: Duration = Duration::from_mins(15);
 /// An etcd backup takes minutes; after an hour it needs investigating.
-const PREPARATION_LIMIT: Duration = Duration::from_secs(60 * 60);
+const PREPARATION_LIMIT: Duration = Duration::from_hours(1);
 
 /// Why a requested release is not the cluster's target yet.
 pub(super) fn not_accepted(version: &ClusterVersion, release: &Release) -> Option<Verdict> {

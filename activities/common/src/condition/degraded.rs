@@ -23,7 +23,7 @@ use super::recorded::Symptom;
 use super::{Concern, Reason};
 
 /// After a boot, the daemon verifies the node and has it uncordoned before it reports `Done`.
-const FINISHING: Duration = Duration::from_secs(2 * 60);
+const FINISHING: Duration = Duration::from_mins(2);
 
 /// Whether the node is degraded although it has not been sent to another configuration.
 /// upstream: changed-file-degrades

@@ -19,16 +19,16 @@ use crate::drain::{blocked, full_name};
 use crate::text::list;
 
 /// Longer drains are reported as slow even without a known blocker; most take two to four minutes.
-const SLOW_DRAIN: Duration = Duration::from_secs(10 * 60);
+const SLOW_DRAIN: Duration = Duration::from_mins(10);
 
 /// How long an operator may take to lift its PDB, or to move its pod.
-const LIFTING: Duration = Duration::from_secs(5 * 60);
+const LIFTING: Duration = Duration::from_mins(5);
 
 /// Until then, a pod whose PDB can yield usually just waits for a replacement to start.
-pub(crate) const USUAL_HOLD: Duration = Duration::from_secs(2 * 60);
+pub(crate) const USUAL_HOLD: Duration = Duration::from_mins(2);
 
 /// How long a pod may outlive its grace period.
-const STUCK: Duration = Duration::from_secs(5 * 60);
+const STUCK: Duration = Duration::from_mins(5);
 
 /// Maximum pods listed per line.
 const MAX_LISTED: usize = 3;

@@ -111,7 +111,7 @@ const CORE_OPERATORS: [&str; 5] = [
 pub const MISSES_A_NODE: &str = "misses-a-node";
 
 /// A new node that is not set up after this long is not going to be.
-const JOIN_LIMIT: Duration = Duration::from_secs(20 * 60);
+const JOIN_LIMIT: Duration = Duration::from_mins(20);
 
 const NOT_READY: &str = "not-ready";
 

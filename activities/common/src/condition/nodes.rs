@@ -12,7 +12,7 @@ use super::{Concern, Reason, Verdict, dead_node_remedy, unplanned_silence};
 
 /// Longer drains are investigated: most take two to four minutes, and the operator reports nothing
 /// for an hour.
-const DRAIN_LIMIT: Duration = Duration::from_secs(10 * 60);
+const DRAIN_LIMIT: Duration = Duration::from_mins(10);
 
 /// Whether every node is ready, schedulable and settled on its configuration.
 pub fn nodes_healthy(snapshot: &Snapshot) -> Verdict {

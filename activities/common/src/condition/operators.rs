@@ -10,15 +10,15 @@ use super::recorded::{SubjectKind, Symptom};
 use super::{Concern, Reason};
 
 /// `oc adm upgrade status` mentions an operator that is unavailable or degraded this long.
-const NOTEWORTHY: Duration = Duration::from_secs(5 * 60);
+const NOTEWORTHY: Duration = Duration::from_mins(5);
 /// Unavailable for this long is an error.
-const UNAVAILABLE_LIMIT: Duration = Duration::from_secs(20 * 60);
+const UNAVAILABLE_LIMIT: Duration = Duration::from_mins(20);
 /// Degraded for this long is an error.
-const DEGRADED_LIMIT: Duration = Duration::from_secs(40 * 60);
+const DEGRADED_LIMIT: Duration = Duration::from_mins(40);
 /// The contractual limit for updating one operator, below 250 nodes.
-const ROLLOUT_LIMIT: Duration = Duration::from_secs(20 * 60);
+const ROLLOUT_LIMIT: Duration = Duration::from_mins(20);
 /// The same for `machine-config`, which reboots nodes.
-const MACHINE_CONFIG_LIMIT: Duration = Duration::from_secs(90 * 60);
+const MACHINE_CONFIG_LIMIT: Duration = Duration::from_mins(90);
 
 /// What stands against a new minor release. The ClusterVersion sums the operators up only every two
 /// minutes, and accepts a request by that sum, so each operator is asked too.
@@ -132,10 +132,7 @@ fn trouble(
     if condition.status == good {
         return None;
     }
-    let lasted = condition
-        .since()
-        .map(|since| now.since(since))
-        .unwrap_or_default();
+    let lasted = condition.since().map_or_default(|since| now.since(since));
     let concern = match lasted {
         lasted if lasted >= broken => Concern::Broken,
         lasted if lasted >= slow => Concern::Slow,

@@ -6,9 +6,9 @@ use windlass_cluster::views::{Condition, ContainerStatus, Pod, timestamp};
 use windlass_engine::Timestamp;
 
 /// A new pod can't be scheduled until its predecessor has left the node.
-const USUAL_PENDING: Duration = Duration::from_secs(3 * 60);
+const USUAL_PENDING: Duration = Duration::from_mins(3);
 /// For attaching its volumes, pulling its images, and passing its probes.
-const USUAL_START: Duration = Duration::from_secs(5 * 60);
+const USUAL_START: Duration = Duration::from_mins(5);
 /// Beyond its grace period.
 const USUAL_STOP: Duration = Duration::from_secs(60);
 

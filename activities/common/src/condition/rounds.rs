@@ -17,14 +17,14 @@ use super::recorded::Symptom;
 use super::{Concern, Reason, dead_node_remedy, drains_blocked, fails_at_rest, unplanned_silence};
 
 /// A slow node that begins this long before a window's last round may outlast the window.
-const CLOSING: Duration = Duration::from_secs(60 * 60);
+const CLOSING: Duration = Duration::from_hours(1);
 
 /// A node that has been down this long may not come back.
-const OVERDUE: Duration = Duration::from_secs(30 * 60);
-const LOST: Duration = Duration::from_secs(60 * 60);
+const OVERDUE: Duration = Duration::from_mins(30);
+const LOST: Duration = Duration::from_hours(1);
 
 /// The slowest firmware is back by then. A health check may replace a node that is not.
-const NEVER_RETURNS: Duration = Duration::from_secs(2 * 60 * 60);
+const NEVER_RETURNS: Duration = Duration::from_hours(2);
 
 /// How readily a round starts beside the nodes under way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

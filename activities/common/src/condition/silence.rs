@@ -15,7 +15,7 @@ use super::{Concern, Reason, moves};
 use crate::silent::SilentNode;
 
 /// A virtual machine that has crashed is back by then, or its health check has deleted it.
-const MAY_RETURN: Duration = Duration::from_secs(5 * 60);
+const MAY_RETURN: Duration = Duration::from_mins(5);
 
 /// Like [`SilentNode::check`], for the role of an update, which may list nodes but not get them.
 pub async fn find_silence(cluster: &Cluster, name: &str) -> Result<Option<SilentNode>, CallError> {

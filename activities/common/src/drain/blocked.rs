@@ -122,7 +122,7 @@ pub async fn explain_blocked_drain(
         return Ok(drain.to_string());
     };
     let cause = find_awaited(cluster, &pod, &pods, &budgets).await;
-    let cause = cause.map(|it| format!("; {it}")).unwrap_or_default();
+    let cause = cause.map_or_default(|it| format!("; {it}"));
     Ok(format!("{drain}{cause}; see `{look}`"))
 }
 

@@ -13,7 +13,7 @@ use crate::rbac::{Permission, within};
 use crate::text::duration::span;
 
 /// How long the drain controller rests between two tries, once a drain has failed for ten minutes.
-pub const DRAIN_RETRY: Duration = Duration::from_secs(5 * 60);
+pub const DRAIN_RETRY: Duration = Duration::from_mins(5);
 
 /// `--delete-blocking-pods`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

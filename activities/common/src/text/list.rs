@@ -5,7 +5,7 @@ use std::fmt::Display;
 /// `a, b and 3 more`.
 pub fn and_more(items: &[impl Display], limit: usize) -> String {
     let (shown, more) = truncate(items, limit);
-    let more = more.map(|more| format!(" {more}")).unwrap_or_default();
+    let more = more.map_or_default(|more| format!(" {more}"));
     shown.join(", ") + &more
 }
 

@@ -17,10 +17,10 @@ use crate::condition::{
 const CONTROLLER_RESTART: Duration = Duration::from_secs(60);
 
 /// After a node's return, the next one starts, or both operators have noticed the end.
-const AFTER_A_NODE: Duration = Duration::from_secs(10 * 60);
+const AFTER_A_NODE: Duration = Duration::from_mins(10);
 
 /// How long the machine-config operator waits for a node's daemon.
-const DAEMON_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const DAEMON_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The ClusterVersion's message, if no other operator fails.
 const ECHO: &str = "Cluster operator machine-config is degraded";

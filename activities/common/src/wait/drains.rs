@@ -18,7 +18,7 @@ use crate::drain::find_awaited;
 /// Delay before the first inspection: most pods terminate within 30 seconds.
 const FIRST_POLL: Duration = Duration::from_secs(30);
 /// Maximum interval between inspections.
-const LONGEST_PAUSE: Duration = Duration::from_secs(5 * 60);
+const LONGEST_PAUSE: Duration = Duration::from_mins(5);
 /// Maximum nodes per batch; each takes a handful of calls.
 const CONCURRENT_READS: usize = 3;
 /// With more namespaces than this, PDBs are listed cluster-wide.

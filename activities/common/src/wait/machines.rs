@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(45);
 /// Up to this many are fetched by name: a large cluster has hundreds, but few are down at once.
 const FEW: usize = 3;
 /// A node that outlives its machine's deletion for this long does not drain, or does not stop.
-const REMOVAL_LIMIT: Duration = Duration::from_secs(30 * 60);
+const REMOVAL_LIMIT: Duration = Duration::from_mins(30);
 
 /// Machine state carried between checks.
 #[derive(Default)]

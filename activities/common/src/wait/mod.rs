@@ -30,7 +30,7 @@ pub use unblocking::{PodFate, announce_fate};
 const SAFETY_CHECK: Duration = Duration::from_secs(60);
 
 /// After so long without a look, as when the machine has slept, the view is read again.
-const STALE: Duration = Duration::from_secs(3 * 60);
+const STALE: Duration = Duration::from_mins(3);
 
 /// A simulated cluster on a busy machine may stand still for this long, in real time.
 pub const STALL: Duration = Duration::from_secs(5);
@@ -56,7 +56,7 @@ pub struct WaitOptions {
 
 /// Outside a declared outage, an API server returns within minutes. Half an hour covers a reboot of
 /// the control-plane node serving the address.
-pub const OUTAGE_BUDGET: Duration = Duration::from_secs(30 * 60);
+pub const OUTAGE_BUDGET: Duration = Duration::from_mins(30);
 
 /// The error code of an attempt that has used up its outage budget.
 pub const API_LOST: &str = "api-lost";
@@ -225,7 +225,7 @@ pub fn stale_after(cluster: &Cluster) -> Duration {
 }
 
 /// A longer API outage is more than a host reboot.
-const LONGEST_REBOOT: Duration = Duration::from_secs(15 * 60);
+const LONGEST_REBOOT: Duration = Duration::from_mins(15);
 
 /// Whether a snapshot may be evaluated.
 enum SnapshotReadiness {

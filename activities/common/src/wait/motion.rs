@@ -16,10 +16,10 @@ use crate::drain::{blocked, find_migrating, full_name};
 /// How long a drain may wait for one live migration. The machine-config operator reports a failed
 /// drain after the same time.
 /// upstream: migration-may-take-long
-const LONGEST_MIGRATION: Duration = Duration::from_secs(60 * 60);
+const LONGEST_MIGRATION: Duration = Duration::from_hours(1);
 
 /// A migration that was seen running counts until the next look, which comes well within this time.
-const MIGRATION_SEEN_FOR: Duration = Duration::from_secs(10 * 60);
+const MIGRATION_SEEN_FOR: Duration = Duration::from_mins(10);
 
 /// Finds what blocks a drain that started at `since`, given how it has moved. `pods` are the node's.
 pub async fn inspect_drain(

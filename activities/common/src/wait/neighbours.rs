@@ -15,7 +15,7 @@ use crate::condition::{Concern, Reason, not_ready, operator_troubles, pod_troubl
 /// The interval between two looks. Only what is late in both is looked into.
 const PAUSE: Duration = Duration::from_secs(55);
 /// A node that is not ready for less than this is just starting.
-const STARTING: Duration = Duration::from_secs(5 * 60);
+const STARTING: Duration = Duration::from_mins(5);
 /// A node's own requests are approved within seconds.
 const APPROVAL: Duration = Duration::from_secs(60);
 /// At most so many reads for one look, and objects named for one read.

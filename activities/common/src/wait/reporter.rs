@@ -42,7 +42,7 @@ struct WaitProblem {
 }
 
 /// Shorter problems are left out of the history.
-const WORTH_A_LINE: Duration = Duration::from_secs(10 * 60);
+const WORTH_A_LINE: Duration = Duration::from_mins(10);
 
 impl<'a> Reporter<'a> {
     pub fn new(cx: &'a ActivityContext<Cluster>) -> Self {

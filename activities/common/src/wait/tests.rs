@@ -117,7 +117,7 @@ async fn several_samples_must_be_good_in_a_row() {
 async fn outage_is_reported_and_ends_with_a_fresh_snapshot() {
     let script = async |server: &FakeApiServer| {
         server.fail_all(Some(Fault::ResetBefore));
-        tokio::time::sleep(Duration::from_secs(10 * 60)).await;
+        tokio::time::sleep(Duration::from_mins(10)).await;
         recover_unseen(server);
         server.fail_all(None);
     };
@@ -144,7 +144,7 @@ async fn outage_beyond_its_budget_is_a_retryable_failure() {
 async fn expired_login_is_reported_and_waited_for() {
     let script = async |server: &FakeApiServer| {
         server.fail_all(Some(Fault::Code(401)));
-        tokio::time::sleep(Duration::from_secs(26 * 60 * 60)).await;
+        tokio::time::sleep(Duration::from_hours(26)).await;
         recover_unseen(server);
         server.fail_all(None);
     };
@@ -326,7 +326,7 @@ async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
         let expect = "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
              shop/cart-1 (1 healthy, 1 required) (since 2026-03-01 12:00:00Z)";
         assert_eq!(texts(&progress).pop().unwrap(), expect);
-        tokio::time::sleep(Duration::from_secs(60 * 60)).await;
+        tokio::time::sleep(Duration::from_hours(1)).await;
     };
     tokio::select! {
         _ = wait => panic!("the node is not rolled out"),
@@ -388,7 +388,7 @@ async fn a_view_that_nothing_has_confirmed_for_minutes_is_read_again() {
     let _watching = cluster.snapshots();
     tokio::time::sleep(Duration::from_secs(1)).await;
     recover_unseen(&server);
-    tokio::time::sleep(Duration::from_secs(60 * 60)).await;
+    tokio::time::sleep(Duration::from_hours(1)).await;
     let (cx, progress) = attempt(&cluster);
     let waiting = wait_for(&cx, WaitOptions::default(), operators_healthy);
     let seen = tokio::time::timeout(Duration::from_secs(10), waiting).await;

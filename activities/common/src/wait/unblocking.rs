@@ -10,7 +10,7 @@ use super::drains::DrainTracker;
 use crate::condition::{Concern, Reason};
 
 /// For the pod to end, and for the drain's controller to look again.
-const TAKES_EFFECT: Duration = Duration::from_secs(10 * 60);
+const TAKES_EFFECT: Duration = Duration::from_mins(10);
 
 /// What `--delete-blocking-pods` does about a pod that blocks a drain.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -85,9 +85,7 @@ impl Calendar {
 
     /// Work at any time.
     pub(super) fn always(zone: &str) -> Self {
-        let days = days_ahead("daily")
-            .map(|(days, _)| days)
-            .unwrap_or_default();
+        let days = days_ahead("daily").map_or_default(|(days, _)| days);
         let slots = vec![RecurringWindow::Weekly {
             days,
             from: TimeOfDay::START,

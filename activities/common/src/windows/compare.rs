@@ -11,7 +11,7 @@ use crate::card::{ClusterActivity, Planning, card};
 use crate::rbac::Permission;
 
 /// Less than the windows of a calendar reach, in whichever zone.
-const COMPARED: Duration = Duration::from_secs(720 * 24 * 3600);
+const COMPARED: Duration = Duration::from_hours(17280);
 
 impl Calendar {
     /// The first moment from `at` on at which this calendar allows work and `other` does not.

@@ -67,7 +67,7 @@ fn names<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<String>>, D::E
 }
 
 /// Maximum cron slot length; anything longer is written as days.
-const LONGEST_SLOT: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const LONGEST_SLOT: Duration = Duration::from_hours(168);
 
 impl RecurringWindow {
     /// A weekly window. Equal times are rejected: they could mean no time or a full day.

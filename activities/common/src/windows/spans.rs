@@ -57,7 +57,7 @@ impl Calendar {
     /// Like [`Calendar::windows_from`], including the parts removed by blackouts.
     pub fn agenda(&self, at: Timestamp) -> impl Iterator<Item = AgendaEntry<'_>> {
         let zone = zone(&self.zone).ok();
-        let closed = zone.map(|zone| self.closed(zone)).unwrap_or_default();
+        let closed = zone.map_or_default(|zone| self.closed(zone));
         let open = zone.into_iter().flat_map(move |zone| self.open(zone, at));
         let mut over = 0;
         let parts = move |window: Window| {

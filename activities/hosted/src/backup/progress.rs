@@ -17,7 +17,7 @@ use crate::silent::{about_node, silent_nodes};
 use crate::target::HostedRef;
 
 /// An idle Velero starts within seconds.
-const USUAL_START: Duration = Duration::from_secs(5 * 60);
+const USUAL_START: Duration = Duration::from_mins(5);
 
 /// `backup nightly is InProgress, 97 of 412 items`. `kind` is `backup` or `restore`.
 pub(crate) fn of_request(

@@ -16,7 +16,7 @@ pub(super) const QUICK: Duration = Duration::from_secs(5);
 /// For hashing 8 GiB of keys.
 pub(super) const HASHING: Duration = Duration::from_secs(60);
 /// For moving 8 GiB at 3 MB/s.
-pub const TRANSFER_LIMIT: Duration = Duration::from_secs(50 * 60);
+pub const TRANSFER_LIMIT: Duration = Duration::from_mins(50);
 /// What an exec may take beyond its command's own timeout.
 const OVERHEAD: Duration = Duration::from_secs(15);
 const FILE_LIMIT: Duration = Duration::from_secs(60);

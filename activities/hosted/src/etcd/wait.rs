@@ -32,7 +32,7 @@ use crate::target::HostedRef;
 const REPAIR_STARTS_WITHIN: Duration = Duration::from_secs(120);
 
 /// For a new member to get its volume and its data.
-const USUAL_JOIN: Duration = Duration::from_secs(5 * 60);
+const USUAL_JOIN: Duration = Duration::from_mins(5);
 
 /// Waits until all members agree on their list, their leader and their keys.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -24,9 +24,9 @@ use crate::state::condition_text;
 use crate::target::HostedRef;
 
 /// For a hook, for detaching volumes, and for a host to boot as far as its ignition.
-const USUAL_STEP: Duration = Duration::from_secs(5 * 60);
+const USUAL_STEP: Duration = Duration::from_mins(5);
 /// The approver answers within seconds.
-const USUAL_APPROVAL: Duration = Duration::from_secs(2 * 60);
+const USUAL_APPROVAL: Duration = Duration::from_mins(2);
 const MAX_LISTED: usize = 3;
 
 /// The objects around a pool's machines.
@@ -374,7 +374,7 @@ mod tests {
         ];
         for (conditions, expected) in table {
             let reason = causes.besides_drain(&machine(conditions), None);
-            assert_eq!(reason.map(text).unwrap_or_default(), expected);
+            assert_eq!(reason.map_or_default(text), expected);
         }
         for (timeout, start) in [
             ("10m0s", "slow: waits for up to 10m0s"),

@@ -33,7 +33,7 @@ impl DownMachines {
     }
 
     pub fn in_pool(&self, pool: &str) -> &[String] {
-        self.0.get(pool).map(Vec::as_slice).unwrap_or_default()
+        self.0.get(pool).map_or_default(Vec::as_slice)
     }
 }
 

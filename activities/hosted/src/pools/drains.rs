@@ -28,7 +28,7 @@ use crate::target::HostedRef;
 use crate::{checks, limits};
 
 /// A PDB that holds a drain for longer does not just wait for a replacement pod.
-const USUAL_DRAIN: Duration = Duration::from_secs(5 * 60);
+const USUAL_DRAIN: Duration = Duration::from_mins(5);
 
 /// Maximum blockers listed at a gate; the rest are counted.
 const MAX_LISTED: usize = 5;

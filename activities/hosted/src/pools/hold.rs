@@ -29,7 +29,7 @@ use crate::state::is_paused;
 use crate::target::HostedRef;
 
 /// The operator reacts to a change within seconds.
-const USUAL_ANSWER: Duration = Duration::from_secs(2 * 60);
+const USUAL_ANSWER: Duration = Duration::from_mins(2);
 const BETWEEN_READS: Duration = Duration::from_secs(5);
 
 /// Whether the pool's nodes would roll with a new release of the control plane, or when a timed

@@ -33,7 +33,7 @@ use crate::state::{condition_text, paused_reason};
 use crate::target::HostedRef;
 
 /// After a repair, the pool reports the old failure until the upgrader has looked again.
-const STALE_FAILURE: Duration = Duration::from_secs(2 * 60);
+const STALE_FAILURE: Duration = Duration::from_mins(2);
 
 const PROFILE_DEGRADED: &str = "performance.operator.openshift.io/Degraded";
 

@@ -27,8 +27,8 @@ const TEMPORARY: [&str; 3] = [
 ];
 
 /// The control plane renews a certificate 30 days before it ends.
-const OVERDUE: Duration = Duration::from_secs(25 * 86_400);
-const IMMINENT: Duration = Duration::from_secs(86_400);
+const OVERDUE: Duration = Duration::from_hours(600);
+const IMMINENT: Duration = Duration::from_hours(24);
 
 pub(crate) fn lines(reasons: impl IntoIterator<Item = Reason>) -> Vec<String> {
     reasons.into_iter().map(|reason| line(&reason)).collect()

@@ -34,11 +34,7 @@ pub(crate) fn supported_minors(map: &ConfigMap) -> Vec<Minor> {
 /// If the run `updates_engine`, its forecast judges the releases that are too new.
 pub(crate) fn supported(facts: &PlaneFacts, hops: &[Release], updates_engine: bool) -> Check {
     let mut found = CheckFindings::default();
-    let minors = facts
-        .versions
-        .seen()
-        .map(supported_minors)
-        .unwrap_or_default();
+    let minors = facts.versions.seen().map_or_default(supported_minors);
     match minors.iter().max() {
         Some(newest) => {
             let all = list::and_more(&minors, minors.len());

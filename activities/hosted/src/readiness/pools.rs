@@ -24,7 +24,7 @@ use crate::remediation::{CAPI_PAUSED, is_paused_by_a_run};
 use crate::state::{HostedObservation, condition_text};
 
 /// A shorter limit cuts off ordinary drains.
-const SHORT_DRAIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
+const SHORT_DRAIN_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The symptom of a pool whose machines are joining or leaving, none of them for longer than usual.
 pub(crate) const RESIZING: &str = "resizing";

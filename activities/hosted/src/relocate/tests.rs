@@ -79,10 +79,7 @@ fn the_fence_holds_only_for_a_source_that_never_ran_again() {
         let breach = fence
             .judge(&hosted(until), is_stopped, &api(generation))
             .err();
-        assert_finds(
-            &breach.map(|error| error.message).unwrap_or_default(),
-            expected,
-        );
+        assert_finds(&breach.map_or_default(|error| error.message), expected);
     }
 }
 

@@ -30,7 +30,7 @@ const IN_PLANE: [ObjectKind; 7] = [
 const IN_NAMESPACE: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
 
 /// Ending an instance takes a few minutes.
-const USUAL_DELETION: Duration = Duration::from_secs(10 * 60);
+const USUAL_DELETION: Duration = Duration::from_mins(10);
 
 /// While one of these is false, it says what a deletion waits for.
 const OBSTACLES: [&str; 7] = [

@@ -28,8 +28,8 @@ use crate::target::HostedRef;
 const CLEAN_UP_CLOUD: &str = "hypershift.openshift.io/cleanup-cloud-resources";
 
 /// Velero must not delete the backup between the hosted cluster's removal and the restore.
-const SHORTEST_LIFE: Duration = Duration::from_secs(45 * 60);
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const SHORTEST_LIFE: Duration = Duration::from_mins(45);
+const DAY: Duration = Duration::from_hours(24);
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct RestoreSurvey {
@@ -173,7 +173,7 @@ impl RestoreFacts {
 
     fn uncopied(&self) -> Uncopied {
         let of = |(backup, copies): &(_, _)| Uncopied::of(self.objects.of(CLAIMS), backup, copies);
-        self.backup.as_ref().map(of).unwrap_or_default()
+        self.backup.as_ref().map_or_default(of)
     }
 
     /// P53.

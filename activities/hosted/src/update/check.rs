@@ -307,7 +307,7 @@ impl<'a> UpdateScope<'a> {
     fn checks(&self, query: &HostedPathQuery, updates_engine: bool) -> Vec<Check> {
         let state = self.state;
         let path = self.path.as_ref().ok();
-        let hops = path.map(|path| path.hops.as_slice()).unwrap_or_default();
+        let hops = path.map_or_default(|path| path.hops.as_slice());
         let unheld = self.pools.iter().filter(|pool| !is_held(pool));
         let names: Vec<&str> = unheld.map(|pool| pool.name()).collect();
         let continued: Vec<&str> = self

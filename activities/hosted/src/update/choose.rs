@@ -120,7 +120,7 @@ impl ReleaseChooser<'_> {
                 [] => "none".to_owned(),
                 _ => list::and_more(&offered, MAX_LISTED),
             };
-            let last = minors.last().map(ToString::to_string).unwrap_or_default();
+            let last = minors.last().map_or_default(ToString::to_string);
             let target = exact.map_or(last, ToString::to_string);
             return Err(format!(
                 "there is no update path from {from} to {target} (offered from {from}: {offered})"
@@ -142,7 +142,7 @@ impl ReleaseChooser<'_> {
     /// A misspelled risk would otherwise appear to be accepted.
     fn refuse_unknown_risks(&self) -> Result<(), String> {
         let own = self.version.status.conditional_updates.iter();
-        let mut known: BTreeSet<&str> = self.graph.map(UpdateGraph::risk_names).unwrap_or_default();
+        let mut known: BTreeSet<&str> = self.graph.map_or_default(UpdateGraph::risk_names);
         known.extend(
             own.flat_map(|update| &update.risks)
                 .map(|risk| risk.name.as_str()),

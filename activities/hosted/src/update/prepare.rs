@@ -183,7 +183,7 @@ impl AwaitHostedOffer {
             accepted: &self.accepted_risks,
         };
         let here = version.status.desired.version.parse();
-        let offers = here.map(|here| chooser.offers(&here)).unwrap_or_default();
+        let offers = here.map_or_default(|here| chooser.offers(&here));
         let wanted = &self.release.version;
         let offer = offers
             .iter()

@@ -25,8 +25,8 @@ use crate::readiness::facts::OPERATOR_NAMESPACE;
 /// A registry that misses one request causes a refusal that ends by itself.
 const BRIEF_REFUSAL: Duration = Duration::from_secs(60);
 /// The operator reacts to a change within seconds.
-const USUAL_ANSWER: Duration = Duration::from_secs(2 * 60);
-const LONGEST_ANSWER: Duration = Duration::from_secs(10 * 60);
+const USUAL_ANSWER: Duration = Duration::from_mins(2);
+const LONGEST_ANSWER: Duration = Duration::from_mins(10);
 const BETWEEN_READS: Duration = Duration::from_secs(5);
 
 const READ_ANSWER: &[Permission] = &[GET_HOSTED, GET_CONTROL_PLANE];

@@ -291,22 +291,12 @@ impl Egress {
     /// Items missing, duplicated or changed in `now`: one line each, with enough detail to recreate
     /// them.
     pub(crate) fn astray(&self, now: &Self) -> Vec<String> {
-        let of = |namespace: &String| {
-            now.ips
-                .get(namespace)
-                .map(Vec::as_slice)
-                .unwrap_or_default()
-        };
+        let of = |namespace: &String| now.ips.get(namespace).map_or_default(Vec::as_slice);
         let ips = self
             .ips
             .iter()
             .filter_map(|(namespace, was)| ip_mismatches(namespace, was, of(namespace)));
-        let of = |namespace: &String| {
-            now.firewalls
-                .get(namespace)
-                .map(Vec::as_slice)
-                .unwrap_or_default()
-        };
+        let of = |namespace: &String| now.firewalls.get(namespace).map_or_default(Vec::as_slice);
         let firewalls = self
             .firewalls
             .iter()

@@ -116,7 +116,7 @@ pub(super) fn refusal(answer: &HttpResponse) -> String {
 
 impl PrometheusAlert {
     fn label(&self, key: &str) -> &str {
-        self.labels.get(key).map(String::as_str).unwrap_or_default()
+        self.labels.get(key).map_or_default(String::as_str)
     }
 
     pub fn name(&self) -> &str {
@@ -197,8 +197,7 @@ impl PrometheusAlert {
         ["summary", "message", "description"]
             .into_iter()
             .find_map(|key| self.annotations.get(key))
-            .map(|text| format!(": {}", trimmed(text)))
-            .unwrap_or_default()
+            .map_or_default(|text| format!(": {}", trimmed(text)))
     }
 
     fn whose(&self, keys: &[&str]) -> Vec<String> {

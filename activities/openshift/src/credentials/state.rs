@@ -113,9 +113,7 @@ impl ClusterActivity for ReadCredentials {
         let cluster = cx.world();
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
         let infrastructure: Option<Infrastructure> = cluster.get(None, "cluster").await?;
-        let platform = infrastructure
-            .map(|found| found.status.platform_status.kind)
-            .unwrap_or_default();
+        let platform = infrastructure.map_or_default(|found| found.status.platform_status.kind);
         let root_name = ROOT
             .iter()
             .find(|(name, _)| *name == platform)
@@ -220,8 +218,7 @@ impl CredentialFacts {
         let wished = self
             .credential
             .as_ref()
-            .map(|found| found.spec.credentials_mode.as_str())
-            .unwrap_or_default();
+            .map_or_default(|found| found.spec.credentials_mode.as_str());
         let found = match &self.root {
             SecretLookup::There(root) => root.annotation(ROOT_MODE).unwrap_or_default(),
             SecretLookup::Absent | SecretLookup::Hidden => "",
@@ -238,8 +235,7 @@ impl CredentialFacts {
         });
         let issuer = self
             .authentication
-            .map(|found| found.spec.service_account_issuer)
-            .unwrap_or_default();
+            .map_or_default(|found| found.spec.service_account_issuer);
         let objection = self
             .operator
             .as_ref()

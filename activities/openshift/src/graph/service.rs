@@ -77,10 +77,7 @@ fn shown(url: &Uri) -> String {
 }
 
 fn base(url: &Uri) -> String {
-    let port = url
-        .port()
-        .map(|port| format!(":{port}"))
-        .unwrap_or_default();
+    let port = url.port().map_or_default(|port| format!(":{port}"));
     format!(
         "{}://{}{port}",
         url.scheme_str().unwrap_or("https"),
@@ -90,7 +87,7 @@ fn base(url: &Uri) -> String {
 
 /// Preserves the URL's existing query.
 fn path_and_query(url: &Uri, query: &str) -> String {
-    let own = url.query().map(|own| format!("{own}&")).unwrap_or_default();
+    let own = url.query().map_or_default(|own| format!("{own}&"));
     format!("{}?{own}{query}", url.path())
 }
 
@@ -182,7 +179,7 @@ fn unless(without: &str, proxy: &str, url: &Uri) -> Option<Uri> {
     Matcher::builder()
         .all(proxy)
         .no(without)
-        .build()
+        .build_lossy()
         .intercept(url)?;
     proxy_address(proxy)
 }

@@ -189,8 +189,7 @@ impl HealthProbes {
     pub fn local_uses(&self) -> Vec<String> {
         let trusting = |file: &Option<String>| {
             file.as_ref()
-                .map(|file| format!(", trusting {}", shell::quote(file)))
-                .unwrap_or_default()
+                .map_or_default(|file| format!(", trusting {}", shell::quote(file)))
         };
         let alerts = self.prometheus.iter().map(|probe| match &probe.token_file {
             Some(file) => format!(

@@ -74,7 +74,7 @@ impl HookRequest {
         if self.url.is_empty() == self.url_file.is_none() {
             return Err("http needs either url or url_file".to_owned());
         }
-        let body = self.body.as_ref().map(Value::to_string).unwrap_or_default();
+        let body = self.body.as_ref().map_or_default(Value::to_string);
         let mut used = [&self.url, &body]
             .into_iter()
             .flat_map(|it| placeholders(it));

@@ -26,7 +26,7 @@ const MARK: &str = "windlass.dev/hook";
 const POD_LABEL: &str = "windlass.dev/job";
 
 /// How long the cluster may take to end a Job after its deadline.
-const GRACE: Duration = Duration::from_secs(2 * 60);
+const GRACE: Duration = Duration::from_mins(2);
 
 /// How long a Job and its log stay for a person to read.
 const KEPT_SECONDS: u32 = 7 * 24 * 3600;

@@ -14,7 +14,7 @@ use super::context::{HookContext, HookOutput, HookPoint, PriorValues};
 use super::spec::{HookAction, TimedAction};
 
 /// A hook keeps its own timeout, a local one in real time. The engine's is only a backstop.
-const BACKSTOP: Duration = Duration::from_secs(25 * 3600);
+const BACKSTOP: Duration = Duration::from_hours(25);
 
 /// One step of a hook. Commands, calls and waits have one, Jobs and patches three.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

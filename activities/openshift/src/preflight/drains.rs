@@ -18,7 +18,7 @@ use crate::preflight::facts::Facts;
 /// Maximum blockers listed per node; the rest are counted.
 const LISTED: usize = 20;
 /// A pod that outlives its grace period by this long is stuck.
-const STUCK: Duration = Duration::from_secs(5 * 60);
+const STUCK: Duration = Duration::from_mins(5);
 /// The default termination grace period.
 const GRACE_SECONDS: u64 = 30;
 /// An estimate of how long a slow pod takes to stop. Its grace period is only a limit: the routers
@@ -118,10 +118,7 @@ impl<'a> DrainPredictor<'a> {
     }
 
     fn on(&self, node: &Node) -> &[&'a Pod] {
-        self.by_node
-            .get(node.name())
-            .map(Vec::as_slice)
-            .unwrap_or_default()
+        self.by_node.get(node.name()).map_or_default(Vec::as_slice)
     }
 
     fn is_doubtful(&self, node: &Node) -> bool {

@@ -19,7 +19,7 @@ use crate::pending::open_request;
 const SKEW_LIMIT: Duration = Duration::from_secs(60);
 
 /// Allows three attempts to fetch a release, during which the version operator says nothing.
-const PICKUP_LIMIT: Duration = Duration::from_secs(15 * 60);
+const PICKUP_LIMIT: Duration = Duration::from_mins(15);
 
 /// The oldest release whose behaviour windlass knows.
 pub const OLDEST: Minor = Minor::new(4, 12);
@@ -48,7 +48,7 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         found.block((!follows).then(|| {
             format!(
                 "{hop} does not follow {}",
-                last.map(|last| last.to_string()).unwrap_or_default()
+                last.map_or_default(|last| last.to_string())
             )
         }));
         last = Some(*hop);
@@ -64,8 +64,7 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let plugin = facts
         .network
         .seen()
-        .map(|network| network.status.network_type.as_str())
-        .unwrap_or_default();
+        .map_or_default(|network| network.status.network_type.as_str());
     let gone = GONE_PLUGINS
         .iter()
         .find(|(name, minor)| *name == plugin && plan.last_hop() >= *minor);
@@ -79,7 +78,7 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let kind = platform
         .map(|platform| platform.status.platform_status.kind.as_str())
         .filter(|kind| !kind.is_empty());
-    let on = kind.map(|kind| format!(" on {kind}")).unwrap_or_default();
+    let on = kind.map_or_default(|kind| format!(" on {kind}"));
     found.fine(match path.as_slice() {
         [minor] => format!("a patch release of {minor}{on}"),
         _ => format!("{}{on}", path.join(" → ")),

@@ -28,7 +28,7 @@ use crate::pause::pause_command;
 use crate::pool::PoolState;
 use crate::rendering::{FailedSettings, WAITS_SINCE, obstacles};
 
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const DAY: Duration = Duration::from_hours(24);
 /// Certificates must outlast the pause by this much: rotation itself rolls nodes.
 const MARGIN_DAYS: u64 = 7;
 /// Warn about certificates that expire sooner than this.
@@ -71,8 +71,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         let finding = |symptom| health.iter().find(|it| it.key == key(symptom));
         let by = pool
             .paused_by()
-            .map(|(by, since)| format!(", by {by} since {since}"))
-            .unwrap_or_default();
+            .map_or_default(|(by, since)| format!(", by {by} since {since}"));
         // A rollout of changes leaves the pause with its owner, so the next plan shows whose it is.
         let is_left = plan.left_paused.iter().any(|left| left.as_str() == name);
         if pool.spec.paused && pool.is_required_for_upgrade() {

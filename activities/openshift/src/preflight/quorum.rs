@@ -20,8 +20,7 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let conditions = facts
         .etcd
         .seen()
-        .map(|etcd| etcd.status.conditions.as_slice())
-        .unwrap_or_default();
+        .map_or_default(|etcd| etcd.status.conditions.as_slice());
     for (kind, good) in [
         ("EtcdMembersAvailable", Status::True),
         ("EtcdMembersDegraded", Status::False),
@@ -183,8 +182,7 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let platform = facts
         .platform
         .seen()
-        .map(|platform| platform.status.platform_status.kind.as_str())
-        .unwrap_or_default();
+        .map_or_default(|platform| platform.status.platform_status.kind.as_str());
     if BARE.contains(&platform) {
         let reached: BTreeSet<&str> = facts
             .all::<BareMetalHost>()

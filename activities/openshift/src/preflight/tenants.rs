@@ -15,7 +15,7 @@ use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 use crate::tenants::{CONTROL_PLANE_POD, etcd_pods, etcd_shortage};
 
 /// An older update has stalled. That of a hosted cluster without nodes never completes.
-const LONGEST_UPDATE: Duration = Duration::from_secs(6 * 3600);
+const LONGEST_UPDATE: Duration = Duration::from_hours(6);
 
 /// A login that may not list hosted clusters gets 403 on every cluster, so the pods decide.
 pub(super) fn is_management_cluster(facts: &Facts) -> bool {

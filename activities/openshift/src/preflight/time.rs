@@ -8,7 +8,7 @@ use windlass_engine::Timestamp;
 use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 
 /// Most regressions show within a day of a change.
-const FREEZE: Duration = Duration::from_secs(24 * 3600);
+const FREEZE: Duration = Duration::from_hours(24);
 
 /// The longest step's p90 fits the longest window.
 pub(super) fn window(_: &Facts, plan: &Preflight) -> CheckOutcome {

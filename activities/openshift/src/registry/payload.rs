@@ -62,7 +62,7 @@ impl Registries<'_> {
         if let Some(child) = &child {
             manifest = self.manifest(repository, child.as_str()).await?;
         }
-        let blobs = manifest.map(|it| it.blobs).unwrap_or_default();
+        let blobs = manifest.map_or_default(|it| it.blobs);
         let [config, .., last] = &blobs[..] else {
             return Ok(None);
         };

@@ -81,8 +81,7 @@ impl<'a> Census<'a> {
         // At the first list, what counts is how long a pod has been down before it.
         let mut floor = baseline
             .filter(|it| it.since < self.now)
-            .map(|it| it.since)
-            .unwrap_or_default();
+            .map_or_default(|it| it.since);
         let node = pod.spec.node_name.as_deref().filter(|it| !it.is_empty());
         let mut is_updated = false;
         if let Some(node) = node {

@@ -392,7 +392,7 @@ fn only_a_workload_that_the_work_has_left_without_a_ready_pod_is_an_outage() {
         ("at rest", &default, 680, vec![at_rest(OLD); 2], false),
     ] {
         let mut scene = Scene::before(settings, &pods);
-        scene.comparison.calm_since = Some(at(100)).filter(|_| minute > 100);
+        scene.comparison.calm_since = (minute > 100).then_some(at(100));
         scene.see(minute, &pods);
         let outage = scene.comparison.left_outage().map(|it| it.to_string());
         let expected = is_outage.then_some("Deployment shop/cart has no ready pod");

@@ -26,7 +26,7 @@ fn failing(reason: &str, b: &str) -> OlmState {
         subscription.status.conditions = object(&condition);
     }
     let created = object(&json!("2026-03-01T00:00:00Z"));
-    state.now = timestamp(&created).plus(Duration::from_secs(86_400));
+    state.now = timestamp(&created).plus(Duration::from_hours(24));
     for csv in &mut state.installed {
         csv.metadata.creation_timestamp = Some(created.clone());
     }

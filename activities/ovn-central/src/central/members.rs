@@ -57,8 +57,7 @@ impl ClusterActivity for SetCentralMembers {
         let switch = self
             .switch_to
             .as_ref()
-            .map(|label| format!(", on nodes with {label}"))
-            .unwrap_or_default();
+            .map_or_default(|label| format!(", on nodes with {label}"));
         format!(
             "set ovn-central to {} replicas and NODE_IPS {}{switch}",
             self.node_ips.len(),
@@ -173,8 +172,7 @@ impl SetCentralMembers {
         let switch = self
             .switch_to
             .as_ref()
-            .map(|label| switch_patch(&deployment.spec.template.spec, label))
-            .unwrap_or_default();
+            .map_or_default(|label| switch_patch(&deployment.spec.template.spec, label));
         if configured.addresses == self.node_ips && replicas == goal && switch.is_empty() {
             return Ok(None);
         }

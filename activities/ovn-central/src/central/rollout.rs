@@ -21,7 +21,7 @@ use crate::{OvnNamespace, list};
 /// A member takes about ten seconds to come back.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A few minutes per pod, to pull the image and join the database.
-const LIMIT: Duration = Duration::from_secs(15 * 60);
+const LIMIT: Duration = Duration::from_mins(15);
 
 /// Waits until every ovn-central pod is updated and ready.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

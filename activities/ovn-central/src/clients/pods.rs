@@ -28,7 +28,7 @@ use crate::template::AddressVariable;
 /// OVS restarts within seconds; each poll costs two list calls.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// An image may have to be pulled.
-const LIMIT: Duration = Duration::from_secs(10 * 60);
+const LIMIT: Duration = Duration::from_mins(10);
 
 const CHECK_RESTARTED_NODE: &str = "the restart of its pod may have cut it off, so check that \
      machine. If the cause is another, `windlass approve` at the gate goes on without the node";

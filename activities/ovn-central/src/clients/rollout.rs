@@ -30,7 +30,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Each poll lists all pods and nodes, so the polls of a large workload are further apart.
 const POLL_INTERVAL_A_POD: Duration = Duration::from_millis(50);
 /// Counted from the last pod that was replaced: on hundreds of nodes, a DaemonSet takes hours.
-const LIMIT: Duration = Duration::from_secs(60 * 60);
+const LIMIT: Duration = Duration::from_hours(1);
 /// Controllers act within seconds. After this long, a rollout stays stalled while a node is not
 /// ready.
 const HELD_UP_AFTER: Duration = Duration::from_secs(60);

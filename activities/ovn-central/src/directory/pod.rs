@@ -23,7 +23,7 @@ use crate::silence::NeededNode;
 
 /// The image is usually present, but may need a slow pull. Shorter than the attempt timeout and pod
 /// eviction from a dead node, so this timeout fires first and gives the reason.
-const START_LIMIT: Duration = Duration::from_secs(4 * 60);
+const START_LIMIT: Duration = Duration::from_mins(4);
 /// A pod without a grace period disappears immediately if its node is up.
 const END_LIMIT: Duration = Duration::from_secs(60);
 /// The lifetime of a pod that is never deleted.

@@ -45,11 +45,7 @@ impl<'a> RaftViews<'a> {
             raft.trouble(RaftProblemKind::Foreign, [], text);
         }
         for view in &self.foreign {
-            let id = view
-                .status
-                .cluster
-                .map(|id| id.to_string())
-                .unwrap_or_default();
+            let id = view.status.cluster.map_or_default(|id| id.to_string());
             let text = format!(
                 "pod {} at {} belongs to another cluster, {id}: it created its own",
                 view.pod, view.address

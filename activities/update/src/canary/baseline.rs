@@ -126,7 +126,7 @@ impl NodeSample {
 
     /// It keeps the `earlier` sets that have no pod now, since that may still come.
     pub(super) fn baseline(&self, earlier: Option<&NodeBaseline>) -> NodeBaseline {
-        let mut ready = earlier.map(|it| it.ready.clone()).unwrap_or_default();
+        let mut ready = earlier.map_or_default(|it| it.ready.clone());
         let mut unready = BTreeSet::new();
         let mut pods_ready_since = BTreeMap::new();
         for (set, pod) in &self.pods {

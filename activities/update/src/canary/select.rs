@@ -248,8 +248,7 @@ impl<'a> WaveSelection<'a> {
                 fit.len(),
                 unfit
                     .first()
-                    .map(|node| format!(" ({} is not)", node.name()))
-                    .unwrap_or_default(),
+                    .map_or_default(|node| format!(" ({} is not)", node.name())),
             );
             self.problems.push(problem);
             return;
@@ -353,8 +352,7 @@ fn label<'a>(node: &'a Node, key: &str) -> &'a str {
         .labels
         .as_ref()
         .and_then(|labels| labels.get(key))
-        .map(String::as_str)
-        .unwrap_or_default()
+        .map_or_default(String::as_str)
 }
 
 /// Picks `count` nodes, each from the zone and machine type least used so far. Ties break by name.

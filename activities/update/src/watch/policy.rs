@@ -21,7 +21,7 @@ const POLL: Duration = Duration::from_secs(30);
 const GRACE: Duration = Duration::from_secs(20);
 
 /// A run that lives keeps a pool open for seconds, and for minutes only if it has hundreds of nodes.
-const LONGER_THAN_A_ROUND: Duration = Duration::from_secs(15 * 60);
+const LONGER_THAN_A_ROUND: Duration = Duration::from_mins(15);
 
 /// What the last read found. It is kept in the run's memory, beside the wait's snapshots.
 #[derive(Clone, Default)]

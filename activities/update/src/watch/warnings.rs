@@ -16,7 +16,7 @@ use super::stage::{goal_beyond, hop_completed_at};
 use super::{Stage, Warning, WarningKind};
 
 /// A team that takes one pool each night is not warned.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(36 * 3600);
+const FORGOTTEN_AFTER: Duration = Duration::from_hours(36);
 
 pub(super) fn warnings(
     snapshot: &Snapshot,

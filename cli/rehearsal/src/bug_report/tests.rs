@@ -225,7 +225,7 @@ async fn other_names_give_the_same_report() {
     };
     let one = with("acme");
     assert_eq!(one["replay"], "replays");
-    assert!(one == with("goldfinch"));
+    assert_eq!(one, with("goldfinch"));
 }
 
 #[tokio::test]

@@ -146,10 +146,7 @@ fn versions_visited(view: &RunView) -> Vec<String> {
         return Vec::new();
     };
     let output = output.to_value();
-    let releases = output["through"]
-        .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default();
+    let releases = output["through"].as_array().map_or_default(Vec::as_slice);
     releases
         .iter()
         .filter_map(|release| release["version"].as_str().map(str::to_owned))

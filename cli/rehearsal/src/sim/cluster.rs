@@ -132,7 +132,7 @@ impl ShapeArgs {
         notes.extend(copied.iter().flat_map(SnapshotFile::notes));
         // A bug report's troubles are what it is rehearsed for.
         let dumped = copied.as_ref().filter(|_| report.is_none());
-        let stuck = dumped.map(SnapshotFile::stuck).unwrap_or_default();
+        let stuck = dumped.map_or_default(SnapshotFile::stuck);
         let mut shape = match copied {
             Some(copied) => copied.shape(self.seed()),
             None => self.shape()?,
@@ -277,7 +277,7 @@ pub struct PlannedSim {
 }
 
 /// The age of initial faults when first observed. Operators report within minutes.
-const SETTLING: Duration = Duration::from_secs(5 * 60);
+const SETTLING: Duration = Duration::from_mins(5);
 
 impl PlannedSim {
     /// Builds the cluster and starts its controllers.

@@ -20,12 +20,12 @@ use crate::sim::transcript::{hours_of, note_shown, start_of, word_in};
 const NAME: &str = "rehearsal";
 
 /// Simulated time that a person spends at a gate.
-const APPROVAL_DELAY: Duration = Duration::from_secs(15 * 60);
+const APPROVAL_DELAY: Duration = Duration::from_mins(15);
 
 /// A wait for health never parks its run. Each attempt takes an hour, so this is three days.
 const MOST_TIMEOUTS: u32 = 72;
 
-const LONGEST_BLOCK: Duration = Duration::from_secs(3 * 24 * 3600);
+const LONGEST_BLOCK: Duration = Duration::from_hours(72);
 
 pub struct Person<'a> {
     sim: &'a Sim,

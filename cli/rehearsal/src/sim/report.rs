@@ -217,7 +217,7 @@ impl Rehearsal {
             let path = record.path.split('?').next().unwrap_or_default();
             *writes.entry(format!("{} {path}", record.verb)).or_default() += 1;
         }
-        let of_cloud = sim.openstack().map(OpenStack::audit).unwrap_or_default();
+        let of_cloud = sim.openstack().map_or_default(OpenStack::audit);
         let mut cloud_writes: BTreeMap<String, usize> = BTreeMap::new();
         for record in of_cloud {
             let collection = record

@@ -241,10 +241,7 @@ impl GateTarget<'_> {
         }
         let journal = app.runner.view()?;
         let planned = if child.is_some() {
-            let steps = journal
-                .plan_of(run)
-                .map(|plan| plan.steps)
-                .unwrap_or_default();
+            let steps = journal.plan_of(run).map_or_default(|plan| plan.steps);
             let view = journal.run(run)?.view;
             let approvable = GatesAhead::of(&view, &steps).approvable(gate).cloned();
             if view.open_gates().any(|open| open.name == gate) {

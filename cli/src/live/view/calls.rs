@@ -122,7 +122,7 @@ impl LiveView<'_> {
                 return;
             };
             let first = runner.first_state(run);
-            view.state.labels = first.map(|first| first.labels).unwrap_or_default();
+            view.state.labels = first.map_or_default(|first| first.labels);
             let hints = runner.hints(&view.state);
             self.beside.insert(run, RunModel::with_hints(view, hints));
         }

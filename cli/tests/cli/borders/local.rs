@@ -137,7 +137,7 @@ fn adopted_run_needs_consent_for_local_effects() {
     std::fs::remove_file(cluster.cli.path("ran")).unwrap();
     assert!(requests.try_iter().count() > 0);
     // The probes run again only if their last result is older than 15 minutes.
-    let expired = cluster.sim.clock().sleep(Duration::from_secs(16 * 60));
+    let expired = cluster.sim.clock().sleep(Duration::from_mins(16));
     cluster.runtime.block_on(expired);
     expect_question(&cluster, &requests, &format!("adopt --from share {ALLOW}"));
 }

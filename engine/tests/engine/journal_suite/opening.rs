@@ -65,7 +65,7 @@ fn a_newer_format_is_refused_and_nothing_is_touched() {
             .map(|file| fs::read(file).unwrap())
             .collect()
     };
-    assert!(contents(&journal) == contents(&before));
+    assert_eq!(contents(&journal), contents(&before));
 }
 
 #[test]

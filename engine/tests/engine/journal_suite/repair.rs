@@ -195,7 +195,7 @@ fn repair_leaves_intact_and_locked_journals_alone() {
         panic!("it is sound")
     };
     assert_eq!(report.records, 12);
-    assert!(contents(dir.path()) == before);
+    assert_eq!(contents(dir.path()), before);
     // The store has all records, so a worker may start in spite of damage in an earlier segment; it
     // keeps its journal.
     damage(dir.path(), 3);

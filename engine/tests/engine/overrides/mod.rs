@@ -79,7 +79,7 @@ async fn slow_then_once(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 }
 
 async fn sleeper(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
-    ctx.sleep(Duration::from_secs(30 * 24 * 3600)).await?;
+    ctx.sleep(Duration::from_hours(720)).await?;
     ctx.run(DeclareTouch(touch("late"))).await.map(drop)
 }
 
@@ -97,7 +97,7 @@ async fn gated(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
     match ctx
         .race(
             ctx.gate(Gate::new("go", "Shall it?")),
-            ctx.sleep(Duration::from_secs(86_400)),
+            ctx.sleep(Duration::from_hours(24)),
         )
         .await
     {
@@ -169,8 +169,7 @@ async fn send(handle: &WorkerHandle, run: RunId, what: Action) -> String {
         .await
         .unwrap()
         .err()
-        .map(|refusal| refusal.to_string())
-        .unwrap_or_default()
+        .map_or_default(|refusal| refusal.to_string())
 }
 
 /// A run parked because a crashed attempt's outcome can't be determined.

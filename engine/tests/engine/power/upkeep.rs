@@ -87,7 +87,7 @@ async fn upkeep(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
         .await?;
     ctx.sleep(Duration::from_secs(3600)).await?;
     let later = RetryPolicy {
-        initial: Duration::from_secs(1_200),
+        initial: Duration::from_mins(20),
         ..RetryPolicy::default()
     };
     ctx.run(Look("flaky".to_owned()))

@@ -458,10 +458,7 @@ impl WorkerHarness {
         let lines = self.records(run).into_iter().filter_map(|record| {
             let json = serde_json::to_value(&record.event).unwrap();
             let (name, fields) = json.as_object().and_then(|o| o.iter().next()).unwrap();
-            let command = fields
-                .get("command")
-                .map(|c| format!(" #{c}"))
-                .unwrap_or_default();
+            let command = fields.get("command").map_or_default(|c| format!(" #{c}"));
             (!matches!(record.event, Event::RunResumed { .. })).then(|| format!("{name}{command}"))
         });
         lines.collect::<Vec<_>>().join("\n")

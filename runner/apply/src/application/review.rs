@@ -153,7 +153,7 @@ impl PlanReview {
                 wave: wave.name.clone(),
                 from: prepared.outline.from.clone().unwrap_or_default(),
                 to: prepared.outline.updates.last().cloned().unwrap_or_default(),
-                ends: ends.map(local_time::minute).unwrap_or_default(),
+                ends: ends.map_or_default(local_time::minute),
                 plan: Some(*index),
             });
         }

@@ -68,7 +68,7 @@ pub fn example(workflow: &str) -> Result<String, Failure> {
     let needed = needed_options(workflow).split(" --");
     for (name, value) in needed.filter_map(|words| words.split_once(' ')) {
         let help = option(name).and_then(clap::Arg::get_help);
-        for line in wrap(&help.map(ToString::to_string).unwrap_or_default(), 96, 0) {
+        for line in wrap(&help.map_or_default(ToString::to_string), 96, 0) {
             text.line(format!("  # {line}"));
         }
         text.line(format!("  {name}: {value}"));

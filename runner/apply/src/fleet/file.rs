@@ -27,7 +27,7 @@ const LONGEST_NAME: usize = 63;
 const LONGEST_TITLE: usize = 100;
 
 /// Longer times are typing mistakes.
-const LONGEST_TIME: Duration = Duration::from_secs(366 * 86_400);
+const LONGEST_TIME: Duration = Duration::from_hours(8784);
 
 pub struct FleetFile {
     pub name: String,

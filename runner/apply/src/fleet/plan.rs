@@ -32,7 +32,7 @@ use crate::procedure::typed;
 const LONGEST_BLOCKER: usize = 300;
 
 /// No estimate is more exact than this.
-const NOTABLE_GAIN: std::time::Duration = std::time::Duration::from_secs(30 * 60);
+const NOTABLE_GAIN: std::time::Duration = std::time::Duration::from_mins(30);
 
 pub struct FleetPlan {
     /// Without approvals.

@@ -23,10 +23,10 @@ const CONNECTING: usize = 128;
 const PLANNING: usize = 8;
 
 /// A login plugin and three calls of 30 s.
-const CONNECT_LIMIT: Duration = Duration::from_secs(2 * 60);
+const CONNECT_LIMIT: Duration = Duration::from_mins(2);
 
 /// A cluster of 500 nodes is read in under a minute.
-const PLAN_LIMIT: Duration = Duration::from_secs(10 * 60);
+const PLAN_LIMIT: Duration = Duration::from_mins(10);
 
 pub struct FleetSurvey {
     pub clusters: Vec<SurveyedCluster>,

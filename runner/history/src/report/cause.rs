@@ -60,20 +60,20 @@ impl fmt::Display for StepTrouble {
 pub const MOST_FINDINGS: usize = 8;
 
 /// A step is late once it exceeds its estimate by both 25% and this much.
-const TOLERANCE: Duration = Duration::from_secs(2 * 60);
+const TOLERANCE: Duration = Duration::from_mins(2);
 
 /// Shorter steps are not compared with the plan.
 const SHORT: u64 = 60;
 
 /// A problem this old is not transient: even a slow pod has terminated by then.
-const LASTING: Duration = Duration::from_secs(10 * 60);
+const LASTING: Duration = Duration::from_mins(10);
 
 /// The same for a silent node. The node controller takes a minute to notice it, and a person must
 /// know within ten.
-const SILENCE_LASTING: Duration = Duration::from_secs(7 * 60);
+const SILENCE_LASTING: Duration = Duration::from_mins(7);
 
 /// A wait whose report is unchanged for this long gets a note.
-const QUIET: Duration = Duration::from_secs(5 * 60);
+const QUIET: Duration = Duration::from_mins(5);
 
 impl<'a> Situation<'a> {
     /// The open steps worth showing; omits the background deadline watch.
@@ -113,7 +113,7 @@ impl<'a> Situation<'a> {
 
     /// A step's latest progress, as findings.
     pub fn report(&self, step: &StepView) -> WaitReport {
-        self.progress_of(step).map(report).unwrap_or_default()
+        self.progress_of(step).map_or_default(report)
     }
 
     /// The most severe finding that blocks the run; `None` if progress is normal.
@@ -155,8 +155,7 @@ impl<'a> Situation<'a> {
         let cause = self.cause()?;
         let lasted = cause
             .since
-            .map(|since| format!(" for {}", rough(self.now.since(since))))
-            .unwrap_or_default();
+            .map_or_default(|since| format!(" for {}", rough(self.now.since(since))));
         let how = if cause.severity == Severity::Problem {
             "Stuck"
         } else {
@@ -496,7 +495,7 @@ pub fn is_in_table(finding: &Finding, rollouts: &[PoolRollout]) -> bool {
 /// ` since 2026-12-05 22:00 UTC (5 min)`. Empty if the start is not known.
 pub(crate) fn lasted(since: Option<Timestamp>, now: Timestamp) -> String {
     let lasted = |at| format!(" since {} ({})", moment(at), rough(now.since(at)));
-    since.map(lasted).unwrap_or_default()
+    since.map_or_default(lasted)
 }
 
 /// Formats a duration, with seconds only below two minutes.
@@ -639,7 +638,7 @@ mod tests {
             };
             let timer = Event::TimerStarted {
                 command: CommandId(1),
-                due_at: at.plus(Duration::from_secs(1800)),
+                due_at: at.plus(Duration::from_mins(30)),
                 site: String::new(),
                 why: Some(why.to_owned()),
             };

@@ -376,7 +376,7 @@ fn at_gates(details: &RunDetails<'_>, headline: String, width: Option<usize>) ->
         evidence.push(format!(
             "{} opened at {}",
             gate_title(&gate.name),
-            gate.opened_at.map(local_time::moment).unwrap_or_default()
+            gate.opened_at.map_or_default(local_time::moment)
         ));
         evidence.push(format!("digest of that text: {}", gate.digest()));
         options.extend(options::approval(details, gate));
@@ -425,12 +425,7 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
         };
     }
     let end = details.run.view.state.ended.as_ref();
-    let at = details
-        .run
-        .view
-        .ended_at
-        .map(local_time::moment)
-        .unwrap_or_default();
+    let at = details.run.view.ended_at.map_or_default(local_time::moment);
     let (error, again) = match end {
         Some(RunEnd::Failed(error) | RunEnd::Cancelled(error)) => split_continuation(error),
         Some(RunEnd::Completed(_)) | None => (String::new(), None),

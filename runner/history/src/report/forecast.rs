@@ -321,7 +321,7 @@ impl<'a> Forecast<'a> {
         let next = self
             .placements()
             .find(|it| Some(it.begin_at) >= planned.expected_at);
-        next.map(need_of).unwrap_or_default()
+        next.map_or_default(need_of)
     }
 
     fn rounds(&self, planned: &PlannedStep) -> Option<PoolRounds> {

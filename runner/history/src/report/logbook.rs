@@ -291,9 +291,7 @@ impl Logbook {
                 let by = record.event.starter()?;
                 let cluster = on_cluster(self.cluster_name.as_deref().or(cluster.as_deref()));
                 let accepted = accepted_checks(input);
-                let plan = about_plan
-                    .map(|line| format!("\n{line}"))
-                    .unwrap_or_default();
+                let plan = about_plan.map_or_default(|line| format!("\n{line}"));
                 let version = self.detail(|| format!(" (revision {revision}, windlass {build})"));
                 (
                     Tone::Person,
@@ -307,9 +305,7 @@ impl Logbook {
                 pid,
                 epoch,
             } => {
-                let epoch = epoch
-                    .map(|epoch| format!(", lease epoch {epoch}"))
-                    .unwrap_or_default();
+                let epoch = epoch.map_or_default(|epoch| format!(", lease epoch {epoch}"));
                 let worker =
                     self.detail(|| format!(" (runner {incarnation}, windlass {build}{epoch})"));
                 let what = if std::mem::take(&mut self.fresh) {
@@ -548,10 +544,7 @@ impl Logbook {
                 why,
                 ..
             } => {
-                let what = why
-                    .as_ref()
-                    .map(|why| format!(" for {why}"))
-                    .unwrap_or_default();
+                let what = why.as_ref().map_or_default(|why| format!(" for {why}"));
                 let until = format!(
                     "wait{what} until {}",
                     local_time::moment_near(*due_at, record.at)
@@ -740,13 +733,11 @@ impl Logbook {
 }
 
 pub(crate) fn because(reason: Option<&String>) -> String {
-    reason.map(|why| format!(": {why}")).unwrap_or_default()
+    reason.map_or_default(|why| format!(": {why}"))
 }
 
 fn on_cluster(cluster: Option<&str>) -> String {
-    cluster
-        .map(|id| format!(" on cluster {id}"))
-        .unwrap_or_default()
+    cluster.map_or_default(|id| format!(" on cluster {id}"))
 }
 
 fn accepted_checks(input: &Json) -> String {
@@ -772,9 +763,7 @@ fn accepted_in(input: &Json) -> Vec<AcceptedCheck> {
 }
 
 fn effect_label(class: Effect, approval: Option<&str>) -> String {
-    let approval = approval
-        .map(|gate| format!(", approved at gate {gate}"))
-        .unwrap_or_default();
+    let approval = approval.map_or_default(|gate| format!(", approved at gate {gate}"));
     if class == Effect::Observe {
         String::new()
     } else {

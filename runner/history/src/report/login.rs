@@ -20,7 +20,7 @@ const NOTICE: Duration = Duration::from_secs(3600);
 const WARNING_HOUR: i64 = 14;
 
 /// Time for a new runner to record its login, and for a run to take in such news.
-const SETTLING: Duration = Duration::from_secs(2 * 60);
+const SETTLING: Duration = Duration::from_mins(2);
 
 const REMEDY: &str = "log in again where the runner runs, with `oc login`";
 

@@ -19,8 +19,7 @@ pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
     let error = state
         .error
         .as_ref()
-        .map(|error| format!(": {error}"))
-        .unwrap_or_default();
+        .map_or_default(|error| format!(": {error}"));
     let lag = match status.since {
         Some(since) => {
             let records = format::count(

@@ -79,8 +79,7 @@ fn cells(node: &NodeRollout, releases: &BTreeMap<String, String>, now: Timestamp
     let trouble = node
         .trouble
         .as_ref()
-        .map(|what| format!("!! {}", one_line(what, MESSAGE_WIDTH)))
-        .unwrap_or_default();
+        .map_or_default(|what| format!("!! {}", one_line(what, MESSAGE_WIDTH)));
     [
         node.name.clone(),
         word(node.phase).to_owned(),

@@ -54,9 +54,7 @@ impl RunSchedule {
             calendar,
             awaited,
             missed,
-            deadlines: deadlines
-                .map(|read| still_due(view, read))
-                .unwrap_or_default(),
+            deadlines: deadlines.map_or_default(|read| still_due(view, read)),
             is_ending: ended || view.state.cancelling,
             used: ended.then(|| used_windows(view)),
         }

@@ -9,7 +9,7 @@ use super::cause::{Situation, StepTrouble, rough};
 use crate::run::unfinished::has_outage;
 
 /// How long an outage may go on without a step that ends.
-const STALLED_AFTER: Duration = Duration::from_secs(5 * 60);
+const STALLED_AFTER: Duration = Duration::from_mins(5);
 
 /// The step that holds up the end of an outage: a short one that fails, or a short write that hangs.
 /// A step for which the plan allows minutes becomes overdue instead.

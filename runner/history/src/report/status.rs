@@ -36,7 +36,7 @@ pub use object::Object;
 const HEAD: usize = 13;
 
 /// A replica that works catches up within this time.
-const USUAL_LAG: Duration = Duration::from_secs(5 * 60);
+const USUAL_LAG: Duration = Duration::from_mins(5);
 
 /// The plan lists all.
 const GATES_TO_COME: usize = 5;
@@ -378,7 +378,7 @@ impl RunDetails<'_> {
                 format!(
                     "not running; continue with `{}`{}",
                     adviser.next(Suggestion::Resume),
-                    before.map(|it| format!(" {it}")).unwrap_or_default()
+                    before.map_or_default(|it| format!(" {it}"))
                 )
             }
         }
@@ -621,8 +621,7 @@ pub fn decided(gate: &GateView, decision: &Decision) -> String {
     let why = decision
         .reason
         .as_ref()
-        .map(|why| format!(": {why}"))
-        .unwrap_or_default();
+        .map_or_default(|why| format!(": {why}"));
     let bound = logbook::bound_to(decision.seen.as_deref(), decision.plan.as_deref());
     format!(
         "{}: {verb} by {} at {}{bound}{why}",

@@ -12,7 +12,7 @@ pub fn describe(stop: &Stop) -> String {
     let time = |word: &str, at: Option<DateTime<Utc>>| {
         at.map(|at| format!(" {word} {}", at.format("%Y-%m-%d %H:%M UTC")))
     };
-    let run = stop.run.map(|run| format!("{run:#}")).unwrap_or_default();
+    let run = stop.run.map_or_default(|run| format!("{run:#}"));
     let at = time("at", stop.since).unwrap_or_default();
     match stop.kind {
         StopKind::Freeze => {

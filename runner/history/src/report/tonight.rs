@@ -13,7 +13,7 @@ use crate::local_time::weekday_moment;
 use crate::run::model::RunModel;
 
 /// A shorter step, such as an admin-ack, only prepares the work that its gate is about.
-const SHORTEST_WORK: Duration = Duration::from_secs(5 * 60);
+const SHORTEST_WORK: Duration = Duration::from_mins(5);
 
 pub struct Tonight<'a> {
     run: &'a RunModel,

@@ -107,7 +107,7 @@ fn fill<'a>(
 /// Splits a line where it may break: at spaces outside commands and pairs of backticks.
 fn words(line: &str) -> Vec<&str> {
     let ticks: Vec<usize> = line.match_indices('`').map(|(at, _)| at).collect();
-    let quoted = ticks.chunks_exact(2).map(|pair| pair[0]..pair[1]);
+    let quoted = ticks.as_chunks().0.iter().map(|&[open, close]| open..close);
     let whole: Vec<Range<usize>> = quoted.chain(commands_in(line)).collect();
     let mut words = Vec::new();
     let mut start = 0;

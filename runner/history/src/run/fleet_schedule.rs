@@ -13,7 +13,7 @@ use windlass_workflows::{Plan, PlannedStep};
 use crate::run::calendar::calendar_in;
 
 /// From a cluster's turn until its run can use a window.
-const TIME_TO_START: Duration = Duration::from_secs(5 * 60);
+const TIME_TO_START: Duration = Duration::from_mins(5);
 
 /// How a run's work is divided by its waits for windows, so that it can be placed at any time.
 #[derive(Clone, Debug)]

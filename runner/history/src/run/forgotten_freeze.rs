@@ -16,7 +16,7 @@ use crate::run::model::RunModel;
 use crate::run::recorded::is_fleet_child;
 
 /// Before a window at night, that is in working hours.
-pub(crate) const NOTICE: Duration = Duration::from_secs(12 * 3600);
+pub(crate) const NOTICE: Duration = Duration::from_hours(12);
 
 /// A freeze without an end, which is about to cost a run a window.
 pub struct ForgottenFreeze<'a> {

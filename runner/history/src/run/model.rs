@@ -442,8 +442,7 @@ impl RunModel {
     /// What stands against any step ahead.
     pub fn blockers(&self) -> &[recheck::Obstacle] {
         self.last_recheck()
-            .map(|it| it.found.obstacles.as_slice())
-            .unwrap_or_default()
+            .map_or_default(|it| it.found.obstacles.as_slice())
     }
 
     /// The first finding against the very next step.

@@ -7,7 +7,7 @@ use windlass_activities::recorder::{NodeStage, NodeState};
 use windlass_engine::Timestamp;
 
 /// A node is in service within minutes of being ready. If we see that later, we were away.
-const UNCORDON_LIMIT: Duration = Duration::from_secs(10 * 60);
+const UNCORDON_LIMIT: Duration = Duration::from_mins(10);
 
 #[derive(Clone, Default)]
 pub struct RecordedNodes(BTreeMap<String, RecordedNode>);
@@ -167,7 +167,7 @@ mod tests {
         use NodeStage::{Down, Drained, Draining, Settled, Working};
         let drains = NodeMove::Drains;
         let back = NodeMove::Back {
-            took: Duration::from_secs(8 * 60),
+            took: Duration::from_mins(8),
             is_updated: false,
         };
         let unseen = NodeMove::RebootedUnseen(Some(at(8)));

@@ -55,7 +55,7 @@ impl PlannedGate {
     pub fn in_fleet(input: &FleetInput) -> Vec<Self> {
         let start = |member: &FleetMember| {
             let to = member.forecast.as_ref().and_then(|it| it.to.as_ref());
-            let to = to.map(|to| format!(" to {to}")).unwrap_or_default();
+            let to = to.map_or_default(|to| format!(" to {to}"));
             format!("start {}{to} on {}", input.workflow, member.name)
         };
         let gate = |wave: &FleetWave| {

@@ -10,7 +10,7 @@ use windlass_engine::view::{RunView, StepKind, StepView};
 use super::cards::{has_role, meaning_of};
 
 /// How long the only control-plane node may take to reboot. The waits allow as much.
-const LONGEST_REBOOT: Duration = Duration::from_secs(15 * 60);
+const LONGEST_REBOOT: Duration = Duration::from_mins(15);
 
 /// Until when the current steps expect an API outage that began at `since`, if they expect one.
 pub(super) fn ends(view: &RunView, has_one_master: bool, since: Timestamp) -> Option<Timestamp> {

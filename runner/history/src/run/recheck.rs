@@ -189,7 +189,7 @@ impl RecheckLog {
 
     /// One that this build can't read still outdates the one before.
     fn on_report(&mut self, report: &Json) -> bool {
-        let before = self.report.take().map(|it| it.found).unwrap_or_default();
+        let before = self.report.take().map_or_default(|it| it.found);
         self.report = report.to().ok();
         let Some(report) = &self.report else {
             return false;

@@ -208,7 +208,7 @@ fn stop_in(event: &Event, is_shown: bool) -> Option<(String, Option<String>)> {
         }
         DecisionKind::Reschedule if !is_shown => {
             let Decision { by, reason, .. } = decision;
-            let reason = reason.map(|it| format!(" ({it})")).unwrap_or_default();
+            let reason = reason.map_or_default(|it| format!(" ({it})"));
             let text = format!("calendar changed by {by}{reason}; a new run has only the file's");
             Some((text, None))
         }

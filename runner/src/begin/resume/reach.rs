@@ -32,7 +32,7 @@ impl Resumption<'_> {
 
     /// The user's own access comes first, because its login may be newer.
     pub(super) async fn reach(&self, cluster: Option<&str>) -> Result<ReachedCluster, Failure> {
-        let mut candidates = cluster.map(|id| self.candidates(id)).unwrap_or_default();
+        let mut candidates = cluster.map_or_default(|id| self.candidates(id));
         let own = self.access.connection();
         candidates.retain(|other| own.is_none() || other.connection() != own);
         candidates.insert(0, self.access.clone());

@@ -105,10 +105,7 @@ impl Resumption<'_> {
 /// again after an approval, needs a person. So does one whose approval was withdrawn.
 fn undecided_gates(journal: &JournalView, run: RunId) -> Vec<String> {
     let records: Vec<_> = journal.records_of(run).map_while(Result::ok).collect();
-    let mut planned = journal
-        .plan_of(run)
-        .map(|plan| plan.gates())
-        .unwrap_or_default();
+    let mut planned = journal.plan_of(run).map_or_default(|plan| plan.gates());
     for withdrawn in records
         .iter()
         .filter_map(|it| WithdrawnApproval::in_event(&it.event))

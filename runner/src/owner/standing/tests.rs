@@ -100,7 +100,7 @@ impl Scene {
     }
 
     fn standing(self) -> RunStanding {
-        let local = self.local.map(history).unwrap_or_default();
+        let local = self.local.map_or_default(history);
         standing_of(run(), &local, &self.lease(), Some(&self.copies()))
     }
 }

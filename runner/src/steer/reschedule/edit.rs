@@ -34,7 +34,7 @@ impl CalendarEdit {
         Ok(Self {
             given,
             has_windows,
-            lifted: lifted.map(|days| days.blackouts).unwrap_or_default(),
+            lifted: lifted.map_or_default(|days| days.blackouts),
         })
     }
 

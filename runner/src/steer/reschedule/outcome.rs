@@ -17,7 +17,7 @@ use crate::runner::Runner;
 use crate::steer::request::Delivery;
 
 /// Work that has begun may last this long: it is the P90 of an update of the control plane.
-const MAY_LAST: Duration = Duration::from_secs(3 * 3600);
+const MAY_LAST: Duration = Duration::from_hours(3);
 
 pub struct Rescheduled {
     /// `None` if the calendars were so already.

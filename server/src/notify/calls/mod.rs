@@ -42,10 +42,10 @@ use super::policy::{CallPolicy, QuietHours};
 const URGENT_LEAD: Duration = Duration::from_secs(3600);
 
 /// It is half of [`URGENT_LEAD`], so an urgent call that has to wait is still in time.
-const URGENT_INTERVAL: Duration = Duration::from_secs(30 * 60);
+const URGENT_INTERVAL: Duration = Duration::from_mins(30);
 
 /// Between a call and the next one that is not urgent.
-const INTERVAL: Duration = Duration::from_secs(4 * 3600);
+const INTERVAL: Duration = Duration::from_hours(4);
 
 /// All that [`decide`] knows of a run.
 pub(super) struct RunNeeds {
@@ -254,7 +254,7 @@ impl CallDecision<'_> {
         let now = self.run.now;
         for need in &call.needs {
             let before = self.log.sent(self.policy, need);
-            let mut events = before.map(|sent| sent.events.clone()).unwrap_or_default();
+            let mut events = before.map_or_default(|sent| sent.events.clone());
             // A finding that another gate's call has named is still owed the call for its own gate.
             if need.event == call.event {
                 events.insert(call.event);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_activities::update::watch::Gap;
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
@@ -14,11 +14,11 @@ use crate::page::times::hour_and_minute;
 use crate::page::widgets::NAME_WIDTH;
 
 /// An idle time is compressed if it is longer than a sixth of the work, within these limits.
-const SHORTEST_GAP: Duration = Duration::from_secs(20 * 60);
-pub(super) const SHORTEST_DAY: Duration = Duration::from_secs(3 * 3600);
+const SHORTEST_GAP: Duration = Duration::from_mins(20);
+pub(super) const SHORTEST_DAY: Duration = Duration::from_hours(3);
 
 /// A longer window is not shown whole.
-const LONGEST_NIGHT: Duration = Duration::from_secs(24 * 3600);
+const LONGEST_NIGHT: Duration = Duration::from_hours(24);
 
 // In percent of the width.
 const GAP_WIDTH: f64 = 2.0;
@@ -49,7 +49,7 @@ pub(super) struct Chart<'a> {
 }
 
 impl Chart<'_> {
-    pub(super) fn draw(&self) -> Markup {
+    pub(super) fn draw(&self) -> Html {
         let nights = self.nights();
         let (Some(first), Some(last)) = (nights.first(), nights.last()) else {
             return html! {};

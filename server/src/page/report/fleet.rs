@@ -1,6 +1,6 @@
 //! The parts of a report that only a fleet has.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::view::RunView;
 use windlass_engine::{OpenRun, Record, RunEnd};
 use windlass_history::report::cluster_history::ClusterHistory;
@@ -14,7 +14,7 @@ use crate::page::text;
 use crate::page::times::moment;
 
 /// Rows for the report's list of facts.
-pub(super) fn facts(input: &FleetInput) -> Markup {
+pub(super) fn facts(input: &FleetInput) -> Html {
     html! {
         dt { "Workflow" } dd { (text::shown(&input.workflow)) }
         @if let Some(commit) = &input.commit {
@@ -28,9 +28,9 @@ pub(super) fn facts(input: &FleetInput) -> Markup {
 }
 
 /// A row for each run of each cluster. Empty unless the records are a fleet's.
-pub(super) fn clusters(view: &RunView, records: &[Record], runs: &[ClusterRun]) -> Markup {
+pub(super) fn clusters(view: &RunView, records: &[Record], runs: &[ClusterRun]) -> Html {
     let Some(history) = fleet_history(records) else {
-        return Markup::default();
+        return Html::default();
     };
     let table = FleetTable::of(&view.state, &history, |_| None, view.state.last_at);
     html! {
@@ -55,7 +55,7 @@ pub(super) fn clusters(view: &RunView, records: &[Record], runs: &[ClusterRun]) 
     }
 }
 
-fn line(row: &FleetRow, run: Option<&ClusterRun>, is_latest: bool) -> Markup {
+fn line(row: &FleetRow, run: Option<&ClusterRun>, is_latest: bool) -> Html {
     let state = run.and_then(|run| OpenRun::fold(&run.records));
     let end = state.as_ref().and_then(|state| state.ended.as_ref());
     html! {

@@ -1,6 +1,6 @@
 //! Which cluster, which versions, why, and who decided what.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::view::RunView;
 use windlass_engine::{Event, Record, RunEnd};
 use windlass_history::report::cluster_history::ClusterHistory;
@@ -26,7 +26,7 @@ pub(super) fn facts(
     view: &RunView,
     history: &ClusterHistory,
     records: &[Record],
-) -> Markup {
+) -> Html {
     let state = &view.state;
     let outcome = state.ended.as_ref().and_then(|end| match end {
         RunEnd::Completed(output) => result(output).map(|text| ("Result", text)),
@@ -77,7 +77,7 @@ pub(super) fn facts(
 
 /// What people decided, in the order of time: answers, stops, takeovers and overrides. For a fleet,
 /// that includes the runs of its `clusters`.
-pub(super) fn decisions(records: &[Record], clusters: &[ClusterRun]) -> Markup {
+pub(super) fn decisions(records: &[Record], clusters: &[ClusterRun]) -> Html {
     let identities = Identities::of(records);
     let mut own = logbook::describe(records);
     own.retain(|line| LogFilter::People.keeps(line));
@@ -110,7 +110,7 @@ pub(super) fn decisions(records: &[Record], clusters: &[ClusterRun]) -> Markup {
     }
 }
 
-fn decision(line: &ClusterDecision<'_>) -> Markup {
+fn decision(line: &ClusterDecision<'_>) -> Html {
     let event = &line.record.event;
     let by = author(event).filter(|by| line.text.starts_with(by));
     let (by, what) = line.text.split_at(by.map_or(0, str::len));

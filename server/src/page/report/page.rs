@@ -1,6 +1,6 @@
 //! Puts a report together.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::view::RunView;
 use windlass_engine::{Record, Timestamp};
 use windlass_history::report::cluster_history::ClusterHistory;
@@ -18,7 +18,7 @@ pub(in crate::page) fn report(
     records: &[Record],
     clusters: &[ClusterRun],
     now: Timestamp,
-) -> Markup {
+) -> Html {
     let history = ClusterHistory::of(records);
     let schedule = RunSchedule::of(view);
     let sections = Sections {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_activities::windows::Calendar;
 use windlass_engine::Timestamp;
 use windlass_history::local_time;
@@ -22,7 +22,7 @@ use crate::page::times::hour_and_minute;
 const OPERATOR_ROWS: usize = 8;
 
 /// The overview joins nodes that follow each other within this time.
-const SAME_BAR: Duration = Duration::from_secs(3 * 60);
+const SAME_BAR: Duration = Duration::from_mins(3);
 
 /// The most rows of one chart, which keeps a page bounded.
 const MOST_ROWS: usize = 2000;
@@ -43,7 +43,7 @@ pub(super) struct Sections<'a> {
 }
 
 impl Sections<'_> {
-    pub(super) fn draw(&self) -> Markup {
+    pub(super) fn draw(&self) -> Html {
         let history = self.history;
         let hops = (1..)
             .zip(&history.hops)
@@ -81,7 +81,7 @@ impl Sections<'_> {
         }
     }
 
-    fn chart(&self, mut rows: Vec<ChartRow>, whole_windows: bool) -> Markup {
+    fn chart(&self, mut rows: Vec<ChartRow>, whole_windows: bool) -> Html {
         let more = rows.len().saturating_sub(MOST_ROWS);
         rows.truncate(MOST_ROWS);
         let chart = Chart {
@@ -96,7 +96,7 @@ impl Sections<'_> {
         }
     }
 
-    fn legend(&self, keys: &[(&str, &str)]) -> Markup {
+    fn legend(&self, keys: &[(&str, &str)]) -> Html {
         html! {
             ul.legend {
                 @for (class, word) in keys { li class=(class) { (word) } }
@@ -276,7 +276,7 @@ impl Sections<'_> {
         }
     }
 
-    pub(super) fn holds(&self) -> Markup {
+    pub(super) fn holds(&self) -> Html {
         html! {
             @if !self.setbacks.is_empty() {
                 section {

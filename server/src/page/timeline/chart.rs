@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use windlass_engine::{Record, Timestamp};
 use windlass_history::report::cause::rough;
 use windlass_history::report::fleet_audit::ClusterRun;
@@ -33,7 +33,7 @@ const LABEL_ROOM: f64 = 13.0;
 const MOST_TICKS: f64 = 7.0;
 
 /// A shorter idle time is never compressed.
-const SHORTEST_GAP: Duration = Duration::from_secs(5 * 60);
+const SHORTEST_GAP: Duration = Duration::from_mins(5);
 
 /// Wide enough to write a gap's length in.
 const GAP_WIDTH: f64 = 9.0;
@@ -54,7 +54,7 @@ pub(in crate::page) fn tab(
     records: &[Record],
     clusters: &[ClusterRun],
     query: &Params,
-) -> Result<Markup, Failure> {
+) -> Result<Html, Failure> {
     let run = details.run;
     let past = fleet::past(
         run,
@@ -96,7 +96,7 @@ pub(in crate::page) fn whole(
     run: &RunModel,
     records: &[Record],
     clusters: &[ClusterRun],
-) -> Markup {
+) -> Html {
     let past = fleet::past(run, records, clusters, time.now);
     let shown: Vec<&TimelineRow> = past.iter().collect();
     let chart = TimelineChart {
@@ -109,7 +109,7 @@ pub(in crate::page) fn whole(
 }
 
 impl TimelineChart<'_> {
-    fn draw(&self, rows: &[&TimelineRow]) -> Markup {
+    fn draw(&self, rows: &[&TimelineRow]) -> Html {
         let days: Vec<String> = rows.iter().map(|row| day(row.span.0)).collect();
         let first_expected = rows.iter().position(|row| row.is_expected);
         let ticks = self.ticks();
@@ -155,7 +155,7 @@ impl TimelineChart<'_> {
         gaps
     }
 
-    fn axis(&self, ticks: &[Timestamp]) -> Markup {
+    fn axis(&self, ticks: &[Timestamp]) -> Html {
         html! {
             svg aria-hidden="true" {
                 @for gap in self.labelled_gaps() {
@@ -171,7 +171,7 @@ impl TimelineChart<'_> {
         }
     }
 
-    fn backdrop(&self, ticks: &[Timestamp]) -> Markup {
+    fn backdrop(&self, ticks: &[Timestamp]) -> Html {
         let line = |class: &str, at: Timestamp| {
             let x = percent(self.scale.x(at));
             html! { line class=(class) x1=(x) x2=(x) y1="0" y2="100%" {} }
@@ -185,7 +185,7 @@ impl TimelineChart<'_> {
         }
     }
 
-    fn row(&self, row: &TimelineRow) -> Markup {
+    fn row(&self, row: &TimelineRow) -> Html {
         let (start, _) = row.span;
         let (word, colour) = row.state;
         let took = length(&row.span);
@@ -225,7 +225,7 @@ impl TimelineChart<'_> {
         }
     }
 
-    fn label(&self, row: &TimelineRow) -> Markup {
+    fn label(&self, row: &TimelineRow) -> Html {
         let label = text::line(&row.label, LABEL_WIDTH);
         let listed = if self.is_export {
             usize::MAX
@@ -252,7 +252,7 @@ impl TimelineChart<'_> {
         }
     }
 
-    fn bar(&self, class: &str, span: TimeSpan) -> Markup {
+    fn bar(&self, class: &str, span: TimeSpan) -> Html {
         let width = self.width(span).max(THINNEST);
         let x = self.scale.x(span.0).min(100.0 - width);
         html! { rect class=(class) x=(percent(x)) width=(percent(width)) height="100%" {} }
@@ -267,7 +267,7 @@ impl TimelineChart<'_> {
     }
 }
 
-fn legend() -> Markup {
+fn legend() -> Html {
     let keys = [
         ("plan", "planned"),
         ("green", "done"),

@@ -48,10 +48,7 @@ impl IncomingRequest {
         } else {
             known
         };
-        let label = target
-            .as_ref()
-            .map(RequestedResource::label)
-            .unwrap_or_default();
+        let label = target.as_ref().map_or_default(RequestedResource::label);
         let paged = query.get("limit").is_some() || query.get("continue").is_some();
         let agent = header_text(&parts.headers, header::USER_AGENT);
         let in_query = query.get("dryRun") == Some("All");

@@ -31,7 +31,7 @@ pub(super) fn needed_rights(
         return Vec::new();
     };
     let target = &request.target;
-    let before = old.map(owners).unwrap_or_default();
+    let before = old.map_or_default(owners);
     let mut needed = Vec::new();
     if old.is_some() && before != owners(&new) {
         needed.push(AuditedAccess {
@@ -55,8 +55,7 @@ pub(super) fn needed_rights(
 fn owners(object: &Value) -> &[Value] {
     meta(object, "ownerReferences")
         .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default()
+        .map_or_default(Vec::as_slice)
 }
 
 fn blocks(owner: &Value) -> bool {

@@ -128,7 +128,7 @@ impl LabelTerm {
 
 impl FieldTerm {
     fn matches(&self, object: &Value) -> bool {
-        let actual = object.pointer(&self.pointer).map(text).unwrap_or_default();
+        let actual = object.pointer(&self.pointer).map_or_default(text);
         (actual == self.value) == self.equal
     }
 }

@@ -251,7 +251,7 @@ fn job_template(r: &ResourceType, object: &Value) -> Option<StatusCause> {
 
 fn pinned_images(r: &ResourceType, object: &Value) -> Option<StatusCause> {
     let images = (*r == resources::PINNEDIMAGESETS).then(|| &object["spec"]["pinnedImages"])?;
-    let images = images.as_array().map(Vec::as_slice).unwrap_or_default();
+    let images = images.as_array().map_or_default(Vec::as_slice);
     let has_digest = |image: &Value| {
         let parts = image["name"]
             .as_str()

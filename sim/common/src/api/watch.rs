@@ -22,7 +22,7 @@ use crate::audit::WatchGuard;
 use crate::store::{ApiError, ChangeKind, ResourceType, StatusCause, Store, StoreChange};
 
 /// The default watch timeout; the real server picks 30 to 60 minutes at random.
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(45 * 60);
+const DEFAULT_TIMEOUT: Duration = Duration::from_mins(45);
 /// Virtual time between two bookmarks.
 const BOOKMARK_EVERY: TimeDelta = TimeDelta::minutes(1);
 /// Changes read at once, so that a slow watcher never copies the whole log.

@@ -36,7 +36,7 @@ impl Controller for AlertHistory {
             }
             for key in keys {
                 let object = cx.store.get(resource, Some(&key.0), &key.1);
-                let alerts = object.map(|object| rule(&object)).unwrap_or_default();
+                let alerts = object.map_or_default(|object| rule(&object));
                 let key = (resource.plural, key);
                 for mut old in open.remove(&key).unwrap_or_default() {
                     if !alerts.contains(&old) && old.fired_between(cx.now, cx.now) {

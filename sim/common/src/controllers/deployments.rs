@@ -221,8 +221,7 @@ impl<'a> DeploymentSync<'a> {
         let sets = cx
             .store
             .snapshot(&REPLICASETS, Some(namespace(deployment)), None)
-            .map(|(_, sets)| sets)
-            .unwrap_or_default();
+            .map_or_default(|(_, sets)| sets);
         let mut old: Vec<Arc<Value>> = sets.into_iter().filter(owned).collect();
         old.sort_by_key(|set| revision(set));
         let same = old.iter().rposition(|set| same_template(deployment, set));

@@ -168,11 +168,7 @@ impl Informer {
         let mut loads = self.loads.iter();
         self.nodes.iter().map(move |(name, node)| {
             let load = loads.find(|(loaded, _)| *loaded == name);
-            (
-                name,
-                &**node,
-                load.map(|(_, load)| *load).unwrap_or_default(),
-            )
+            (name, &**node, load.map_or_default(|(_, load)| *load))
         })
     }
 

@@ -239,8 +239,7 @@ impl ReplicaSetController {
                 .informer
                 .nodes
                 .get(&node)
-                .map(|n| address_of(n).to_owned())
-                .unwrap_or_default();
+                .map_or_default(|n| address_of(n).to_owned());
             cx.modify(&PODS, Some(&key.0), &key.1, |p| {
                 let accepted = p["status"]["startTime"].take();
                 start_on(p, &node, &address, &rfc3339(cx.now));
@@ -340,8 +339,7 @@ fn surplus(alive: &[(&PodKey, &CachedPod)], wanted: usize) -> Vec<PodKey> {
             .parse()
             .unwrap_or(0);
         let since = condition(object, "Ready")
-            .map(|c| text(c, "/lastTransitionTime").to_owned())
-            .unwrap_or_default();
+            .map_or_default(|c| text(c, "/lastTransitionTime").to_owned());
         let restarts = object["status"]["containerStatuses"][0]["restartCount"]
             .as_u64()
             .unwrap_or(0);

@@ -14,7 +14,7 @@ impl Store {
     pub fn take_evictions(&self) -> BTreeSet<(String, String)> {
         let mut state = self.lock();
         let wanted = state.wanted_evictions.as_mut();
-        wanted.map(std::mem::take).unwrap_or_default()
+        wanted.map_or_default(std::mem::take)
     }
 
     pub(crate) fn delegates_pods(&self) -> bool {

@@ -11,7 +11,7 @@ use super::ResourceType;
 
 /// Older changes are dropped, since each holds a whole object. This is by the clients' clock, which
 /// a fast cluster outruns.
-const LIFETIME: Duration = Duration::from_secs(5 * 60);
+const LIFETIME: Duration = Duration::from_mins(5);
 
 /// So many changes stay, however old they are.
 pub const ALWAYS_KEPT: usize = 1_000;

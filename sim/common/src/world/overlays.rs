@@ -18,7 +18,7 @@ pub fn apply(store: &Store, object: &Value) -> Result<(), ApiError> {
             name(object)
         ))
     })?;
-    let ns = Some(namespace(object)).filter(|_| resource.namespaced);
+    let ns = resource.namespaced.then_some(namespace(object));
     if store.get(resource, ns, name(object)).is_some() {
         return store
             .modify(resource, ns, name(object), |stored| {

@@ -130,8 +130,7 @@ fn is_drained(cx: &HostedContext<'_>, inside: Option<&HostedContext<'_>>, machin
     let left = inside.map(|inside| {
         inside
             .get(&NODES, "", node)
-            .map(|node| drain::attempt(inside, &node))
-            .unwrap_or_default()
+            .map_or_default(|node| drain::attempt(inside, &node))
     });
     let drained = match left {
         None => no("DrainingFailed", "failed to connect to the cluster"),

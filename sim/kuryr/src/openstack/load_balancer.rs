@@ -43,9 +43,7 @@ impl CloudState {
     /// Removes a load balancer and its VIP port.
     pub(super) fn drop_load_balancer(&mut self, id: &str) {
         let gone = self.remove(CloudKind::LoadBalancer, id);
-        let port = gone
-            .map(|balancer| text(&balancer, "/vip_port_id").to_owned())
-            .unwrap_or_default();
+        let port = gone.map_or_default(|balancer| text(&balancer, "/vip_port_id").to_owned());
         self.remove(CloudKind::Port, &port);
     }
 }

@@ -153,7 +153,7 @@ impl RaftModel {
         let Some(server) = self.servers_of(database).get_mut(pod) else {
             return Err("unknown cluster".to_owned());
         };
-        let cluster = server.disk.cluster.map(short).unwrap_or_default();
+        let cluster = server.disk.cluster.map_or_default(short);
         let failed = |why: &str| {
             Err(format!(
                 "request via unixctl to remove {} from cluster {cluster} failed ({why})",

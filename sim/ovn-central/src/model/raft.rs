@@ -142,8 +142,7 @@ fn connect(pod: &str, server: &mut ModelServer, servers: &Servers, net: &Net<'_>
     let known = server.disk.config();
     let adding: BTreeSet<Uuid> = server
         .leading()
-        .map(|l| l.adding.keys().copied().collect())
-        .unwrap_or_default();
+        .map_or_default(|l| l.adding.keys().copied().collect());
     let concerns = |other: &ModelServer| {
         let mutual =
             known.contains_key(&other.id()) || other.disk.config().contains_key(&server.disk.id);

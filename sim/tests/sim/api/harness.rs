@@ -84,7 +84,7 @@ impl ApiHarness {
         let (path, accept) = path
             .split_once(" as ")
             .unwrap_or((path, "application/json"));
-        let body = body.map(ToString::to_string).unwrap_or_default();
+        let body = body.map_or_default(ToString::to_string);
         let request = Request::builder()
             .method(method)
             .uri(path)

@@ -106,6 +106,7 @@ async fn updates(url: &str, trusted: &str) -> Result<String> {
     get(connect(host, trusted).await?, &path, "").await
 }
 
+#[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
 async fn connect(host: &str, trusted: &str) -> Result<TlsStream<TcpStream>> {
     let mut roots = RootCertStore::empty();
     for certificate in CertificateDer::pem_slice_iter(trusted.as_bytes()) {

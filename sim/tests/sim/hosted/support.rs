@@ -103,7 +103,7 @@ pub async fn pass(sim: &Sim, minutes: u64) {
 
 /// Waits up to three hours, looking every second.
 pub async fn until(sim: &Sim, what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = sim.clock().elapsed() + Duration::from_secs(3 * 3600);
+    let limit = sim.clock().elapsed() + Duration::from_hours(3);
     while !holds() {
         assert!(sim.clock().elapsed() < limit, "waited in vain until {what}");
         sim.clock().sleep(Duration::from_secs(1)).await;

@@ -22,8 +22,7 @@ const RETARGET_IS_RISK_SINCE: u64 = 19;
 pub(super) fn current_version(version: &Value) -> Version {
     let history = version["status"]["history"]
         .as_array()
-        .map(Vec::as_slice)
-        .unwrap_or_default();
+        .map_or_default(Vec::as_slice);
     let completed = history
         .iter()
         .find(|h| h["state"] == "Completed")

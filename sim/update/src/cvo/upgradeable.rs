@@ -111,10 +111,7 @@ fn summed(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionValue)>
 fn summed_risks(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionValue)> {
     let (reason, message) = match found.len() {
         0 => return vec![],
-        1 => found
-            .pop()
-            .map(|o| (o.reason, o.message))
-            .unwrap_or_default(),
+        1 => found.pop().map_or_default(|o| (o.reason, o.message)),
         _ => {
             let messages: Vec<&str> = found.iter().map(|o| o.message.as_str()).collect();
             let list = messages.join("\n* ");

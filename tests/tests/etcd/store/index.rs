@@ -121,7 +121,7 @@ fn a_released_summary_and_a_large_input_need_no_history() {
     let listed = |head: &Value| {
         etcd.etcdctl(&["put", &key, &head.to_string()]);
         let state = store.open_runs().unwrap().remove(0).state.unwrap();
-        assert!(state.input == large);
+        assert_eq!(state.input, large);
         state.workflow
     };
     assert_eq!(listed(&head), "from the summary");

@@ -59,7 +59,10 @@ fn large_events_and_wide_appends_are_split() {
 
     let large = noted(run(0), 2, &"é".repeat(MAX_PAYLOAD_BYTES / 2 - 100));
     journal.append(std::slice::from_ref(&large)).unwrap();
-    assert!(session.store().history(run(0)).unwrap()[1].event == large.event);
+    assert_eq!(
+        session.store().history(run(0)).unwrap()[1].event,
+        large.event
+    );
     let refused = journal.append(&[noted(run(0), 3, &"x".repeat(MAX_PAYLOAD_BYTES))]);
     assert!(matches!(
         refused,
@@ -187,7 +190,7 @@ fn a_run_is_imported_whole_and_removed_whole() {
 
     assert_eq!(store.import(&records), Ok(true));
     assert_eq!(store.import(&records[..3]), Ok(false));
-    assert!(events(&store.history(run(1)).unwrap()) == events(&records));
+    assert_eq!(events(&store.history(run(1)).unwrap()), events(&records));
     let error = store.remove(run(1)).unwrap_err().to_string();
     assert!(error.contains("has not ended"), "{error}");
     journal.append(&[ending(run(1), 41)]).unwrap();

@@ -362,7 +362,7 @@ async fn a_migration_is_ahead_then_continued_then_done() {
     add_worker(&clusters.sims[0]).await;
     sleep(HOUR).await;
     let after = clusters.prepare(0).await.plan;
-    assert!(after.exact_digest() != before.exact_digest());
+    assert_ne!(after.exact_digest(), before.exact_digest());
     assert_eq!(before.drift(&after), [""; 0]);
 
     let mut input = clusters.plan(&[1], tolerating(0)).await;

@@ -43,7 +43,7 @@ pub(super) use rest::{degraded_etcd, pause_at};
 pub(super) use stops::{await_frozen, freeze, lift, run_frozen};
 
 const MINUTE: Duration = Duration::from_secs(60);
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 const WORKER_POOL: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
 const GATES: [&str; 4] = [
     "ack-hop-1",

@@ -55,10 +55,7 @@ async fn storm(seed: u64) {
         let there = read_cluster(&leased.cluster)
             .await
             .expect("it is readable at every moment");
-        let there = there
-            .first()
-            .map(|copy| copy.open.clone())
-            .unwrap_or_default();
+        let there = there.first().map_or_default(|copy| copy.open.clone());
         inject_faults(&leased);
         for (run, last, claimed) in claims {
             let held = there.get(&run).map_or(0, Vec::len) as u64;

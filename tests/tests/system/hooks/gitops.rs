@@ -57,7 +57,7 @@ async fn the_freeze_ends_after_the_commit_and_the_wait_needs_a_new_status() {
     assert!(is_frozen(sim));
     let sync = async {
         // The tool gets four minutes to see the commit.
-        sim.clock().sleep(Duration::from_secs(7 * 60)).await;
+        sim.clock().sleep(Duration::from_mins(7)).await;
         assert!(!is_frozen(sim) && cluster.state().unwrap().ended.is_none());
         let refresh = |app: &mut Value| app["data"]["at"] = json!("after");
         let store = sim.store();

@@ -19,7 +19,7 @@ use windlass_tests::migration::{cluster_for, to_ovn};
 
 use super::*;
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 /// One file serves every workflow.
 const FILE: &str = "\
@@ -348,7 +348,7 @@ impl AttemptHook for Upset {
         };
         if (self
             .times
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take))
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, take))
         .is_err()
         {
             return result;
@@ -410,7 +410,7 @@ async fn a_plan_has_the_same_digest_however_it_falls_into_windows() {
         input["terms"]["estimates"]["node"] = json!({"p50_seconds": 600, "p90_seconds": 6000});
         // At 06:00 only the hop fits this window. After it, the next one has room for all.
         let early = cluster.plan(&input).await.unwrap();
-        let later = Duration::from_secs(3 * 3600);
+        let later = Duration::from_hours(3);
         cluster.sim.clock().sleep(later).await;
         let late = cluster.plan(&input).await.unwrap();
         let nights = [&early, &late].map(|plan| {

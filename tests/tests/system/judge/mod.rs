@@ -409,11 +409,7 @@ async fn a_pool_that_is_unpaused_hours_after_the_run_is_found() {
     let ledger = cluster.ledger();
     assert_eq!(judge(&cluster.sim, &ledger), Verdict::default());
     let later = async {
-        cluster
-            .sim
-            .clock()
-            .sleep(Duration::from_secs(20 * 3600))
-            .await;
+        cluster.sim.clock().sleep(Duration::from_hours(20)).await;
         pause_by_hand(&cluster, "worker", false).await;
     };
     let (verdict, ()) = tokio::join!(watch_and_judge(&cluster.sim, &ledger), later);

@@ -35,8 +35,7 @@ proofs!(kuryr, from_kuryr(), |cluster, what| {
     assert_eq!(then.check_others(cloud(cluster)), Vec::new(), "{what}");
     let held: Vec<String> = cluster
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default();
+        .map_or_default(|state| state.held.into_keys().collect());
     let config = cluster
         .sim
         .store()
@@ -337,11 +336,7 @@ fn manually_started_migration_is_adopted() {
             store
                 .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
                 .expect("it is there");
-            cluster
-                .sim
-                .clock()
-                .sleep(Duration::from_secs(12 * 3600))
-                .await;
+            cluster.sim.clock().sleep(Duration::from_hours(12)).await;
             if is_switched {
                 let switch = |network: &mut serde_json::Value| {
                     network["spec"]["networkType"] = json!("OVNKubernetes");

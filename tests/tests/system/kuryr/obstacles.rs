@@ -53,7 +53,7 @@ fn a_load_balancer_that_is_being_changed_is_waited_for() {
     let hold = |cluster: &TestCluster| {
         cloud(cluster).hold_load_balancer(
             &ours(cluster, CloudKind::LoadBalancer).id,
-            Duration::from_secs(20 * 60),
+            Duration::from_mins(20),
         );
     };
     check_obstacle(&Obstacle {

@@ -441,8 +441,7 @@ fn half_rebooted() -> Proof {
 proofs!(adopted, half_rebooted().quick(), |simulated, what| {
     let held: Vec<String> = simulated
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default();
+        .map_or_default(|state| state.held.into_keys().collect());
     let effects = writes(simulated);
     if simulated.ending() == RunOutcome::Completed {
         assert!(held.is_empty(), "{what}: {held:?}");

@@ -149,11 +149,7 @@ fn health_checks_stay_paused_while_reboots_are_pending() {
             let cluster = test_cluster();
             start(&cluster, Some(append)).await;
             places.extend(cancel(&cluster, &what).await);
-            cluster
-                .sim
-                .clock()
-                .sleep(Duration::from_secs(3 * 3600))
-                .await;
+            cluster.sim.clock().sleep(Duration::from_hours(3)).await;
             assert!(
                 cluster.sim.ledger().machine_deletions.is_empty(),
                 "{what}: a node was replaced"

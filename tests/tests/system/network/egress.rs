@@ -261,11 +261,7 @@ async fn prepared(egress: bool) -> TestCluster {
         .store()
         .modify(&NETWORKS_OPERATOR, None, "cluster", request)
         .expect("it is there");
-    cluster
-        .sim
-        .clock()
-        .sleep(Duration::from_secs(3 * 3600))
-        .await;
+    cluster.sim.clock().sleep(Duration::from_hours(3)).await;
     cluster
 }
 

@@ -184,7 +184,7 @@ fn a_policy_that_returns_is_asked_about_and_the_switch_gets_fresh_backups() {
             .await;
         let again = policy("bond0-static", "bond0", "bond");
         cluster.sim.store().create(&POLICIES, again).unwrap();
-        let hours = Duration::from_secs(3 * 3600);
+        let hours = Duration::from_hours(3);
         cluster.sim.clock().sleep(hours).await;
         let waits = tokio::time::timeout(hours, cluster.approve("switch-network"));
         assert!(waits.await.is_err(), "{:?}", cluster.ending());

@@ -106,7 +106,7 @@ fn a_paused_pool_is_named_and_the_migration_continues_once_it_is_unpaused() {
             tell.send(line).unwrap();
         });
         assert!(
-            tokio::time::timeout(Duration::from_secs(3 * 3600), wait)
+            tokio::time::timeout(Duration::from_hours(3), wait)
                 .await
                 .is_err()
         );

@@ -66,11 +66,7 @@ async fn prepare_nodes_manually(cluster: &TestCluster) {
         .store()
         .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
         .expect("it is there");
-    cluster
-        .sim
-        .clock()
-        .sleep(Duration::from_secs(12 * 3600))
-        .await;
+    cluster.sim.clock().sleep(Duration::from_hours(12)).await;
 }
 
 /// Catches: the gate is skipped, so every node reboots without approval.

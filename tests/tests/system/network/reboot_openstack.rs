@@ -472,11 +472,7 @@ fn manually_rebooted_hosts_are_not_rebooted_again() {
         store
             .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
             .expect("it is there");
-        simulated
-            .sim
-            .clock()
-            .sleep(Duration::from_secs(12 * 3600))
-            .await;
+        simulated.sim.clock().sleep(Duration::from_hours(12)).await;
         let switch = |network: &mut serde_json::Value| {
             network["spec"]["networkType"] = json!("OVNKubernetes");
         };
@@ -489,11 +485,7 @@ fn manually_rebooted_hosts_are_not_rebooted_again() {
             .attempt(&reboot(&steps.servers().await.workers[0]))
             .await
             .expect("it is told");
-        simulated
-            .sim
-            .clock()
-            .sleep(Duration::from_secs(30 * 60))
-            .await;
+        simulated.sim.clock().sleep(Duration::from_mins(30)).await;
         proof.run_on(&simulated).await;
         simulated.assert_completed();
         assert_eq!(requests(&simulated).len(), 5);

@@ -27,10 +27,7 @@ struct SshHosts {
 }
 
 fn address(boot: &Boot) -> String {
-    boot.addresses
-        .first()
-        .map(ToString::to_string)
-        .unwrap_or_default()
+    boot.addresses.first().map_or_default(ToString::to_string)
 }
 
 impl SshHosts {

@@ -113,7 +113,7 @@ fn a_rollback_that_was_requested_without_the_pause_is_adopted_once_the_pools_are
             json!({"spec": {"migration": {"networkType": "OpenShiftSDN"}}}),
         )
         .await;
-        cluster.sim.clock().sleep(Duration::from_secs(1800)).await;
+        cluster.sim.clock().sleep(Duration::from_mins(30)).await;
         let input = json!({"adopt": true});
         let blockers = cluster.blockers(&input).await.unwrap();
         assert!(

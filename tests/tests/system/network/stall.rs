@@ -64,11 +64,7 @@ fn assert_completed(cluster: &TestCluster) {
 async fn fix_and_approve(cluster: &TestCluster, gate: &str) {
     assert_asks(cluster, gate, CAUSE);
     edit_rule(cluster, remove_ports);
-    cluster
-        .sim
-        .clock()
-        .sleep(Duration::from_secs(17 * 60))
-        .await;
+    cluster.sim.clock().sleep(Duration::from_mins(17)).await;
     cluster.approve(gate).await.unwrap();
     assert_completed(cluster);
 }
@@ -164,7 +160,7 @@ async fn the_outage_is_reported_and_adopted_without_a_status() {
     assert!(!reports_outage(&cluster));
     assert_asks(&cluster, "retry-egress", CAUSE);
     edit_rule(&cluster, remove_ports);
-    clock.sleep(Duration::from_secs(17 * 60)).await;
+    clock.sleep(Duration::from_mins(17)).await;
     cluster.approve("retry-egress").await.unwrap();
     // The fix has changed the rule.
     assert_asks(
@@ -181,11 +177,7 @@ async fn a_live_migration_that_stands_still_names_the_cause() {
     let proof = live(to_sdn());
     let cluster = cluster_for(&proof);
     let repair = async {
-        cluster
-            .sim
-            .clock()
-            .sleep(Duration::from_secs(40 * 60))
-            .await;
+        cluster.sim.clock().sleep(Duration::from_mins(40)).await;
         let shown = cluster.progress().await.concat();
         assert!(shown.starts_with("!! ") && shown.contains(CAUSE), "{shown}");
         edit_rule(&cluster, remove_ports);

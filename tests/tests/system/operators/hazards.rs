@@ -133,7 +133,7 @@ fn a_failed_unpack_job_is_named_and_a_retry_wakes_olm() {
 fn an_unrelated_dead_catalog_is_named_by_the_plan_and_by_the_run() {
     on_paused_time(async {
         let trial = Trial::one_hop(shape(&[Anchor]).with_olm_trouble(OlmTrouble::DeadCatalog));
-        let resync = Duration::from_secs(20 * 60);
+        let resync = Duration::from_mins(20);
         tokio::time::sleep(resync).await;
         let plan = trial.cluster.plan(&trial.input).await.unwrap();
         assert_has(
@@ -192,7 +192,7 @@ fn nothing_is_pinned_from_a_catalog_that_does_not_run() {
             .cluster
             .sim
             .clock()
-            .sleep(Duration::from_secs(2 * 3600))
+            .sleep(Duration::from_hours(2))
             .await;
         trial.approve(RETRY).await;
         trial.assert_updated(&[ANCHOR]).await;

@@ -41,7 +41,7 @@ fn a_chain_goes_on_in_the_next_window_and_nothing_changes_before_the_first() {
             trial.send(Action::Pause).await;
         };
         tokio::join!(trial.start_as_planned(), delay);
-        sim.clock().sleep(Duration::from_secs(2 * 3600)).await;
+        sim.clock().sleep(Duration::from_hours(2)).await;
         trial.send(Action::Unpause).await;
         trial.cluster.resume(None).await.unwrap();
         let versions = [("anchor-operator", "1.1.1"), ("dredger-operator", "5.1.0")];

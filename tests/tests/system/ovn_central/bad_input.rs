@@ -251,8 +251,7 @@ async fn refusals_of(bad: &BadInput) -> String {
     };
     let held: Vec<String> = cluster
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default();
+        .map_or_default(|state| state.held.into_keys().collect());
     assert_eq!(held, Vec::<String>::new(), "{}", bad.what);
     let plan = if blockers.is_empty() {
         "the plan shows nothing of it".to_owned()

@@ -316,7 +316,7 @@ async fn pod_on_a_silent_node_is_given_up() -> Result<()> {
         (FailureKind::Permanent, "node-silent")
     );
     assert!(
-        started.elapsed() < Duration::from_secs(9 * 60),
+        started.elapsed() < Duration::from_mins(9),
         "the attempts of the workflows have ten minutes"
     );
     assert_eq!(host_pods(&harness), Vec::<Value>::new());

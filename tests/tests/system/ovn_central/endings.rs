@@ -53,8 +53,7 @@ fn host_pods(cluster: &TestCluster) -> usize {
 fn held(cluster: &TestCluster) -> Vec<String> {
     cluster
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default()
+        .map_or_default(|state| state.held.into_keys().collect())
 }
 
 /// Asserts that both databases are healthy and each leaving server was kicked once.

@@ -201,8 +201,7 @@ proofs!(
 fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default();
+        .map_or_default(|state| state.held.into_keys().collect());
     let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     let started = !kube_ovn.accepted_kicks().is_empty();
     let completed = cluster.ending() == RunOutcome::Completed;

@@ -471,7 +471,7 @@ fn a_delayed_removal_without_a_kick_waits_for_the_next_window() {
         let refusal = ActivityError::permanent("refused", "not now");
         let hook = failing_with(LabelNode::NAME.as_str(), refusal);
         cluster.run_with(&input, &gates, hook).await;
-        tokio::time::sleep(Duration::from_secs(4 * 3600)).await;
+        tokio::time::sleep(Duration::from_hours(4)).await;
         let retry = format!("retry-unlabel-{THIRD}");
         cluster.approve(&retry).await.unwrap();
         cluster.assert_completed();
@@ -490,7 +490,7 @@ fn a_removal_stops_if_other_members_would_leave_than_were_approved() {
         let input = json!({"node": THIRD});
         cluster.run(&input, &[]).await;
         apply(&cluster, Gone(SECOND)).await;
-        tokio::time::sleep(Duration::from_secs(20 * 60)).await;
+        tokio::time::sleep(Duration::from_mins(20)).await;
         cluster.approve(&format!("kick-{THIRD}")).await.unwrap();
         let ending = format!("{:?}", cluster.ending());
         assert!(ending.contains("the approval was to remove"), "{ending}");

@@ -48,8 +48,7 @@ fn failing_proof() -> Proof {
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default();
+        .map_or_default(|state| state.held.into_keys().collect());
     let pools = cluster.sim.store().list(&MACHINECONFIGPOOLS);
     let waves = pools
         .iter()
@@ -199,7 +198,7 @@ async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
     };
     let store = cluster.sim.store();
     (store.modify(&MACHINECONFIGPOOLS, None, "worker", widen)).unwrap();
-    tokio::time::sleep(std::time::Duration::from_secs(12 * 3600)).await;
+    tokio::time::sleep(std::time::Duration::from_hours(12)).await;
     cluster.run(&json!({"spec": three_waves()}), &[]).await;
     let error = cluster.assert_failed();
     assert!(

@@ -155,8 +155,7 @@ fn cluster_update() -> Proof {
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default();
+        .map_or_default(|state| state.held.into_keys().collect());
     assert_eq!(
         held,
         temporary_changes(cluster),

@@ -20,7 +20,7 @@ use windlass_tests::{ConnectedCluster, Fixture};
 /// The deadline for reporting a cause.
 const SOON: TimeDelta = TimeDelta::seconds(60);
 /// How long a scenario's cause may take to appear.
-const TIMEOUT: Duration = Duration::from_secs(12 * 3600);
+const TIMEOUT: Duration = Duration::from_hours(12);
 
 async fn start(world: Vec<WorldFault>) -> ConnectedCluster {
     let scenario = Scenario {
@@ -395,9 +395,7 @@ fn a_stalled_update() {
             .collect();
         let reported = format!(
             "{} {versions:?}",
-            reported
-                .map(|reported| reported["message"].to_string())
-                .unwrap_or_default()
+            reported.map_or_default(|reported| reported["message"].to_string())
         );
         let mut last = last.borrow_mut();
         if last.0 != reported {

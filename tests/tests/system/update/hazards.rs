@@ -261,7 +261,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The deadline for the message after that.
 const SOON: Duration = Duration::from_secs(60);
 /// Every hazard appears within this time.
-const LONG_ENOUGH: Duration = Duration::from_secs(16 * 3600);
+const LONG_ENOUGH: Duration = Duration::from_hours(16);
 
 /// A settled cluster with one hazard.
 async fn cluster_with(hazard: &Hazard) -> ConnectedCluster {

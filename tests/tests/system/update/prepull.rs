@@ -158,9 +158,7 @@ fn nothing_is_pulled_right_before_a_window_and_the_plan_is_the_same() {
         let input = patch_update(nights("06:00"));
         let early = cluster.plan(&input).await.unwrap();
         let clock = cluster.sim.clock();
-        clock
-            .sleep(std::time::Duration::from_secs(18 * 3600 - 300))
-            .await;
+        clock.sleep(std::time::Duration::from_mins(1075)).await;
         assert_eq!(cluster.plan(&input).await.unwrap().digest, early.digest);
         cluster.run(&input, &gates()).await;
         assert_eq!(pinned(&cluster, "windlass-master").len(), 0);
@@ -224,7 +222,7 @@ fn with_backups() -> Proof {
 }
 
 fn assert_gone_or_on_record(cluster: &TestCluster, what: &str) {
-    let held = cluster.state().map(|run| run.held).unwrap_or_default();
+    let held = cluster.state().map_or_default(|run| run.held);
     if !held.contains_key("pinned-images") {
         assert_nothing_left(cluster, what);
     }

@@ -107,6 +107,7 @@ async fn head(stream: &mut (impl AsyncRead + Unpin)) -> String {
 }
 
 /// Serves one document over HTTPS; returns the port and the certificate to trust.
+#[expect(deprecated, reason = "ring stays; see docs/dev/decisions.md")]
 async fn service(document: Value) -> (u16, String) {
     let made = generate_simple_self_signed(vec!["localhost".to_owned()])
         .expect("a certificate can be made");

@@ -118,7 +118,7 @@ async fn drive_to_end(cluster: &TestCluster) {
 }
 
 /// How long the operator takes to investigate a gate.
-const FIX_TIME: Duration = Duration::from_secs(15 * 60);
+const FIX_TIME: Duration = Duration::from_mins(15);
 
 /// More visits than any one crash can need.
 const MAX_VISITS: usize = 12;

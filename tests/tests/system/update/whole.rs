@@ -49,7 +49,7 @@ fn assert_nothing_harmed(sim: &Sim, what: &str) {
     let violations = [operators_sound(&sim.ledger()), twice].concat();
     assert!(violations.is_empty(), "{what}: {violations:?}");
     // The last step's alerts stay silenced for ten minutes.
-    let after_tail = sim.clock().now() + Duration::from_secs(11 * 60);
+    let after_tail = sim.clock().now() + Duration::from_mins(11);
     let silences = sim.monitoring().silences_at(after_tail);
     assert!(silences.is_empty(), "{what}: {silences:?}");
 }
@@ -85,7 +85,7 @@ fn proof() -> Proof {
                 Box::pin(async {
                     assert_operators_followed(&cluster.sim);
                     assert_nothing_harmed(&cluster.sim, "a completed run");
-                    let held = cluster.state().map(|run| run.held).unwrap_or_default();
+                    let held = cluster.state().map_or_default(|run| run.held);
                     assert_eq!(held.into_keys().collect::<Vec<_>>(), [""; 0]);
                 })
             },

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::unfinished::{model, remaining, way_out};
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const DAY: Duration = Duration::from_hours(24);
 
 pub(super) fn on_mondays() -> Value {
     let mut input = input();
@@ -375,7 +375,7 @@ async fn without_its_lease_a_worker_upgrades_nothing_but_powers_on() {
     let cluster = TestCluster::new(VSPHERE_HARDWARE, shape(), scenario);
     leave_old(&cluster, &[FIRST]);
     let clock = cluster.sim.clock();
-    let last_minute = clock.now() + Duration::from_secs(3540);
+    let last_minute = clock.now() + Duration::from_mins(59);
     let input = input();
     tokio::select! {
         () = start(&cluster, &input) => panic!("{:?}", cluster.ending()),

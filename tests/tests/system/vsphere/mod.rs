@@ -129,7 +129,7 @@ fn proof() -> Proof {
 }
 
 proofs!(hardware, proof().quick(), |cluster, what| {
-    let held = cluster.state().map(|run| run.held).unwrap_or_default();
+    let held = cluster.state().map_or_default(|run| run.held);
     // The one failure of a case may be that of the revert.
     if !held.keys().any(|key| key.starts_with("vsphere-")) {
         assert_in_service(cluster, what);

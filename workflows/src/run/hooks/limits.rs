@@ -18,7 +18,7 @@ pub const HOOK_SIGNAL: &str = "hook-cancellation";
 const GRACE: Duration = Duration::from_secs(3);
 
 /// What a cancelled run gives a Job, and at least an undo step: the default timeout of a hook.
-const CANCELLED_LIMIT: Duration = Duration::from_secs(10 * 60);
+const CANCELLED_LIMIT: Duration = Duration::from_mins(10);
 
 enum Overdue {
     WindowClosed,

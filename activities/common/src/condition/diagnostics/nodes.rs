@@ -15,17 +15,17 @@ use crate::seen::{Differences, SeenObjects};
 /// The boot timeout, as a multiple of the slowest observed boot.
 const WAIT_LIMIT: u32 = 3;
 /// Minimum time before a node counts as lost: disk or firmware checks can take this long.
-const SHORTEST: Duration = Duration::from_secs(10 * 60);
+const SHORTEST: Duration = Duration::from_mins(10);
 /// Maximum time before a node counts as lost, regardless of observed boots.
-const LONGEST: Duration = Duration::from_secs(60 * 60);
+const LONGEST: Duration = Duration::from_hours(1);
 /// Used until a boot is observed: a bare-metal node returns within 18 minutes.
-const UNKNOWN: Duration = Duration::from_secs(20 * 60);
+const UNKNOWN: Duration = Duration::from_mins(20);
 /// Nine of ten large servers are back by then. Until then, a control-plane node's update, or a new
 /// node's first start, is only slow.
-const SLOW_BOOT: Duration = Duration::from_secs(30 * 60);
+const SLOW_BOOT: Duration = Duration::from_mins(30);
 
 /// How long a removed node is reported. By then it was replaced or removed on purpose.
-const REMEMBERED: Duration = Duration::from_secs(30 * 60);
+const REMEMBERED: Duration = Duration::from_mins(30);
 
 /// Node state carried between snapshots.
 #[derive(Debug, Default)]

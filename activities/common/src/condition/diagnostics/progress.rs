@@ -11,7 +11,7 @@ use crate::condition::{Concern, Reason};
 
 /// The cluster-version operator reports failure after 40 minutes on one task, and for some tasks
 /// never.
-const STANDSTILL: Duration = Duration::from_secs(40 * 60);
+const STANDSTILL: Duration = Duration::from_mins(40);
 
 /// A fingerprint of the update's progress, and when it last changed.
 #[derive(Debug, Default)]
@@ -52,8 +52,7 @@ impl UpdateProgress {
 fn fingerprint(version: &ClusterVersion, snapshot: &Snapshot) -> String {
     let progressing = version
         .condition("Progressing")
-        .map(|condition| condition.message.as_str())
-        .unwrap_or_default();
+        .map_or_default(|condition| condition.message.as_str());
     let mut parts = vec![version.status.desired.image.clone(), progressing.to_owned()];
     parts.extend(
         snapshot

@@ -20,9 +20,9 @@ use crate::silent::Stranded;
 use crate::target::HostedRef;
 
 /// A volume takes up to six minutes to detach from a dead node.
-const START_LIMIT: Duration = Duration::from_secs(10 * 60);
+const START_LIMIT: Duration = Duration::from_mins(10);
 /// A node that reboots is back by then. Until then the step waits, and needs no approval to go on.
-const SILENCE_LIMIT: Duration = Duration::from_secs(5 * 60);
+const SILENCE_LIMIT: Duration = Duration::from_mins(5);
 /// Precedes the advice to give up a volume, of which a restore knows nothing while it can't read it.
 const UNREAD_VOLUME: &str = "that volume may have the newest writes, or the only copy of the data, so \
                              give it up only if you have a snapshot or another member's data";

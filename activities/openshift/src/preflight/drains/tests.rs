@@ -92,8 +92,7 @@ fn check(facts: &Facts, expect: &[&str]) -> PredictedDrain {
         let budget = blocker
             .budget
             .as_ref()
-            .map(|budget| format!(" [{budget}]"))
-            .unwrap_or_default();
+            .map_or_default(|budget| format!(" [{budget}]"));
         let grade = if blocker.for_ever { "!! " } else { "" };
         format!(
             "{grade}{}/{}{budget} {}",

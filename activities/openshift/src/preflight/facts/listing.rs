@@ -80,7 +80,7 @@ impl Facts {
     pub fn all<K: View>(&self) -> &[K] {
         let objects = self.listed::<K>().seen();
         let objects = objects.and_then(|it| it.downcast_ref::<Vec<K>>());
-        objects.map(Vec::as_slice).unwrap_or_default()
+        objects.map_or_default(Vec::as_slice)
     }
 
     /// How the read of that kind has ended.

@@ -74,6 +74,6 @@ impl<T> OptionalRead<Option<T>> {
 impl<T> OptionalRead<Vec<T>> {
     /// The items read; empty if unavailable.
     pub fn all(&self) -> &[T] {
-        self.seen().map(Vec::as_slice).unwrap_or_default()
+        self.seen().map_or_default(Vec::as_slice)
     }
 }

@@ -1,7 +1,7 @@
 //! How many nodes a plan may propose to take down at once.
 
 use serde_json::Value;
-use windlass_cluster::views::{Node, View as _};
+use windlass_cluster::views::Node;
 
 use super::catalogue::of;
 use super::*;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use http::Method;
 use windlass_cluster::testing::{FakeApiServer, Fault, attempt};
-use windlass_common::card::ClusterActivity as _;
 use windlass_engine::FailureKind;
 
 use super::*;

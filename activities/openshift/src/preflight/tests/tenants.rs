@@ -1,6 +1,6 @@
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
-use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::views::Pod;
 
 use super::*;
 

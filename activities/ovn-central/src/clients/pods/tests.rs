@@ -263,7 +263,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
     let rolled = async {
         for (updated, node) in (1..).zip(["master-0", "master-1", "worker-0"]) {
             // Together they take longer than a rollout may stand still.
-            tokio::time::sleep(Duration::from_secs(21 * 60)).await;
+            tokio::time::sleep(Duration::from_mins(21)).await;
             server.put(&pod(node, &format!("{node}-old"), "1,2,3", true));
             server.edit(SETS, "ovs-ovn", |set| {
                 set["status"]["updatedNumberScheduled"] = json!(updated);
@@ -482,5 +482,5 @@ async fn a_deployment_whose_only_pod_is_on_a_silent_node_calls_a_person() {
     let error = wait.run(cx).await.unwrap_err();
     assert_eq!(error.kind, FailureKind::Permanent);
     assert!(error.message.contains("`kubectl delete node worker-0`"));
-    assert!(began.elapsed() < Duration::from_secs(5 * 60));
+    assert!(began.elapsed() < Duration::from_mins(5));
 }

@@ -25,10 +25,10 @@ use crate::sim::rule::RuleReport;
 use crate::sim::workflows;
 
 /// A simulated run that takes longer is stuck.
-const RUN_LIMIT: Duration = Duration::from_secs(7 * 86_400);
+const RUN_LIMIT: Duration = Duration::from_hours(168);
 
 /// How long a run with windows is followed.
-const WINDOWED_LIMIT: Duration = Duration::from_secs(60 * 86_400);
+const WINDOWED_LIMIT: Duration = Duration::from_hours(1440);
 
 /// What the simulated clusters have in common.
 pub(super) struct SampleSetup {

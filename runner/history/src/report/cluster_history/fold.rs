@@ -16,7 +16,7 @@ use windlass_engine::{CommandId, Event, Json, Observation, Record, Timestamp};
 use super::{ClusterHistory, Hop, Moment, NodeUpdate, OperatorUpdate, PoolUpdate};
 
 /// A node is uncordoned, and a wait ends, within minutes. If we see that later, we were away.
-const NOTICE_LIMIT: Duration = Duration::from_secs(10 * 60);
+const NOTICE_LIMIT: Duration = Duration::from_mins(10);
 
 impl ClusterHistory {
     /// Reads one run's records. Those of earlier builds have only the times of hops.

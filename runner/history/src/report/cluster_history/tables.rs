@@ -196,7 +196,7 @@ fn node_table(nodes: &[&NodeUpdate], width: usize) -> String {
             length(update.drain()),
             update.reboot().map_or_else(|| "-".to_owned(), rough),
             total,
-            update.step.map(|it| it.to_string()).unwrap_or_default(),
+            update.step.map_or_default(|it| it.to_string()),
             update.approved_by.join(", "),
         ]
     };

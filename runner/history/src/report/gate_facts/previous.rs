@@ -41,9 +41,7 @@ pub(super) fn fact(run: &RunModel, now: Timestamp) -> Option<GateFact> {
     } else {
         "is not finished after"
     };
-    let nodes = nodes(&steps)
-        .map(|it| format!(" ({it})"))
-        .unwrap_or_default();
+    let nodes = nodes(&steps).map_or_default(|it| format!(" ({it})"));
     let (planned, is_late) = match planned(run, &steps, now) {
         Some((median, longest)) => (format!(", planned {}", rough(median)), took > longest),
         None => (String::new(), false),

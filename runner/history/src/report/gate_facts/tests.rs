@@ -115,7 +115,7 @@ fn with_windows(steps: &[(&str, u64)], events: &[Value]) -> RunModel {
     let window = ["daily 10:00-14:00 UTC".to_owned()];
     let calendar = Calendar::from_flags(&window, &[], "UTC").unwrap().unwrap();
     let mut run = model("w", &json!({"windows": calendar}), events);
-    let placement = calendar.place(minute(0), Duration::from_secs(3 * 3600));
+    let placement = calendar.place(minute(0), Duration::from_hours(3));
     run.placements = vec![PlacedStep {
         step: "hop".to_owned(),
         placement: placement.unwrap(),

@@ -22,7 +22,6 @@ pub(super) fn findings_of(is_hook: bool, output: &Json, evidence: Option<&str>) 
 pub(super) fn held_up(output: &Json) -> Vec<String> {
     let evidence = output.to_value()["evidence"]
         .as_str()
-        .map(str::to_owned)
-        .unwrap_or_default();
+        .map_or_default(str::to_owned);
     delays_in(&evidence).map(str::to_owned).collect()
 }

@@ -29,7 +29,7 @@ pub(crate) use update::is_withdrawn_since;
 pub use update::release_reached;
 
 /// Within this time, a weekday names a day.
-const THIS_WEEK: Duration = Duration::from_secs(6 * 24 * 3600);
+const THIS_WEEK: Duration = Duration::from_hours(144);
 
 #[derive(Default)]
 pub struct ClusterProgress {

@@ -57,7 +57,7 @@ fn control_plane(run: &RunModel, now: Timestamp) -> Option<PartProgress> {
     let mut notes = Vec::new();
     let (state, value, next) = if let Some((to, since)) = &hop {
         notes.push(format!("since {}", when(*since, now)));
-        let from = release.map(|it| format!("{it} ")).unwrap_or_default();
+        let from = release.map_or_default(|it| format!("{it} "));
         (PartState::Updating, format!("{from}to {to}"), to.as_str())
     } else {
         let release = release?;

@@ -10,7 +10,7 @@ use crate::report::cause::rough;
 pub const INSTANT: Duration = Duration::from_secs(30);
 
 /// Any step that takes this long explains where the time went.
-pub(crate) const LONG: Duration = Duration::from_secs(10 * 60);
+pub(crate) const LONG: Duration = Duration::from_mins(10);
 
 /// How much a row matters.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -16,7 +16,7 @@ use crate::run::model::RunModel;
 use crate::run::nodes::NodeMove;
 
 /// A step that takes less says nothing of its progress or its end.
-pub const QUICK: Duration = Duration::from_secs(2 * 60);
+pub const QUICK: Duration = Duration::from_mins(2);
 
 /// Whether only `-v` shows this text of the logbook. `view` has the record already.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are shown")]

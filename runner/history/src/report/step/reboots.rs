@@ -12,7 +12,7 @@ use crate::report::cause::not_started;
 use crate::report::cluster_history::{ClusterHistory, Hop, NodeUpdate};
 
 /// The cluster has its own clock, and cordons a node some time after it has chosen it.
-const SLACK: Duration = Duration::from_secs(2 * 60);
+const SLACK: Duration = Duration::from_mins(2);
 
 /// The only step that reboots a node twice.
 const LIVE_MIGRATION: &str = "start-live-migration";
@@ -79,7 +79,7 @@ impl<'a> WriteStep<'a> {
             step,
             activity: name,
             input: input.to_value(),
-            output: step.output.as_ref().map(Json::to_value).unwrap_or_default(),
+            output: step.output.as_ref().map_or_default(Json::to_value),
         })
     }
 

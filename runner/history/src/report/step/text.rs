@@ -195,6 +195,6 @@ fn outcome(record: &Record, attempt: u32) -> Option<String> {
 /// None for `null`.
 fn json_lines(json: Option<&Json>) -> Vec<String> {
     let value = json.map(Json::to_value).filter(|value| !value.is_null());
-    let text = value.map(|value| format!("{value:#}")).unwrap_or_default();
+    let text = value.map_or_default(|value| format!("{value:#}"));
     text.lines().map(str::to_owned).collect()
 }

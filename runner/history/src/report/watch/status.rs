@@ -16,7 +16,7 @@ use crate::report::wrap::{reading_width, two_lines};
 use crate::report::{format, rollout};
 
 /// A watch looks every minute. One that has not for this long hangs in a request.
-const FRESH: Duration = Duration::from_secs(5 * 60);
+const FRESH: Duration = Duration::from_mins(5);
 
 pub struct WatchStatus<'a> {
     pub situation: Situation<'a>,
@@ -206,7 +206,7 @@ impl WatchStatus<'_> {
             gaps.push(json!({"from": from, "to": to, "cause": gap.cause}));
         }
         let mut progress = Vec::new();
-        for part in open.map(Self::parts).unwrap_or_default() {
+        for part in open.map_or_default(Self::parts) {
             progress.push(json!({
                 "pool": part.pool(),
                 "state": part.state.as_str(),
@@ -227,7 +227,7 @@ impl WatchStatus<'_> {
             "last_seen_at": open.map(Self::last_seen_at).map(format::rfc3339),
             "joined_at": log.joined_at.map(format::rfc3339),
             "progress": progress,
-            "node_releases": open.map(Self::node_releases).unwrap_or_default(),
+            "node_releases": open.map_or_default(Self::node_releases),
             "alerts": alerts,
             "warnings": log.warnings,
             "gaps": gaps,

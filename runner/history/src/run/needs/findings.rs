@@ -34,13 +34,13 @@ const HEALTH_CHECKS: [&str; 7] = [
 ];
 
 /// A finding that begins this soon after a disruption may be its doing.
-const AFTERMATH: Duration = Duration::from_secs(30 * 60);
+const AFTERMATH: Duration = Duration::from_mins(30);
 
 /// What a call leaves a person before the step's latest start.
-const TIME_TO_ACT: Duration = Duration::from_secs(30 * 60);
+const TIME_TO_ACT: Duration = Duration::from_mins(30);
 
 /// The gate opens or closes within this time after a report.
-const GATE_LAG: Duration = Duration::from_secs(2 * 60);
+const GATE_LAG: Duration = Duration::from_mins(2);
 
 pub(super) fn add_findings(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) {
     let run = timing.run;

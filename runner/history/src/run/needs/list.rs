@@ -27,7 +27,7 @@ use crate::run::recorded::PauseCause;
 use crate::run::state::RunState;
 
 /// Enough time to decide between overrunning the window and pausing.
-const WINDOW_WARNING: Duration = Duration::from_secs(30 * 60);
+const WINDOW_WARNING: Duration = Duration::from_mins(30);
 
 /// How the gates begin that only report a deadline of the cluster, which is days away.
 const DEADLINE_GATE: &str = "deadline-";

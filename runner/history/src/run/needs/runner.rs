@@ -15,7 +15,7 @@ use crate::report::suggestion::Suggestion;
 use crate::run::recorded::ObstacleKind;
 
 /// An obstacle this old is not a restart of the API server or the handover of a lease.
-const LASTING_OBSTACLE: Duration = Duration::from_secs(5 * 60);
+const LASTING_OBSTACLE: Duration = Duration::from_mins(5);
 
 pub(super) fn obstacle(timing: &NeedTiming<'_>) -> Option<RunNeed> {
     let run = timing.run;

@@ -21,7 +21,7 @@ use crate::run::state::RunState;
 use crate::run::unfinished::Unfinished;
 
 /// A run at rest takes brief steps too, for example to resume a health check or to read its pools.
-const BRIEF: Duration = Duration::from_secs(2 * 60);
+const BRIEF: Duration = Duration::from_mins(2);
 
 /// In the key of each paused health check.
 const HEALTH_CHECK: &str = "health-check/";

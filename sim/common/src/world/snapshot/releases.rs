@@ -79,8 +79,7 @@ fn graph_through(previous: &str, target: &str) -> UpdateGraph {
     let mut start = Release::unlisted(previous);
     start.channels = generated
         .release(target)
-        .map(|it| it.channels.clone())
-        .unwrap_or_default();
+        .map_or_default(|it| it.channels.clone());
     generated.releases.retain(|it| it.version != previous);
     generated.edges.retain(|it| it.from != previous);
     let mut edges = generated.edges.clone();

@@ -69,8 +69,7 @@ fn subnet(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
     }
     let network = state
         .get(CloudKind::Subnet, id)
-        .map(|subnet| text(subnet, "/network_id").to_owned())
-        .unwrap_or_default();
+        .map_or_default(|subnet| text(subnet, "/network_id").to_owned());
     if let Some(network) = state.get_mut(CloudKind::Network, &network) {
         remove_entries(&mut network["subnets"], |known| known == id);
     }

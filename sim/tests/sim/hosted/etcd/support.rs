@@ -81,8 +81,7 @@ impl EtcdAdmin {
 
     pub fn pod_status(&self, name: &str) -> Value {
         self.get(&PODS, name)
-            .map(|pod| pod["status"].clone())
-            .unwrap_or_default()
+            .map_or_default(|pod| pod["status"].clone())
     }
 
     pub fn ready(&self) -> u64 {

@@ -67,8 +67,7 @@ pub fn without_commands(effect: &str) -> Option<String> {
 pub fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
     let held: Vec<String> = cluster
         .state()
-        .map(|state| state.held.into_keys().collect())
-        .unwrap_or_default();
+        .map_or_default(|state| state.held.into_keys().collect());
     let guest = inside(cluster, &hosted(cluster).clusters()[0].name);
     let paused = "/metadata/annotations/cluster.x-k8s.io~1paused";
     let kinds = [

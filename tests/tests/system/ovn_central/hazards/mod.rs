@@ -275,11 +275,7 @@ impl<'a> HazardTrial<'a> {
         // Let the newest pods become ready.
         self.advance_minutes(5).await;
         let mut wrong = self.ovn().violations().await;
-        let held = self
-            .cluster
-            .state()
-            .map(|state| state.held)
-            .unwrap_or_default();
+        let held = self.cluster.state().map_or_default(|state| state.held);
         wrong.extend(held.into_keys().map(|key| format!("{key} is still out")));
         wrong.extend(self.kicked(if matches!(self.case.change, Add) {
             0

@@ -202,7 +202,7 @@ async fn a_node_that_is_down_at_the_close_calls_a_person_and_waits_for_the_next_
         cluster.journal.fail_after(0);
     };
     tokio::join!(start(&cluster, &input), crash);
-    sim.clock().sleep(Duration::from_secs(24 * 3600)).await;
+    sim.clock().sleep(Duration::from_hours(24)).await;
     cluster.resume(None).await.unwrap();
     assert!(at_gate(&cluster, "overrun-pool-worker").contains("worker-0"));
     cluster.approve("overrun-pool-worker").await.unwrap();
@@ -466,7 +466,7 @@ async fn a_finding_between_two_playbooks_holds_the_second() {
     let finding = async {
         crate::allowed::until(sim, || !playbooks(sim).is_empty()).await;
         crate::late_findings::degrade(&cluster, "insights", 120);
-        sim.clock().sleep(Duration::from_secs(100 * 60)).await;
+        sim.clock().sleep(Duration::from_mins(100)).await;
         let found = crate::late_findings::named(&cluster);
         let wanted = ("playbook-worker-2".to_owned(), "operators".to_owned());
         assert!(found.contains(&wanted), "{found:?}");

@@ -143,7 +143,7 @@ async fn a_playbook_that_outlives_its_worker_is_waited_for() {
         until("the next worker checks the outcome", has_resumed).await;
         // Longer than a worker waits for a node on which no playbook runs.
         let sim = harness.sim();
-        sim.clock().sleep(Duration::from_secs(11 * 60)).await;
+        sim.clock().sleep(Duration::from_mins(11)).await;
         run_by_hand(sim, "worker-0").await;
         write(&harness.beside("updated"), "");
     };

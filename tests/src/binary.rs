@@ -16,17 +16,20 @@ const LONGEST_BUILD: Duration = Duration::from_mins(30);
 pub fn windlass() -> &'static Path {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     BUILT.get_or_init(|| {
-        let tests = std::env::current_exe().expect("a test has a path");
-        let folder = tests
-            .ancestors()
-            .nth(2)
-            .expect("test binaries lie in a folder of the target directory");
+        let folder = profile_folder();
         if std::env::var_os("WINDLASS_BUILT").is_none() {
             let is_release = folder.ends_with("release");
             build(if is_release { "release" } else { "test" });
         }
         folder.join("windlass")
     })
+}
+
+/// `target/PROFILE`. A test binary is `build/PACKAGE/HASH/out/NAME` below it.
+pub(crate) fn profile_folder() -> PathBuf {
+    let tests = std::env::current_exe().expect("a test has a path");
+    let folder = tests.ancestors().nth(5);
+    folder.expect("Cargo has built this test").to_owned()
 }
 
 fn build(profile: &str) {

@@ -1,7 +1,5 @@
 //! What a person does with a browser, and what the browser observed in the meantime.
 
-use std::path::PathBuf;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::{Value, json};
@@ -176,10 +174,7 @@ impl Browser {
 
     fn try_screenshot(&self, name: &str) -> Result<(), Box<dyn std::error::Error>> {
         let png = BASE64.decode(string(&self.driver.get("/screenshot")?))?;
-        // The test binary is target/PROFILE/deps/NAME.
-        let binary = std::env::current_exe()?;
-        let target = binary.ancestors().nth(3).map(PathBuf::from);
-        let dir = target.unwrap_or_default().join("screenshots");
+        let dir = crate::binary::profile_folder().with_file_name("screenshots");
         std::fs::create_dir_all(&dir)?;
         Ok(std::fs::write(dir.join(format!("{name}.png")), png)?)
     }

@@ -134,11 +134,11 @@ impl Sizes {
                      would set {}; {remedy}",
                     hosts.saturating_sub(self.overhead)
                 );
-                found.offline.warnings.push(line.clone());
+                // A rollback may have to end an outage.
                 if self.back {
-                    found.live.warnings.push(line);
+                    found.both.warnings.push(line);
                 } else {
-                    found.live.block_acceptably(MTU, [line]);
+                    found.both.block_acceptably(MTU, [line]);
                 }
             }
             None if now > 0 && !is_usual => found.both.warnings.push(format!(

@@ -167,7 +167,7 @@ fn a_custom_mtu_is_named_and_can_be_kept() {
         &["needs 1450 between all hosts"],
     );
     facts.probed_mtu = Some(1500);
-    expect(&offline(), &facts, &[], &["would set 1400; --mtu 1300"]);
+    expect(&offline(), &facts, &["would set 1400; --mtu 1300"], &[]);
     expect(&with(json!({"mtu": 1350})), &facts, &[], &[]);
     expect(&live(), &facts, &["--mtu 1300"], &[]);
     expect(

@@ -40,6 +40,12 @@ pub fn remember(value: &str) {
     add(value, is_distinct(value));
 }
 
+/// Like [`remember`], for a value that may be no secret, but a name that a workflow acts on. Only
+/// [`scrub_output`](super::scrub_output) removes it.
+pub fn remember_for_output(value: &str) {
+    add(value.trim(), false);
+}
+
 /// Like [`remember`], for an address that is a secret. Its parts may name a cluster or a node, so
 /// only [`scrub_output`](super::scrub_output) removes it, and the long parts of its path and query.
 pub fn remember_address(url: &str) {

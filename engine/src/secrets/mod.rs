@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::activity::{ActivityError, OutcomeCheck};
 use crate::json::Json;
 
-pub use known::{remember, remember_address};
+pub use known::{remember, remember_address, remember_for_output};
 
 /// The placeholder for a secret.
 pub const REDACTED: &str = "REDACTED";

@@ -190,7 +190,8 @@ fn the_text_of_an_acknowledgement_is_stored_without_secrets() {
 fn a_hook_gets_no_password_of_windlass_and_cannot_print_one() {
     let cluster = TestCluster::new();
     let script = "echo \"own: [$GOVC_PASSWORD$ETCDCTL_USER$WINDLASS_TOKEN]\"\n\
-                  echo \"copies: $COPIES; stays: vsphere-csi\"; exit 1";
+                  echo \"copies: $COPIES; stays: vsphere-csi\"\n\
+                  set -x; true login \"$TICKET_API_TOKEN\"; exit 1";
     cluster.write("traced.sh", script);
     let command = json!({"program": "sh", "args": ["traced.sh"]});
     let hooks = json!({"hooks": [{"name": "traced", "before": "run", "command": command}]});
@@ -202,6 +203,7 @@ fn a_hook_gets_no_password_of_windlass_and_cannot_print_one() {
         .env("GOVC_PASSWORD", "vsphere")
         .env("ETCDCTL_USER", format!("root:{MARK}etcd"))
         .env("WINDLASS_TOKEN", format!("{MARK}person"))
+        .env("TICKET_API_TOKEN", format!("{MARK}ticket"))
         .env("COPIES", format!("vsphere {MARK}etcd {MARK}person"))
         .current_dir(cluster.cli.path(""))
         .output()
@@ -209,6 +211,7 @@ fn a_hook_gets_no_password_of_windlass_and_cannot_print_one() {
     assert_eq!(output.status.code(), Some(3), "{output:?}");
     let journal = stored(&cluster.cli.journal());
     assert!(journal.contains("own: []"));
+    assert!(journal.contains("true login REDACTED"));
     assert!(journal.contains("copies: REDACTED REDACTED REDACTED; stays: vsphere-csi"));
     expect_no_secret("the journal", &journal);
 }

@@ -10,6 +10,7 @@ use windlass_engine::Timestamp;
 use windlass_engine::view::{StepKind, StepView};
 use windlass_workflows::has_rechecks;
 
+use super::adviser::Adviser;
 use super::cause::rough;
 use super::format;
 use crate::run::model::RunModel;
@@ -59,6 +60,11 @@ fn name(key: &FindingKey) -> String {
     }
 }
 
+/// An answer can be withdrawn only in the journal that has the run.
+fn can_withdraw(run: &RunModel) -> bool {
+    !Adviser::of(run).is_away()
+}
+
 /// The acceptances that are in force, one line for each gate and each duration.
 pub fn acceptance_lines(run: &RunModel) -> Vec<String> {
     let mut groups: BTreeMap<(String, Option<&str>), Vec<String>> = BTreeMap::new();
@@ -78,7 +84,7 @@ pub fn acceptance_lines(run: &RunModel) -> Vec<String> {
     let mut lines = Vec::new();
     for ((terms, gate), names) in groups {
         lines.push(format!("{terms}: {}", and_more(&names, 6)));
-        if let Some(gate) = gate.filter(|_| run.awaits_window()) {
+        if let Some(gate) = gate.filter(|_| run.awaits_window() && can_withdraw(run)) {
             lines.push(format!(
                 "to take that back: `windlass approve {id:#} {gate} --withdraw`"
             ));
@@ -165,7 +171,7 @@ pub fn lines(run: &RunModel, now: Timestamp) -> Vec<String> {
     let rejected: BTreeSet<&str> = open
         .filter_map(|it| run.rechecks.rejected_at(&it.key))
         .collect();
-    if !asks_despite(&run.view) {
+    if !asks_despite(&run.view) && can_withdraw(run) {
         let id = run.view.state.run;
         let advice =
             |gate| format!("to be asked again: `windlass reject {id:#} {gate} --withdraw`");
@@ -437,6 +443,23 @@ mod tests {
             assert_eq!(lines[2], expected);
             let offers_way_back = lines.last().unwrap().ends_with("despite-1 --withdraw`");
             assert_eq!(offers_way_back, count == 4);
+        }
+    }
+
+    /// Catches: `status` offers `--withdraw` on a machine whose journal does not have the run.
+    #[test]
+    fn a_withdrawal_is_offered_only_where_the_run_is() {
+        use crate::run::standing::{RunOwner, RunStanding};
+        let rejected = json!({"GateRejected": {"gate": "despite-1", "by": "ben"}});
+        let events = [by_day(&["hop-1"]), poll(), gate(1, "despite-1"), rejected];
+        for (owner, is_offered) in [(RunOwner::Here, true), (RunOwner::Runbook, false)] {
+            let mut run = model("eus-update", &json!({}), &events);
+            run.viewpoint.visited = Some(RunStanding {
+                owner,
+                ..RunStanding::unknown(run.view.state.run)
+            });
+            let text = lines(&run, minute(60)).concat();
+            assert_eq!(text.contains("--withdraw"), is_offered, "{text}");
         }
     }
 

@@ -5,6 +5,7 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::{OpenRun, Pause, RunId};
 use windlass_history::report::format::count;
 use windlass_history::report::stop::describe_lasting;
+use windlass_history::run::recorded::PauseCause;
 use windlass_history::run::standing::RunOwner;
 use windlass_runner::stops::{StopDelivery, Unpaused, unstopped};
 use windlass_runner::{Delivery, Failure, user_request};
@@ -138,19 +139,27 @@ fn print_remaining(app: &App, run: RunId, pause: Option<&Pause>) {
     }
 }
 
+/// The open runs of a fleet that are `paused`, or that are not. `None` for any other run, and for a
+/// fleet that has ended without leaving such a run.
+pub(crate) fn runs_of_fleet(
+    app: &App,
+    run: RunId,
+    paused: bool,
+) -> Result<Option<Vec<RunId>>, Failure> {
+    let Some(table) = app.runner.fleet_table(run)? else {
+        return Ok(None);
+    };
+    let runs = table.open_children(paused);
+    let is_open = app.runner.view()?.run(run)?.view.state.ended.is_none();
+    Ok((is_open || !runs.is_empty()).then_some(runs))
+}
+
 fn children(app: &App, fleet: RunId, paused: bool) -> Result<Vec<RunId>, Failure> {
-    let table = app.runner.fleet_table(fleet)?.ok_or_else(|| {
-        Failure::usage(
-            format!("run {fleet:#} is not a fleet"),
-            "leave out --children",
-        )
-    })?;
-    Ok(table.open_children(paused))
+    Ok(runs_of_fleet(app, fleet, paused)?.unwrap_or_default())
 }
 
 /// Pauses a fleet and its open children. Where another person has paused one, the pauses add up.
-pub(crate) async fn pause_with_children(app: &App, run: RunId, reason: String) -> Outcome {
-    // Refuses any other run before it is changed.
+pub(crate) async fn pause_fleet(app: &App, run: RunId, reason: String) -> Outcome {
     let paused = children(app, run, true)?;
     let fleet = app.runner.view()?.run(run)?.view.state;
     let clock = app.clock();
@@ -199,25 +208,25 @@ pub(crate) async fn pause_with_children(app: &App, run: RunId, reason: String) -
 }
 
 /// Unpauses a fleet, and lifts the pauses that its pauser or this person has put on its children.
-pub(crate) async fn unpause_with_children(
-    app: &App,
-    run: RunId,
-    reason: Option<String>,
-) -> Outcome {
-    // Refuses any other run before it is changed.
-    children(app, run, true)?;
+pub(crate) async fn unpause_fleet(app: &App, run: RunId, reason: Option<String>) -> Outcome {
     let fleet = app.runner.view()?.run(run)?.view.state;
+    // Any other hold, such as a plan that awaits its approval, was not passed on to the clusters.
+    let is_held = PauseCause::of_run(&fleet).is_some_and(|it| it != PauseCause::Person);
+    if is_held || children(app, run, true)?.is_empty() {
+        return unpause(app, run, reason).await;
+    }
     let clock = app.clock();
-    let unpause = |run| user_request(run, reason.clone(), Action::Unpause);
-    let mut people = vec![unpause(run).by];
+    let request = |run| user_request(run, reason.clone(), Action::Unpause);
+    let mut people = vec![request(run).by];
     if let Some(pause) = fleet.paused.filter(|_| fleet.ended.is_none()) {
         people.push(pause.by);
-        let delivery = app.runner.send(unpause(run), &clock).await?;
-        print_done(app, run, "no longer paused");
-        print_next(app, run, delivery);
+        let exit = unpause(app, run, reason.clone()).await?;
+        if exit != Exit::Done {
+            return Ok(exit);
+        }
     }
     let lift = async |child| {
-        let lifted = app.runner.unpause(unpause(child), Some(&people), &clock);
+        let lifted = app.runner.unpause(request(child), Some(&people), &clock);
         (child, lifted.await)
     };
     let lifted = futures::stream::iter(children(app, run, true)?).map(lift);

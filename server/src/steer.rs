@@ -15,6 +15,7 @@ use windlass_engine::view::GateView;
 use windlass_engine::{OpenCommand, Pause, RunId};
 use windlass_history::report::fleet::FleetTable;
 use windlass_history::run::first_approval::ApprovalSubject;
+use windlass_history::run::recorded::PauseCause;
 use windlass_runner::approval::{GatesAhead, MemberGates, refuse_rejection_ahead};
 use windlass_runner::needs_identity;
 use windlass_runner::stops::is_pause_of;
@@ -50,13 +51,9 @@ pub(crate) enum Steering {
         gate: String,
         digest: String,
     },
-    /// With `children`, also the open runs of a fleet's clusters.
-    Pause {
-        children: bool,
-    },
-    Unpause {
-        children: bool,
-    },
+    /// For a fleet, these two also reach the open runs of its clusters.
+    Pause,
+    Unpause,
     Cluster {
         cluster: String,
         action: ClusterAction,
@@ -80,7 +77,6 @@ impl Steering {
             let value = form.get(name).map(str::to_owned);
             value.ok_or_else(|| missing(action, name))
         };
-        let children = flag(form, "children")?;
         Ok(match action {
             "approve" if flag(form, "ahead")? => Self::ApproveAhead {
                 gate: field("gate")?,
@@ -94,8 +90,8 @@ impl Steering {
                 gate: field("gate")?,
                 digest: field("digest")?.to_ascii_lowercase(),
             },
-            "pause" => Self::Pause { children },
-            "unpause" => Self::Unpause { children },
+            "pause" => Self::Pause,
+            "unpause" => Self::Unpause,
             "skip" => Self::Cluster {
                 cluster: field("cluster")?,
                 action: ClusterAction::Skip,
@@ -125,7 +121,7 @@ impl Steering {
     /// A reason is required where the command line requires it.
     pub(crate) fn check_reason(&self, reason: Option<&str>) -> Result<(), Failure> {
         match (self, reason) {
-            (Self::Pause { .. }, None) => Err(missing("pause", "reason")),
+            (Self::Pause, None) => Err(missing("pause", "reason")),
             (Self::Cluster { .. }, None) => Err(missing("a decision on a cluster", "reason")),
             (Self::Retry { .. }, None) => Err(missing("retry", "reason")),
             _ => Ok(()),
@@ -148,9 +144,9 @@ impl Steering {
                 ..
             } => rights.approve(None),
             Self::Cluster { cluster, .. } => rights.retry(cluster),
-            Self::Unpause { .. } => rights.unpause(),
+            Self::Unpause => rights.unpause(),
             Self::Note { .. } | Self::Recheck => rights.note(),
-            Self::Pause { .. } | Self::Resume | Self::Retry { .. } | Self::Cancel => {
+            Self::Pause | Self::Resume | Self::Retry { .. } | Self::Cancel => {
                 rights.require(Role::Operator)
             }
         }
@@ -197,8 +193,8 @@ impl Steering {
                 recorded_digest(run, &gate, digest)?;
                 Ok(Action::Reject { gate })
             }
-            Self::Pause { .. } => if_unchanged(Action::Pause),
-            Self::Unpause { .. } => if_unchanged(Action::Unpause),
+            Self::Pause => if_unchanged(Action::Pause),
+            Self::Unpause => if_unchanged(Action::Unpause),
             Self::Cluster { cluster, action } => if_unchanged(override_action(
                 &fleet(tracker, run)?,
                 &ClusterOverride {
@@ -235,11 +231,12 @@ pub(crate) async fn send(
         let current = tracker.run(run)?;
         steering.check_rights(&RunRights::of(tracker, &current), &current)?;
         tracker.refuse_damaged(&current)?;
-        let pauses = matches!(steering, Steering::Pause { .. });
-        let with_children = matches!(
-            steering,
-            Steering::Pause { children: true } | Steering::Unpause { children: true }
-        );
+        let pauses = matches!(steering, Steering::Pause);
+        // Any other hold, such as a plan that awaits its approval, was not passed on to the clusters.
+        let is_held =
+            PauseCause::of_run(current.state()).is_some_and(|it| it != PauseCause::Person);
+        let with_children = current.watched.fleet.is_some()
+            && (pauses || matches!(steering, Steering::Unpause) && !is_held);
         let action = steering
             .clone()
             .action(tracker, &current, seen, user, reason)
@@ -269,9 +266,13 @@ pub(crate) async fn send(
         }
         if with_children {
             let mut children = children(tracker, &*tracker.run(run)?, !pauses)?;
-            // A pause that a third person has put on one cluster stays.
-            let author = current.state().paused.as_ref().map_or(user, |it| &it.by);
-            let is_ours = |pause: &Pause| is_pause_of(pause, user) || is_pause_of(pause, author);
+            // A pause that someone has put on one cluster alone stays.
+            let is_ours = |pause: &Pause| match &current.state().paused {
+                Some(fleets) => {
+                    is_pause_of(pause, &fleets.by) && pause.reason.contains(&fleets.reason)
+                }
+                None => is_pause_of(pause, user),
+            };
             children.retain(|child| child.state().paused.as_ref().is_none_or(is_ours));
             for child in children {
                 match submit(tracker, &child, reason, action.clone()).await? {

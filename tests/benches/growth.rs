@@ -133,7 +133,7 @@ fn plan_with_catalog() -> Result<f64> {
     Ok(measure(&machine, &plan)?.processor_seconds)
 }
 
-/// `pause --children` for a fleet whose runs all wait for a window: the command beside a server,
+/// `pause` for a fleet whose runs all wait for a window: the command beside a server,
 /// that server, and the command without a runner. Each figure is the mean of several pauses.
 fn pause_children(clusters: usize) -> Result<[f64; 3]> {
     const PER_SIMULATOR: usize = 100;
@@ -170,10 +170,7 @@ fn pause_children(clusters: usize) -> Result<[f64; 3]> {
 
     let mut seconds = [0.0; 3];
     let pause = |machine: &Served| {
-        let usage = measure(
-            machine,
-            &["pause", "all", "--children", "--reason", "INC-1"],
-        )?;
+        let usage = measure(machine, &["pause", "all", "--reason", "INC-1"])?;
         ensure!(runs_in_state(machine, "parked")? == clusters);
         Ok(usage.processor_seconds)
     };
@@ -181,13 +178,13 @@ fn pause_children(clusters: usize) -> Result<[f64; 3]> {
         let before = processor_seconds(machine.pid())?;
         seconds[0] += pause(&machine)?;
         seconds[1] += processor_seconds(machine.pid())? - before;
-        machine.succeed(&["unpause", "all", "--children"]);
+        machine.succeed(&["unpause", "all"]);
         await_waiting(&machine, clusters)?;
     }
     machine.terminate();
     for _ in 0..PAUSES {
         seconds[2] += pause(&machine)?;
-        machine.succeed(&["unpause", "all", "--children"]);
+        machine.succeed(&["unpause", "all"]);
     }
     Ok(seconds.map(|sum| sum / f64::from(PAUSES)))
 }

@@ -78,7 +78,7 @@ impl Play {
                 let open: Vec<usize> = (0..self.clusters.len())
                     .filter(|it| self.open_run(*it).is_some())
                     .collect();
-                if self.steer("pause", &fleet, &["--children"]).await {
+                if self.steer("pause", &fleet, &[]).await {
                     for cluster in open {
                         self.note_pause(cluster);
                     }

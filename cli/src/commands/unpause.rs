@@ -14,15 +14,15 @@ pub(crate) struct Args {
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// For a fleet: also unpause the runs of its clusters
+    /// Changes nothing: a fleet's unpause always reaches the runs of its clusters
     #[arg(long)]
     children: bool,
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let run = app.runs().await?.resolve_or_open(args.run.as_deref())?;
-    if args.children {
-        return stop::unpause_with_children(app, run, args.reason).await;
+    if stop::runs_of_fleet(app, run, true)?.is_some() {
+        return stop::unpause_fleet(app, run, args.reason).await;
     }
     stop::unpause(app, run, args.reason).await
 }

@@ -60,7 +60,7 @@ impl StopPermit {
     }
 }
 
-/// A paused fleet stops no run: `pause --children` does that, in each run's own history.
+/// A paused fleet stops no run: `windlass pause` records the pause in each run's own history.
 fn stop_of_fleet(word: &FleetWord, positions: &RunPositions, run: RunId) -> Option<Permission> {
     if let Some(reason) = word.reason_to_stop(run) {
         return Some(Permission::Stopped {

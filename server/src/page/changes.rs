@@ -101,14 +101,12 @@ pub(super) fn require_consent(
         return Ok(());
     };
     let mut warnings = Aftermath::of(&run.watched, stop).warnings;
-    if stop != Stop::Pause || form.get("children").is_some() {
-        warnings.extend(warnings_of_children(
-            tracker,
-            run,
-            stop,
-            form.get("cluster"),
-        ));
-    }
+    warnings.extend(warnings_of_children(
+        tracker,
+        run,
+        stop,
+        form.get("cluster"),
+    ));
     if warnings.is_empty() || form.get(LEAVE_UNFINISHED).is_some() {
         return Ok(());
     }

@@ -412,6 +412,9 @@ impl RunForms<'_> {
                     @if [PAUSE.label, CANCEL.label].contains(&spec.label) && self.run.watched.fleet.is_none() {
                         p { "However, " (what_goes_on(&self.run.watched)) "." }
                     }
+                    @if [PAUSE.label, UNPAUSE.label].contains(&spec.label) && self.run.watched.fleet.is_some() {
+                        p { "That goes for the runs of its clusters too." }
+                    }
                     @if let Some(stop) = changes::stop_of(spec.action) {
                         (changes::aftermath(self.rights.tracker, self.run, stop))
                     }
@@ -420,13 +423,6 @@ impl RunForms<'_> {
                         input type="hidden" name="step" value=(number);
                     }
                     (self.hidden_fields(digest.as_deref()))
-                    @if self.run.watched.fleet.is_some() && spec.action.ends_with(PAUSE.action)
-                        && spec.label != APPROVE_PLAN.label && !self.run.state().awaits_recovery() {
-                        label.check {
-                            input type="checkbox" name="children" value="true";
-                            span { "Also the runs of its clusters" }
-                        }
-                    }
                     (text_field(label, field, typed, spec.needs_text))
                     button.primary[!is_final].danger[is_final] { (spec.submit) }
                 }

@@ -124,7 +124,7 @@ impl<'a> Adviser<'a> {
             S::CancelAndResume if is_away || self.is_driven => Some(S::Cancel),
             S::CancelAndResume => Some(wanted),
             // All others need the journal that has it.
-            S::PauseChildren | S::FollowHistory => only_if(!is_away),
+            S::FollowHistory => only_if(!is_away),
             _ if is_away => self.way_back(),
             S::CatchUp | S::TakeOver | S::Adopt { .. } => None,
             S::Abandon => only_if(self.may_have_lost_cluster()),

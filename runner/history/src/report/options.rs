@@ -72,7 +72,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
     }
     if details.fleet.is_some() {
         // A fleet is steered by cluster, not by step.
-        let effect = "starts no new cluster; --children also pauses those under way";
+        let effect = "starts no new cluster, and pauses those under way";
         options.extend(adviser.option(Suggestion::Pause, effect));
     } else if !matches!(
         state.parked,

@@ -20,7 +20,6 @@ pub enum Suggestion<'a> {
     LiftFreeze(&'a str),
     Pause,
     /// Also works for a fleet that is paused.
-    PauseChildren,
     Cancel,
     CancelAndResume,
     Abandon,
@@ -77,7 +76,6 @@ impl Suggestion<'_> {
             Self::Leftovers => "windlass leftovers".to_owned(),
             Self::LiftFreeze(id) => format!("windlass freeze --lift {}", quote(id)),
             Self::Pause => with_reason("pause", ""),
-            Self::PauseChildren => with_reason("pause", " --children"),
             Self::Cancel => plain("cancel"),
             Self::CancelAndResume => format!("{} && {}", plain("cancel"), plain("resume")),
             Self::Abandon => with_reason("cancel", " --abandon"),

@@ -141,18 +141,16 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
         sent.contains("wave canary has started").then_some(())
     });
 
-    served.succeed(&["pause", &id, "--children", "--reason", "incident"]);
+    served.succeed(&["pause", &id, "--reason", "incident"]);
     await_states(&served, fleet, "paused pending pending");
     let post = |action: &str, body| served.post(&format!("/api/v1/runs/{id}/{action}"), &body);
-    assert_eq!(post("unpause", json!({"children": true})).status, 200);
+    assert_eq!(post("unpause", json!({})).status, 200);
     await_states(&served, fleet, "waiting pending pending");
 
     let refused = refusal(&served, &["retry", &id, "sim-2", "--reason", "why not"]);
     assert!(refused.contains("sim-2 has not failed"), "{refused}");
     let refused = refusal(&served, &["skip", &id, "sim-9", "--reason", "typo"]);
     assert!(refused.contains("no cluster sim-9"), "{refused}");
-    let refused = refusal(&served, &["pause", canary, "--children", "--reason", "no"]);
-    assert!(refused.contains("is not a fleet"), "{refused}");
     assert_eq!(post("skip", json!({"cluster": "sim-2"})).status, 400);
     served.succeed(&["skip", &id, "sim-2", "--reason", "being rebuilt"]);
     await_states(&served, fleet, "waiting skipped pending");

@@ -81,11 +81,11 @@ impl Limit {
         for (event, span) in Parser::new_from_str_with_options(text, options).map_while(Result::ok)
         {
             let opens = match event {
-                Event::Scalar { value, .. } => self.check_string(value.len()).map(|()| None)?,
-                Event::Alias { .. } => None,
-                Event::MappingStart { .. } => Some(true),
-                Event::SequenceStart { .. } => Some(false),
-                Event::MappingEnd { .. } | Event::SequenceEnd { .. } => {
+                Event::Scalar(value, ..) => self.check_string(value.len()).map(|()| None)?,
+                Event::Alias(..) => None,
+                Event::MappingStart(..) => Some(true),
+                Event::SequenceStart(..) => Some(false),
+                Event::MappingEnd | Event::SequenceEnd => {
                     open.pop();
                     continue;
                 }

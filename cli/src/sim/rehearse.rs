@@ -119,7 +119,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         _ => {}
     }
     if args.speed.is_none() {
-        tokio::time::pause();
+        windlass_rehearsal::sim::pause_time().await;
     }
     let speed = cluster::checked_speed(args.speed.unwrap_or(1.0))?;
     let planned = args
@@ -167,7 +167,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     let exit = outcome.conclude_one(&app.with_runner(runner.clone()), run)?;
     if args.speed.is_some() {
         // The day after the run passes at once.
-        tokio::time::pause();
+        windlass_rehearsal::sim::pause_time().await;
     }
     let mut rehearsal = judge(&sim, person, &baseline, &prepared.plan, run, dir).await?;
     rehearsal.lacking = lacking.unwrap_or_default();

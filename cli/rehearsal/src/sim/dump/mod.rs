@@ -66,7 +66,7 @@ pub async fn planner(
     };
     stand_ins::add(&mut dump);
     // Nothing in a dump changes, so no retry is worth real time.
-    tokio::time::pause();
+    crate::sim::pause_time().await;
     let clock = SimClock::new(taken, 1.0);
     let settings = Settings::simulated(Arc::new(SimulatedTime(clock.clone())));
     let client = kube::Client::new(dump.serve(clock), "default");

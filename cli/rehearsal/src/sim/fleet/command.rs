@@ -102,7 +102,7 @@ pub async fn rehearse(
     let samples = setup.simulate(simulated)?;
     let rule = FleetRule::of(&setup, &file, &samples, defaults)?;
     let runs = with_failures(&input, &samples, failing, shape.seed());
-    tokio::time::pause();
+    crate::sim::pause_time().await;
     let clock = SimulatedTime(SimClock::new(samples[0].began.to_datetime(), 1.0));
     let records = roll_out(&input, runs, Arc::new(clock), args.go_on).await?;
     RehearsedFleet::of(&records, simulated, rule).ok_or_else(|| {

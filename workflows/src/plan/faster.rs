@@ -4,6 +4,7 @@
 //! lowest that still does if the nodes of the pools that may be raised take their P90. If none
 //! has that much slack, it takes the lowest of those with the most. It adds `--side-by-side` if that
 //! saves a window too, or if the same windows then have more slack, or fewer nodes down at once.
+//! It promises no window that quick hops would save without it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -200,10 +201,13 @@ impl<'a> Proposal<'a> {
             planned, fewest, ..
         } = *self;
         let windows = if fewest == 1 { "window" } else { "windows" };
-        let gain = if fewest < planned {
-            format!("takes {fewest} {windows}, not {planned}")
-        } else {
+        let with_luck = self.schedules.timeline.windows_with_quick_hops();
+        let gain = if fewest >= planned {
             "protects a window against slow nodes".to_owned()
+        } else if with_luck.is_some_and(|it| it <= fewest) {
+            "protects a window against slow hops".to_owned()
+        } else {
+            format!("takes {fewest} {windows}, not {planned}")
         };
         let (options, down) = (self.options(), self.most_down());
         let pools = self.schedules.timeline.pools();

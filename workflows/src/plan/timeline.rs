@@ -16,6 +16,7 @@ use super::predicted::input;
 use crate::update::lanes::Lanes;
 use crate::update::settings::UpdateSettings;
 
+#[derive(Clone)]
 pub(super) enum TimelinePart {
     /// The wait for a window in which this step has so many seconds.
     Window(String, u64),
@@ -74,6 +75,17 @@ impl<'a> RunTimeline<'a> {
 
     pub(super) fn planned_windows(&self) -> Option<usize> {
         self.windows(self.lanes, &PoolWork::clone)
+    }
+
+    /// The same if the steps outside the pools' rounds, which are mostly the hops, are a fifth quicker
+    /// than their median. That is well within the vendor's range.
+    pub(super) fn windows_with_quick_hops(&self) -> Option<usize> {
+        let quick = |part: &TimelinePart| match part {
+            TimelinePart::Work(time) => TimelinePart::Work(*time * 4 / 5),
+            TimelinePart::Window(..) | TimelinePart::Rounds(_) => part.clone(),
+        };
+        let parts = self.parts.iter().map(quick).collect();
+        Self { parts, ..*self }.planned_windows()
     }
 
     /// In how many windows the run works, if each pool goes at the `pace` that is given for it.

@@ -8,6 +8,10 @@ use crate::update::settings::UpdateSettings;
 /// Nights of four hours, and nodes of 18 minutes, with a P90 of 27. A pool is its name, its nodes and
 /// its headroom; `infra` is a side pool, and `tight` has no room beside that. The slowest PDB of each takes `budget_minutes`.
 fn propose(pools: &[(&str, u32, u32)], budget_minutes: u64) -> String {
+    propose_after_hop(0, pools, budget_minutes)
+}
+
+fn propose_after_hop(hop_minutes: u64, pools: &[(&str, u32, u32)], budget_minutes: u64) -> String {
     let slot = json!({"days": ["thu"], "from": "00:00", "until": "04:00"});
     let settings = json!({"windows": {"zone": "UTC", "slots": [slot]}});
     let settings: UpdateSettings = from_value(settings).unwrap();
@@ -18,10 +22,12 @@ fn propose(pools: &[(&str, u32, u32)], budget_minutes: u64) -> String {
     };
     let states: Vec<PoolState> = pools.iter().map(state).collect();
     let work = |pool: &PoolState| PoolWork::of(&settings, pool.clone(), false);
+    let mut parts = vec![TimelinePart::Work(Duration::from_mins(hop_minutes))];
+    parts.extend(states.iter().map(work).map(TimelinePart::Rounds));
     let timeline = RunTimeline {
         settings: &settings,
         begins: Timestamp::from_micros(0),
-        parts: states.iter().map(work).map(TimelinePart::Rounds).collect(),
+        parts,
         lanes: None,
     };
     let room = |&(name, _, most): &(&str, u32, u32)| {
@@ -67,5 +73,16 @@ fn the_plan_proposes_the_lowest_values_that_reach_the_fewest_windows() {
     ] {
         let line = propose(pools, budget_minutes);
         assert!(line.starts_with(expected) && line.is_empty() == expected.is_empty(), "{rule}: {line}");
+    }
+}
+
+#[test]
+fn a_window_that_a_quick_hop_would_save_anyway_is_not_promised() {
+    for (nodes, expected) in [
+        (7, "protects a window against slow hops"),
+        (10, "takes 1 window, not 2"),
+    ] {
+        let line = propose_after_hop(120, &[("worker", nodes, 5)], 0);
+        assert!(line.contains(expected), "{nodes}: {line}");
     }
 }

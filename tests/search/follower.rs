@@ -181,9 +181,16 @@ impl Play {
         let retried = retried.filter(|_| offer.verb() == "retry");
         let before = retried.map(|cluster| (cluster, self.clusters[cluster].request()));
         let typed = self.moment(run);
+        let members = self.members_of(run);
         let reply = self.command_on(machine, &words, TimeDelta::zero()).await;
         if reply.is_accepted {
             self.note_offer(machine, offer, typed, &reply);
+            if offer.verb() == "pause" {
+                for (_, cluster, _) in &members {
+                    self.note_pause(*cluster);
+                }
+            }
+            self.note_fleets_unpause(members, &reply);
         } else if let Some((cluster, before)) = before {
             self.clusters[cluster].take_back(before);
         }

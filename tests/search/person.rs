@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use chrono::{NaiveDate, TimeDelta};
-use windlass_engine::{OpenCommand, OpenRun};
+use windlass_engine::{OpenCommand, OpenRun, RunId};
 use windlass_history::run::kind::RunKind;
 use windlass_judge::{Moment, Word};
 use windlass_runner::JournalView;
@@ -288,9 +288,37 @@ impl Play {
     pub(super) async fn unpause(&mut self, run: &OpenRun) {
         Box::pin(self.repeat_lost_decisions()).await;
         let typed = self.moment(run);
+        let members = self.members_of(run);
         let id = format!("{:#}", run.run);
         let reply = self.command(&[&["unpause", &id], &WHY[..]].concat()).await;
         self.note_unpause(typed, &reply);
+        self.note_fleets_unpause(members, &reply);
+    }
+
+    /// If this run is a fleet, the open runs of its clusters, each with the present moment.
+    pub(super) fn members_of(&self, run: &OpenRun) -> Vec<(RunId, usize, Moment)> {
+        let is_fleet = RunKind::of(run) == RunKind::Fleet;
+        let runs = (0..self.clusters.len()).filter_map(|it| self.open_run(it));
+        let members = runs.filter(|_| is_fleet).filter_map(|member| {
+            let (cluster, now) = self.moment(member)?;
+            Some((member.run, cluster, now))
+        });
+        members.collect()
+    }
+
+    /// A fleet's `unpause` is her word for each of its runs, but for those that it names as still paused.
+    pub(super) fn note_fleets_unpause(
+        &mut self,
+        members: Vec<(RunId, usize, Moment)>,
+        reply: &Reply,
+    ) {
+        let has_reached = reply.stderr.contains("of its clusters: no longer paused");
+        for (run, cluster, typed) in members {
+            let stays = reply.stderr.contains(&format!("{run:#}: still paused by"));
+            if has_reached && !stays && !self.clusters[cluster].has_colleagues_pause {
+                self.lift_pause(cluster, typed);
+            }
+        }
     }
 
     pub(super) fn note_unpause(&mut self, typed: Option<(usize, Moment)>, reply: &Reply) {
@@ -304,6 +332,11 @@ impl Play {
         if cluster.has_colleagues_pause || reply.stderr.contains("still paused by") {
             return;
         }
+        self.lift_pause(index, typed);
+    }
+
+    fn lift_pause(&mut self, cluster: usize, typed: Moment) {
+        let cluster = &mut self.clusters[cluster];
         cluster.ledger.say(typed, PERSON, Word::Unpause);
         if cluster.wish == Wish::Pause {
             cluster.wish = Wish::Go;

@@ -156,6 +156,7 @@ async fn a_failing_workload_fails_a_canary_and_is_named_on_a_later_cluster() {
     let crash = json!({"kind": "pods-fail", "workload": "shop/cart", "how": "crash"});
     let mut on_updated = crash.clone();
     on_updated["on"] = json!("updated-nodes");
+    on_updated["pods"] = json!(1);
     for cluster in 0..2 {
         cause(
             cluster,

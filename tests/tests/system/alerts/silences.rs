@@ -185,6 +185,9 @@ fn a_migration_is_checked_and_silenced_too() {
         };
         let cluster = TestCluster::new(proof.workflow, proof.shape.clone(), scenario);
         proof.run_on(&cluster).await;
+        // The removal of the old plugin can't be undone.
+        assert_has(&cluster.gate_text("despite-1"), "alert: PodsDown");
+        cluster.approve("despite-1").await.unwrap();
         assert_has(&result(&cluster), "PodsDown (critical), firing at its end");
         let sim = &cluster.sim;
         assert!(!sim.monitoring().silences_at(drains(sim)[0]).is_empty());

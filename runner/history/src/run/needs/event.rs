@@ -38,7 +38,7 @@ pub enum NotifyEvent {
     Stopped,
     /// A cluster of a fleet has failed.
     ClusterFailed,
-    /// A critical alert is new before a step that can't be undone, a node is lost after its update,
+    /// A node is lost after its update, a critical alert is new under `--alerts block`,
     /// a workload is worse than before, or a watch finds a likely mistake.
     Warning,
     /// The runner's login ends before its next work does.

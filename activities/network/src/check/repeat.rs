@@ -2,6 +2,7 @@
 
 use windlass_cluster::Cluster;
 use windlass_engine::ActivityError;
+use windlass_openshift::pool::PoolState;
 use windlass_openshift::recheck::RecheckFindings;
 
 use super::{ByMode, CheckMigration, NetworkFacts, OUTAGE_IMAGES, OUTAGE_WEBHOOKS, TOKEN, state};
@@ -29,10 +30,16 @@ impl CheckMigration {
         let keeps_request = !self.live
             && next != MigrationStage::TakeBack
             && facts.offline_migration() == Some(self.to.name());
-        let asked = Self {
+        let mut asked = Self {
             adopt: self.adopt || keeps_request,
             ..self.clone()
         };
+        if !self.live && next == MigrationStage::Rollouts {
+            // The start has found no such pause, so it is this run's, and its history has lost it.
+            let pools = facts.pools.iter().map(PoolState::of);
+            let own = pools.filter(|pool| pool.paused && pool.is_paused_by_us());
+            asked.in_rounds.extend(own.map(|pool| pool.name));
+        }
         let mut report = asked.judge(facts);
         if report.is_switched {
             return None;

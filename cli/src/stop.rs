@@ -7,7 +7,7 @@ use windlass_history::report::format::count;
 use windlass_history::report::stop::describe_lasting;
 use windlass_history::run::recorded::PauseCause;
 use windlass_history::run::standing::RunOwner;
-use windlass_runner::stops::{StopDelivery, Unpaused, unstopped};
+use windlass_runner::stops::{StopDelivery, Unpaused, came_with, is_pause_of, unstopped};
 use windlass_runner::{Delivery, Failure, user_request};
 
 use crate::app::App;
@@ -204,32 +204,56 @@ pub(crate) async fn pause_fleet(app: &App, run: RunId, reason: String) -> Outcom
     }
     let runs = count(changed, "run");
     app.ui.info(&format!("{runs} of its clusters: paused"));
-    Ok(Exit::Done)
+    let earlier = fleet.paused.filter(|_| fleet.ended.is_none());
+    let Some(Pause { by, reason, .. }) = earlier.filter(|it| !is_pause_of(it, &pause(run).by))
+    else {
+        return Ok(Exit::Done);
+    };
+    app.ui.notice(&format!(
+        "the fleet itself is already paused by {by}: {reason}; once that is lifted, it starts \
+         further clusters, unless you freeze them"
+    ));
+    Ok(Exit::NeedsPerson)
 }
 
-/// Unpauses a fleet, and lifts the pauses that its pauser or this person has put on its children.
+/// Unpauses a fleet, and lifts the pauses of its children that came with its own. For a fleet that
+/// has ended, those are this person's.
 pub(crate) async fn unpause_fleet(app: &App, run: RunId, reason: Option<String>) -> Outcome {
     let fleet = app.runner.view()?.run(run)?.view.state;
     // Any other hold, such as a plan that awaits its approval, was not passed on to the clusters.
-    let is_held = PauseCause::of_run(&fleet).is_some_and(|it| it != PauseCause::Person);
-    if is_held || children(app, run, true)?.is_empty() {
+    let is_passed_on =
+        fleet.ended.is_some() || PauseCause::of_run(&fleet) == Some(PauseCause::Person);
+    if !is_passed_on || children(app, run, true)?.is_empty() {
         return unpause(app, run, reason).await;
     }
     let clock = app.clock();
     let request = |run| user_request(run, reason.clone(), Action::Unpause);
-    let mut people = vec![request(run).by];
-    if let Some(pause) = fleet.paused.filter(|_| fleet.ended.is_none()) {
-        people.push(pause.by);
+    let fleets = fleet.paused.filter(|_| fleet.ended.is_none());
+    let people = [fleets.as_ref().map_or(request(run).by, |it| it.by.clone())];
+    if fleets.is_some() {
         let exit = unpause(app, run, reason.clone()).await?;
         if exit != Exit::Done {
             return Ok(exit);
+        }
+    }
+    let mut open = app.runner.view()?.open_runs().runs;
+    let mut paused = children(app, run, true)?;
+    open.retain(|state| paused.contains(&state.run));
+    for state in &open {
+        // Behind the pause of another person, the fleet's may still wait for its turn.
+        if let Some((own, fleets)) = state.paused.as_ref().zip(fleets.as_ref())
+            && is_pause_of(own, &fleets.by)
+            && !came_with(own, fleets)
+        {
+            print_remaining(app, state.run, Some(own));
+            paused.retain(|child| *child != state.run);
         }
     }
     let lift = async |child| {
         let lifted = app.runner.unpause(request(child), Some(&people), &clock);
         (child, lifted.await)
     };
-    let lifted = futures::stream::iter(children(app, run, true)?).map(lift);
+    let lifted = futures::stream::iter(paused).map(lift);
     let mut changed = 0;
     for (child, answer) in lifted.buffered(AT_ONCE).collect::<Vec<_>>().await {
         match answer {

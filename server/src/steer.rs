@@ -18,7 +18,7 @@ use windlass_history::run::first_approval::ApprovalSubject;
 use windlass_history::run::recorded::PauseCause;
 use windlass_runner::approval::{GatesAhead, MemberGates, refuse_rejection_ahead};
 use windlass_runner::needs_identity;
-use windlass_runner::stops::is_pause_of;
+use windlass_runner::stops::{came_with, is_pause_of};
 use windlass_runner::{Failure, FailureClass, override_action};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride, split_member_gate};
 
@@ -233,10 +233,9 @@ pub(crate) async fn send(
         tracker.refuse_damaged(&current)?;
         let pauses = matches!(steering, Steering::Pause);
         // Any other hold, such as a plan that awaits its approval, was not passed on to the clusters.
-        let is_held =
-            PauseCause::of_run(current.state()).is_some_and(|it| it != PauseCause::Person);
+        let is_passed_on = PauseCause::of_run(current.state()) == Some(PauseCause::Person);
         let with_children = current.watched.fleet.is_some()
-            && (pauses || matches!(steering, Steering::Unpause) && !is_held);
+            && (pauses || matches!(steering, Steering::Unpause) && is_passed_on);
         let action = steering
             .clone()
             .action(tracker, &current, seen, user, reason)
@@ -267,12 +266,8 @@ pub(crate) async fn send(
         if with_children {
             let mut children = children(tracker, &*tracker.run(run)?, !pauses)?;
             // A pause that someone has put on one cluster alone stays.
-            let is_ours = |pause: &Pause| match &current.state().paused {
-                Some(fleets) => {
-                    is_pause_of(pause, &fleets.by) && pause.reason.contains(&fleets.reason)
-                }
-                None => is_pause_of(pause, user),
-            };
+            let fleets = current.state().paused.as_ref();
+            let is_ours = |pause: &Pause| fleets.is_some_and(|fleets| came_with(pause, fleets));
             children.retain(|child| child.state().paused.as_ref().is_none_or(is_ours));
             for child in children {
                 match submit(tracker, &child, reason, action.clone()).await? {
@@ -281,6 +276,10 @@ pub(crate) async fn send(
                 }
             }
             tracker.refresh().await;
+            if pauses && fleets.is_some_and(|earlier| !is_pause_of(earlier, user)) {
+                // Its refusal names the pause that the fleet itself has already.
+                submit(tracker, &current, reason, action.clone()).await??;
+            }
         }
         // The fleet would cancel them too, but not while it is paused.
         for (_, child) in withdrawn {

@@ -39,6 +39,13 @@ fn a_protected_workload_that_fails_stops_the_run_and_is_in_its_status() {
     assert_eq!(rehearsal.code, 1, "{}", rehearsal.transcript());
     assert!(rehearsal.out.contains("beyond the plan: despite-1"));
 
+    let screen = cli.windlass(&["status", "latest"]).out;
+    assert!(
+        screen.contains("To find out why:\n  oc get pods -n shop"),
+        "{screen}"
+    );
+    assert!(!rehearsal.transcript().contains("to repeat this"));
+
     let status = cli.windlass(&["status", "latest", "-o", "json"]).out;
     let status: Value = serde_json::from_str(&status).unwrap();
     let verdict = [&status["state"], &status["needs_person"]];

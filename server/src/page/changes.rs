@@ -24,7 +24,7 @@ pub(super) fn alarms(details: &RunDetails<'_>) -> Html {
             div.obstacle.alarm role="alert" {
                 p { b { (text::shown(&alarm.text)) } }
                 @if let Some(next) = &alarm.next {
-                    p { "To finish it:" }
+                    p { (alarm.lead()) }
                     code.command { (text::verbatim(next)) }
                 }
             }

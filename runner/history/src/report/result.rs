@@ -1,6 +1,7 @@
 //! Turns a workflow's machine-readable result into a sentence.
 
 use serde_json::Value;
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_cluster::shell;
 use windlass_engine::{Json, OpenRun, RunEnd};
 use windlass_workflows::fleet::{FLEET, FleetReport};
@@ -75,7 +76,7 @@ pub fn follow_up(run: &OpenRun) -> Vec<String> {
         return reported(run, &["worse", "skipped", "retried"]);
     }
     let mut lines = reported(run, &["follow_up", "hooks", "notices"]);
-    if let Some(options) = repeat::options(run) {
+    if let Some(options) = repeat::options(run).filter(|_| LeftOutage::of(run).is_none()) {
         let options = shell::join(options);
         lines.push(format!(
             "to repeat this on another cluster: {} {options}",

@@ -71,7 +71,7 @@ impl RunDetails<'_> {
         for alarm in self.alarms() {
             let mut lines = wrap(&alarm.text, width, 2);
             if let Some(next) = &alarm.next {
-                lines.extend(["To finish it:".to_owned(), format!("  {next}")]);
+                lines.extend([alarm.lead().to_owned(), format!("  {next}")]);
             }
             for line in lines {
                 text = text.styled(&line, &red).plain("\n");

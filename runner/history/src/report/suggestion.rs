@@ -19,7 +19,6 @@ pub enum Suggestion<'a> {
     Leftovers,
     LiftFreeze(&'a str),
     Pause,
-    /// Also works for a fleet that is paused.
     Cancel,
     CancelAndResume,
     Abandon,

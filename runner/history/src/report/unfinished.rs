@@ -61,13 +61,19 @@ impl Alarm {
         }
     }
 
+    /// The words before its command.
+    pub fn lead(&self) -> &'static str {
+        if self.what == Harm::Workloads.as_str() {
+            "To find out why:"
+        } else {
+            "To finish it:"
+        }
+    }
+
     /// The text, and the command at its end for copying.
     pub fn line(&self) -> String {
         match &self.next {
-            Some(next) if self.what == Harm::Workloads.as_str() => {
-                format!("{} To find out why: {next}", self.text)
-            }
-            Some(next) => format!("{} To finish it: {next}", self.text),
+            Some(next) => format!("{} {} {next}", self.text, self.lead()),
             None => self.text.clone(),
         }
     }

@@ -147,6 +147,18 @@ fn commands_and_the_api_show_and_steer_a_fleet() {
     assert_eq!(post("unpause", json!({})).status, 200);
     await_states(&served, fleet, "waiting pending pending");
 
+    // A cluster's own pause outlasts the fleet's, and a repeated unpause.
+    served.succeed(&["pause", canary, "--reason", "incident 2"]);
+    served.succeed(&["pause", &id, "--reason", "incident"]);
+    served.succeed(&["unpause", &id]);
+    assert_eq!(post("pause", json!({"reason": "incident"})).status, 200);
+    assert_eq!(post("unpause", json!({})).status, 200);
+    assert_eq!(post("unpause", json!({})).status, 409);
+    assert!(refusal(&served, &["unpause", &id]).contains("not paused"));
+    await_states(&served, fleet, "paused pending pending");
+    served.succeed(&["unpause", canary]);
+    await_states(&served, fleet, "waiting pending pending");
+
     let refused = refusal(&served, &["retry", &id, "sim-2", "--reason", "why not"]);
     assert!(refused.contains("sim-2 has not failed"), "{refused}");
     let refused = refusal(&served, &["skip", &id, "sim-9", "--reason", "typo"]);

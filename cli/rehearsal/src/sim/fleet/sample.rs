@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use serde::Serialize;
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_apply::procedure::Procedure;
 use windlass_cluster::Settings;
 use windlass_engine::view::RunStatus;
@@ -185,7 +186,10 @@ impl SampleSetup {
             began,
             work,
             profile,
-            failure: (!is_good).then(|| format!("{status} in the simulator; see `{again}`")),
+            failure: match LeftOutage::of(&view.state) {
+                Some(outage) => Some(format!("left an outage in the simulator: {outage}")),
+                None => (!is_good).then(|| format!("{status} in the simulator; see `{again}`")),
+            },
             judged: JudgedRun {
                 state: status,
                 violations,

@@ -218,6 +218,11 @@ fn obeyed_in(reason: &str) -> Option<(&str, &str)> {
     reason.strip_suffix(')')?.rsplit_once(STOP)
 }
 
+/// The reason of a pause as the person gave it, wherever that was.
+pub fn given_reason(reason: &str) -> &str {
+    obeyed_in(reason).map_or(reason, |(given, _)| given)
+}
+
 fn marks_replacement(reason: &str) -> bool {
     reason == FILE_CHANGED || is_hand_over(reason)
 }

@@ -20,8 +20,8 @@ pub use author::{
     author, fleet_of, is_same_person, is_unverified, requester, starter_name, unverified,
 };
 pub use decision::{
-    Decision, DecisionKind, Origin, gate_title, is_about_findings, obeying, persons_reason,
-    rejection_ends_run,
+    Decision, DecisionKind, Origin, gate_title, given_reason, is_about_findings, obeying,
+    persons_reason, rejection_ends_run,
 };
 pub use end::{
     EndCause, abandoned_error, abandoned_event, after_cancelled, ended_elsewhere_event,

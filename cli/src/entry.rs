@@ -8,6 +8,8 @@ use std::sync::Arc;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, FromArgMatches as _};
 use windlass_cluster::own_secrets;
+use windlass_cluster::{CallError, repeating_lost_reads};
+use windlass_engine::secrets::scrub;
 use windlass_runner::approval::PresentedToken;
 use windlass_runner::{
     Failure, FailureClass, JournalLocation, ReplicaOptions, Runner, find_worker, is_replica_chosen,
@@ -51,7 +53,9 @@ pub fn main() -> ExitCode {
         notify,
         Arc::new(LiveViewer),
     );
-    let code = match block_on(cli.command.run(&app)) {
+    let ui = app.ui.clone();
+    let report = move |error: &CallError| ui.info(&scrub(&format!("retrying after: {error}")));
+    let code = match block_on(repeating_lost_reads(report, cli.command.run(&app))) {
         Ok(exit) => exit.code(),
         Err(failure) => {
             app.ui.fail(&failure);
@@ -111,7 +115,7 @@ fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
         .ok()
         .flatten()
         .cloned();
-    let replica = planned_replica(config::innermost(&matches), &config, journal.as_ref());
+    let replica = planned_replica(config::innermost(&matches));
     let runner = runner_at(&cli.global.ui(), journal).planning_for(replica);
     refuse_mirror_of_etcd(&runner, config::innermost(&matches)).map_err(fail)?;
     Ok((
@@ -152,21 +156,10 @@ fn config_for(command: &CliCommand, ui: &Ui) -> Result<Config, Failure> {
     Ok(config)
 }
 
-/// `plan` has no option for the replica, so it assumes the one that `start` would get.
-fn planned_replica(
-    options: &ArgMatches,
-    config: &Config,
-    journal: Option<&JournalLocation>,
-) -> ReplicaOptions {
+fn planned_replica(options: &ArgMatches) -> ReplicaOptions {
     let named = options.try_get_one::<String>("mirror").ok().flatten();
-    let is_chosen = matches!(journal, Some(JournalLocation::Folder(dir)) if is_replica_chosen(dir));
-    let target = if is_chosen {
-        named
-    } else {
-        named.or(config.replica())
-    };
     ReplicaOptions {
-        target: target.cloned(),
+        target: named.cloned(),
         defaults_to_cluster: true,
         ..ReplicaOptions::default()
     }

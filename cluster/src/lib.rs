@@ -49,6 +49,7 @@ pub mod http_get;
 mod ids;
 pub mod lease;
 mod limiter;
+mod lost_reads;
 mod name;
 mod node_index;
 pub mod openstack;
@@ -91,6 +92,7 @@ pub use external::ExternalTransport;
 pub use ids::{
     Channel, ClusterId, HealthCheckName, HostedName, NodeName, PoolName, RenderedConfig, ServerId,
 };
+pub use lost_reads::repeating_lost_reads;
 pub use name::cluster_name;
 pub use node_index::{NodeGroup, NodeIndex, PoolNodes};
 pub use plain_http::PlainHttp;

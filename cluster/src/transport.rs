@@ -20,6 +20,7 @@ use crate::error::{ApiCall, CallError, CallFailure, is_denial};
 use crate::lease::fence::{Fence, WritePermit};
 use crate::lease::{self, Claim, Holder};
 use crate::limiter::Limiter;
+use crate::lost_reads::repeat_if_lost;
 use crate::progress::{CallEvent, CallListener};
 use crate::read_your_writes::ReadYourWrites;
 use crate::sent::Sending;
@@ -29,6 +30,10 @@ use crate::wire::{CALL_LIMIT, refusal, round_trip};
 
 /// How the address of a simulator in this process begins.
 const IN_MEMORY: &str = "memory://";
+
+/// The longest delay before an unfenced read is repeated, which allows one repeat. Such a read tests
+/// a connection or the lease, and its caller needs the verdict soon.
+const BRIEF_PATIENCE: Duration = Duration::from_secs(3);
 
 /// The transport to one API server.
 pub(crate) struct ApiTransport {
@@ -229,7 +234,8 @@ impl ApiTransport {
             let body = serde_json::from_slice(request.body()).ok();
             (request.method().to_string(), target, body)
         });
-        let outcome = self.answer(client, &call, request).await;
+        let patience = self.silence_limit.unwrap_or(Duration::MAX);
+        let outcome = self.answer(client, &call, request, patience).await;
         sending.answered(&outcome);
         if let Some(passage) = passage {
             passage.end(&outcome);
@@ -247,7 +253,7 @@ impl ApiTransport {
     ) -> Result<Vec<u8>, CallError> {
         let client = client.unwrap_or_else(|| self.client());
         self.throttle(&call).await;
-        let outcome = self.answer(client, &call, request).await;
+        let outcome = self.answer(client, &call, request, BRIEF_PATIENCE).await;
         self.conclude(call, outcome)
     }
 
@@ -258,7 +264,9 @@ impl ApiTransport {
         call: ApiCall,
         request: Request<Vec<u8>>,
     ) -> Result<Vec<u8>, CallError> {
-        let outcome = self.answer(self.client(), &call, request).await;
+        let outcome = self
+            .answer(self.client(), &call, request, Duration::ZERO)
+            .await;
         self.conclude(call, outcome)
     }
 
@@ -408,11 +416,20 @@ impl ApiTransport {
         client: Client,
         call: &'a ApiCall,
         request: Request<Vec<u8>>,
+        patience: Duration,
     ) -> BoxFuture<'a, Result<Vec<u8>, CallFailure>> {
         self.listener.notify(call, CallEvent::Sent);
         Box::pin(async move {
-            let outcome = self.send_once(client.clone(), request).await;
-            self.judged(&client, call, outcome).await
+            let client = &client;
+            let send = |request| async move {
+                let outcome = self.send_once(client.clone(), request).await;
+                self.judged(client, call, outcome).await
+            };
+            if request.method() != Method::GET {
+                return send(request).await;
+            }
+            let read = || send(request.clone());
+            repeat_if_lost(call, self.clock.as_ref(), patience, read).await
         })
     }
 

@@ -66,6 +66,11 @@ impl RetryPolicy {
         Some(base + base.mul_f64(JITTER * unit_interval(attempt)))
     }
 
+    /// The delays between all attempts, without jitter, for a caller outside a workflow.
+    pub fn delays(self) -> impl Iterator<Item = Duration> {
+        (1..self.attempts).map(move |failures| self.schedule(failures))
+    }
+
     fn schedule(&self, failures: u32) -> Duration {
         let mut calculator = ExponentialBackoff::<StoppedClock> {
             current_interval: self.initial,

@@ -17,6 +17,7 @@ use super::{
 use crate::api::Patch;
 use crate::client::Cluster;
 use crate::error::{ApiCall, CallError, classify};
+use crate::lost_reads::without_repeats;
 use crate::views::{Lease, Namespace};
 use crate::wire::CALL_LIMIT;
 
@@ -208,7 +209,8 @@ impl<'a> Acquirer<'a> {
     /// Polls the lease until it can be acquired.
     async fn find(&mut self) -> Result<AvailableLease, LeaseError> {
         loop {
-            match read(self.cluster).await {
+            // A holder can't renew while the server is away, so the watch must know of each gap.
+            match without_repeats(read(self.cluster)).await {
                 Ok(current) => {
                     self.failures = 0;
                     let term = current

@@ -84,6 +84,37 @@ async fn calls_are_not_retried_implicitly() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn only_a_commands_read_is_repeated_when_its_connection_is_lost() {
+    for (method, fault, is_command, is_repeated) in [
+        (Method::GET, Fault::ResetBefore, true, true),
+        (Method::GET, Fault::ResetBefore, false, false),
+        (Method::GET, Fault::Code(500), true, false),
+        (Method::PATCH, Fault::ResetBefore, true, false),
+    ] {
+        let server = FakeApiServer::healthy();
+        let cluster = server.cluster().await;
+        server.fail_next(&method, fault);
+        let call = async {
+            if method == Method::GET {
+                return cluster
+                    .get::<MachineConfigPool>(None, "worker")
+                    .await
+                    .is_ok();
+            }
+            let patch = Patch::Merge(json!({"spec": {"paused": true}}));
+            let write = cluster.patch::<MachineConfigPool>(None, "worker", &patch);
+            write.await.is_ok()
+        };
+        let is_answered = if is_command {
+            crate::repeating_lost_reads(|_| {}, call).await
+        } else {
+            call.await
+        };
+        assert_eq!(is_answered, is_repeated, "{method} {fault:?} {is_command}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn lists_come_in_pages() {
     let server = FakeApiServer::healthy();
     server.page(2);

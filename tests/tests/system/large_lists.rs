@@ -45,3 +45,16 @@ fn a_plan_reads_compressed_lists_without_copied_csvs_and_names_a_retry() -> Resu
     }
     Ok(())
 }
+
+/// A snapshot reads outside of any step, as an adoption does.
+#[test]
+fn a_command_repeats_a_read_that_has_lost_its_connection() -> Result<()> {
+    let cluster = HeavyCluster::start(Served::new(), 6, 2)?;
+    cluster.link().breaks_once = true;
+    let snapshot = cluster.served.run(&["snapshot"]);
+    let stderr = String::from_utf8_lossy(&snapshot.stderr);
+    assert!(snapshot.status.success(), "{stderr}");
+    let retry = "retrying after: list pods: the connection was lost";
+    assert_eq!(stderr.matches(retry).count(), 1, "{stderr}");
+    Ok(())
+}

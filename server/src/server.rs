@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use futures::future::try_join_all;
 use secrecy::ExposeSecret as _;
@@ -12,6 +12,7 @@ use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::LocalSet;
 use windlass_engine::WorkerHandle;
 use windlass_engine::journal::LockOwner;
+use windlass_history::report::unfinished::work_before_exit;
 use windlass_runner::{Failure, FailureClass, JournalMember, Runner};
 
 use crate::drivers::RunDrivers;
@@ -21,12 +22,16 @@ use crate::metrics::WorkerMetrics;
 use crate::notify::{self, NotifyTargets};
 use crate::tracker::{LogSink, Tracker};
 
+/// Set once the server has read the journal.
+type SharedTracker = Arc<OnceLock<Weak<Tracker>>>;
+
 /// A server whose options are valid and whose sockets are bound.
 pub struct BoundServer {
     main: BoundListener,
     proxy: Option<BoundListener>,
     credentials: Credentials,
     reloads: Arc<Notify>,
+    tracker: SharedTracker,
     url: PublicUrl,
     address: SocketAddr,
     files: Option<Arc<ServedFiles>>,
@@ -50,6 +55,7 @@ pub struct RunningServer {
     done: oneshot::Receiver<Result<(), Failure>>,
     outcome: Option<Result<(), Failure>>,
     reloads: Arc<Notify>,
+    tracker: SharedTracker,
 }
 
 impl BoundServer {
@@ -67,6 +73,7 @@ impl BoundServer {
                 .transpose()?,
             credentials,
             reloads: Arc::default(),
+            tracker: Arc::default(),
             address,
             url: url.unwrap_or_else(|| PublicUrl::of_listener(address, options.tls.is_some())),
             files: None,
@@ -117,6 +124,7 @@ impl BoundServer {
     pub fn start(self, worker: ServedWorker) -> Result<RunningServer, Failure> {
         self.credentials.save(&worker.runner)?;
         let reloads = self.reloads.clone();
+        let tracker = self.tracker.clone();
         let (report, done) = oneshot::channel();
         let thread = std::thread::Builder::new().name("server".to_owned());
         thread
@@ -129,6 +137,7 @@ impl BoundServer {
             done,
             outcome: None,
             reloads,
+            tracker,
         })
     }
 
@@ -157,6 +166,7 @@ impl BoundServer {
         )
         .await?;
         let tracker = Arc::new(tracker);
+        self.tracker.get_or_init(|| Arc::downgrade(&tracker));
         let (running, stopping) = watch::channel(());
         let url = self.url.as_str().to_owned();
         let metrics = worker.metrics;
@@ -197,6 +207,20 @@ impl BoundServer {
 }
 
 impl RunningServer {
+    /// What its worker must finish before it stops, in a line for each run.
+    pub fn work_before_exit(&self) -> Vec<String> {
+        let Some(tracker) = self.tracker.get().and_then(Weak::upgrade) else {
+            return Vec::new();
+        };
+        let runs = tracker.open().into_iter();
+        runs.filter(|run| tracker.drivers.is_own(run.state()))
+            .filter_map(|run| {
+                let work = work_before_exit(&run.watched, run.now())?;
+                Some(format!("{}: {work}", run.cluster))
+            })
+            .collect()
+    }
+
     /// Has it read its tokens, roles and certificate again. The log says what came of it.
     pub fn reload(&self) {
         self.reloads.notify_one();

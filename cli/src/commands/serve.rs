@@ -20,7 +20,7 @@ use crate::app::App;
 use crate::args::config::Config;
 use crate::args::replica::ReplicaArgs;
 use crate::exit::{Exit, Outcome};
-use crate::live::signals::{ServerOrder, ServerSignals};
+use crate::live::signals::{FINISHES_FIRST, ServerOrder, ServerSignals};
 
 /// Drive the open runs of all clusters, and each new one, until stopped. Serves a web page, an HTTP
 /// API and metrics, and sends notifications.
@@ -160,6 +160,13 @@ async fn serve(
             () = server.stopped() => break false,
         }
     };
+    if is_requested {
+        tokio::select! {
+            () = finish_work(app, &server) => {}
+            () = worker.stopped() => {}
+            () = signals.interrupted() => {}
+        }
+    }
     drop(watching);
     app.ui.info("stopping");
     worker.handle().stop();
@@ -180,6 +187,16 @@ async fn serve(
             .hint("stopped; `windlass serve` or `windlass resume` continues the open runs");
         Exit::Done
     }))
+}
+
+/// Waits until no run is in the middle of work that must be finished, such as an outage.
+async fn finish_work(app: &App, server: &RunningServer) {
+    for work in server.work_before_exit() {
+        app.ui.info(&format!("{work} {FINISHES_FIRST}"));
+    }
+    while !server.work_before_exit().is_empty() {
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
 }
 
 async fn start_server(

@@ -6,6 +6,10 @@ use rustix::process::Signal as Number;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use windlass_runner::{Failure, FailureClass};
 
+/// Follows the words for work that must be finished, when a runner gets its first signal to stop.
+pub(crate) const FINISHES_FIRST: &str = "The runner finishes that work first, and then stops. To \
+    leave it unfinished, press Ctrl-C or send the signal again.";
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum ProcessSignal {
     /// Ctrl-C: a person is there.

@@ -1,11 +1,12 @@
 //! Watches runs: turns updates into frames or lines, and sends the user's answers back.
 
 mod calls;
+mod exit;
 mod gates;
 mod log;
 mod sitting;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -88,6 +89,8 @@ pub(crate) struct LiveView<'a> {
     paced_at: Option<Instant>,
     notifier: Option<Notifier>,
     stopped_by: Option<ProcessSignal>,
+    /// The runs that the worker has reported on.
+    reported: BTreeSet<RunId>,
     /// Knows the options for the commands of each run.
     runner: Option<&'a Runner>,
 }
@@ -122,6 +125,7 @@ impl<'a> LiveView<'a> {
             paced_at: None,
             notifier: None,
             stopped_by: None,
+            reported: BTreeSet::new(),
             runner: None,
         }
     }
@@ -210,6 +214,14 @@ impl<'a> LiveView<'a> {
         }
         self.begin_sitting();
         loop {
+            let is_stop_due = self.stopped_by.is_some() && ending == WatchEnd::Settled;
+            if is_stop_due && self.work_before_exit().is_empty() {
+                self.interrupted(ending, remote);
+                ending = WatchEnd::Interrupted;
+                if stop(sink) {
+                    break;
+                }
+            }
             self.notify();
             // The gate stays open while the worker stops.
             if ending == WatchEnd::Settled {
@@ -248,13 +260,16 @@ impl<'a> LiveView<'a> {
                 }
                 signal = signals.next() => match signal {
                     ProcessSignal::Continue => self.continued(),
-                    ProcessSignal::Hangup if ending == WatchEnd::Interrupted => {}
+                    ProcessSignal::Hangup if ending == WatchEnd::Interrupted || is_stop_due => {}
                     // A logout sends both, in either order.
                     ProcessSignal::Terminate if self.stopped_by == Some(ProcessSignal::Hangup) => {
                         self.stopped_by = Some(signal);
                     }
                     ProcessSignal::Interrupt | ProcessSignal::Terminate | ProcessSignal::Hangup => {
-                        self.stopped_by = Some(signal);
+                        let is_first = self.stopped_by.replace(signal).is_none();
+                        if is_first && !remote && ending == WatchEnd::Settled && self.defers_exit() {
+                            continue;
+                        }
                         self.interrupted(ending, remote);
                         ending = WatchEnd::Interrupted;
                         if stop(sink) { break }
@@ -314,6 +329,9 @@ impl<'a> LiveView<'a> {
     fn on_event(&mut self, event: WorkerEvent) {
         if let WorkerEvent::Update(update) = &event {
             self.follow_beside(update);
+            if let Update::Recorded(record) = update {
+                self.reported.insert(record.run);
+            }
         }
         match event {
             WorkerEvent::Update(Update::Recorded(record)) => self.record(&record),

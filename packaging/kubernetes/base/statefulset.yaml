@@ -14,7 +14,8 @@ spec:
       serviceAccountName: windlass
       # The Service would set variables named WINDLASS_….
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      # A runner first ends an outage that it has begun, or starts a VM again.
+      terminationGracePeriodSeconds: 1800
       # OpenShift chooses the user and the group. Elsewhere, add the component fs-group.
       securityContext:
         runAsNonRoot: true

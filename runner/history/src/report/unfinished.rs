@@ -16,7 +16,9 @@ use crate::report::adviser::Adviser;
 use crate::report::change;
 use crate::report::progress::migration::are_most_back;
 use crate::report::suggestion::Suggestion;
+use crate::report::unreplayable;
 use crate::run::model::RunModel;
+use crate::run::recorded::PauseCause;
 use crate::run::state::RunState;
 use crate::run::unfinished::central::CentralChange;
 use crate::run::unfinished::{Course, Unfinished};
@@ -79,6 +81,24 @@ impl Alarm {
     }
 }
 
+/// What a runner finishes before it obeys a signal to stop. `None` if the run has no such work, or if
+/// it could not get on with it: waiting would then only delay the stop.
+pub fn work_before_exit(run: &RunModel, now: Timestamp) -> Option<String> {
+    let mut unfinished = Unfinished::of(run).into_iter();
+    let work = unfinished.find(|it| it.course != Course::EndsByItself)?;
+    let state = run.state_at(now);
+    let goes_on = if state == RunState::Paused(PauseCause::Person) {
+        run.view.current().next().is_some() && run.view.open_gates().next().is_none()
+    } else {
+        let waits = matches!(
+            state,
+            RunState::Blocked(_) | RunState::Frozen | RunState::WaitingForWindow
+        );
+        !waits && !state.stands_still()
+    };
+    goes_on.then(|| describe(run, work))
+}
+
 pub(super) fn describe(run: &RunModel, one: Unfinished<'_>) -> String {
     let hosted = hosted_cluster(&run.view.state.input).unwrap_or_default();
     match one.harm {
@@ -128,6 +148,13 @@ fn next(run: &RunModel, one: Unfinished<'_>, state: RunState) -> Option<String> 
         RunState::Ended(_) => adviser.next(Suggestion::FollowUp(&after_the_end(run, one))),
         // A runner starts a VM also for a run that is paused.
         _ if one.course == Course::EndedByRunner && !run.is_driven => suggest(Suggestion::MakeSafe),
+        _ if unreplayable::is_parked(open) && !adviser.is_away() => format!(
+            "`{}` with build {}; or else `{}`, and then: {}",
+            suggest(Suggestion::Resume),
+            unreplayable::last_build(run),
+            suggest(Suggestion::Abandon),
+            after_the_end(run, one)
+        ),
         _ if run.overtaking().is_some() => adviser.next(Suggestion::Resume),
         // To resume it only carries out the cancellation.
         _ if is_halted && open.cancelling && one.course == Course::Lasts => {

@@ -1,9 +1,13 @@
-//! The real command against a vCenter on loopback, over real TLS.
+//! The real command against a simulated vCenter, also on loopback over real TLS.
 
 use std::path::Path;
+use std::process::Stdio;
 
-use windlass_sim::vsphere::{PASSWORD, SECRET, TEMPLATE, USER};
-use windlass_tests::command::{command_on, output_of, printed};
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::time::timeout;
+use windlass_sim::vsphere::{PASSWORD, Power, SECRET, SERVER, TEMPLATE, USER};
+use windlass_tests::command::{TIMEOUT, command_on, expect_exit, output_of, printed};
 use windlass_tests::{Fixture, serve};
 
 fn contents(path: &Path) -> String {
@@ -83,5 +87,61 @@ async fn the_login_goes_over_verified_tls_and_appears_nowhere() {
     for secret in [SECRET, USER, "vmware_soap_session"] {
         assert!(!shown.contains(secret), "{secret} was shown");
         assert!(!kept.contains(secret), "{secret} is in the journal");
+    }
+}
+
+/// The guest stops only once the runner has had its signal.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_signal_lets_a_runner_or_a_server_start_the_vm_again() {
+    for (is_server, signal) in [(false, Signal::INT), (true, Signal::TERM)] {
+        let scratch = tempfile::tempdir().unwrap();
+        let sim = Fixture::of(super::shape())
+            .beginning_now()
+            .speed(200.0)
+            .sim();
+        let _api = serve(&sim, &scratch.path().join("sim")).await;
+        let vcenter = sim.vsphere().unwrap();
+        for vm in vcenter.vms() {
+            vcenter.change_vm(&vm.node, |vm| {
+                vm.version = if vm.node == "worker-0" { 15 } else { 19 };
+                vm.ignores_shutdown = true;
+            });
+        }
+        let windlass = || command_on(scratch.path(), "journal", "sim/kubeconfig");
+        let file = format!(
+            "workflow: vsphere-hardware\noptions:\n  to: 19\n  vcenter: {SERVER}\napprove: [upgrade-*]\n"
+        );
+        std::fs::write(scratch.path().join("hardware.yaml"), file).unwrap();
+        let apply = ["apply", "-f", "hardware.yaml", "--yes"];
+        let mut runner = windlass();
+        if is_server {
+            runner.args(["serve", "--listen", "127.0.0.1:0"]);
+        } else {
+            runner.args(apply);
+        }
+        runner.stdout(Stdio::null()).stderr(Stdio::piped());
+        let mut runner = runner.kill_on_drop(true).spawn().unwrap();
+        let mut log = BufReader::new(runner.stderr.take().unwrap()).lines();
+        let mut await_line = async |part: &str| {
+            let mut said = String::new();
+            while !said.contains(part) {
+                let line = timeout(TIMEOUT, log.next_line()).await;
+                let line = line.ok().and_then(Result::unwrap);
+                said += &line.unwrap_or_else(|| panic!("no {part:?} in: {said}"));
+            }
+        };
+        if is_server {
+            await_line("listening on").await;
+            expect_exit(windlass().args(apply).arg("--detach"), 0).await;
+        }
+        await_line("power-off-worker-0").await;
+
+        let pid = Pid::from_raw(runner.id().unwrap().cast_signed()).unwrap();
+        kill_process(pid, signal).unwrap();
+        await_line("may be off. The runner finishes that work first").await;
+        vcenter.power_off("worker-0");
+        let exit = timeout(TIMEOUT, runner.wait()).await.unwrap().unwrap();
+        let vm = vcenter.vm("worker-0").unwrap();
+        assert_eq!((vm.version, vm.power), (19, Power::On), "{exit}");
     }
 }

@@ -26,9 +26,9 @@ impl WorkflowContext {
         self.shared.lock().pauses.is_paused_after(seen)
     }
 
-    /// Lets `work` go on under a [heeded](Self::heed_pauses) pause, as far as it only reads and
-    /// [reverts](super::ActivityCall::reverts). Its other steps and its timers wait as usual, and so
-    /// does all of it in a parked run. Nothing is recorded.
+    /// Lets `work` go on under a [heeded](Self::heed_pauses) pause, as far as it only reads,
+    /// [reverts](super::ActivityCall::reverts) and [finishes](super::ActivityCall::finishes). Its other
+    /// steps and its timers wait as usual, and so does all of it in a parked run. Nothing is recorded.
     pub async fn despite_pause<F: Future>(&self, work: F) -> F::Output {
         let mut work = pin!(work);
         std::future::poll_fn(|cx| {

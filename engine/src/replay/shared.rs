@@ -196,8 +196,9 @@ impl ReplayState {
             return Err(CommandOutcome::NotBegun);
         }
         if let CommandKind::Activity(asked) = &mut kind {
-            let is_harmless = asked.class == Effect::Observe || asked.options.is_revert;
-            asked.options.despite_pause = self.pauses.is_on_way_to_rest && is_harmless;
+            let leads_to_rest =
+                asked.class == Effect::Observe || asked.options.is_revert || asked.options.finishes;
+            asked.options.despite_pause = self.pauses.is_on_way_to_rest && leads_to_rest;
         }
         let (wait, answer) = match &kind {
             CommandKind::Activity(asked) => (SlotWait::Activity(asked.options), None),

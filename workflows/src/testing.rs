@@ -36,8 +36,9 @@ use crate::run::{Extras, Run};
 use crate::stops::STOPS_SIGNAL;
 
 /// The activities that the line shows. The others only read.
-const WORDS: [(&str, &str); 10] = [
+const WORDS: [(&str, &str); 11] = [
     ("check-health", "health"),
+    ("probe-health", "probe"),
     ("find-end-obstacles", "check"),
     ("find-update-obstacles", "check"),
     ("pause-health-check", "pause"),
@@ -399,6 +400,7 @@ impl Scene {
         Ok(match activity {
             "find-window" => json!(read::<FindWindow>(input).place(now)?),
             "check-health" => json!({"evidence": "", "samples": 1}),
+            "probe-health" => json!({"evidence": []}),
             "find-end-obstacles" | "find-update-obstacles" => self.recheck(),
             "list-health-checks" => json!([{"name": "workers", "paused": self.state().paused_by}]),
             "list-node-health-checks" | "find-pools" => json!([]),

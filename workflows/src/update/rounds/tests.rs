@@ -29,13 +29,22 @@ use crate::update::worker_pools::WorkerPools;
 
 /// Rolls a pool of two nodes, one at a time. A round needs 45 minutes, and so must open by 21:15.
 async fn roll_a_pool(run: Run) -> WorkflowResult<()> {
+    roll_with(run, UpdateSettings::default()).await
+}
+
+async fn roll_with_a_probe(run: Run) -> WorkflowResult<()> {
+    let settings = serde_json::json!({"probes": {"prometheus": {"url": "https://a"}}});
+    roll_with(run, serde_json::from_value(settings).unwrap()).await
+}
+
+async fn roll_with(run: Run, settings: UpdateSettings) -> WorkflowResult<()> {
     let mut estimates = Estimates::default();
     estimates.node.p90_seconds = 43 * 60;
     let settings = &UpdateSettings {
         windows: Some(evenings()),
         estimates: Some(estimates),
         rounds: true,
-        ..UpdateSettings::default()
+        ..settings
     };
     let preflight = &PreflightOutcome {
         shown: String::new(),
@@ -116,6 +125,19 @@ const QUESTIONS: &[Row] = &[
     ("a pool that was too large for a moment asks nobody", &[("round", Fails(TOO_MANY))],
      "health check pause round resume health check pause round [20:40] round [21:20] resume unpause-pool done"),
 ];
+
+#[rustfmt::skip]
+const PROBES: &[Row] = &[
+    ("a probe runs before each round", &[],
+     "health check probe pause round [20:40] probe round [21:20] resume unpause-pool done"),
+    ("a probe that fails ends the rounds until it passes", &[("probe 2", Fails("unhealthy"))],
+     "health check probe pause round [20:40] probe resume health check probe pause round [21:20] resume unpause-pool done"),
+];
+
+#[test]
+fn no_round_opens_beside_a_failing_probe() {
+    check(roll_with_a_probe, PROBES);
+}
 
 #[test]
 fn a_round_opens_only_if_it_fits_the_window() {

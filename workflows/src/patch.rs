@@ -291,6 +291,10 @@ patches! {
         RoundsKeepPaused = "rounds-keep-paused",
         /// After five nodes of a pool, its rounds reserve what those took, also if that is less.
         RoundsGoByOwnNodes = "rounds-go-by-own-nodes",
+        /// A pause, a cancel or a freeze pauses a node pool that is replacing its machines.
+        StopsReachNodePools = "stops-reach-node-pools",
+        /// A hosted restore or backup ends by setting the pauses of people again.
+        HostedPausesAreKept = "hosted-pauses-are-kept",
     }
 }
 

@@ -208,6 +208,7 @@ impl PoolReplacement<'_> {
             goal: NodePoolGoal::Ready,
             with_api: true,
             expected: self.found.new.machine_time(),
+            at_stop: None,
         };
         run.step(wait).or_ask(format!("rollout-{name}")).await
     }

@@ -18,6 +18,8 @@ use crate::patch::Patch;
 pub(crate) enum Rank {
     /// A request that the cluster has not accepted.
     Request,
+    /// Halts a node pool. After the requests, since one may turn out to be accepted.
+    Rollout,
     /// A virtual machine that may be off.
     Power,
     /// What a paused node pool was given, and has not started to roll out.

@@ -18,7 +18,7 @@ use crate::checks;
 use crate::pools::hold::rolls_unless_paused;
 use crate::pools::in_place::REROLL;
 use crate::pools::observation::{
-    NodePoolObservation, PAUSED_AT, is_held, is_held_for_config, rolled_out,
+    NodePoolObservation, PAUSED_AT, is_halted, is_held, is_held_for_config, rolled_out,
 };
 use crate::pools::{HeldPool, NodePoolSummary};
 use crate::readiness::facts::{MachineFacts, optional};
@@ -336,8 +336,10 @@ impl ConfigScope {
         let pool = &seen.pool;
         let name = pool.name();
         let has_strays = seen.strays(&state.guest).is_some();
-        let turns = seen.is_rolling() && (config.from != config.to || self.is_affected(pool));
-        if has_strays || seen.is_rolling() && !is_held(pool) {
+        let is_changed = config.from != config.to || self.is_affected(pool);
+        let only_goes_on = is_halted(pool) && config.from == config.to && self.work.spec.is_empty();
+        let turns = seen.is_rolling() && is_changed && !only_goes_on;
+        if has_strays || seen.is_rolling() && (!is_held(pool) || is_halted(pool) && is_changed) {
             config.rolled_out = None;
         }
         if turns {
@@ -508,6 +510,7 @@ impl ConfigScope {
             rolled_out: Some(rolled_out(pool).to_owned()),
             keeps_release: true,
             has_backlog: is_held_for_config(pool)
+                && !is_halted(pool)
                 && (pool.annotation(PAUSED_AT)).is_some_and(|it| !it.ends_with(&self.fingerprint)),
         })
     }

@@ -18,8 +18,8 @@ use windlass_common::{poll, undone};
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use super::observation::{
-    GET_POOL, HELD_UNTIL, PATCH_POOL, PAUSED_AT, about_pool, is_held, is_held_for_config,
-    stays_paused,
+    GET_POOL, HELD_UNTIL, MID_ROLLOUT, PATCH_POOL, PAUSED_AT, about_pool, is_held,
+    is_held_for_config, is_paused_by_hand, stays_paused,
 };
 use super::summary::NodePoolSummary;
 use crate::config::spec::{fingerprint, read_spec};
@@ -29,8 +29,8 @@ use crate::state::is_paused;
 use crate::target::HostedRef;
 
 /// The operator reacts to a change within seconds.
-const USUAL_ANSWER: Duration = Duration::from_mins(2);
-const BETWEEN_READS: Duration = Duration::from_secs(5);
+pub(super) const USUAL_ANSWER: Duration = Duration::from_mins(2);
+pub(super) const BETWEEN_READS: Duration = Duration::from_secs(5);
 
 /// Whether the pool's nodes would roll with a new release of the control plane, or when a timed
 /// pause ends after it.
@@ -81,6 +81,21 @@ impl HeldPool {
         }
     }
 
+    /// The hold of a pool that a stop has halted in its rollout.
+    pub fn halted(name: &str, is_for_config: bool) -> Self {
+        let config = if is_for_config { "#" } else { "" };
+        Self {
+            name: name.to_owned(),
+            paused_at: format!("{MID_ROLLOUT}{config}"),
+            is_inherited: false,
+            prior: None,
+        }
+    }
+
+    pub fn is_halted(&self) -> bool {
+        self.paused_at.starts_with(MID_ROLLOUT)
+    }
+
     /// For a run that changes the nodes' configuration. An earlier run's fingerprint stays.
     pub(crate) fn with_fingerprint(mut self, fingerprint: &str) -> Self {
         if !self.is_for_config() {
@@ -106,16 +121,24 @@ impl HeldPool {
         json!({"metadata": {"annotations": {PAUSED_AT: null}}, "spec": {"pausedUntil": until}})
     }
 
+    pub fn pause_command(&self, cluster: &HostedRef) -> String {
+        self.command(cluster, &self.hold())
+    }
+
     pub fn unpause_command(&self, cluster: &HostedRef) -> String {
+        self.command(cluster, &Self::end(self.prior.as_deref()))
+    }
+
+    fn command(&self, cluster: &HostedRef, patch: &Value) -> String {
         format!(
             "{} patch nodepool {} --type=merge -p {}",
             cluster.oc_in(&cluster.name.namespace),
             self.name,
-            shell::quote(Self::end(self.prior.as_deref()).to_string())
+            shell::quote(patch.to_string())
         )
     }
 
-    async fn find(
+    pub(super) async fn find(
         &self,
         cluster: &HostedRef,
         management: &Cluster,
@@ -124,7 +147,7 @@ impl HeldPool {
         Ok(management.get(namespace, &self.name).await?)
     }
 
-    fn request_line(&self, cluster: &HostedRef, patch: Value) -> Vec<String> {
+    pub(super) fn request_line(&self, cluster: &HostedRef, patch: Value) -> Vec<String> {
         let namespace = Some(cluster.name.namespace.as_str());
         vec![patch_line::<NodePool>(
             namespace,
@@ -166,6 +189,10 @@ impl ClusterActivity for HoldNodePool {
         let Some(pool) = self.pool.find(&self.cluster, &management).await? else {
             return Ok("it no longer exists".to_owned());
         };
+        // A hold ends with the run, and would take that pause with it.
+        if is_paused_by_hand(&pool) {
+            return Ok("someone else has paused it".to_owned());
+        }
         if !is_held(&pool) || self.pool.is_for_config() && !is_held_for_config(&pool) {
             let patch = Patch::Merge(self.pool.hold());
             let namespace = Some(pool.namespace_name());
@@ -180,7 +207,8 @@ impl ClusterActivity for HoldNodePool {
     ) -> Result<Option<String>, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
         let pool = self.pool.find(&self.cluster, &management).await?;
-        Ok(pool.filter(|pool| !is_held(pool)).map(|pool| {
+        let unpaused = pool.filter(|pool| !is_held(pool) && !is_paused_by_hand(pool));
+        Ok(unpaused.map(|pool| {
             let by = undone::by(&pool.metadata, "/f:spec/f:pausedUntil");
             format!("node pool {} was unpaused by {by}", pool.name())
         }))
@@ -414,6 +442,7 @@ mod tests {
             (Some("now"), "UpdatingConfig", AfterUnpause::MayRoll),
             (Some("now"), "UpdatingVersion", AfterUnpause::MayRoll),
             (Some("old"), "Ready", AfterUnpause::Rolls),
+            (Some(MID_ROLLOUT), "Ready", AfterUnpause::Rolls),
             (None, "Ready", AfterUnpause::NotHeld),
         ];
         for (mark, holds, expected) in cases {

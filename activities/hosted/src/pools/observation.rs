@@ -39,6 +39,8 @@ pub const HELD_UNTIL: &str = "2199-01-02T03:04:05Z";
 /// The control plane's release image when the hold began. A run that changes the nodes' configuration
 /// adds `#` and the fingerprint of the old one, so that no build takes the pool for unchanged.
 pub(crate) const PAUSED_AT: &str = "windlass.dev/paused-at-release";
+/// Stands for the image in [`PAUSED_AT`] if a stop has halted the pool, which rolls on once unpaused.
+pub(super) const MID_ROLLOUT: &str = "mid-rollout";
 /// Older releases of OADP's HyperShift plugin mark what they pause.
 pub(crate) const PLUGIN_PAUSED_BY: &str = "oadp.openshift.io/paused-by";
 
@@ -129,7 +131,7 @@ pub(crate) fn about_pool(cluster: &HostedRef, name: &str, what: impl Into<String
         .look(format!("{oc} describe nodepool {name}"))
 }
 
-pub(super) fn stays_paused(pool: &NodePool) -> bool {
+pub(crate) fn stays_paused(pool: &NodePool) -> bool {
     let until = pool.spec.paused_until.as_deref();
     matches!(until, Some("true" | "True" | HELD_UNTIL))
 }
@@ -139,6 +141,17 @@ pub(crate) fn is_held(pool: &NodePool) -> bool {
     let is_covered = stays_paused(pool) && pool.annotation(PLUGIN_PAUSED_BY).is_some();
     (is_covered || pool.spec.paused_until.as_deref() == Some(HELD_UNTIL))
         && pool.annotation(PAUSED_AT).is_some()
+}
+
+/// Whether someone other than a run or OADP's plugin has paused the pool indefinitely.
+pub(crate) fn is_paused_by_hand(pool: &NodePool) -> bool {
+    let until = pool.spec.paused_until.as_deref();
+    matches!(until, Some("true" | "True")) && pool.annotation(PLUGIN_PAUSED_BY).is_none()
+}
+
+/// Whether a stop has halted the pool in its rollout.
+pub(crate) fn is_halted(pool: &NodePool) -> bool {
+    is_held(pool) && (pool.annotation(PAUSED_AT)).is_some_and(|it| it.starts_with(MID_ROLLOUT))
 }
 
 pub(crate) fn is_held_for_config(pool: &NodePool) -> bool {
@@ -359,6 +372,12 @@ impl NodePoolObservation {
     pub(crate) fn is_outdated(&self, machine: &CapiMachine) -> bool {
         self.target()
             .is_some_and(|it| it != machine.spec.bootstrap.data_secret_name)
+    }
+
+    /// How many outdated machines are not being deleted yet.
+    pub(crate) fn left_to_replace(&self) -> usize {
+        let staying = (self.machines.iter()).filter(|it| it.metadata.deletion_timestamp.is_none());
+        staying.filter(|it| self.is_outdated(it)).count()
     }
 
     /// Whether the target is another one than this hash.

@@ -20,15 +20,17 @@ use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
 use super::causes::MachineCauses;
 use super::drains::{explain_drain, pods_on};
+use super::halt::{HALTED, PoolAtStop};
 use super::in_place::{degraded_remedy, finish_command};
 use super::observation::{
     LIST_AGENTS, NodePoolObservation, READ_POOL, about_pool, failed_validation, in_place_failure,
-    paused_pool, rolled_out,
+    is_held, paused_pool, rolled_out,
 };
 use super::summary::{NodePoolSummary, RolloutStyle};
 use crate::config::{PoolConfig, TUNING_TIME};
 use crate::guest::{CONNECT, GuestObjects, GuestState};
 use crate::limits;
+use crate::readiness::facts::OPERATOR_NAMESPACE;
 use crate::state::{condition_text, paused_reason};
 use crate::target::HostedRef;
 
@@ -45,6 +47,9 @@ pub struct AwaitNodePool {
     /// Whether the nodes are also checked in the hosted API.
     pub with_api: bool,
     pub expected: Spread,
+    /// Absent unless the pool goes on to further nodes by itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_stop: Option<PoolAtStop>,
 }
 
 /// What is awaited, besides all machines having ready nodes.
@@ -61,6 +66,10 @@ pub enum NodePoolGoal {
     Configured(Box<PoolConfig>),
     /// Only that Cluster API has seen the target, so that a deleted machine's successor gets it.
     TakenUp,
+    /// Only that the rollout has replaced those of these machines that are down.
+    Repaired(Vec<String>),
+    /// Only that the machines are done which a paused pool had begun to replace.
+    Halted,
 }
 
 /// What a wait keeps from one observation to the next.
@@ -96,6 +105,10 @@ impl AwaitNodePool {
             let evidence = format!("Cluster API has the target of node pool {}", self.pool);
             return Ok(Verdict::Met { evidence });
         }
+        if matches!(&self.goal, NodePoolGoal::Repaired(down) if is_repaired(&seen, down)) {
+            let evidence = format!("node pool {} has replaced its broken machines", self.pool);
+            return Ok(Verdict::Met { evidence });
+        }
         if let NodePoolGoal::Configured(config) = &self.goal
             && let Some(message) = config
                 .undone(&self.cluster, &management, &seen.pool)
@@ -119,6 +132,9 @@ impl AwaitNodePool {
             guest,
             seen,
         };
+        if self.goal == NodePoolGoal::Halted {
+            return Ok(facts.halted().await);
+        }
         let mut reasons = self.goal_reasons(&facts.seen, &memory.first_target);
         reasons.extend(self.unapplied(&facts));
         reasons.extend(facts.seen.degraded(&facts.guest));
@@ -148,9 +164,11 @@ impl AwaitNodePool {
                 "; none had to roll".to_owned()
             }
             NodePoolGoal::Configured(_) => " with the new configuration".to_owned(),
-            NodePoolGoal::Ready | NodePoolGoal::MachineReplaced { .. } | NodePoolGoal::TakenUp => {
-                String::new()
-            }
+            NodePoolGoal::Ready
+            | NodePoolGoal::MachineReplaced { .. }
+            | NodePoolGoal::TakenUp
+            | NodePoolGoal::Repaired(_)
+            | NodePoolGoal::Halted => String::new(),
         };
         let nodes = count(seen.machines.len(), "node");
         let mut parts = vec![format!("node pool {}: {nodes} ready{how}", self.pool)];
@@ -168,7 +186,11 @@ impl AwaitNodePool {
         let is_tuned = match &self.goal {
             NodePoolGoal::Configured(config) => config.is_tuned(),
             NodePoolGoal::Updated(_) => false,
-            NodePoolGoal::Ready | NodePoolGoal::MachineReplaced { .. } | NodePoolGoal::TakenUp => {
+            NodePoolGoal::Ready
+            | NodePoolGoal::MachineReplaced { .. }
+            | NodePoolGoal::TakenUp
+            | NodePoolGoal::Repaired(_)
+            | NodePoolGoal::Halted => {
                 return None;
             }
         };
@@ -206,6 +228,12 @@ impl AwaitNodePool {
                 ),
             });
         }
+        if matches!(self.at_stop, Some(PoolAtStop::Halts(_))) && is_held(&seen.pool) {
+            return Some(Verdict::Failed {
+                code: HALTED,
+                message: format!("node pool {} was paused for a stop of its run", self.pool),
+            });
+        }
         let failed = in_place_failure(&seen.pool).filter(|_| waited >= STALE_FAILURE)?;
         Some(Verdict::Failed {
             code: "node-degraded",
@@ -225,7 +253,14 @@ impl AwaitNodePool {
     ) -> Vec<Reason> {
         let about = |what: String| about_pool(&self.cluster, &self.pool, what);
         let version = match &self.goal {
-            NodePoolGoal::Ready | NodePoolGoal::TakenUp => return Vec::new(),
+            NodePoolGoal::Ready | NodePoolGoal::TakenUp | NodePoolGoal::Halted => {
+                return Vec::new();
+            }
+            NodePoolGoal::Repaired(_) => {
+                return vec![about(
+                    "first replaces the machines that are down".to_owned(),
+                )];
+            }
             NodePoolGoal::MachineReplaced { name, uid } => {
                 let is_there = seen.machines.iter().any(|one| one.uid_text() == uid);
                 let there = is_there.then(|| about(format!("still has machine {name}")));
@@ -273,6 +308,20 @@ impl AwaitNodePool {
     }
 }
 
+/// Whether no outdated one of these machines is `down` any more, and each has its successor.
+fn is_repaired(seen: &NodePoolObservation, down: &[String]) -> bool {
+    let is_broken = |it: &CapiMachine| {
+        down.iter().any(|name| name == it.name())
+            && seen.is_outdated(it)
+            && it.holds("NodeHealthy").is_none()
+    };
+    let wanted = seen.group.as_ref().and_then(|group| group.replicas);
+    seen.is_observed
+        && seen.is_paused == Some(false)
+        && !seen.machines.iter().any(is_broken)
+        && seen.machines.len().try_into().ok() >= wanted
+}
+
 /// `UpdatingConfig` alone would miss a new proxy or new image settings.
 fn unconfigured(seen: &NodePoolObservation) -> Option<String> {
     let is_old = |one: &&CapiMachine| Some(&*one.spec.bootstrap.data_secret_name) != seen.target();
@@ -299,6 +348,30 @@ fn is_updating(node: &Node) -> bool {
 }
 
 impl PoolWaitFacts {
+    /// An outdated machine that is down is not awaited, since only the rollout would replace it.
+    async fn halted(&self) -> Verdict {
+        let seen = &self.seen;
+        let name = seen.pool.name();
+        let mut reasons = Vec::new();
+        for machine in &seen.machines {
+            if machine.metadata.deletion_timestamp.is_some() || !seen.is_outdated(machine) {
+                reasons.extend(self.machine_reason(machine).await);
+            }
+        }
+        let left = seen.left_to_replace();
+        if left > 0 && seen.is_paused != Some(true) {
+            let what = "goes on replacing its machines: the HyperShift operator has not passed its \
+                        pause on, and is down or too old";
+            let look = format!("{} get pods", seen.cluster.oc_in(OPERATOR_NAMESPACE));
+            let reason = about_pool(&seen.cluster, name, what).graded(Concern::Broken);
+            reasons.push(reason.look(look));
+        }
+        Verdict::from_reasons(reasons, || {
+            let machines = count(seen.machines.len(), "machine");
+            format!("node pool {name} is paused with {machines}, and {left} to replace")
+        })
+    }
+
     fn pool_reasons(&self, is_waiting: bool) -> Vec<Reason> {
         let NodePoolObservation {
             cluster,
@@ -471,6 +544,12 @@ impl ClusterActivity for AwaitNodePool {
             NodePoolGoal::Ready => format!("wait until the nodes of node pool {pool} are ready"),
             NodePoolGoal::TakenUp => {
                 format!("wait until Cluster API has the target of node pool {pool}")
+            }
+            NodePoolGoal::Repaired(_) => {
+                format!("wait until node pool {pool} has replaced its broken machines")
+            }
+            NodePoolGoal::Halted => {
+                format!("wait for the machines that node pool {pool} has begun to replace")
             }
             NodePoolGoal::Updated(release) => {
                 format!("wait until node pool {pool} is at {}", release.version)

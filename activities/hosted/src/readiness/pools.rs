@@ -17,7 +17,8 @@ use crate::health::CHANGING;
 use crate::pools::drains::{DrainObstacles, NodeFate, key_of_hang};
 use crate::pools::in_place::finish_command;
 use crate::pools::observation::{
-    NodePoolObservation, failed_validation, free_agents, is_held, pool_changes, selector_text,
+    NodePoolObservation, failed_validation, free_agents, is_halted, is_held, pool_changes,
+    selector_text,
 };
 use crate::pools::{NodePoolSummary, RolloutStyle};
 use crate::remediation::{CAPI_PAUSED, is_paused_by_a_run};
@@ -348,7 +349,7 @@ pub(crate) fn obstacles_on(
 pub(crate) fn surge(facts: &MachineFacts, pools: &[&NodePool], continued: &[&str]) -> Check {
     let needs: Vec<SpareNeed<'_>> = pools
         .iter()
-        .filter(|pool| !continued.contains(&pool.name()))
+        .filter(|pool| !continued.contains(&pool.name()) && !is_halted(pool))
         .filter_map(|pool| {
             let summary = NodePoolSummary::of(pool);
             let RolloutStyle::Rolling { surge, .. } = summary.style else {

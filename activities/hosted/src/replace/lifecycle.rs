@@ -128,6 +128,7 @@ pub(crate) async fn readiness(
         goal: NodePoolGoal::Ready,
         with_api: true,
         expected: Spread::ZERO,
+        at_stop: None,
     };
     Box::pin(wait.observe(world, Duration::MAX, &PoolWaitMemory::default())).await
 }

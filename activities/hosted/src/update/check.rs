@@ -377,7 +377,9 @@ impl<'a> UpdateScope<'a> {
         };
         let mut found = CheckFindings::default();
         let is_proxied = self.state.hosted.has_proxied_nodes();
-        let why = if !is_proxied && self.state.pools.iter().any(is_held_for_config) {
+        let why = if held.iter().all(HeldPool::is_halted) {
+            "an earlier run was stopped in the middle of a node pool's rollout"
+        } else if !is_proxied && self.state.pools.iter().any(is_held_for_config) {
             "an earlier run has changed the nodes' configuration, which rolls every node pool that \
              is not paused"
         } else {

@@ -13,7 +13,9 @@ use windlass_engine::{ActivityError, OutcomeCheck};
 
 use super::path::as_cluster_version;
 use crate::pools::hold::{HeldPool, rolls_with_control_plane};
-use crate::pools::observation::{NodePoolObservation, failed_validation, is_held, read_pool};
+use crate::pools::observation::{
+    NodePoolObservation, failed_validation, is_held, is_paused_by_hand, read_pool, stays_paused,
+};
 use crate::state::{PREREQUISITES, condition_text, read_plane, reconcile_failure};
 use crate::target::HostedRef;
 
@@ -230,7 +232,18 @@ impl ReleaseChange {
 
     pub(super) async fn request(&self, world: &Cluster) -> Result<String, ActivityError> {
         let management = self.cluster.management(world).await?;
-        match self.observe(&management).await? {
+        let observed = self.observe(&management).await?;
+        // The request would end that pause together with the hold.
+        if let Some(held) = &self.held
+            && is_paused_by_hand(&read_pool(&self.cluster, &management, &held.name).await?)
+        {
+            let message = format!(
+                "someone else has paused {}; find out who, and wait until that pause has ended",
+                self.subject()
+            );
+            return Err(ActivityError::permanent("paused", message));
+        }
+        match observed {
             (OutcomeCheck::Happened { evidence, .. }, _) => Ok(already(evidence)),
             (OutcomeCheck::CannotTell(why), _) => Err(ActivityError::permanent("retargeted", why)),
             (OutcomeCheck::DidNotHappen(_), version) => {
@@ -306,7 +319,7 @@ impl ReleaseChange {
             beyond: beyond(&self.subject(), &pool.status.version, &self.to),
             image: pool.spec.release.image.clone(),
             is_requested: pool.spec.release.image == self.to.image
-                && !(self.keeps_release && is_held(pool)),
+                && !(self.from == self.to.image && self.held.is_some() && stays_paused(pool)),
             resource_version: pool.meta_version().to_owned(),
             answer,
         }

@@ -30,7 +30,7 @@ const READ_IN_PODS: [&str; 13] = [
 ];
 
 /// The files that exempt a step from the check.
-const EXEMPTING: [&str; 6] = [
+const EXEMPTING: [&str; 7] = [
     // The default, which is no.
     "activities/common/src/card.rs",
     // Undo actions, and the wait for a Job that has begun.
@@ -38,6 +38,7 @@ const EXEMPTING: [&str; 6] = [
     // Passes it on for those, and for the run's list of reverts.
     "workflows/src/run/step.rs",
     // These withdraw a request, or close a pool.
+    "workflows/src/hosted/rollout/stops.rs",
     "workflows/src/network/steps/request.rs",
     "workflows/src/steps/pools.rs",
     "workflows/src/update/control_plane.rs",
@@ -83,11 +84,12 @@ const WITHOUT_PREMISES: &str = "
     delete-namespace delete-node-pool delete-node-pool-machine delete-pause-policy delete-ports
     delete-wave-pool detach-subnet disarm-etcd-alarm discard-move-copy drain-hosted-nodes
     drain-node end-live-migration end-network-migration enforce-pause extract-requests guard-pools
-    guarded-hook hold-node-pool hold-operator inspect-etcd-volumes install-signatures
+    guarded-hook halt-node-pool hold-node-pool hold-operator inspect-etcd-volumes install-signatures
     keep-hook-patch kick-ovn-server label-central-node label-wave lift-deletion-pauses lift-guard
     look-at-ovn-directory move-catalog move-extension move-ovn-directory-aside move-ovn-monitor
     once-hook open-round pause-health-check pause-hosted-node-health-check pause-new-pools
-    pause-node-health-check pause-pool pin-extension pin-images power-on-vm
+    pause-hosted-objects-again pause-node-health-check pause-pool pin-extension pin-images
+    power-on-vm
     prepare-network-migration pull-release reboot-server release-operator release-pool
     remove-backup-scratch remove-central-pod remove-etcd-scratch remove-etcd-volume-pods
     remove-forced-update remove-kuryr-finalizers remove-pull-pods remove-sub-ports

@@ -128,6 +128,7 @@ async fn a_node_that_the_pool_has_forgotten_is_named_and_repaired() {
         }),
         with_api: true,
         expected: Spread::RECONCILE,
+        at_stop: None,
     };
     tokio::select! {
         end = trial.cluster.run_alone(wait, drop) => panic!("the wait has ended: {end:?}"),

@@ -11,4 +11,5 @@ mod relocate;
 mod restart;
 mod restore;
 pub(super) mod roles;
+mod stops;
 mod update;

@@ -19,7 +19,9 @@ pub(crate) fn hold_key(cluster: &HostedRef, pool: &HeldPool) -> String {
 /// Puts a hold on record. An ending lifts it only if no node rolls because of that.
 pub(crate) fn record_hold(run: &Run, cluster: &HostedRef, pool: &HeldPool) -> WorkflowResult<()> {
     let name = pool.name.clone();
-    let how_long = if pool.is_for_config() {
+    let how_long = if pool.is_halted() {
+        "Its rollout is half done, and it does not scale until a run goes on with that"
+    } else if pool.is_for_config() {
         "Once its nodes lack a change, it stays so until a run rolls them"
     } else {
         "Once the control plane has another release, it stays so until it is updated too"

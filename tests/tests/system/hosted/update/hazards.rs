@@ -173,7 +173,7 @@ async fn f76_a_surge_without_a_free_agent_is_foreseen_and_named() {
     assert_has(&said, &["!! machine shop-b-"]);
     assert_has(
         &format!("{:?}", trial.cluster.ending()),
-        &["node pool shop-b to 4.16.25 was accepted", "stay paused"],
+        &["Node pool shop-b stays paused", "Health checks stay paused"],
     );
     super::support::assert_changes_recorded(&trial.cluster, "a cancel during the rollout");
 }

@@ -28,6 +28,7 @@ const WITHOUT_DRY_RUN: [(&str, &[&str]); 4] = [
         &[
             "hold-operator",
             "lift-deletion-pauses",
+            "pause-hosted-objects-again",
             "pin-extension",
             "release-operator",
             "remove-kuryr-finalizers",

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use windlass_activities::hosted::backup::{
-    BackupScope, CheckBackup, ListPausedObjects, PausedObjects, UnpauseObjects, UnpauseScope,
-    object_name,
+    BackupScope, CheckBackup, ListPausedObjects, PauseAgain, PausedObjects, UnpauseObjects,
+    UnpauseScope, object_name,
 };
 use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_activities::hosted::interference::HostedChange;
@@ -21,6 +21,7 @@ use super::steps::{HostedRun, Latest};
 use super::velero::{BACKUP_ACTIVITIES, take_backup};
 use crate::activities::{Activities, cards};
 use crate::declaration::{Declaration, InputForm, RoleScope};
+use crate::patch::Patch;
 use crate::run::{Basis, Exception, Run};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -57,6 +58,9 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
             hosted::backup::{CheckBackup, ListPausedObjects, UnpauseObjects},
             hosted::etcd::{CheckEtcd},
         })],
+        &[Activities::Conditional(
+            cards! { hosted::backup::{PauseAgain} },
+        )],
     ],
     scope: RoleScope::Hosted,
     input: InputForm::Hosted,
@@ -159,6 +163,28 @@ async fn list_paused(run: &HostedRun) -> WorkflowResult<PausedObjects> {
     run.step(ListPausedObjects { cluster }).await
 }
 
+/// Older plugins also end the pauses that they have not set. Returns what is left for the user to do.
+async fn restore_pauses(
+    run: &HostedRun,
+    before: &PausedObjects,
+    now: &PausedObjects,
+) -> WorkflowResult<Vec<String>> {
+    let of_people = before.objects.iter().filter(|it| !it.by_plugin);
+    let lifted = of_people.filter(|it| now.objects.iter().all(|one| one.name != it.name));
+    let lifted: Vec<String> = lifted.map(|it| it.name.clone()).collect();
+    if lifted.is_empty() || !run.patched(Patch::HostedPausesAreKept) {
+        return Ok(Vec::new());
+    }
+    let mut follow_up = vec![format!(
+        "During the backup, the pause of {} was ended, as older versions of OADP's plugin do. \
+         Check whether a change has begun.",
+        lifted.join(", ")
+    )];
+    let cluster = run.target();
+    follow_up.extend(run.step(PauseAgain { cluster, lifted }).await?);
+    Ok(follow_up)
+}
+
 /// Older plugins pause every hosted cluster in the namespace, and forget that if a backup fails.
 /// Returns what is left for the user to do.
 async fn clear_plugin_pause(
@@ -167,9 +193,10 @@ async fn clear_plugin_pause(
 ) -> WorkflowResult<Vec<String>> {
     let cluster = &run.cluster;
     let now = list_paused(run).await?;
+    let mut follow_up = restore_pauses(run, before, &now).await?;
     if !now.running_backups.is_empty() {
         // A backup that is still running may have set the pause, and still needs it.
-        return Ok(Vec::new());
+        return Ok(follow_up);
     }
     let namespace = &cluster.name.namespace;
     let of_neighbour = |name| {
@@ -185,7 +212,7 @@ async fn clear_plugin_pause(
         };
         format!("OADP's plugin has left {namespace}/{name} paused. {how}")
     };
-    let mut follow_up: Vec<String> = now.neighbours.iter().map(of_neighbour).collect();
+    follow_up.extend(now.neighbours.iter().map(of_neighbour));
     let left = now.objects.into_iter();
     let left = left.filter(|object| object.by_plugin || !before.objects.contains(object));
     let left: Vec<String> = left.map(|object| object.name).collect();

@@ -2,7 +2,8 @@
 
 use windlass_activities::hosted::HostedRef;
 use windlass_activities::hosted::backup::{
-    AwaitBackup, BackupScope, CreateBackup, OADP, UnpauseObjects, UnpauseScope, object_name,
+    AwaitBackup, BackupScope, CreateBackup, OADP, PoolPauses, UnpauseObjects, UnpauseScope,
+    object_name,
 };
 use windlass_activities::hosted::etcd::AwaitEtcdHealthy;
 use windlass_activities::hosted::restore::selection::RestorePart;
@@ -66,6 +67,7 @@ pub(super) async fn restore_paused(
     cluster: &HostedRef,
     backup: &str,
     parts: Vec<RestorePart>,
+    paused: &PoolPauses,
 ) -> WorkflowResult<Vec<String>> {
     run.status(format!("restoring {cluster}"));
     let mut evidence = Vec::new();
@@ -75,6 +77,7 @@ pub(super) async fn restore_paused(
             backup: backup.to_owned(),
             stem: object_name(&cluster.name, run.run_id()),
             part,
+            paused: paused.clone(),
         };
         // A move that fails here starts its source again.
         if cluster.on.is_none() && run.patched_onward(Patch::RestoresAskForRights) {

@@ -9,6 +9,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::preflight::{Check, CheckFindings, PlanFindings};
 
 use super::content::judge_skips;
+use super::kept::persons_pause;
 use super::kinds::{self, CLAIMS, HOSTED_CLUSTERS, NODE_POOLS, grants};
 use super::tool::{BackupTool, READ_TOOL, judge_tool};
 use crate::checks;
@@ -95,10 +96,27 @@ pub(crate) async fn judge_holds(
             pool.spec.cluster_name
         )
     }));
-    let remedy = "OADP's hypershift plugin from before March 2026 unpauses every node pool in the \
-                  namespace: update these pools with hosted-update first, or accept this check if \
-                  your plugin is newer";
-    Ok((!held.is_empty()).then(|| checks::POOLS_STAY.judge(findings, remedy)))
+    let namespace = &cluster.name.namespace;
+    let mut paused = management.list_untyped(NODE_POOLS, Some(namespace)).await?;
+    paused.retain(|pool| persons_pause(pool, management.time()).is_some());
+    findings.warn(paused.iter().map(|pool| {
+        format!(
+            "node pool {} of {namespace}/{} is paused, and a change that waits there begins if the \
+             backup unpauses it",
+            pool.name(),
+            kinds::cluster_of(pool)
+        )
+    }));
+    let remedy = if held.is_empty() {
+        "OADP's hypershift plugin from before March 2026 unpauses every node pool in the \
+         namespace: make sure that your plugin is newer"
+    } else {
+        "OADP's hypershift plugin from before March 2026 unpauses every node pool in the \
+         namespace: update these pools with hosted-update first, or accept this check if your \
+         plugin is newer"
+    };
+    let is_found = !held.is_empty() || !paused.is_empty();
+    Ok(is_found.then(|| checks::POOLS_STAY.judge(findings, remedy)))
 }
 
 impl ClusterActivity for CheckBackup {

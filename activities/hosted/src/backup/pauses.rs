@@ -10,6 +10,7 @@ use windlass_common::rbac::Permission;
 use windlass_common::text::requests::ASSUMED;
 use windlass_engine::{ActivityContext, ActivityError};
 
+use super::kept::{FOUND_PAUSED, persons_pause};
 use super::kinds::{
     self, AGENT_CLUSTERS, AGENT_MACHINES, CAPI_CLUSTERS, CAPI_PAUSED, HOSTED_CLUSTERS, NODE_POOLS,
     ObjectKind, grants,
@@ -19,11 +20,11 @@ use crate::pools::observation::{PAUSED_AT, PLUGIN_PAUSED_BY, held_in_namespace, 
 use crate::rbac::{CONTROL_PLANE, HOSTED};
 use crate::target::HostedRef;
 
-const PLUGIN_PAUSED_AT: &str = "oadp.openshift.io/paused-at";
+pub(crate) const PLUGIN_PAUSED_AT: &str = "oadp.openshift.io/paused-at";
 
 /// No operator removes the annotation from these.
 const BY_ANNOTATION: [ObjectKind; 3] = [AGENT_MACHINES, AGENT_CLUSTERS, CAPI_CLUSTERS];
-const BY_FIELD: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
+pub(super) const BY_FIELD: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
 
 /// The HostedCluster comes last.
 async fn paused(
@@ -122,24 +123,33 @@ pub struct UnpauseObjects {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum UnpauseScope {
-    /// Except for pools that an update holds, and that still have their nodes.
+    /// Except for pools that an update holds or a person has paused, and that still have their nodes.
     All,
     ExceptPools,
     /// The names of [`PausedObject`]s.
     Only(Vec<String>),
 }
 
-/// The pools that an update holds, if their nodes have outlived the restore. Unpausing would roll
-/// them.
+/// The pools that an update holds or a person has paused, if their nodes have outlived the restore.
+/// Unpausing would roll them. Any other pool must first make its nodes.
 async fn held_pools(
     management: &Cluster,
     cluster: &HostedRef,
 ) -> Result<Vec<String>, ActivityError> {
     let hosted = kinds::require_hosted(management, cluster).await?;
-    let has_old_nodes = kinds::platform(&hosted) == "Agent" || cluster.on.is_some();
+    if kinds::platform(&hosted) != "Agent" && cluster.on.is_none() {
+        return Ok(Vec::new());
+    }
     let pools = cluster.pools(management).await?;
-    let held = pools.iter().filter(|pool| has_old_nodes && is_held(pool));
-    Ok(held.map(|pool| pool.name().to_owned()).collect())
+    let held = pools.iter().filter(|pool| is_held(pool));
+    let mut names: Vec<String> = held.map(|pool| pool.name().to_owned()).collect();
+    for pool in kinds::owned(management, cluster, NODE_POOLS).await? {
+        let is_marked = pool.annotation(FOUND_PAUSED).is_some();
+        if is_marked && persons_pause(&pool, management.time()).is_some() {
+            names.push(pool.name().to_owned());
+        }
+    }
+    Ok(names)
 }
 
 impl ClusterActivity for UnpauseObjects {
@@ -202,6 +212,12 @@ impl ClusterActivity for UnpauseObjects {
             let mut patch = json!({"metadata": {"annotations": marks}});
             if object.annotation(PAUSED_AT).is_some() {
                 patch["metadata"]["annotations"][PAUSED_AT] = json!(null);
+            }
+            // A pause that is set again later keeps its mark until then.
+            if object.annotation(FOUND_PAUSED).is_some()
+                && persons_pause(&object, cx.now()).is_none()
+            {
+                patch["metadata"]["annotations"][FOUND_PAUSED] = json!(null);
             }
             if BY_FIELD.contains(&kind) {
                 patch["spec"] = json!({"pausedUntil": null});

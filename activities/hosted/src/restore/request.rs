@@ -19,6 +19,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 
 use super::remains::Remains;
 use super::selection::{HostObjects, RestorePart, RestoredDefinition, references};
+use crate::backup::PoolPauses;
 use crate::backup::binding::LateBinding;
 use crate::backup::content::{self, VolumeCopies, VolumeCopy};
 use crate::backup::kinds::{
@@ -38,6 +39,8 @@ pub struct CreateRestore {
     /// The start of the Restore's name.
     pub stem: String,
     pub part: RestorePart,
+    #[serde(default, skip_serializing_if = "PoolPauses::is_empty")]
+    pub paused: PoolPauses,
 }
 
 impl CreateRestore {
@@ -48,6 +51,7 @@ impl CreateRestore {
     async fn definition(&self, management: &Cluster) -> Result<RestoredDefinition, ActivityError> {
         let mut definition = RestoredDefinition {
             is_moved: self.cluster.on.is_some(),
+            paused: self.paused.clone(),
             ..RestoredDefinition::default()
         };
         if self.part != RestorePart::Cluster {

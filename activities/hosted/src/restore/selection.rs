@@ -12,11 +12,15 @@ use serde_json::{Value, json};
 use windlass_cluster::HostedName;
 
 use super::teardown::writer_names;
+use crate::backup::PoolPauses;
+use crate::backup::kept::{FOUND_PAUSED, NOT_PAUSED};
 use crate::backup::kinds::{
     AGENTS, CAPI_CLUSTERS, CONFIG_MAPS, CONTROL_PLANES, DEPLOYMENTS, HOSTED_CLUSTERS, INFRA_ENVS,
     MACHINES, NODE_POOLS, ObjectKind, PLATFORM_MACHINES, ROLES, SECRETS, qualified,
 };
+use crate::backup::pauses::PLUGIN_PAUSED_AT;
 use crate::pools::HELD_UNTIL;
+use crate::pools::observation::PLUGIN_PAUSED_BY;
 
 const SKIP_LABEL: &str = "windlass.dev/skipped";
 
@@ -62,6 +66,8 @@ pub struct RestoredDefinition {
     /// Whether it is restored on the target of a move. Known from the start.
     pub is_moved: bool,
     pub references: BTreeSet<String>,
+    /// The pauses that the pools had before their removal. Known from the start.
+    pub paused: PoolPauses,
 }
 
 /// Collects the names of the objects that a spec may refer to.
@@ -186,6 +192,7 @@ impl RestorePart {
                     held,
                     unmark,
                 ];
+                rules.extend(pause_marks(cluster, definition));
                 for rule in &mut rules {
                     rule["conditions"]["namespaces"] = json!([cluster.namespace]);
                 }
@@ -216,6 +223,36 @@ impl RestorePart {
             }
         }
     }
+}
+
+/// The rules that note on each pool whether a person has paused it, in the backup or since. The last
+/// one that matches counts. In the backup of a move, every pause is the run's own.
+fn pause_marks(cluster: &HostedName, definition: &RestoredDefinition) -> Vec<Value> {
+    let of_pools = |annotations: Value, more: &[(&str, &str)]| {
+        let patch = json!({"metadata": {"annotations": annotations}});
+        let fields = [("/spec/clusterName", cluster.name.as_str())];
+        let matches = (fields.iter().chain(more)).map(|(path, value)| matching(path, value));
+        let mut rule = rule(NODE_POOLS, None, &patch);
+        rule["conditions"]["matches"] = matches.collect();
+        rule
+    };
+    if definition.is_moved {
+        return vec![of_pools(json!({FOUND_PAUSED: null}), &[])];
+    }
+    // Elsewhere the nodes are new, and have all that a pause in the backup held back.
+    let in_backup = [
+        ("/spec/platform/type", "Agent"),
+        ("/spec/pausedUntil", "true"),
+    ];
+    let mut rules = vec![
+        of_pools(json!({FOUND_PAUSED: NOT_PAUSED}), &[]),
+        of_pools(json!({FOUND_PAUSED: "true"}), &in_backup),
+    ];
+    for (name, until) in &definition.paused {
+        let marks = json!({FOUND_PAUSED: until, PLUGIN_PAUSED_BY: null, PLUGIN_PAUSED_AT: null});
+        rules.push(of_pools(marks, &[("/metadata/name", name)]));
+    }
+    rules
 }
 
 /// Without the quotes, Velero would read a name like `2024` as a number.

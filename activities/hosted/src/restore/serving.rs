@@ -19,7 +19,9 @@ use windlass_engine::{ActivityContext, ActivityError};
 use super::teardown::writer_names;
 use crate::guest::silent_reason;
 use crate::pods::awaited_pods;
-use crate::pools::observation::{LIST_MACHINES, is_held, read_machines, unpause_advice};
+use crate::pools::observation::{
+    LIST_MACHINES, is_held, read_machines, stays_paused, unpause_advice,
+};
 use crate::rbac::{CONTROL_PLANE, GET_HOSTED, LIST_NODE_POOLS};
 use crate::silent::{FIND_STRANDED, Stranded};
 use crate::target::HostedRef;
@@ -206,7 +208,7 @@ impl AwaitHostedServing {
         let is_healthy = pool.holds("AllNodesHealthy").is_some();
         let what = match pool.spec.replicas {
             Some(0) => return None,
-            Some(wanted) if ready < wanted && !self.pools_paused && !is_held(pool) => {
+            Some(wanted) if ready < wanted && !self.pools_paused && !stays_paused(pool) => {
                 format!("has {ready} of {wanted} nodes ready")
             }
             // An autoscaled pool may be empty.

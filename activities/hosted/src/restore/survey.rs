@@ -10,6 +10,7 @@ use windlass_cluster::views::{Status, View as _, timestamp};
 use windlass_common::condition::Concern;
 use windlass_common::text::list::and_more;
 use windlass_common::text::plural::count;
+use windlass_common::undone;
 use windlass_engine::Timestamp;
 use windlass_openshift::preflight::{Check, CheckFindings, PlanFindings};
 
@@ -17,9 +18,11 @@ use super::address::BalancedApi;
 use super::hosts::BoundHosts;
 use super::remains::{Remains, RemovalProgress};
 use super::teardown::KEEP_NAMESPACE;
+use crate::backup::PoolPauses;
 use crate::backup::binding::LateBinding;
 use crate::backup::content::{self, Uncopied, VolumeCopies, utc};
-use crate::backup::kinds::{self, CLAIMS, HOSTED_CLUSTERS, MACHINES};
+use crate::backup::kept::{FOUND_PAUSED, persons_pause};
+use crate::backup::kinds::{self, CLAIMS, HOSTED_CLUSTERS, MACHINES, NODE_POOLS};
 use crate::backup::tool::{BackupTool, OADP, RESTORE_LABEL, judge_tool};
 use crate::checks;
 use crate::target::HostedRef;
@@ -49,6 +52,11 @@ pub struct RestoreSurvey {
     /// The HostedCluster comes from a restore, and its controllers have not been started.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_half_restored: bool,
+    #[serde(default, skip_serializing_if = "PoolPauses::is_empty")]
+    pub paused_pools: PoolPauses,
+    /// A person has paused the HostedCluster, and its hosts outlive the end of that pause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ends_pause: bool,
 }
 
 impl RestoreSurvey {
@@ -128,7 +136,34 @@ impl RestoreFacts {
             stray_instances: self.stray_instances(),
             hosts_call: api.and_then(BalancedApi::called).map(str::to_owned),
             is_half_restored: self.is_half_restored(),
+            paused_pools: self.paused_pools(now),
+            ends_pause: self.ends_pause(now),
         }
+    }
+
+    /// An earlier run may have paused the object on its way to stop Cluster API.
+    fn kept_pause<'a>(&self, object: &'a UntypedObject, now: Timestamp) -> Option<&'a str> {
+        let is_suspension = !self.runs_cluster_api()
+            && object.annotation(FOUND_PAUSED).is_none()
+            && !undone::is_foreign(&object.metadata, "/f:spec/f:pausedUntil");
+        persons_pause(object, now).filter(|it| *it != "true" || !is_suspension)
+    }
+
+    fn paused_pools(&self, now: Timestamp) -> PoolPauses {
+        let pause = |pool: &UntypedObject| {
+            let until = self.kept_pause(pool, now)?;
+            Some((pool.name().to_owned(), until.to_owned()))
+        };
+        self.objects
+            .of(NODE_POOLS)
+            .iter()
+            .filter_map(pause)
+            .collect()
+    }
+
+    fn ends_pause(&self, now: Timestamp) -> bool {
+        let pause = self.hosted().and_then(|it| self.kept_pause(it, now));
+        pause.is_some() && self.platform() == "Agent" && !self.is_half_restored()
     }
 
     fn runs_cluster_api(&self) -> bool {
@@ -298,25 +333,25 @@ impl RestoreFacts {
         let paused = self.objects.paused(now);
         (self.is_by_operator() && !paused.is_empty()).then(|| {
             format!(
-                "the run overrides the pause of {} once the deletion has started, and does not \
-                 restore it",
+                "the run overrides the pause of {} once the deletion has started, and \
+                 afterwards sets only those of node pools again",
                 and_more(&paused, 10)
             )
         })
     }
 
     /// On Agent the hosts survive, so a pause that ends can still roll them.
-    fn resumed_pools(&self, now: Timestamp) -> Option<String> {
-        let paused = self.objects.paused(now);
+    fn kept_pauses(&self, now: Timestamp) -> Option<String> {
+        let ended = if self.ends_pause(now) {
+            "; the pause of the HostedCluster ends, and a change that the backup has and running \
+             hosts lack then rolls the other pools"
+        } else {
+            ""
+        };
         (self.hosted().is_none() || self.platform() == "Agent").then(|| {
-            let current = if paused.is_empty() {
-                String::new()
-            } else {
-                format!("the pause of {} and ", and_more(&paused, 10))
-            };
             format!(
-                "the run ends {current}any pause in the backup, except on pools that hosted-update \
-                 held; a change that the backup has and running hosts lack then rolls them"
+                "a node pool on Agent stays paused if it is paused now, or has pausedUntil \"true\" \
+                 in the backup{ended}"
             )
         })
     }
@@ -478,7 +513,7 @@ impl RestoreFacts {
         let notes = [
             self.lost_claims(),
             self.pauses(now),
-            self.resumed_pools(now),
+            self.kept_pauses(now),
             self.strays(),
             self.api.as_ref().map(BalancedApi::consequence),
         ];

@@ -173,14 +173,22 @@ async fn f86_a_held_pool_stays_paused_and_no_second_backup_is_advised() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_administrators_pause_is_left_alone() {
-    let cluster = stage(WORKFLOW, only("shop"));
-    edit(&cluster.sim, "nodepools", "clusters", "shop-a", |pool| {
-        pool["spec"]["pausedUntil"] = json!("true");
-    });
-    run(&cluster, &input("shop"), &[]).await;
-    assert_completed(&cluster);
-    assert_eq!(paused(&cluster.sim), ["shop-a"]);
+async fn an_administrators_pause_outlasts_the_backup() {
+    for is_old in [false, true] {
+        let mut shape = only("shop");
+        if is_old {
+            hosted_shape(&mut shape).backup.plugin = HypershiftPlugin::Pausing;
+        }
+        let cluster = stage(WORKFLOW, shape);
+        edit(&cluster.sim, "nodepools", "clusters", "shop-a", |pool| {
+            pool["spec"]["pausedUntil"] = json!("true");
+        });
+        run(&cluster, &input("shop"), &[]).await;
+        assert_completed(&cluster);
+        assert_eq!(paused(&cluster.sim), ["shop-a"]);
+        let says = fixture::result(&cluster).contains("the pause of nodepool/shop-a was ended");
+        assert_eq!(says, is_old);
+    }
 }
 
 #[tokio::test(start_paused = true)]

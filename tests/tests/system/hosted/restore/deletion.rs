@@ -6,8 +6,9 @@ use windlass_tests::{Hooks, Proof, TestCluster, failing, proofs};
 
 use super::{WORKFLOW, assert_restored, back_up, input, with_nightly};
 use crate::hosted::backup::fixture::{
-    assert_at_gate, assert_failed, assert_says, blockers, edit, gates, hosted, hosted_shape, names,
-    only, pass_minutes, paused, pending, reject, repeatable, run, stage, with_hazard, writes,
+    assert_at_gate, assert_completed, assert_failed, assert_says, blockers, edit, gates, hosted,
+    hosted_shape, names, only, pass_minutes, paused, pending, reject, repeatable, run, stage,
+    with_hazard, writes,
 };
 use crate::hosted::roles::{assert_within_roles, bind_narrow_role};
 
@@ -50,6 +51,15 @@ async fn paused_with_update_pending(name: &str) -> TestCluster {
     cluster
 }
 
+/// The pool has made its new nodes before it got its pause back.
+#[track_caller]
+fn assert_only_the_pool_is_paused(cluster: &TestCluster, name: &str) {
+    assert_completed(cluster);
+    assert!(hosted(cluster).is_up(name));
+    assert_ne!(hosted(cluster).instances(name).len(), 0);
+    assert_eq!(paused(&cluster.sim), [format!("{name}-a")]);
+}
+
 /// upstream: paused-deletion-hangs
 #[tokio::test(start_paused = true)]
 async fn a_paused_cluster_is_restored_and_its_pending_update_never_starts() {
@@ -65,7 +75,7 @@ async fn a_paused_cluster_is_restored_and_its_pending_update_never_starts() {
             &format!("nodepool/{name}-a, hostedcluster/{name} once"),
         );
         cluster.approve(&gate).await.unwrap();
-        assert_restored(&cluster, name);
+        assert_only_the_pool_is_paused(&cluster, name);
         assert_says(&writes(&cluster)[0], "delete /apis/hypershift");
         assert_eq!(hosted(&cluster).rolls(name), []);
         assert_within_roles(&cluster, WORKFLOW, name);
@@ -85,7 +95,7 @@ async fn a_second_run_finishes_a_deletion_that_hangs_on_a_pause() {
     assert_eq!(names(&cluster.sim, "hostedclusters", "clusters"), ["web"]);
     let cluster = cluster.next_run(WORKFLOW);
     run(&cluster, &input, &["destroy-web"]).await;
-    assert_restored(&cluster, "web");
+    assert_only_the_pool_is_paused(&cluster, "web");
 }
 
 #[tokio::test(start_paused = true)]

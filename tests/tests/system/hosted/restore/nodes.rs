@@ -1,12 +1,12 @@
 //! What a restore does to the nodes, their volumes and their way to the API.
 
 use serde_json::json;
-use windlass_tests::TestCluster;
+use windlass_tests::{TestCluster, failing};
 
 use super::{WORKFLOW, assert_restored, back_up, input};
 use crate::hosted::backup::fixture::{
-    assert_at_gate, assert_completed, assert_says, edit, has_monitoring_volume, hosted, mark_pool,
-    object, only, pass_minutes, paused, result, run, stage, with_hazard, writes,
+    assert_at_gate, assert_completed, assert_says, edit, gates, has_monitoring_volume, hosted,
+    mark_pool, object, only, pass_minutes, paused, reject, result, run, stage, with_hazard, writes,
 };
 
 fn address(cluster: &TestCluster, name: &str) -> String {
@@ -100,13 +100,63 @@ async fn a_pool_that_an_update_held_in_the_backup_stays_paused() {
     assert_eq!(hosted(&cluster).rolls("shop"), []);
 }
 
+fn set_pause(cluster: &TestCluster, plural: &str, name: &str, until: Option<&str>) {
+    edit(&cluster.sim, plural, "clusters", name, |it| {
+        it["spec"]["pausedUntil"] = json!(until);
+    });
+}
+
 #[tokio::test(start_paused = true)]
-async fn the_gate_says_that_a_pause_in_the_backup_ends() {
+async fn a_persons_pause_of_a_pool_outlasts_the_restore_and_a_second_try() {
+    const LATER: &str = "2099-01-01T00:00:00Z";
+    let cluster = stage(WORKFLOW, only("shop"));
+    let image = hosted(&cluster).image("4.16.23").unwrap();
+    set_pause(&cluster, "nodepools", "shop-a", Some("true"));
+    edit(&cluster.sim, "nodepools", "clusters", "shop-a", |pool| {
+        pool["spec"]["release"]["image"] = json!(image);
+    });
+    back_up(&cluster, "shop").await;
+    // Only the backup has the pause of shop-a, and only the cluster that of shop-b.
+    edit(&cluster.sim, "nodepools", "clusters", "shop-a", |pool| {
+        pool["spec"]["release"]["image"] = json!(hosted(&cluster).image("4.16.21").unwrap());
+        pool["spec"]["pausedUntil"] = json!(null);
+    });
+    set_pause(&cluster, "nodepools", "shop-b", Some(LATER));
+    let input = input("shop", "manual");
+    let hook = failing("unpause-hosted-objects");
+    cluster
+        .run_with(&input, &gates(&["destroy-shop"]), hook)
+        .await;
+    reject(&cluster, "retry-unpause").await;
+
+    let cluster = cluster.next_run(WORKFLOW);
+    run(&cluster, &input, &["destroy-shop"]).await;
+    assert_completed(&cluster);
+    pass_minutes(&cluster, 30).await;
+    for (name, until) in [("shop-a", "true"), ("shop-b", LATER)] {
+        let pool = object(&cluster.sim, "nodepools", "clusters", name);
+        assert_eq!(pool["spec"]["pausedUntil"], until);
+        assert!(
+            !pool["metadata"]["annotations"]
+                .to_string()
+                .contains("found-paused")
+        );
+        assert_says(
+            &result(&cluster),
+            &format!("pause of nodepool/{name} is kept"),
+        );
+    }
+    assert_eq!(hosted(&cluster).rolls("shop"), []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_approval_in_advance_does_not_end_the_pause_of_a_cluster_whose_hosts_survive() {
     let cluster = stage(WORKFLOW, only("shop"));
     back_up(&cluster, "shop").await;
-    run(&cluster, &input("shop", "manual"), &[]).await;
+    set_pause(&cluster, "hostedclusters", "shop", Some("true"));
+    run(&cluster, &input("shop", "manual"), &["destroy-shop"]).await;
     let question = assert_at_gate(&cluster, "destroy-shop");
-    assert_says(&question, "the run ends any pause in the backup");
+    assert_says(&question, "someone's pause of clusters/shop ends");
 }
 
 #[tokio::test(start_paused = true)]

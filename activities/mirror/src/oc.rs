@@ -11,7 +11,7 @@ use windlass_cluster::exec::CommandEffect;
 use windlass_cluster::outside::{Program, ProgramEnd};
 use windlass_common::card::minutes;
 use windlass_common::poll;
-use windlass_engine::secrets::scrub;
+use windlass_engine::secrets::scrub_output;
 use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::registry::Digest;
 
@@ -210,7 +210,7 @@ fn failure(end: &ProgramEnd) -> ActivityError {
         .map(|line| {
             let words = line.split(' ').filter_map(|word| word.split('?').next());
             let line = words.collect::<Vec<_>>().join(" ");
-            let clean = scrub(&line);
+            let clean = scrub_output(&line);
             let shown = clean.chars().filter(|c| !c.is_control());
             shown.take(500).collect()
         })

@@ -1,5 +1,6 @@
 use windlass_cluster::Cluster;
 use windlass_cluster::http_get::HttpResponse;
+use windlass_engine::secrets::scrub_output;
 
 use super::finding::ProbeFinding;
 use super::request::{ProbeCredentials, ask, trimmed};
@@ -41,7 +42,7 @@ fn judge(who: String, probe: &HttpProbe, answer: &HttpResponse) -> ProbeFinding 
     let shown = if probe.url_file.is_some() {
         String::new()
     } else {
-        format!(": {}", trimmed(&body))
+        format!(": {}", trimmed(&scrub_output(&body)))
     };
     if code != probe.expect_status {
         return ProbeFinding::unhealthy(
@@ -95,5 +96,18 @@ mod tests {
             &"x".repeat(1000),
             &format!("http shop: answered 500, not 200: {}…", "x".repeat(300)),
         );
+    }
+
+    #[test]
+    fn a_body_does_not_show_a_variable_that_is_named_like_a_secret() {
+        windlass_engine::secrets::remember_for_output("harbourmaster");
+        let probe = serde_json::json!({"url": "https://shop.example.com/healthz"});
+        let probe: HttpProbe = serde_json::from_value(probe).unwrap();
+        let answer = HttpResponse {
+            status: http::StatusCode::FORBIDDEN,
+            body: b"harbourmaster has expired".to_vec(),
+        };
+        let finding = format!("{:?}", judge("shop".to_owned(), &probe, &answer));
+        assert!(finding.contains("REDACTED has expired"), "{finding}");
     }
 }

@@ -68,6 +68,9 @@ pub struct MigrationChecks {
     /// The cloud whose security groups the tunnels cross.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cloud: Option<String>,
+    /// Whether the next step moves the pods to another plugin. Only the workflow reads it.
+    #[serde(skip)]
+    pub is_switch: bool,
 }
 
 impl RecheckSubject for MigrationChecks {
@@ -86,6 +89,10 @@ impl RecheckSubject for MigrationChecks {
 
     fn is_point_of_no_return(&self) -> bool {
         self.next == MigrationStage::Removal
+    }
+
+    fn asks_about_alerts(&self) -> bool {
+        self.is_point_of_no_return() || (self.is_switch && !self.is_rollback())
     }
 
     fn is_repair(&self) -> bool {

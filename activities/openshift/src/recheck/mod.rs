@@ -73,6 +73,11 @@ pub trait RecheckSubject: Serialize + DeserializeOwned + Clone + Send + Sync + '
         false
     }
 
+    /// Whether a critical alert that is new holds the next step, because that can't be undone.
+    fn asks_about_alerts(&self) -> bool {
+        self.is_point_of_no_return()
+    }
+
     /// Whether the next step may be the cure, so that failing workloads and nodes must not hold it.
     fn is_repair(&self) -> bool {
         false

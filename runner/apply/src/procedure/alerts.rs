@@ -7,8 +7,9 @@ use super::words::listed;
 
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct AlertArgs {
-    /// Read the cluster's alerts around each disruptive step; `block` stops for critical ones of the
-    /// platform [default: warn for eus-update and cluster-update, otherwise off]
+    /// Read the platform's critical alerts. `warn` asks about a new one before a step that can't be
+    /// undone, and `block` about any before each disruptive step [default: warn for eus-update,
+    /// cluster-update, sdn-to-ovn and kuryr-to-ovn, otherwise off]
     #[arg(long, value_name = "warn|block|off", hide_possible_values = true)]
     alerts: Option<AlertOption>,
     /// Never warn or stop for this alert; may be repeated

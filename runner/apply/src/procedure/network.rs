@@ -220,8 +220,13 @@ impl ToOvnArgs {
                 "--v6-internal-subnet fd99::/64",
             )?,
         };
-        self.common
-            .migration(settings, features(&self.leave_behind)?)
+        let features = features(&self.leave_behind)?;
+        let mut migration = self.common.migration(settings, features)?;
+        // An adoption may have an outage to end, in which no one can read alerts.
+        if !migration.adopt {
+            migration.extras.alerts.get_or_insert_default();
+        }
+        Ok(migration)
     }
 }
 

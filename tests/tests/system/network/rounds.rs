@@ -95,6 +95,36 @@ fn a_cancel_right_after_the_request_leaves_the_workers_to_an_adoption() {
     });
 }
 
+#[test]
+fn a_critical_alert_that_begins_during_the_preparation_holds_the_switch() {
+    on_paused_time(async {
+        let mut proof = forward();
+        proof.input["extras"] = json!({"alerts": {}});
+        let fault = json!([{"kind": "alert-fires", "name": "etcdNoLeader", "severity": "critical",
+            "when": {"after_minutes": 5}}]);
+        let scenario = Scenario {
+            world: serde_json::from_value(fault).unwrap(),
+            ..Scenario::default()
+        };
+        let cluster = TestCluster::new(proof.workflow, proof.shape.clone(), scenario);
+        cluster.run(&proof.input, &proof.approvals).await;
+        cluster.assert_at_gate("despite-1");
+        let question = cluster.gate_text("despite-1");
+        assert!(
+            question.contains("new critical alert: etcdNoLeader"),
+            "{question}"
+        );
+        assert_eq!(chosen(&cluster.sim), 2);
+        let network = cluster.sim.store().get(&NETWORKS_OPERATOR, None, "cluster");
+        assert_eq!(
+            network.unwrap()["spec"]["defaultNetwork"]["type"],
+            "OpenShiftSDN"
+        );
+        cluster.approve("despite-1").await.unwrap();
+        cluster.assert_completed();
+    });
+}
+
 /// upstream: offline-migration-rests
 #[test]
 fn the_workers_take_the_nights_of_their_plan_and_rest_with_working_health_checks() {

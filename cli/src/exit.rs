@@ -16,6 +16,15 @@ pub enum Exit {
 }
 
 impl Exit {
+    /// For a pause, a cancel or a freeze that is on record.
+    pub(crate) const fn of_stop(takes_hold: bool) -> Self {
+        if takes_hold {
+            Self::Done
+        } else {
+            Self::NeedsPerson
+        }
+    }
+
     pub(crate) const fn code(self) -> u8 {
         match self {
             Self::Done => 0,

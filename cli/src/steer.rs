@@ -5,13 +5,14 @@ use windlass_engine::RunId;
 use windlass_engine::control::Action;
 use windlass_engine::secrets::scrub;
 use windlass_history::report::adviser::Adviser;
-use windlass_history::report::aftermath::{Aftermath, Stop};
+use windlass_history::report::aftermath::{Aftermath, Stop, work_that_goes_on};
 use windlass_history::report::fleet::FleetTable;
 use windlass_history::report::suggestion::Suggestion;
 use windlass_history::run::open_pool::open_pool_warning;
 use windlass_history::run::standing::RunStanding;
 use windlass_history::run::unfinished::Unfinished;
-use windlass_runner::{Delivery, Failure, RunModels, override_action, under_way, user_request};
+use windlass_runner::stops::unstopped;
+use windlass_runner::{Delivery, Failure, RunModels, override_action, user_request};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride};
 
 use crate::app::App;
@@ -94,7 +95,9 @@ pub(crate) async fn agrees_to(
             app.ui.prose(&format!("warning: {title}: {warning}"));
             is_grave = true;
         }
-        if runs.len() == 1 {
+        // The pause itself says what work goes on, once it is recorded.
+        let is_said_later = stop == Stop::Pause && work_that_goes_on(model, false).is_some();
+        if runs.len() == 1 && !is_said_later {
             for note in &notes {
                 app.ui.hint(note);
             }
@@ -156,7 +159,8 @@ pub(crate) async fn to_fleet(
     app.ui.info(&format!("run {run:#}: {done}"));
     for (cluster, child) in children {
         let send = |request| async { app.runner.stop(request, &clock).await.map(drop) };
-        let begun = under_way(&app.runner.view()?.run(child)?.view.state);
+        let state = app.runner.view()?.run(child)?.view.state;
+        let begun = unstopped(&state, delivery != Delivery::Offline);
         let outcome = match app.runner.stop_child(run, child, send).await? {
             Withdrawal::Cancelled => "has changed nothing, and is cancelled".to_owned(),
             Withdrawal::Stopped | Withdrawal::GoesOn => {
@@ -168,8 +172,8 @@ pub(crate) async fn to_fleet(
         };
         app.ui.info(&format!("{cluster}: run {child:#} {outcome}"));
         for work in begun {
-            app.ui
-                .notice(&format!("{cluster}: can't be stopped: {work}"));
+            let work = app.hints(child).complete(&work);
+            app.ui.notice(&format!("{cluster}: {work}"));
         }
     }
     print_next(app, run, delivery);

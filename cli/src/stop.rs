@@ -1,14 +1,18 @@
 //! Pausing, unpausing and cancelling from the command line.
 
 use futures::StreamExt as _;
+use windlass_cluster::lease::StopKind;
 use windlass_engine::control::{Action, Request};
+use windlass_engine::view::RunView;
 use windlass_engine::{OpenRun, Pause, RunId};
 use windlass_history::report::format::count;
 use windlass_history::report::stop::describe_lasting;
+use windlass_history::run::model::RunModel;
 use windlass_history::run::recorded::PauseCause;
 use windlass_history::run::standing::RunOwner;
-use windlass_runner::stops::{StopDelivery, Unpaused, came_with, is_pause_of, unstopped};
-use windlass_runner::{Delivery, Failure, user_request};
+use windlass_history::run::unfinished::Unfinished;
+use windlass_runner::stops::{StopDelivery, StopReach, Unpaused, came_with, is_pause_of, model_of};
+use windlass_runner::{Delivery, Failure, RunModels, user_request};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -34,7 +38,11 @@ pub(crate) async fn send(
     let run = found.run;
     let pauses = matches!(what, Action::Pause);
     let request = user_request(run, reason, what);
-    let listed = if pauses { "paused" } else { "cancelled" };
+    let (kind, listed) = if pauses {
+        (StopKind::Pause, "paused")
+    } else {
+        (StopKind::Cancel, "cancelled")
+    };
     if let Some((visit, other)) = found.visit().zip(found.elsewhere()) {
         let by = app.runner.user_name();
         visit.stop(&Request { by, ..request }).await?;
@@ -45,19 +53,21 @@ pub(crate) async fn send(
         let machine = other.machine();
         let done = format!("{listed} on the cluster; its runner on {machine} {when}");
         print_done(app, run, &done);
-        print_unstopped(app, &other.state, other.driver.is_some());
-        return Ok(Exit::Done);
+        let takes_hold = model_of(other).is_none_or(|it| print_unstopped(app, &it, kind));
+        return Ok(Exit::of_stop(takes_hold));
     }
     // An active runner leaves its step at once, even if it can't reach the cluster.
-    let before = app.runner.view().ok().and_then(|it| it.state(run));
+    let mut before = models(app, &[run]).pop();
+    let children = open_children(app, run);
+    let mut takes_hold = true;
     match app.runner.stop(request, &app.clock()).await? {
         StopDelivery::Recorded(delivery) => {
             print_done(app, run, done);
-            if delivery == Delivery::Offline {
-                print_unstopped(app, &app.runner.view()?.run(run)?.view.state, false);
-            } else if let Some(before) = &before {
-                print_unstopped(app, before, true);
+            if let Some(before) = &mut before {
+                before.is_driven = delivery != Delivery::Offline;
+                takes_hold = print_unstopped(app, before, kind);
             }
+            takes_hold &= print_unstopped_children(app, children, kind).await;
             if !pauses {
                 print_next(app, run, delivery);
             }
@@ -78,9 +88,39 @@ pub(crate) async fn send(
         StopDelivery::Queued(Pause { by, reason, .. }) => {
             let done = format!("your pause is added to that of {by}: {reason}");
             print_done(app, run, &done);
+            if let Some(before) = &mut before {
+                before.is_driven = app.runner.driver_of(&before.view.state).await.is_some();
+                takes_hold = print_unstopped(app, before, kind);
+            }
         }
     }
-    Ok(Exit::Done)
+    Ok(Exit::of_stop(takes_hold))
+}
+
+/// Those of these runs that are open. A stop must not fail because of what it prints, and only a run
+/// that may have work to finish is worth the time to read its steps.
+fn models(app: &App, runs: &[RunId]) -> Vec<RunModel> {
+    let Ok(journal) = app.runner.view() else {
+        return Vec::new();
+    };
+    let mut open = journal.open_runs().runs;
+    open.retain(|state| runs.contains(&state.run));
+    let (whole, brief): (Vec<_>, Vec<_>) = open.into_iter().partition(Unfinished::is_possible);
+    let read = RunModels::read(&app.runner, &journal, &whole);
+    let whole = whole.iter().filter_map(|it| read.get(it.run).cloned());
+    let brief = brief.into_iter().map(RunView::of_state).map(RunModel::new);
+    whole.chain(brief).collect()
+}
+
+/// Empty unless the run is a fleet.
+fn open_children(app: &App, run: RunId) -> Vec<RunModel> {
+    let Ok(Some(fleet)) = app.runner.fleet_table(run) else {
+        return Vec::new();
+    };
+    models(
+        app,
+        &[false, true].map(|it| fleet.open_children(it)).concat(),
+    )
 }
 
 /// Names the pauses that outlast these runs, which were just cancelled.
@@ -101,11 +141,33 @@ pub(crate) async fn print_lasting_pauses(app: &App, runs: &[RunId]) {
     }
 }
 
-fn print_unstopped(app: &App, run: &OpenRun, is_driven: bool) {
-    let hints = app.hints(run.run);
-    for line in unstopped(run, is_driven) {
-        app.ui.notice(&hints.complete(&line));
+/// Returns whether the stop takes hold.
+fn print_unstopped(app: &App, run: &RunModel, stop: StopKind) -> bool {
+    let hints = app.hints(run.view.state.run);
+    let reach = StopReach::of(run, stop);
+    for line in &reach.lines {
+        app.ui.notice(&hints.complete(line));
     }
+    reach.takes_hold
+}
+
+/// The same for the runs of a fleet. It names only those on which the stop does not take hold.
+async fn print_unstopped_children(app: &App, children: Vec<RunModel>, stop: StopKind) -> bool {
+    let is_driven = !children.is_empty() && app.runner.worker().await.is_some();
+    let mut takes_hold = true;
+    for mut child in children {
+        child.is_driven = is_driven;
+        let reach = StopReach::of(&child, stop);
+        if !reach.takes_hold {
+            takes_hold = false;
+            let run = child.view.state.run;
+            let (title, hints) = (app.runner.run_title(run), app.hints(run));
+            for line in &reach.lines {
+                app.ui.notice(&format!("{title}: {}", hints.complete(line)));
+            }
+        }
+    }
+    takes_hold
 }
 
 pub(crate) async fn unpause(app: &App, run: RunId, reason: Option<String>) -> Outcome {
@@ -161,6 +223,7 @@ fn children(app: &App, fleet: RunId, paused: bool) -> Result<Vec<RunId>, Failure
 /// Pauses a fleet and its open children. Where another person has paused one, the pauses add up.
 pub(crate) async fn pause_fleet(app: &App, run: RunId, reason: String) -> Outcome {
     let paused = children(app, run, true)?;
+    let before = open_children(app, run);
     let fleet = app.runner.view()?.run(run)?.view.state;
     let clock = app.clock();
     let pause = |run| user_request(run, Some(reason.clone()), Action::Pause);
@@ -204,10 +267,11 @@ pub(crate) async fn pause_fleet(app: &App, run: RunId, reason: String) -> Outcom
     }
     let runs = count(changed, "run");
     app.ui.info(&format!("{runs} of its clusters: paused"));
+    let takes_hold = print_unstopped_children(app, before, StopKind::Pause).await;
     let earlier = fleet.paused.filter(|_| fleet.ended.is_none());
     let Some(Pause { by, reason, .. }) = earlier.filter(|it| !is_pause_of(it, &pause(run).by))
     else {
-        return Ok(Exit::Done);
+        return Ok(Exit::of_stop(takes_hold));
     };
     app.ui.notice(&format!(
         "the fleet itself is already paused by {by}: {reason}; once that is lifted, it starts \

@@ -37,10 +37,10 @@ pub use fixture::{
     TestCluster, attempt, cloud_access, failing, failing_with, on_activity, serve,
 };
 pub use proof::{
-    Baseline, Hooks, Proof, assert_judge_sees, assert_rule, cancel_after_every_rejection,
+    Baseline, Hooks, Proof, StopKind, assert_judge_sees, assert_rule, cancel_after_every_rejection,
     cancel_at_every_append, crash_at_every_append, delay_every_step, fail_every_activity,
-    on_paused_time, overtake_every_wait, recover_from_every_fault, repeat_every_activity,
-    stop_at_every_append, undo_every_change,
+    finish_in_a_pause, on_paused_time, overtake_every_wait, recover_from_every_fault,
+    repeat_every_activity, set_stop, stop_at_every_append, undo_every_change,
 };
 pub use sample::{prove_cases, proving_all, sample_of_cases};
 pub use seeds::{Seeds, seeds, soaking};

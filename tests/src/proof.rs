@@ -39,7 +39,7 @@ pub use judged::assert_judge_sees;
 pub use meddler::undo_every_change;
 pub use overtake::overtake_every_wait;
 pub use recover::{crash_at_every_append, recover_from_every_fault};
-pub use stop::stop_at_every_append;
+pub use stop::{StopKind, finish_in_a_pause, set_stop, stop_at_every_append};
 
 /// The workflow and cluster under test.
 #[derive(Clone)]

@@ -267,9 +267,10 @@ fn a_run_need_not_be_named_where_one_is_open() {
             output.transcript()
         );
     };
+    // Without a runner, its pool goes on rolling.
     check(
         &["pause", "--reason", "storage is being moved"],
-        0,
+        3,
         "run 11111111: paused; `windlass unpause 11111111` lifts the pause",
     );
     check(&["unpause"], 0, "run 11111111: no longer paused");
@@ -302,7 +303,7 @@ fn a_run_need_not_be_named_where_one_is_open() {
         "| Unpause pool worker?",
     );
     check(&["approve"], 4, "error: run 11111111 has no open gate");
-    check(&["cancel"], 0, "run 11111111: cancellation recorded");
+    check(&["cancel"], 3, "run 11111111: cancellation recorded");
     append(&mut open(&cli.journal()), id(2), 1, vec![(0, started())]);
     check(&["cancel"], 2, "error: 2 runs are open: 11111111, 22222222");
 }

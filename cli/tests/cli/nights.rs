@@ -109,7 +109,7 @@ fn resume_closes_the_pool(hold: Option<Event>) {
 
     let warning = "pool worker may be open and rolling";
     if !is_held {
-        expect(&run("pause latest --reason reboots"), 0, warning);
+        expect(&run("pause latest --reason reboots"), 3, warning);
     }
     assert!(run("status").transcript().contains(warning));
     expect(

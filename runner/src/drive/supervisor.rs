@@ -23,10 +23,12 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use windlass_engine::journal::{JournalError, JournalId, LockOwner};
 use windlass_engine::{
-    GroupEvent, Metric, OpenRun, RunId, Timestamp, Until, WorkerError, WorkerGroup, WorkerHandle,
+    GroupEvent, Metric, OpenCommand, OpenRun, RunId, Timestamp, Until, WorkerError, WorkerGroup,
+    WorkerHandle,
 };
 use windlass_history::report::parked::needs_rest;
 use windlass_history::run::kind::is_watch;
+use windlass_history::run::unfinished::Unfinished;
 use windlass_workflows::{paused_pool, stopped_vm};
 
 use self::unit::{HeldUnit, WorkUnit};
@@ -395,8 +397,8 @@ impl Supervisor {
         let needs_guard = |key: &String| paused_pool(key).or(stopped_vm(key)).is_some();
         let needs_claim = |wanted: &WantedRun| {
             let run = &wanted.run.state;
-            let is_guarded =
-                self.is_server() && (needs_rest(run) || run.held.keys().any(needs_guard));
+            let has_work = needs_rest(run) || may_be_finishing(run);
+            let is_guarded = self.is_server() && (has_work || run.held.keys().any(needs_guard));
             wanted.is_due && !run.is_overtaken() && (!run.is_suspended() || is_guarded)
         };
         match self.units.get(unit) {
@@ -414,6 +416,14 @@ impl Supervisor {
         }
         self.publish_obstacle(unit);
     }
+}
+
+/// Whether a suspended run may have been left in work that must be finished, which no pause holds.
+fn may_be_finishing(run: &OpenRun) -> bool {
+    let mut open = run.open.values();
+    run.parked.is_none()
+        && Unfinished::is_possible(run)
+        && open.any(|it| matches!(it, OpenCommand::Activity(_)))
 }
 
 /// Whether a worker had nothing more to do for the run.

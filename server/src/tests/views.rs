@@ -316,6 +316,14 @@ fn a_live_view_has_no_alarm_for_an_outage_that_people_have_ended() {
 }
 
 #[test]
+fn a_paused_run_that_works_on_its_outage_calls_no_one() {
+    let run = scenes::outage(&[json!({"RunPaused": {"by": "ana", "reason": "lunch"}})]);
+    assert_eq!(Alarm::of(&run, now())[0].next, None);
+    assert_eq!(run.need_at(now()), None);
+    assert!(Alarm::of(&scenes::undriven(run), now())[0].next.is_some());
+}
+
+#[test]
 fn the_command_of_an_alarm_is_the_one_that_gets_on() {
     let next = |run: &RunModel| Alarm::of(run, now())[0].next.clone().unwrap();
     let alone = |event| scenes::undriven(scenes::outage(&[event]));
@@ -453,7 +461,12 @@ fn a_stop_warns_only_if_it_leaves_the_harm() {
     let warnings = |run: &RunModel, stop| Aftermath::of(run, stop).warnings.join("\n");
     let outage = scenes::outage(&[]);
     assert!(warnings(&outage, Stop::End).ends_with("windlass adopt-procedure sdn-to-ovn"));
-    assert!(warnings(&outage, Stop::Pause).ends_with("windlass unpause 01010101"));
+    // Only a runner ends the outage under a pause, and only if it needs no answer.
+    let paused = Aftermath::of(&outage, Stop::Pause);
+    assert!(paused.warnings.is_empty() && paused.notes[0].contains("first finishes that"));
+    for held in [scenes::undriven(outage), scenes::outage_at_gate()] {
+        assert!(warnings(&held, Stop::Pause).contains("until: windlass unpause 01010101"));
+    }
     assert!(warnings(&scenes::vm_off(), Stop::Abandon).ends_with("govc vm.power -on a"));
     for stop in [Stop::End, Stop::Pause] {
         assert_eq!(warnings(&scenes::working(&[]), stop), "");

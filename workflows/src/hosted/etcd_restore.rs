@@ -127,23 +127,28 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
     let stopped = run.stop(&writers(), Some(&outage)).await?;
     run.end_rechecks();
     let _finishing = run.finishing();
-    run.stop(&[etcd()], None).await?;
+    let restore = Restore {
+        run: run.clone(),
+        report: report.get(),
+    };
+    let restored = run.through_pause(async {
+        run.stop(&[etcd()], None).await?;
+        let old = restore.inspect_volumes().await?;
+        let (source, from) = restore.choose_source(&old).await?;
+        let staged = restore.replace_data(&source, &old).await?;
+        let mut evidence = vec![format!("restored revision {} from {from}", staged.revision)];
+        evidence.extend(old.iter().map(MemberVolume::describe));
+        evidence.push(restore.start_etcd(&staged).await?);
+        WorkflowResult::Ok((old, source, staged, evidence))
+    });
+    let (old, source, staged, evidence) = restored.await?;
 
-    let run = run.clone();
-    let report = report.get();
-    let restore = Restore { run, report };
-    let old = restore.inspect_volumes().await?;
-    let (source, from) = restore.choose_source(&old).await?;
-    let staged = restore.replace_data(&source, &old).await?;
-    let mut evidence = vec![format!("restored revision {} from {from}", staged.revision)];
-    evidence.extend(old.iter().map(MemberVolume::describe));
-    evidence.push(restore.start_etcd(&staged).await?);
-
-    // The point of no return.
+    // The point of no return. A pause holds it, since a cancel can still put the old data back.
     restore
         .resume_writers(&staged, &stopped, &old, &evidence)
         .await?;
-    let follow_up = restore.restart_on_restored_data(&staged, &source).await?;
+    let restart = restore.restart_on_restored_data(&staged, &source);
+    let follow_up = run.through_pause(restart).await?;
     Ok(EtcdRestored {
         source,
         revision: staged.revision,

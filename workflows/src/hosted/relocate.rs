@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::backup::{UnpauseScope, object_name};
+use windlass_activities::hosted::backup::{PoolPauses, UnpauseScope, object_name};
 use windlass_activities::hosted::etcd::CheckEtcd;
 use windlass_activities::hosted::interference::{FindChangingMachines, HostedChange};
 use windlass_activities::hosted::recheck::HostedWork;
@@ -133,19 +133,22 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
     let run = run.clone();
     let survey = survey.get();
     let moving = Move { run, survey };
-    let (fence, backup) = moving.back_up_behind_fence().await?;
+    let run = &moving.run;
+    let (fence, backup) = run.through_pause(moving.back_up_behind_fence()).await?;
     let mut evidence = vec![backup];
-    evidence.extend(moving.restore_on_target().await?);
+    evidence.extend(run.through_pause(moving.restore_on_target()).await?);
     let approval = moving.switch_names().await?;
 
-    // The point of no return.
+    // The point of no return. A pause holds it, since a cancel can still start the source again.
     moving.start_target(fence, &approval).await?;
-    let run = &moving.run;
     let target = &moving.survey.target;
-    // A pool's health check would delete machines whose nodes still call the source.
-    velero::resume(run, target, UnpauseScope::ExceptPools).await?;
-    evidence.push(velero::resume(run, target, UnpauseScope::All).await?);
-    let mut follow_up = Vec::from_iter(moving.restart_network().await?);
+    let started = run.through_pause(async {
+        // A pool's health check would delete machines whose nodes still call the source.
+        velero::resume(run, target, UnpauseScope::ExceptPools).await?;
+        evidence.push(velero::resume(run, target, UnpauseScope::All).await?);
+        moving.restart_network().await
+    });
+    let mut follow_up = Vec::from_iter(started.await?);
     follow_up.extend(moving.hosts_task());
     follow_up.extend(moving.private_link_task());
     if let Some(peer) = &target.on {
@@ -266,7 +269,8 @@ impl Move {
         ];
         // An agent whose ClusterDeployment is missing would be unbound.
         parts.extend(self.survey.hosts.clone().map(RestorePart::Hosts));
-        let mut evidence = velero::restore_paused(run, target, &backup, parts).await?;
+        let paused = PoolPauses::new();
+        let mut evidence = velero::restore_paused(run, target, &backup, parts, &paused).await?;
         if run.patched(Patch::TargetAccepts) {
             let target = target.clone();
             evidence.push(run.step(AwaitTargetAccepts { target }).await?);

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_activities::hosted::backup::UnpauseScope;
+use windlass_activities::hosted::backup::{PauseAgain, UnpauseScope};
 use windlass_activities::hosted::checks;
 use windlass_activities::hosted::interference::HostedChange;
 use windlass_activities::hosted::recheck::{HostedChecks, HostedWork};
@@ -53,6 +53,7 @@ pub(crate) const HOSTED_RESTORE: Declaration = Declaration {
         suspension::ACTIVITIES,
         RESTORE_ACTIVITIES,
         &[Activities::Always(cards! {
+            hosted::backup::{PauseAgain},
             hosted::restore::{AwaitApiAddress, CheckRestore, DeleteHosted, FindRestoreRights,
                 LiftDeletionPauses},
         })],
@@ -98,6 +99,8 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
                 .map(|now| latest.set(now))
         });
     let outage = outage.ready(Basis::Nothing).await?;
+    // A later check may find the run's own pauses.
+    let paused = latest.get().paused_pools;
 
     run.status(format!("removing {cluster}"));
     let mut kept = Vec::new();
@@ -111,45 +114,54 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
     remove(&run, &approved.removal, &approval, &outage).await?;
     run.end_rechecks();
     let _finishing = run.finishing();
-    let survey = latest.get();
-    let follow_up = Vec::from_iter(stray_instances(&survey));
-    for task in &follow_up {
-        run.note(task);
-    }
-    if let HostedRemoval::ByOperator { uid } = survey.removal.clone()
-        && run.patched(Patch::DeletionLiftsPauses)
-    {
-        let cluster = run.target();
-        run.step(LiftDeletionPauses { cluster, uid })
-            .or_ask("pauses")
-            .await?;
-    }
-    velero::await_removed(&run, &cluster).await?;
+    run.through_pause(async {
+        let survey = latest.get();
+        let mut follow_up = Vec::from_iter(stray_instances(&survey));
+        for task in &follow_up {
+            run.note(task);
+        }
+        if let HostedRemoval::ByOperator { uid } = survey.removal.clone()
+            && run.patched(Patch::DeletionLiftsPauses)
+        {
+            let cluster = run.target();
+            run.step(LiftDeletionPauses { cluster, uid })
+                .or_ask("pauses")
+                .await?;
+        }
+        velero::await_removed(&run, &cluster).await?;
 
-    let parts = vec![
-        RestorePart::Cluster,
-        RestorePart::References,
-        RestorePart::ControlPlane {
-            machines_exist: false,
-        },
-    ];
-    let mut evidence = velero::restore_paused(&run, &cluster, &input.from, parts).await?;
-    let address = compare_address(&run, &survey).await?;
-    let has_moved = address.as_ref().is_some_and(|address| address.has_moved);
-    evidence.extend(address.map(|address| address.evidence));
-    for key in &kept {
-        run.stop_keeping(key);
-    }
-    if has_moved {
-        // A pool's health check would wipe hosts that have not found the API yet.
-        velero::resume(&run, &cluster, UnpauseScope::ExceptPools).await?;
-    }
-    evidence.push(velero::resume(&run, &cluster, UnpauseScope::All).await?);
-    run.mark_reverted(UNFINISHED);
-    Ok(HostedRestored {
-        evidence,
-        follow_up,
+        let parts = vec![
+            RestorePart::Cluster,
+            RestorePart::References,
+            RestorePart::ControlPlane {
+                machines_exist: false,
+            },
+        ];
+        let mut evidence =
+            velero::restore_paused(&run, &cluster, &input.from, parts, &paused).await?;
+        let address = compare_address(&run, &survey).await?;
+        let has_moved = address.as_ref().is_some_and(|address| address.has_moved);
+        evidence.extend(address.map(|address| address.evidence));
+        for key in &kept {
+            run.stop_keeping(key);
+        }
+        if has_moved {
+            // A pool's health check would wipe hosts that have not found the API yet.
+            velero::resume(&run, &cluster, UnpauseScope::ExceptPools).await?;
+        }
+        evidence.push(velero::resume(&run, &cluster, UnpauseScope::All).await?);
+        run.mark_reverted(UNFINISHED);
+        if run.patched(Patch::HostedPausesAreKept) {
+            let lifted = Vec::new();
+            let again = run.step(PauseAgain { cluster, lifted });
+            follow_up.extend(again.or_ask("pauses").await?);
+        }
+        Ok(HostedRestored {
+            evidence,
+            follow_up,
+        })
     })
+    .await
 }
 
 fn stray_instances(survey: &RestoreSurvey) -> Option<String> {
@@ -258,7 +270,8 @@ async fn approve(
     let mut accepted = input.settings.accepted_checks.iter();
     let are_given_up = accepted.any(|one| one.check == checks::COPY.id);
     let lost = survey.lost_claims.iter().filter(|_| !are_given_up);
-    let news: Vec<String> = lost.map(|claim| format!("claim {claim} is lost")).collect();
+    let mut news: Vec<String> = lost.map(|claim| format!("claim {claim} is lost")).collect();
+    news.extend((survey.ends_pause).then(|| format!("someone's pause of {cluster} ends")));
     let gate = format!("{verb}-{}", cluster.name);
     run.ask_with_news(&gate, text, &news).await
 }

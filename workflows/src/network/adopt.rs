@@ -22,11 +22,14 @@ pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<Network
 /// plugin is left.
 pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option<Inferred>> {
     let found = approve_findings(migration).await?;
-    migration.check_sizes().await?;
+    let run = migration.run;
+    let is_in_outage = found.step == Some(MigrationStep::Switched);
+    run.through_pause_if(is_in_outage, migration.check_sizes())
+        .await?;
     let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else {
-        if migration.run.patched(Patch::FinishedMigrationsResumeChecks) {
-            pause_health_checks(migration.run, Reboots::Over).await?;
-            resume_health_checks(migration.run).await?;
+        if run.patched(Patch::FinishedMigrationsResumeChecks) {
+            pause_health_checks(run, Reboots::Over).await?;
+            resume_health_checks(run).await?;
         }
         return Ok(None);
     };
@@ -38,18 +41,21 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
         before_switch = Some(migration.refuse_blockers().await?);
         migration.take_or_confirm_etcd_backup().await?;
     }
-    migration.back_up_network(before_switch.as_ref()).await?;
-    if let Some(report) = &before_switch {
-        migration.delete_host_policies(report).await?;
-    }
-    if step == MigrationStep::Switched {
-        migration.on_early_end(Unfinished::Reboots);
-    } else if step == MigrationStep::Preparing && !migration.to.is_prepared_after_switch() {
-        migration.on_early_end(Unfinished::Rollouts);
-    }
-    pause_health_checks(migration.run, Reboots::Adopted).await?;
-    migration.record_unfinished()?;
-    migration.adopt_workers()?;
+    let take_over = async {
+        migration.back_up_network(before_switch.as_ref()).await?;
+        if let Some(report) = &before_switch {
+            migration.delete_host_policies(report).await?;
+        }
+        if step == MigrationStep::Switched {
+            migration.on_early_end(Unfinished::Reboots);
+        } else if step == MigrationStep::Preparing && !migration.to.is_prepared_after_switch() {
+            migration.on_early_end(Unfinished::Rollouts);
+        }
+        pause_health_checks(run, Reboots::Adopted).await?;
+        migration.record_unfinished()?;
+        migration.adopt_workers()
+    };
+    run.through_pause_if(is_in_outage, take_over).await?;
 
     if migration.is_rollback() {
         continue_rollback(migration, &found, step).await?;
@@ -57,7 +63,7 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
         continue_forward(migration, &found, step).await?;
     }
 
-    resume_health_checks(migration.run).await?;
+    resume_health_checks(run).await?;
     if before_switch.is_some() {
         migration.compare_egress().await?;
     } else if step <= MigrationStep::Rebooted {
@@ -91,7 +97,9 @@ async fn continue_rollback(
     found: &Inferred,
     step: MigrationStep,
 ) -> WorkflowResult<()> {
-    let paused = migration.adopt_paused_pools(found).await?;
+    let is_in_outage = step == MigrationStep::Switched;
+    let paused = migration.adopt_paused_pools(found);
+    let paused = migration.run.through_pause_if(is_in_outage, paused).await?;
     if step <= MigrationStep::Prepared {
         migration.await_request_accepted("accepted").await?;
         let approval = migration.approve_switch("the pools stay paused").await?;
@@ -100,7 +108,7 @@ async fn continue_rollback(
         migration.recheck_end_of_outage().await?;
         migration.switch_plugin(&approval, &outage).await?;
         migration.reboot_all_nodes().await?;
-    } else if step == MigrationStep::Switched {
+    } else if is_in_outage {
         migration.reboot_remaining_nodes(&found.left).await?;
     }
     if step <= MigrationStep::Switched {

@@ -48,19 +48,22 @@ impl Central<'_> {
         };
         self.run
             .status(format!("adding {} to ovn-central", new.node));
-        self.label_before_switch(&self.node_ips).await?;
-        self.label(&new.node, true).await?;
-        self.set_members(&name, &members)
-            .starts_if(change.as_ref())
-            .await?;
-        drop(change);
         let run = self.run;
+        let join = async {
+            self.label_before_switch(&self.node_ips).await?;
+            self.label(&new.node, true).await?;
+            self.set_members(&name, &members)
+                .starts_if(change.as_ref())
+                .await
+        };
+        run.through_pause_if(change.is_none(), join).await?;
+        drop(change);
         let joined = run.checks(async {
             self.await_rollout(&name, members).await?;
             self.move_monitor(&name, false).await?;
             self.update_clients(&name).await
         });
-        let ((), checked) = joined.await?;
+        let ((), checked) = run.through_pause(joined).await?;
         self.checked = checked;
         self.changes_made += 1;
         Ok(())

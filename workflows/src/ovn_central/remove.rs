@@ -54,12 +54,16 @@ impl Central<'_> {
             self.unlabel_and_delete_pod(member, &mut change).await?;
         }
         drop(change);
-        self.set_members(&name, &rest).await?;
-        self.await_rollout(&name, rest).await?;
-        self.move_monitor(&name, shrinks).await?;
-        self.update_clients(&name).await?;
-        self.changes_made += 1;
-        self.move_files_of_former_member(old).await
+        let run = self.run;
+        run.through_pause(async {
+            self.set_members(&name, &rest).await?;
+            self.await_rollout(&name, rest).await?;
+            self.move_monitor(&name, shrinks).await?;
+            self.update_clients(&name).await?;
+            self.changes_made += 1;
+            self.move_files_of_former_member(old).await
+        })
+        .await
     }
 
     pub(super) fn stays(&self, member: IpAddr) -> bool {
@@ -98,10 +102,14 @@ impl Central<'_> {
                     placement: self.placement.clone(),
                 });
                 let kick = kick.or_ask(format!("kick-{database}-{node}"));
-                kick.starts_if(change.take().as_ref()).await?;
+                let first = change.take();
+                let kick = kick.starts_if(first.as_ref()).into_future();
+                run.through_pause_if(first.is_none(), kick).await?;
             }
             // Confirm this database before the next: never two changes at a time.
-            self.await_members(name, &[database], rest).await?;
+            let databases = [database];
+            let confirmed = self.await_members(name, &databases, rest);
+            run.through_pause_if(change.is_none(), confirmed).await?;
         }
         Ok(())
     }
@@ -116,7 +124,8 @@ impl Central<'_> {
         let node = &old.node;
         run.status(format!("removing {node} from the deployment"));
         if !old.gone {
-            self.label_first(node, false, change).await?;
+            run.through_pause_if(change.is_none(), self.label_first(node, false, change))
+                .await?;
         }
         let delete = run.step(RemoveCentralPod {
             node: node.clone(),
@@ -124,7 +133,9 @@ impl Central<'_> {
             namespace: self.found.namespace(),
         });
         let delete = delete.or_ask(format!("pod-{node}"));
-        delete.starts_if(change.take().as_ref()).await?;
+        let first = change.take();
+        let delete = delete.starts_if(first.as_ref()).into_future();
+        run.through_pause_if(first.is_none(), delete).await?;
         Ok(())
     }
 

@@ -79,9 +79,11 @@ fn user_text_is_stored_without_secrets() {
         "mark-done 3333 1 --evidence TEXT --reason TEXT",
         "cancel 4444 --reason TEXT",
     ] {
+        // The pool of that run goes on rolling.
+        let code = if command.starts_with("pause") { 3 } else { 0 };
         expect(
             &run(&cli, &command.replace("TEXT", &format!("'{SECRETS}'"))),
-            0,
+            code,
             "",
         );
     }

@@ -167,12 +167,12 @@ fn every_event_field_is_escaped_and_json_stays_exact() {
     crafted(&clean.journal());
     for command in [
         "note 2222 x",
-        "pause 7777 --reason x",
         "cancel 4444 --reason x",
         "set-timeout 3333 1 2h --reason x",
     ] {
         expect(&run(&clean, command), 0, "");
     }
+    expect(&run(&clean, "pause 7777 --reason x"), 3, "goes on rolling");
     copy_poisoned(&clean, &cli);
     let check = |command: &str| assert_escaped(command, &run(&cli, command));
     assert!(

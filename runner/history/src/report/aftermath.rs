@@ -9,13 +9,15 @@ use crate::report::change;
 use crate::report::format::count;
 use crate::report::progress::is_update;
 use crate::report::suggestion::Suggestion;
-use crate::report::unfinished::{after_the_end, describe};
+use crate::report::unfinished::{after_the_end, describe, with_host_options};
 use crate::run::cards::release_move;
 use crate::run::model::RunModel;
-use crate::run::unfinished::{Course, Unfinished};
+use crate::run::unfinished::{Course, Unfinished, are_egress_ips_down};
 
 /// More changes than this are counted.
 const LISTED: usize = 4;
+
+const EGRESS_IPS_DOWN: &str = "Egress IPs are down until the network is switched.";
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Stop {
@@ -41,6 +43,7 @@ impl Aftermath {
         }
         let unfinished = Unfinished::of(run).into_iter();
         let warnings = unfinished.filter_map(|one| warning(run, one, stop));
+        let warnings = warnings.chain(egress_warning(run, stop));
         let notes = match stop {
             Stop::End => left_at_the_end(run),
             Stop::Pause => left_in_a_pause(run),
@@ -67,11 +70,53 @@ fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
             "{what} Ending the run neither undoes nor finishes that. To finish it afterwards: {}",
             after_the_end(run, one)
         )),
-        (Course::UndoneAtTheEnd | Course::Lasts, Stop::Pause) => Some(format!(
-            "{what} A pause prolongs that, until: {}",
-            adviser.once_paused().next(Suggestion::Unpause)
-        )),
+        (Course::Lasts, Stop::Pause) if run.is_driven && one.is_finished_in_pause(run) => None,
+        (Course::UndoneAtTheEnd | Course::Lasts, Stop::Pause) => Some(prolonged(run, &what)),
     }
+}
+
+fn prolonged(run: &RunModel, what: &str) -> String {
+    let unpause = Adviser::of(run).once_paused().next(Suggestion::Unpause);
+    format!("{what} A pause prolongs that, until: {unpause}")
+}
+
+/// No stop holds the preparation, but each holds the switch, which starts an outage.
+fn egress_warning(run: &RunModel, stop: Stop) -> Option<String> {
+    let state = &run.view.state;
+    are_egress_ips_down(&run.view).then(|| match stop {
+        Stop::Pause => prolonged(run, EGRESS_IPS_DOWN),
+        Stop::End | Stop::Abandon => {
+            let adopt = format!("windlass adopt-procedure {}", state.workflow);
+            let adopt = with_host_options(&adopt, &state.input);
+            format!("{EGRESS_IPS_DOWN} To switch after the run has ended: {adopt}")
+        }
+    })
+}
+
+/// The same for a freeze.
+pub fn egress_warning_of_freeze(run: &RunModel) -> Option<String> {
+    are_egress_ips_down(&run.view).then(|| format!("{EGRESS_IPS_DOWN} A freeze prolongs that."))
+}
+
+/// Says what must be finished and goes on under a freeze, or else under a pause.
+pub fn work_that_goes_on(run: &RunModel, is_freeze: bool) -> Option<String> {
+    let state = &run.view.state;
+    let is_waiting = state.parked.is_some() || state.open_gates().next().is_some();
+    // Without a runner, a pause holds until it is lifted. A freeze holds no `resume`.
+    if state.cancelling || !is_freeze && (!run.is_driven || is_waiting) {
+        return None;
+    }
+    Unfinished::of(run).into_iter().find_map(|one| {
+        let is_undoable = one.course == Course::UndoneAtTheEnd;
+        let how = if one.is_finished_in_pause(run) || is_undoable && is_freeze {
+            "The run first finishes that, and only then stops."
+        } else if is_undoable {
+            "The run goes on, up to the step that can't be undone."
+        } else {
+            return None;
+        };
+        Some(format!("{} {how}", describe(run, one)))
+    })
 }
 
 /// What the cluster still does after a pause or a cancel. Only an update's runner can stop a pool.
@@ -117,6 +162,10 @@ fn left_at_the_end(run: &RunModel) -> Vec<String> {
 }
 
 fn left_in_a_pause(run: &RunModel) -> Vec<String> {
+    // That work changes what is on record, so a list would be outdated.
+    if let Some(work) = work_that_goes_on(run, false) {
+        return vec![work];
+    }
     let held = &run.view.state.held;
     let mut notes = Vec::new();
     for (key, change) in held {

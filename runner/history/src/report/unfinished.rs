@@ -49,7 +49,7 @@ impl Alarm {
         let alarm = |one: Unfinished<'_>| Self {
             what: one.harm.as_str(),
             text: describe(run, one) + caveat,
-            next: next(run, one, run.state_at(now)).map(|it| run.hints.complete(&it)),
+            next: next(run, one, now).map(|it| run.hints.complete(&it)),
         };
         Unfinished::of(run).into_iter().map(alarm).collect()
     }
@@ -139,7 +139,8 @@ pub(super) fn describe(run: &RunModel, one: Unfinished<'_>) -> String {
     }
 }
 
-fn next(run: &RunModel, one: Unfinished<'_>, state: RunState) -> Option<String> {
+fn next(run: &RunModel, one: Unfinished<'_>, now: Timestamp) -> Option<String> {
+    let state = run.state_at(now);
     let open = &run.view.state;
     let adviser = Adviser::of(run);
     let suggest = |wanted| adviser.command(wanted).unwrap_or(ELSEWHERE.to_owned());
@@ -160,6 +161,16 @@ fn next(run: &RunModel, one: Unfinished<'_>, state: RunState) -> Option<String> 
         _ if is_halted && open.cancelling && one.course == Course::Lasts => {
             let resume = suggest(Suggestion::Resume);
             format!("{resume}; {}", after_the_end(run, one))
+        }
+        // A pause hides a step that is stuck, so that one still calls for the unpause.
+        RunState::Paused(PauseCause::Person)
+            if run.is_driven
+                && run.obstacle.is_none()
+                && (one.course == Course::EndsByItself || one.is_finished_in_pause(run))
+                && run.view.current().next().is_some()
+                && run.at(now).trouble().is_none() =>
+        {
+            return None;
         }
         RunState::Paused(_) | RunState::Parked | RunState::Interrupted => {
             suggest(Suggestion::Resume)

@@ -3,10 +3,16 @@
 pub mod central;
 pub mod steps;
 
+use windlass_activities::hosted::etcd::replace::DeleteEtcdClaim;
 use windlass_activities::meaning::{Harm, WorkMark};
+use windlass_activities::network::check::CheckMigration;
+use windlass_activities::network::infer::{InferStep, MigrationStep};
+use windlass_activities::network::operator::PrepareMigration;
+use windlass_activities::network::switch::SwitchPlugin;
 use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_engine::OpenRun;
 use windlass_engine::view::{RunView, StepView};
+use windlass_workflows::SDN_TO_OVN;
 use windlass_workflows::fate::{MIGRATION, MOVED_SOURCE, harm_of, is_about_failed_undo};
 
 use super::cards::{marked, work_marks};
@@ -31,8 +37,10 @@ pub enum Course {
     EndsByItself,
     /// A runner ends it, also after a pause or a cancel.
     EndedByRunner,
-    /// A runner undoes it after a cancel or a rejection. A pause prolongs it.
+    /// A runner undoes it after a cancel or a rejection. A pause holds the step that would end it
+    /// otherwise, which can't be undone.
     UndoneAtTheEnd,
+    /// A cancel leaves it. For a pause, see [`Unfinished::is_finished_in_pause`].
     Lasts,
 }
 
@@ -79,6 +87,35 @@ impl<'a> Unfinished<'a> {
         all
     }
 
+    /// Whether a runner ends it although a person has paused the run. It does so from the step that has
+    /// begun the harm, as long as the run needs no answer.
+    pub fn is_finished_in_pause(self, run: &RunModel) -> bool {
+        let view = &run.view;
+        let state = &view.state;
+        let is_halted = state.ended.is_some()
+            || state.cancelling
+            || state.parked.is_some()
+            || state.open_gates().next().is_some()
+            || run.overtaking().is_some();
+        if self.course != Course::Lasts || is_halted {
+            return false;
+        }
+        // A pause that is on record may have come before the step's attempt.
+        let has_begun = |step: &StepView| {
+            steps::is_done(step) || steps::is_under_way(step) && state.paused.is_none()
+        };
+        let is_marked = |mark| marked(view, mark).any(has_begun);
+        match self.harm {
+            Harm::NetworkOutage if run.has_foreign_outage => false,
+            Harm::NetworkOutage | Harm::HostedRestore | Harm::HostedMove => {
+                is_marked(WorkMark::Begins(self.harm)) || is_marked(WorkMark::FindsBegun(self.harm))
+            }
+            Harm::OvnQuorum => CentralChange::of(view).is_some_and(|it| it.is_decided(has_begun)),
+            Harm::EtcdQuorum => steps::of::<DeleteEtcdClaim>(view).any(has_begun),
+            Harm::EtcdData | Harm::HostedApi | Harm::VmOff | Harm::Workloads => false,
+        }
+    }
+
     /// Whether [`Self::of`] can find anything for an ended run. This needs no history.
     pub fn is_possible(run: &OpenRun) -> bool {
         let mut keys = run.held.keys();
@@ -93,6 +130,22 @@ pub(crate) fn has_outage(view: &RunView) -> bool {
     harms.any(|harm| matches!(harm, Harm::HostedApi | Harm::HostedRestore))
         || network_outage(view).is_some()
         || move_outage(view).is_some()
+}
+
+/// Whether an offline migration has taken egress IPs down with its request, and has not switched yet.
+/// upstream: egress-ips-moved-early
+pub fn are_egress_ips_down(view: &RunView) -> bool {
+    let state = &view.state;
+    if state.workflow != SDN_TO_OVN || !state.held.contains_key(MIGRATION) {
+        return false;
+    }
+    let adopted = steps::first_output::<InferStep>(view).and_then(|found| found.step);
+    let is_requested = steps::of::<PrepareMigration>(view).any(steps::is_done)
+        || adopted.is_some_and(|step| step <= MigrationStep::Prepared);
+    let mut reports = steps::of::<CheckMigration>(view).filter_map(steps::output::<CheckMigration>);
+    is_requested
+        && !steps::of::<SwitchPlugin>(view).any(|it| steps::is_done(it) || steps::is_under_way(it))
+        && reports.any(|report| report.egress.is_some_and(|it| it.has_ips()))
 }
 
 /// For a harm that is on record. `None` if it has not begun.

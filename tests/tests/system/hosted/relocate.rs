@@ -103,6 +103,7 @@ fn proof() -> Proof {
 }
 
 // However it stops, exactly one control plane is meant to run.
+proofs!(@tests paused_move, proof(), finish_in_a_pause("resume-move-target"));
 proofs!(relocate, proof(), |cluster, what| {
     assert_unharmed(cluster);
     let runs = |sim: &Sim| {

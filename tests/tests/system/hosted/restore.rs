@@ -94,6 +94,7 @@ fn proof() -> Proof {
     }
 }
 
+proofs!(@tests paused_restore, proof(), finish_in_a_pause("tear-down-hosted-cluster"));
 proofs!(restore, proof(), |cluster, what| {
     assert_eq!(hosted(cluster).ledger().destroyed, [], "{what}");
     if pending(cluster).is_empty() {

@@ -438,6 +438,7 @@ fn half_rebooted() -> Proof {
     proof(|simulated| by_hand(simulated, Stop::RebootedInPart).boxed_local())
 }
 
+proofs!(@tests paused, half_rebooted().quick(), finish_in_a_pause("list-health-checks"));
 proofs!(adopted, half_rebooted().quick(), |simulated, what| {
     let held: Vec<String> = simulated
         .state()

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use windlass_activities::network::check::MigrationReport;
 use windlass_engine::Event;
 use windlass_engine::control::Action;
+use windlass_history::report::aftermath::{Aftermath, Stop};
 use windlass_sim::hazards;
 use windlass_sim::store::resources::{
     EGRESSFIREWALLS, EGRESSIPS, EGRESSNETWORKPOLICIES, HOSTSUBNETS, NAMESPACES, NETNAMESPACES,
@@ -18,6 +19,8 @@ use windlass_sim::{
     shape::{NetworkPlugin, Platform},
 };
 use windlass_tests::{TestCluster, on_paused_time};
+
+use crate::unfinished::model;
 
 const GATES: [&str; 3] = ["etcd-backup", "prepare-nodes", "switch-network"];
 const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
@@ -80,6 +83,30 @@ fn copied(result: &str) -> Vec<Value> {
         .as_array()
         .expect("items")
         .clone()
+}
+
+#[test]
+fn a_stop_before_the_switch_says_that_egress_ips_stay_down() {
+    on_paused_time(async {
+        let cluster =
+            TestCluster::new("sdn-to-ovn", shape(NetworkPlugin::Sdn), Scenario::default());
+        let are_named = || {
+            [Stop::Pause, Stop::End].map(|stop| {
+                let warnings = Aftermath::of(&model(&cluster), stop).warnings;
+                warnings
+                    .iter()
+                    .any(|it| it.starts_with("Egress IPs are down"))
+            })
+        };
+        cluster.run(&json!({}), &[GATES[0].to_owned()]).await;
+        for (gate, are_down) in [("prepare-nodes", false), ("switch-network", true)] {
+            cluster.assert_at_gate(gate);
+            assert_eq!(are_named(), [are_down; 2], "{gate}");
+            if !are_down {
+                cluster.approve(gate).await.unwrap();
+            }
+        }
+    });
 }
 
 /// After the migration, the old objects exist only in the backup.

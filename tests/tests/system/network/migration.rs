@@ -32,6 +32,7 @@ fn quick_proof() -> Proof {
     in_rounds().quick_on("worker=1")
 }
 
+proofs!(@tests paused, quick_proof(), finish_in_a_pause("switch-network-plugin"));
 proofs!(offline, quick_proof(), assert_revert_pending_if_started);
 
 // The simulated cluster's server emulates ssh; `reboot_ssh.rs` uses a real one.

@@ -14,6 +14,7 @@ use windlass_tests::migration::{
 };
 use windlass_tests::{RunOutcome, on_paused_time, proofs};
 
+proofs!(@tests paused_rollback, to_sdn().quick_on("worker=1"), finish_in_a_pause("switch-network-plugin"));
 proofs!(
     rollback,
     to_sdn().quick_on("worker=1"),

@@ -178,6 +178,7 @@ async fn assert_healthy(cluster: &TestCluster) {
     }
 }
 
+proofs!(@tests paused_exchange, replace_with_switch(), finish_in_a_pause("kick-ovn-server"));
 proofs!(add, add(), assert_revert_pending_if_started);
 proofs!(remove, remove(), assert_revert_pending_if_started);
 proofs!(

@@ -43,10 +43,13 @@ const AGAIN: &str = "reboot-again";
 
 impl Migration<'_> {
     pub(crate) async fn reboot_all_nodes(&self) -> WorkflowResult<()> {
-        // Read only now: a node that rebooted before the switch was applied runs the old plugin.
-        let mut boots = self.run.step(ReadBoots {}).await?;
-        self.leave_out_rebooted(&mut boots).await?;
-        self.reboot_and_wait(&boots, None).await
+        let reboots = async {
+            // Read only now: a node that rebooted before the switch was applied runs the old plugin.
+            let mut boots = self.run.step(ReadBoots {}).await?;
+            self.leave_out_rebooted(&mut boots).await?;
+            self.reboot_and_wait(&boots, None).await
+        };
+        self.run.through_pause(reboots).await
     }
 
     /// People don't wait for a runner during an outage.
@@ -86,8 +89,11 @@ impl Migration<'_> {
     }
 
     pub(crate) async fn reboot_remaining_nodes(&self, left: &Boots) -> WorkflowResult<()> {
-        refuse(&self.login_blockers().await?)?;
-        self.reboot_and_wait(left, None).await
+        let reboots = async {
+            refuse(&self.login_blockers().await?)?;
+            self.reboot_and_wait(left, None).await
+        };
+        self.run.through_pause(reboots).await
     }
 
     /// After approval, reboots nodes whose pods don't start. That is a disruption of its own.

@@ -22,6 +22,8 @@ pub(super) fn unfinished(timing: &NeedTiming<'_>) -> Option<RunNeed> {
         return None;
     }
     let alarm = Alarm::of(run, now).into_iter().next()?;
+    // A paused run may be at work on it.
+    alarm.next.as_ref()?;
     let key = format!("unfinished/{}", alarm.what);
     let is_open = run.view.state.ended.is_none();
     let text = if is_open { alarm.line() } else { alarm.text };

@@ -18,7 +18,7 @@ use windlass_activities::ovn_central::{
 use windlass_cluster::NodeName;
 use windlass_cluster::hosts::HostAccess;
 use windlass_cluster::shell::quote;
-use windlass_engine::view::{RunView, StepState};
+use windlass_engine::view::{RunView, StepState, StepView};
 use windlass_workflows::ovn_central::{CentralSettings, OvnCentralAdd};
 
 use super::steps;
@@ -56,6 +56,13 @@ impl<'a> CentralChange<'a> {
         let mut writes = marked(self.view, WorkMark::Begins(Harm::OvnQuorum));
         let is_touched = writes.any(|step| !steps::is_refused(step));
         !is_touched && self.is_whole(&self.before.central, &[])
+    }
+
+    /// Whether the last step that a stop holds `has_begun`. With `--add-first`, that is still the kick.
+    pub(super) fn is_decided(&self, has_begun: impl Fn(&StepView) -> bool) -> bool {
+        let mut patches = steps::of::<SetCentralMembers>(self.view);
+        steps::of::<KickServer>(self.view).any(&has_begun)
+            || !self.wanted.add_first && patches.any(&has_begun)
     }
 
     /// Whether both databases are healthy, everything lists the same members, and none is missing

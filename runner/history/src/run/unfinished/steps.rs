@@ -26,7 +26,11 @@ pub(crate) fn done<A: ClusterActivity>(view: &RunView) -> impl Iterator<Item = A
 }
 
 pub fn first_output<A: ClusterActivity>(view: &RunView) -> Option<A::Output> {
-    of::<A>(view).find_map(|step| step.output.as_ref()?.to().ok())
+    of::<A>(view).find_map(output::<A>)
+}
+
+pub(super) fn output<A: ClusterActivity>(step: &StepView) -> Option<A::Output> {
+    step.output.as_ref()?.to().ok()
 }
 
 pub(crate) const fn is_done(step: &StepView) -> bool {

@@ -86,7 +86,9 @@ fn restore() -> Proof {
 }
 
 proofs!(snapshot, snapshot(), assert_left_on_record);
+proofs!(@tests paused_replace, replace(), finish_in_a_pause("delete-etcd-claim"));
 proofs!(replace, replace(), assert_left_on_record);
+proofs!(@tests paused_restore, restore(), finish_in_a_pause("resume-etcd-writer"));
 
 // A restore that stops puts the old data back, or names it.
 proofs!(restore, restore(), |cluster, what| {

@@ -1,6 +1,7 @@
 //! User-facing errors: a kind that sets the exit code, a cause for code to act on, a one-line
 //! message, and the next command.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use windlass_activities::windows::CalendarError;
@@ -108,13 +109,15 @@ impl Failure {
         if let Some(refusal) = InputError::inside(error) {
             return Self::input(path, refusal);
         }
-        let next = format!(
-            "check that {} exists and that you have access to it, then retry",
-            path.display()
-        );
+        let name = path.display();
+        let next = if [ErrorKind::StorageFull, ErrorKind::QuotaExceeded].contains(&error.kind()) {
+            format!("make room on the disk of {name}, then retry")
+        } else {
+            format!("check that {name} exists and that you have access to it, then retry")
+        };
         Self::new(
             FailureClass::Failed,
-            format!("{action} {}: {error}", path.display()),
+            format!("{action} {name}: {error}"),
             next,
         )
     }
@@ -427,6 +430,12 @@ mod tests {
         }));
         assert_eq!(failure.message, "etcd refused the request: one; two");
         assert_eq!(failure.next, FIX_AND_RETRY);
+    }
+
+    #[test]
+    fn a_full_disk_needs_room() {
+        let failure = Failure::io("writing", Path::new("a"), &ErrorKind::StorageFull.into());
+        assert_eq!(failure.next, "make room on the disk of a, then retry");
     }
 
     #[test]

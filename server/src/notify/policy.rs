@@ -7,6 +7,9 @@ use windlass_engine::Timestamp;
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 
+/// No valid setting is longer, and the search for a zone with a similar name is slow for a long one.
+const LONGEST_SETTING: usize = 100;
+
 #[derive(Clone, Copy, Debug)]
 pub struct CallPolicy {
     pub is_grouped: bool,
@@ -44,6 +47,9 @@ impl Default for QuietHours {
 impl QuietHours {
     /// Reads `22:00-07:00`, `22:00-07:00 Europe/Berlin` or `none`.
     pub fn parse(text: &str) -> Option<Self> {
+        if text.len() > LONGEST_SETTING {
+            return None;
+        }
         if text == "none" {
             let usual = Self::default();
             return Some(Self {
@@ -142,6 +148,7 @@ mod tests {
             ("22:00-22:00", None),
             ("22-07", None),
             ("22:00-07:00 Atlantis", None),
+            (&format!("22:00-07:00 {:>100}", "UTC"), None),
         ] {
             let quiet = QuietHours::parse(text).map(|it| it.or_in(Zone::named("UTC")));
             assert_eq!(

@@ -26,14 +26,21 @@ pub(super) fn obstacle(timing: &NeedTiming<'_>) -> Option<RunNeed> {
     if open_pool.is_none() && is_expected {
         return None;
     }
-    // An outage at rest must not hide a later one in the middle of a step.
-    let (key, manner, deadline) = if open_pool.is_some() {
-        let manner = NeedManner::Interrupting;
-        ("obstacle/open-pool", manner, NeedDeadline::Now)
-    } else if obstacle.kind != ObstacleKind::Cluster || timing.is_disrupting() {
-        ("obstacle/work", NeedManner::Standing, NeedDeadline::Now)
+    // An outage at rest must not hide a later one in the middle of a step. Its start decides which it
+    // is, so that it stays one need while steps begin and end.
+    let (key, manner) = if open_pool.is_some() {
+        ("obstacle/open-pool", NeedManner::Interrupting)
+    } else if obstacle.kind != ObstacleKind::Cluster
+        || timing.was_disrupting(obstacle.since, Duration::ZERO)
+    {
+        ("obstacle/work", NeedManner::Standing)
     } else {
-        ("obstacle", NeedManner::Standing, timing.next_window())
+        ("obstacle", NeedManner::Standing)
+    };
+    let deadline = if open_pool.is_none() && obstacle.kind == ObstacleKind::Cluster {
+        timing.next_window()
+    } else {
+        NeedDeadline::Now
     };
     let why = &obstacle.text;
     let text = match timing.schedule.needed_before(timing.now) {
@@ -45,7 +52,10 @@ pub(super) fn obstacle(timing: &NeedTiming<'_>) -> Option<RunNeed> {
     let parts: Vec<String> = open_pool.into_iter().chain([text]).collect();
     // After an outage, steps follow each other before its end is known. A watch gets no further,
     // but records a gap.
-    let moved_at = view.steps.last().map(|step| step.started_at);
+    let moved_at = view
+        .steps
+        .last()
+        .map(|step| step.ended_at.unwrap_or(step.started_at));
     let moved_at = moved_at.max(run.watch.gaps.last().map(|gap| gap.to));
     let still_since = obstacle.since.max(moved_at.unwrap_or_default());
     let reached = view.steps.len() + run.watch.gaps.len();

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures::future::try_join_all;
@@ -32,6 +33,7 @@ pub struct BoundServer {
     credentials: Credentials,
     reloads: Arc<Notify>,
     tracker: SharedTracker,
+    is_stop_requested: Arc<AtomicBool>,
     url: PublicUrl,
     address: SocketAddr,
     files: Option<Arc<ServedFiles>>,
@@ -54,6 +56,7 @@ pub struct ServedWorker {
 pub struct RunningServer {
     done: oneshot::Receiver<Result<(), Failure>>,
     outcome: Option<Result<(), Failure>>,
+    is_stop_requested: Arc<AtomicBool>,
     reloads: Arc<Notify>,
     tracker: SharedTracker,
 }
@@ -73,6 +76,7 @@ impl BoundServer {
                 .transpose()?,
             credentials,
             reloads: Arc::default(),
+            is_stop_requested: Arc::default(),
             tracker: Arc::default(),
             address,
             url: url.unwrap_or_else(|| PublicUrl::of_listener(address, options.tls.is_some())),
@@ -125,6 +129,7 @@ impl BoundServer {
         self.credentials.save(&worker.runner)?;
         let reloads = self.reloads.clone();
         let tracker = self.tracker.clone();
+        let is_stop_requested = self.is_stop_requested.clone();
         let (report, done) = oneshot::channel();
         let thread = std::thread::Builder::new().name("server".to_owned());
         thread
@@ -136,6 +141,7 @@ impl BoundServer {
         Ok(RunningServer {
             done,
             outcome: None,
+            is_stop_requested,
             reloads,
             tracker,
         })
@@ -183,6 +189,7 @@ impl BoundServer {
             worker.targets,
             metrics,
             url,
+            self.is_stop_requested,
             site.stopping(),
         );
         let listeners = std::iter::once(self.main).chain(self.proxy);
@@ -202,7 +209,15 @@ impl BoundServer {
                 }
             }
         };
-        tokio::try_join!(notifying, following, serving, reloading).map(drop)
+        let working = async {
+            let outcome = tokio::try_join!(following, serving, reloading).map(drop);
+            // A failure waits for the last notifications, unless another server can send them.
+            match tracker.drivers.member {
+                Some(_) => outcome.map(Ok),
+                None => Ok(outcome),
+            }
+        };
+        tokio::try_join!(notifying, working)?.1
     }
 }
 
@@ -224,6 +239,12 @@ impl RunningServer {
     /// Has it read its tokens, roles and certificate again. The log says what came of it.
     pub fn reload(&self) {
         self.reloads.notify_one();
+    }
+
+    /// Says that the worker is about to be stopped on purpose. Any other end calls a person about
+    /// each run that it leaves without a runner.
+    pub fn expect_stop(&self) {
+        self.is_stop_requested.store(true, Ordering::SeqCst);
     }
 
     /// Waits until the server has ended. Cancel safe.

@@ -154,7 +154,10 @@ async fn serve(
         tokio::select! {
             order = signals.next() => match order {
                 ServerOrder::Reload => server.reload(),
-                ServerOrder::Stop => break true,
+                ServerOrder::Stop => {
+                    server.expect_stop();
+                    break true;
+                }
             },
             () = worker.stopped() => break false,
             () = server.stopped() => break false,

@@ -1,7 +1,7 @@
 //! Notifications: the terminal bell and a user-supplied command.
 //!
-//! No call is repeated if another process resumes the run. The command never blocks the
-//! run, and its failure is only reported.
+//! No call that the command has got is repeated if another process resumes the run. The command
+//! never blocks the run.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 use windlass_engine::Timestamp;
 use windlass_history::run::model::RunModel;
 use windlass_rehearsal::Notification;
-use windlass_server::notify::{CallPolicy, CommandNotifier, NotifyEvent};
+use windlass_server::notify::{CallPolicy, CommandFailure, CommandNotifier, NotifyEvent};
 
 use crate::output::ui::Ui;
 
@@ -40,11 +40,13 @@ pub(crate) struct Notifier {
 impl Notifier {
     /// For the process that drives the runs.
     pub(crate) fn driving(ui: &Ui, channels: &Channels, dir: &Path) -> Self {
+        // Without a command no one gets the calls, so they stay owed to a later runner's command.
+        let dir = channels.command.is_some().then_some(dir);
         Self {
             ui: ui.clone(),
             bell: channels.bell,
             is_driving: true,
-            command: CommandNotifier::new(channels.command.clone(), channels.policy, Some(dir)),
+            command: CommandNotifier::new(channels.command.clone(), channels.policy, dir),
             recorder: None,
         }
     }
@@ -131,8 +133,11 @@ impl Notifier {
     }
 }
 
-fn failures(outcomes: Vec<Result<(), String>>) -> Vec<String> {
-    outcomes.into_iter().filter_map(Result::err).collect()
+fn failures(outcomes: Vec<Result<(), CommandFailure>>) -> Vec<String> {
+    outcomes
+        .into_iter()
+        .filter_map(|it| Some(it.err()?.text))
+        .collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Runs a user's notification command.
 
-use std::process::Stdio;
+use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -10,18 +10,23 @@ use tokio::process::Child;
 use windlass_cluster::own_secrets;
 use windlass_engine::secrets::scrub_output;
 
+use super::post::SendError;
+
 /// Bytes kept from the command's stderr.
 const LONGEST_COMPLAINT: u64 = 4096;
 
-/// Runs a command line with `WINDLASS_` variables, and `input` as JSON on stdin. The error finishes
-/// "the command …".
+/// Runs a command line with `WINDLASS_` variables, and `input` as JSON on stdin. An error is a
+/// sentence about `subject`.
 pub(super) async fn run(
+    subject: &str,
     line: &str,
     variables: Vec<(&str, &str)>,
     input: &impl Serialize,
     limit: Duration,
-) -> Result<(), String> {
-    let text = serde_json::to_vec(input).map_err(|error| format!("got no input: {error}"))?;
+) -> Result<(), SendError> {
+    let aborted = |cause: String| SendError::Aborted(format!("{subject} {cause}"));
+    let text =
+        serde_json::to_vec(input).map_err(|error| aborted(format!("got no input: {error}")))?;
     let mut shell = own_secrets::command("/bin/sh");
     shell.args(["-c", line]);
     for (name, value) in variables {
@@ -35,22 +40,32 @@ pub(super) async fn run(
         .process_group(0);
     let mut child = shell
         .spawn()
-        .map_err(|error| format!("could not be started: {error}"))?;
+        .map_err(|error| aborted(format!("could not be started: {error}")))?;
     let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-    let Ok(ended) = tokio::time::timeout(limit, ended(&mut child, &text)).await else {
+    let waited = tokio::time::timeout(limit, ended(&mut child, &text)).await;
+    let ended = waited.unwrap_or_else(|_| {
+        // The command itself may have exited, and left a child that holds its stderr.
+        let status = child.try_wait().ok().flatten();
         if let Some(group) = group {
             // It may have just exited.
             let _ = kill_process_group(group, Signal::KILL);
         }
-        return Err(format!(
-            "did not end within {} s and was stopped",
-            limit.as_secs()
-        ));
-    };
-    ended
+        let seconds = limit.as_secs();
+        let ended = status.map(|status| (status, String::new()));
+        ended.ok_or_else(|| format!("did not end within {seconds} s and was stopped"))
+    });
+    let (status, last) = ended.map_err(aborted)?;
+    match status.code() {
+        Some(0) => Ok(()),
+        Some(_) => Err(SendError::Failed(format!(
+            "{subject} failed ({status}){last}"
+        ))),
+        None => Err(aborted(format!("was killed ({status}){last}"))),
+    }
 }
 
-async fn ended(child: &mut Child, text: &[u8]) -> Result<(), String> {
+/// Returns the command's status, and its last complaint after a colon.
+async fn ended(child: &mut Child, text: &[u8]) -> Result<(ExitStatus, String), String> {
     if let Some(mut stdin) = child.stdin.take() {
         // A command that uses the variables need not read stdin.
         let _ = stdin.write_all(text).await;
@@ -70,9 +85,24 @@ async fn ended(child: &mut Child, text: &[u8]) -> Result<(), String> {
         .lines()
         .rfind(|line| !line.trim().is_empty())
         .map_or_default(|line| format!(": {}", scrub_output(line)));
-    if status.success() {
-        Ok(())
-    } else {
-        Err(format!("failed ({status}){last}"))
+    Ok((status, last))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_command_that_does_not_exit_by_itself_is_aborted() {
+        for (line, seconds, is_aborted) in [
+            ("exit 1", 60, false),
+            ("sleep 60 &", 2, false),
+            ("kill -9 $$", 60, true),
+            ("sleep 60", 0, true),
+        ] {
+            let ended = run("it", line, Vec::new(), &(), Duration::from_secs(seconds)).await;
+            let seen = matches!(ended, Err(SendError::Aborted(_)));
+            assert_eq!(seen, is_aborted, "{line}");
+        }
     }
 }

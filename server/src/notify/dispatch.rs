@@ -1,11 +1,11 @@
 //! The loop that queues messages and sends them, one at a time for each target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::path::Path;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -13,29 +13,33 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 use windlass_engine::{Clock as _, Record, RunId, SystemClock};
-use windlass_history::report::schedule::RunSchedule;
 use windlass_history::run::recorded::ObstacleKind;
 use windlass_runner::{Failure, FailureClass};
 
 use super::calls::{RunNeeds, message_id};
-use super::command_notifier::CommandNotifier;
+use super::command_notifier::{CommandFailure, CommandNotifier};
 use super::ledger::{LedgerStore, NotifyLedger};
 use super::message::{Notification, announcement, is_announced, started_waves, wave_notice};
 use super::notice::{Announcement, Notice};
 use super::outage;
 use super::post::SendError;
+use super::run_calls::CallConditions;
 use super::sender::NotifySender;
 use super::target::{NotifyTarget, NotifyTargets};
+use super::wake::WakeWatch;
 use crate::metrics::{SendOutcome, WorkerMetrics};
 use crate::tracker::{RunChange, TrackedRun, Tracker};
 
 /// How often runs and retries are looked at. Some conditions arise from time alone.
 const TICK: Duration = Duration::from_millis(500);
 
-/// How long a server that stops waits for messages in flight. The next start sends the rest.
-const GRACE: Duration = Duration::from_secs(2);
+/// How long a server that stops goes on sending. The next start sends the rest.
+const GRACE: Duration = Duration::from_secs(30);
+
+/// It gives up sooner if no target has answered for this long.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The `--notify` command's name in metrics; no target can have it.
 const COMMAND: &str = "notify.command";
@@ -49,9 +53,6 @@ const TURN_POLL: Duration = Duration::from_secs(2);
 /// In a shared journal, an older end of a run is no news. This bounds the ledger.
 const OLDEST_END: Duration = Duration::from_hours(72);
 
-/// Follows a run's id in the condition of `resolved`.
-const RESOLVED: &str = "/resolved";
-
 /// Why a run may never be readable again.
 const LOST: [FailureClass; 2] = [FailureClass::Damaged, FailureClass::NotFound];
 
@@ -61,6 +62,7 @@ pub(crate) async fn run(
     targets: NotifyTargets,
     metrics: WorkerMetrics,
     public_url: String,
+    is_stop_requested: Arc<AtomicBool>,
     stop: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), Failure> {
     if targets.targets.is_empty() && targets.command.is_none() {
@@ -75,6 +77,7 @@ pub(crate) async fn run(
         command: targets.command,
         policy: targets.policy,
         has_turn: Arc::default(),
+        is_stop_requested,
     };
     let of_runs = tracker
         .drivers
@@ -118,7 +121,10 @@ async fn report_runs(sender: NotifySender, stop: impl Future<Output = ()>) {
             last_problem: None,
             newcomers: BTreeSet::new(),
             is_stopping: false,
+            is_stop_requested: sender.is_stop_requested.clone(),
+            wake: WakeWatch::default(),
             busy: BTreeSet::new(),
+            ready_at: BTreeMap::new(),
             in_flight: FuturesUnordered::new(),
         };
         if dispatcher.dispatch(stop.as_mut()).await.is_break() {
@@ -165,14 +171,18 @@ struct NotifyDispatcher {
     /// Targets that the ledger did not know. They are spared what the journal already holds.
     newcomers: BTreeSet<String>,
     is_stopping: bool,
+    is_stop_requested: Arc<AtomicBool>,
+    wake: WakeWatch,
     /// Targets with a message in flight.
     busy: BTreeSet<String>,
+    /// When the pace of each target allows its next message.
+    ready_at: BTreeMap<String, Instant>,
     in_flight: FuturesUnordered<BoxFuture<'static, SendAttempt>>,
 }
 
 struct SendAttempt {
     target: Arc<NotifyTarget>,
-    message: Notification,
+    messages: Vec<Notification>,
     result: Result<(), SendError>,
 }
 
@@ -208,7 +218,8 @@ impl NotifyDispatcher {
         match self.store.load()? {
             Ok(ledger) => self.ledger = ledger,
             Err(cause) => self.tracker.log(&format!(
-                "{cause}; notifications start over, and may be repeated"
+                "{cause}; notifications start over: what the open runs need is sent again, but \
+                 undelivered messages about ends and other past events are lost"
             )),
         }
         let mut known = std::mem::take(&mut self.ledger.outboxes);
@@ -256,7 +267,7 @@ impl NotifyDispatcher {
     async fn finish(&mut self) {
         self.is_stopping = true;
         self.advance();
-        while let Some(attempt) = self.in_flight.next().await {
+        while let Ok(Some(attempt)) = tokio::time::timeout(PATIENCE, self.in_flight.next()).await {
             self.settle(attempt);
             self.advance();
         }
@@ -393,6 +404,7 @@ impl NotifyDispatcher {
             return;
         }
         let all: Vec<RunNeeds> = open.iter().map(|run| self.needs_of(run)).collect();
+        self.wake.retain(|run| all.iter().any(|it| it.run == run));
         self.withdraw_outdated(&all);
         for (run, needs) in open.iter().zip(&all) {
             if let Some(command) = &mut self.command {
@@ -413,37 +425,24 @@ impl NotifyDispatcher {
         }
     }
 
-    fn needs_of(&self, run: &TrackedRun) -> RunNeeds {
+    fn needs_of(&mut self, run: &TrackedRun) -> RunNeeds {
         let (model, now) = (&run.watched, run.now());
         // In etcd the next server takes over, with all that this one holds.
-        if !self.is_stopping || self.tracker.runner().is_shared() {
+        let needs = if !self.is_stopping || self.tracker.runner().is_shared() {
             RunNeeds::of(model, now)
-        } else if RunSchedule::of(&model.view).awaited_step().is_some() {
-            RunNeeds::without_runner(model, now)
         } else {
-            // A restart is no news for other runs.
-            RunNeeds::of(model, now).leaving()
-        }
+            RunNeeds::at_server_exit(model, now, self.is_stop_requested.load(Ordering::SeqCst))
+        };
+        self.wake.hold(model, needs, SystemClock.now())
     }
 
-    /// A message is outdated once its first need has gone, and `resolved` once a need is due again.
     fn withdraw_outdated(&mut self, all: &[RunNeeds]) {
-        let mut holding = BTreeSet::new();
-        let mut unresolved = BTreeSet::new();
+        let mut conditions = CallConditions::default();
         for run in all {
-            for need in &run.needs {
-                holding.insert(run.condition(need));
-                if !need.manner.is_news() && !need.is_pending(run.now) {
-                    unresolved.insert(run.run.to_string());
-                }
-            }
+            conditions.note(run);
         }
-        let holds = |condition: &str| match condition.strip_suffix(RESOLVED) {
-            Some(run) if !run.contains('/') => !unresolved.contains(run),
-            Some(_) | None => holding.contains(condition),
-        };
         for (name, outbox) in &mut self.ledger.outboxes {
-            let withdrawn = outbox.withdraw(holds);
+            let withdrawn = outbox.withdraw(|it| conditions.holds(it));
             if withdrawn > 0 {
                 self.metrics
                     .count_sent(name, SendOutcome::Withdrawn, withdrawn);
@@ -463,11 +462,7 @@ impl NotifyDispatcher {
                 (outbox.calls).advance(target.policy, wants, &outbox.known, needs);
             self.is_unsaved |= has_changed;
             for call in calls {
-                let condition = match call.needs.first() {
-                    Some(need) if need.manner.is_news() => None,
-                    Some(need) => Some(needs.condition(need)),
-                    None => Some(format!("{}{RESOLVED}", needs.run)),
-                };
+                let condition = needs.condition_of(&call);
                 let notice = Notice::of_call(&run.watched, &call);
                 let url = &self.public_url;
                 let message = Notification::new(&self.tracker, run, call.id, notice, url);
@@ -520,49 +515,60 @@ impl NotifyDispatcher {
     fn send_due(&mut self) {
         let now = SystemClock.now();
         for target in &self.targets {
-            let due = self
-                .ledger
-                .outboxes
-                .get(&target.name)
-                .and_then(|outbox| outbox.due(now));
-            if let Some(message) = due
-                && self.busy.insert(target.name.clone())
-            {
-                let target = target.clone();
-                let message = message.clone();
-                self.in_flight.push(Box::pin(async move {
-                    let result = target.send(&message).await;
-                    SendAttempt {
-                        target,
-                        message,
-                        result,
-                    }
-                }));
+            let outbox = self.ledger.outboxes.get(&target.name);
+            let Some(outbox) = outbox.filter(|_| !self.busy.contains(&target.name)) else {
+                continue;
+            };
+            let most = if self.is_stopping {
+                target.last_batch()
+            } else {
+                1
+            };
+            let messages: Vec<_> = outbox.due(now).take(most).cloned().collect();
+            if messages.is_empty() {
+                continue;
             }
+            self.busy.insert(target.name.clone());
+            let ready_at = self.ready_at.remove(&target.name);
+            let target = target.clone();
+            self.in_flight.push(Box::pin(async move {
+                if let Some(ready_at) = ready_at {
+                    tokio::time::sleep_until(ready_at).await;
+                }
+                let result = target.send(&messages).await;
+                SendAttempt {
+                    target,
+                    messages,
+                    result,
+                }
+            }));
         }
     }
 
     fn settle(&mut self, attempt: SendAttempt) {
         let SendAttempt {
             target,
-            message,
+            messages,
             result,
         } = attempt;
         self.busy.remove(&target.name);
-        let Some(outbox) = self.ledger.outboxes.get_mut(&target.name) else {
-            return;
-        };
-        let now = SystemClock.now();
+        self.ready_at
+            .insert(target.name.clone(), Instant::now() + target.pace());
         self.is_unsaved = true;
-        match result {
-            Ok(()) => {
-                outbox.on_delivered(&message.id, now.plus(target.pace()));
-                self.metrics
-                    .count_sent(&target.name, SendOutcome::Delivered, 1);
-            }
-            Err(error) => {
-                let (outcome, cause) = outbox.on_error(&message.id, error, now);
-                self.report(&target.name, &message, outcome, &cause);
+        for message in &messages {
+            let Some(outbox) = self.ledger.outboxes.get_mut(&target.name) else {
+                return;
+            };
+            match result.clone() {
+                Ok(()) => {
+                    outbox.on_delivered(&message.id);
+                    self.metrics
+                        .count_sent(&target.name, SendOutcome::Delivered, 1);
+                }
+                Err(error) => {
+                    let (outcome, cause) = outbox.on_error(&message.id, error, SystemClock.now());
+                    self.report(&target.name, message, outcome, &cause);
+                }
             }
         }
     }
@@ -576,10 +582,10 @@ impl NotifyDispatcher {
         ));
     }
 
-    fn count_commands(&self, outcomes: Vec<Result<(), String>>) {
+    fn count_commands(&self, outcomes: Vec<Result<(), CommandFailure>>) {
         for outcome in outcomes {
-            let outcome = outcome.inspect_err(|line| self.tracker.log(line));
-            let outcome = outcome.map_or(SendOutcome::Dropped, |()| SendOutcome::Delivered);
+            let outcome = outcome.inspect_err(|failure| self.tracker.log(&failure.text));
+            let outcome = outcome.map_or_else(|it| it.outcome, |()| SendOutcome::Delivered);
             self.metrics.count_sent(COMMAND, outcome, 1);
         }
     }

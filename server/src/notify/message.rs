@@ -58,14 +58,24 @@ impl Notification {
     }
 
     pub(super) fn of_journal(notice: Notice, now: Timestamp, public_url: &str) -> Self {
+        let id = message_id(&format!("{}/{}", notice.text, now.as_micros()));
         Self {
-            id: message_id(&format!("{}/{}", notice.text, now.as_micros())),
+            link: public_url.to_owned(),
+            time: format::rfc3339(now),
+            ..Self::bare(id, notice)
+        }
+    }
+
+    /// A message without the fields that only a server knows.
+    pub(super) fn bare(id: String, notice: Notice) -> Self {
+        Self {
+            id,
             notice,
             cluster_id: String::new(),
             status: None,
             explanation: String::new(),
-            link: public_url.to_owned(),
-            time: format::rfc3339(now),
+            link: String::new(),
+            time: String::new(),
         }
     }
 

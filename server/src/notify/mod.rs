@@ -15,8 +15,9 @@ mod run_calls;
 mod sender;
 mod sign;
 mod target;
+mod wake;
 
-pub use command_notifier::CommandNotifier;
+pub use command_notifier::{CommandFailure, CommandNotifier};
 pub(crate) use dispatch::run;
 pub use policy::{CallPolicy, QuietHours};
 pub use post::WebhookAddress;

@@ -76,7 +76,7 @@ impl Notice {
             reason: safe_line(labels::reason(state).unwrap_or_default()),
             gate: String::new(),
             text: safe_line(&local_time::local_times(&watched.hints.complete(text))),
-            next: watched.hints.complete(next),
+            next: visible(&watched.hints.complete(next)),
             urgent: false,
             needed_by: None,
         }
@@ -119,7 +119,7 @@ impl Notice {
             reason: String::new(),
             gate: String::new(),
             text: safe_line(text),
-            next: next.to_owned(),
+            next: visible(next),
             urgent: event == NotifyEvent::JournalAway,
             needed_by: None,
         }

@@ -41,14 +41,14 @@ pub(super) async fn report(sender: NotifySender) {
         loop {
             tokio::time::sleep(TICK).await;
             for problem in command.outcomes().into_iter().filter_map(Result::err) {
-                sender.tracker.log(&problem);
+                sender.tracker.log(&problem.text);
             }
             let has_turn = sender.has_turn.load(Ordering::Relaxed);
             let Some(notice) = outage.news(member, has_turn) else {
                 continue;
             };
-            command.call(vec![notice.clone()]);
             let message = Notification::of_journal(notice, SystemClock.now(), &sender.public_url);
+            command.call_instead(message.clone());
             for (target, queue) in &queues {
                 if target.events.contains(&message.notice.event) {
                     // Its delivery lasts as long as this loop.
@@ -108,11 +108,11 @@ async fn deliver(
 ) {
     let mut outbox = Outbox::default();
     loop {
-        let now = SystemClock.now();
-        if let Some(message) = outbox.due(now).cloned() {
-            let outcome = match target.send(&message).await {
+        let due = outbox.due(SystemClock.now()).next().cloned();
+        if let Some(message) = due {
+            let outcome = match target.send(std::slice::from_ref(&message)).await {
                 Ok(()) => {
-                    outbox.on_delivered(&message.id, now);
+                    outbox.on_delivered(&message.id);
                     SendOutcome::Delivered
                 }
                 Err(error) => {

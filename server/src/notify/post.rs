@@ -19,12 +19,15 @@ const AGENT: &str = concat!("windlass/", env!("CARGO_PKG_VERSION"));
 const DEFAULT_THROTTLE: Duration = Duration::from_secs(30);
 
 /// Limits `Retry-After`, so that one wrong answer can't silence a target for the night.
-const LONGEST_THROTTLE: Duration = Duration::from_hours(1);
+pub(super) const LONGEST_THROTTLE: Duration = Duration::from_hours(1);
 const SHORTEST_THROTTLE: Duration = Duration::from_secs(1);
 
 /// Why a message was not delivered. No text in it contains the address.
+#[derive(Clone)]
 pub(super) enum SendError {
     Failed(String),
+    /// A command was not started, or did not exit by itself.
+    Aborted(String),
     /// The receiver wants no message for this long.
     Throttled(StatusCode, Duration),
     /// The receiver wants no more messages.

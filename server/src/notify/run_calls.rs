@@ -7,12 +7,16 @@ use windlass_activities::windows::Zone;
 use windlass_engine::secrets::scrub;
 use windlass_engine::{RunEnd, RunId, Timestamp};
 use windlass_history::local_time;
+use windlass_history::report::schedule::RunSchedule;
 use windlass_history::run::calendar::calendar_of;
 use windlass_history::run::model::RunModel;
 use windlass_history::run::needs::{NotifyEvent, RunNeed};
 
 use super::calls::{Call, CallLog, RunNeeds, RunnerPresence, decide};
 use super::policy::CallPolicy;
+
+/// Follows a run's id in the condition of `resolved`.
+const RESOLVED: &str = "resolved";
 
 impl RunNeeds {
     /// What a runner that stays knows. Only one that exits reports a run as `stopped`.
@@ -32,6 +36,16 @@ impl RunNeeds {
         )
     }
 
+    /// What a server knows that exits. A stop that was asked for may be a restart, which is news only
+    /// for a run that waits for its window.
+    pub(super) fn at_server_exit(run: &RunModel, now: Timestamp, is_requested: bool) -> Self {
+        if is_requested && RunSchedule::of(&run.view).awaited_step().is_none() {
+            Self::of(run, now).leaving()
+        } else {
+            Self::without_runner(run, now)
+        }
+    }
+
     /// For a process that makes no later call, but leaves no gap that would be news.
     pub(super) fn leaving(mut self) -> Self {
         if self.presence == RunnerPresence::Stays {
@@ -44,6 +58,15 @@ impl RunNeeds {
     /// their messages under the same keys.
     pub(super) fn condition(&self, need: &RunNeed) -> String {
         format!("{}/{}", self.run, need.occurrence)
+    }
+
+    /// What must hold for a call to be worth a retry; `None` for news, which stays true.
+    pub(super) fn condition_of(&self, call: &Call) -> Option<String> {
+        match call.needs.first() {
+            Some(need) if need.manner.is_news() => None,
+            Some(need) => Some(self.condition(need)),
+            None => Some(format!("{}/{RESOLVED}", self.run)),
+        }
     }
 
     fn with(
@@ -84,6 +107,36 @@ impl RunNeeds {
             presence,
             now,
         }
+    }
+}
+
+/// The conditions that hold, by the ids of the open runs. A message is outdated once its first need
+/// has gone, and `resolved` once a need is due again.
+#[derive(Default)]
+pub(super) struct CallConditions(BTreeMap<String, BTreeSet<String>>);
+
+impl CallConditions {
+    pub(super) fn note(&mut self, run: &RunNeeds) {
+        if run.needs.is_empty() {
+            self.0.remove(&run.run.to_string());
+            return;
+        }
+        let mut holding: BTreeSet<_> = run.needs.iter().map(|it| it.occurrence.clone()).collect();
+        if run
+            .needs
+            .iter()
+            .all(|it| it.manner.is_news() || it.is_pending(run.now))
+        {
+            holding.insert(RESOLVED.to_owned());
+        }
+        self.0.insert(run.run.to_string(), holding);
+    }
+
+    pub(super) fn holds(&self, condition: &str) -> bool {
+        let (run, rest) = condition.split_once('/').unwrap_or_default();
+        self.0
+            .get(run)
+            .map_or(rest == RESOLVED, |holding| holding.contains(rest))
     }
 }
 

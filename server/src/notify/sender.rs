@@ -20,4 +20,6 @@ pub(super) struct NotifySender {
     pub(super) policy: CallPolicy,
     /// Whether it is the one server that sends, as far as it knows.
     pub(super) has_turn: Arc<AtomicBool>,
+    /// Whether someone has told the server to stop. Otherwise its end is a failure.
+    pub(super) is_stop_requested: Arc<AtomicBool>,
 }

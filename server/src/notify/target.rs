@@ -19,6 +19,9 @@ pub const SEND_LIMIT: Duration = Duration::from_secs(15);
 /// Slack takes one message a second for each channel.
 const CHAT_PACE: Duration = Duration::from_secs(1);
 
+/// So many messages are short enough for one post to a chat.
+const CHAT_BATCH: usize = 5;
+
 pub struct NotifyTargets {
     pub targets: Vec<NotifyTarget>,
     /// The `--notify` command.
@@ -69,33 +72,48 @@ impl NotifyTarget {
         }
     }
 
-    pub(super) async fn send(&self, message: &Notification) -> Result<(), SendError> {
+    /// How many messages a server that stops sends in one attempt, so that the pace loses none.
+    pub(super) fn last_batch(&self) -> usize {
+        match self.destination {
+            Destination::Slack(_) => CHAT_BATCH,
+            Destination::Webhook { .. } | Destination::Command(_) => 1,
+        }
+    }
+
+    /// A chat gets the messages in one post.
+    pub(super) async fn send(&self, messages: &[Notification]) -> Result<(), SendError> {
         match &self.destination {
             Destination::Webhook { address, keys } => {
-                let body = cloud_event(message).to_string();
-                let now = chrono::Utc::now().timestamp();
-                let mut headers = vec![
-                    ("webhook-id", message.id.clone()),
-                    ("webhook-timestamp", now.to_string()),
-                ];
-                if let Some(keys) = keys {
-                    headers.push(("webhook-signature", keys.sign(&message.id, now, &body)));
+                for message in messages {
+                    let body = cloud_event(message).to_string();
+                    let now = chrono::Utc::now().timestamp();
+                    let mut headers = vec![
+                        ("webhook-id", message.id.clone()),
+                        ("webhook-timestamp", now.to_string()),
+                    ];
+                    if let Some(keys) = keys {
+                        headers.push(("webhook-signature", keys.sign(&message.id, now, &body)));
+                    }
+                    address
+                        .post("application/cloudevents+json", headers, body, self.timeout)
+                        .await?;
                 }
-                address
-                    .post("application/cloudevents+json", headers, body, self.timeout)
-                    .await
             }
             Destination::Slack(address) => {
-                let body = json!({ "text": chat_text(message) }).to_string();
+                let texts: Vec<String> = messages.iter().map(chat_text).collect();
+                let body = json!({ "text": texts.join("\n\n") }).to_string();
                 address
                     .post("application/json", Vec::new(), body, self.timeout)
-                    .await
+                    .await?;
             }
             Destination::Command(line) => {
-                let ended = command::run(line, message.variables(), message, self.timeout).await;
-                ended.map_err(|cause| SendError::Failed(format!("the command {cause}")))
+                for message in messages {
+                    let variables = message.variables();
+                    command::run("the command", line, variables, message, self.timeout).await?;
+                }
             }
         }
+        Ok(())
     }
 }
 

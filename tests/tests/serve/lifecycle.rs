@@ -7,11 +7,14 @@ use std::os::unix::net::UnixStream;
 use std::process::Stdio;
 
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use serde_json::json;
 use windlass_engine::Event;
 use windlass_tests::command::{Running, in_environment_of};
 use windlass_tests::served::{HttpRequest, Served, WAIT_LIMIT, poll, synthetic};
 
 use crate::guards::write_with_mode;
+use crate::notifications::{configure, types};
+use crate::receiver::HookReceiver;
 
 const TOKEN: &str = "secret-0123456789abcdef";
 
@@ -226,8 +229,12 @@ fn failing_server(served: &Served) -> Running {
 }
 
 #[test]
-fn a_worker_that_fails_ends_the_command() {
-    let served = Served::new();
+fn a_worker_that_fails_ends_the_command_and_calls_a_person() {
+    let receiver = HookReceiver::start();
+    let mut served = Served::new();
+    let hook = json!({"type": "webhook", "url": receiver.url("hook"), "events": ["stopped"]});
+    configure(&mut served, &json!({"targets": {"hook": hook}}));
+    synthetic::long(&served.journal(), 3);
     let run = synthetic::parked(&served.journal(), 1)[0];
     let mut failing = failing_server(&served);
     let no_room = Rlimit {
@@ -240,4 +247,9 @@ fn a_worker_that_fails_ends_the_command() {
     let log = std::io::read_to_string(failing.0.stderr.take().unwrap()).unwrap();
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("00000001.seg"), "{log}");
+    assert_eq!(
+        types(&receiver.posts("hook")),
+        ["windlass.run.stopped"],
+        "{log}"
+    );
 }

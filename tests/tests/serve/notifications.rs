@@ -12,6 +12,7 @@ use windlass_activities::windows::Calendar;
 use windlass_engine::{CommandId, Effect, Event, Json, RunId};
 use windlass_server::notify::WebhookKeys;
 use windlass_tests::served::{Served, poll, synthetic};
+use windlass_workflows::WINDOW_SIGNAL;
 
 use crate::metrics::{await_sample, started};
 use crate::receiver::{HookReceiver, ReceivedPost, SILENCE, URL_SECRET};
@@ -213,7 +214,7 @@ fn each_answer_is_handled_and_delays_no_other_target() {
     }
     await_log(&served, "500 Internal Server Error; next attempt in 5 s");
     await_log(&served, "429 Too Many Requests; next attempt in 2 s");
-    await_log(&served, "redirects are not followed; next attempt in 5 min");
+    await_log(&served, "redirects are not followed; next attempt in 1 min");
     assert_eq!(receiver.await_posts("a-silent", 1).len(), 1);
     assert!(receiver.posts("elsewhere").is_empty());
     let ledger = fs::read_to_string(served.journal().join("outbox.json")).unwrap();
@@ -324,7 +325,7 @@ fn a_kill_between_sending_and_remembering_repeats_the_same_message() {
         posts[0].json()["id"],
         "ids come from the journal"
     );
-    await_log(&served, "notifications start over");
+    await_log(&served, "other past events are lost");
 }
 
 #[test]
@@ -383,7 +384,7 @@ fn an_answered_gate_is_not_retried() {
 }
 
 #[test]
-fn a_step_beyond_its_estimate_is_reported_as_stuck() {
+fn a_step_beyond_its_estimate_calls_no_one_before_the_server_has_read_its_cluster() {
     let receiver = HookReceiver::start();
     let mut served = with_hooks(&receiver, &["hook"]);
     let step =
@@ -412,7 +413,52 @@ fn a_step_beyond_its_estimate_is_reported_as_stuck() {
     );
     served.serve(&[]);
     await_idle(&served, "hook");
-    assert_eq!(types(&receiver.posts("hook")), ["windlass.run.stuck"]);
+    let status = served.succeed(&["status", "-o", "json"]);
+    assert!(status.contains("longer than its P90 estimate"), "{status}");
+    assert!(receiver.posts("hook").is_empty());
+}
+
+#[test]
+fn a_server_that_stops_tells_a_chat_of_every_run_that_waits_for_its_window() {
+    let receiver = HookReceiver::start();
+    let mut served = Served::new();
+    let chat = json!({"type": "slack", "url": receiver.url("chat"), "events": ["stopped"]});
+    configure(&mut served, &json!({"targets": {"chat": chat}}));
+    let day = Utc::now().date_naive() + TimeDelta::days(30);
+    let calendar = Calendar::from_flags(&[format!("{day} 00:00-23:00 UTC")], &[], "UTC");
+    let calendar = calendar.unwrap().unwrap();
+    let need = std::time::Duration::from_secs(60);
+    let placement = calendar.place(Utc::now().into(), need).unwrap();
+    let asked = json!({"calendar": calendar, "step": "work", "need_seconds": need.as_secs()});
+    let events = [
+        json!({"ActivityScheduled": {"command": 0, "activity": "find-window", "class": "observe",
+            "input": asked, "summary": "find a window", "site": "a.rs:1"}}),
+        json!({"ActivityCompleted": {"command": 0, "attempt": 1, "output": placement}}),
+        json!({"SignalAwaited": {"command": 1, "signal": WINDOW_SIGNAL, "site": "a.rs:2"}}),
+        json!({"TimerStarted": {"command": 2, "due_at": placement.begin_at, "site": "a.rs:3"}}),
+    ];
+    let mut history = vec![started(&json!({"windows": calendar}))];
+    history.extend(events.map(|it| serde_json::from_str::<Event>(&it.to_string()).unwrap()));
+    let runs = synthetic::write(&served.journal(), vec![history; 12]);
+    served.serve(&[]);
+    await_idle(&served, "chat");
+    assert!(served.terminate().success());
+    let posts = receiver.posts("chat");
+    assert_eq!(posts.len(), 3);
+    for run in runs {
+        assert!(posts.iter().any(|it| it.body.contains(&run.to_string())));
+    }
+}
+
+#[test]
+fn a_notify_command_that_was_killed_is_tried_again() {
+    let mut served = Served::new();
+    let script = r#"mkdir tried && kill -9 $$; echo "$WINDLASS_EVENT" >> calls"#;
+    configure(&mut served, &json!({"command": script}));
+    synthetic::gated(&served.journal(), "Go?");
+    served.serve(&[]);
+    await_outcome(&served, "notify.command", "failed", 1);
+    assert_eq!(await_lines(&served, "calls", 1), ["gate"]);
 }
 
 /// A run whose step has been under way for minutes.

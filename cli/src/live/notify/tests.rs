@@ -20,6 +20,8 @@ struct Harness {
 
 const RUN: [u8; 16] = [0xab; 16];
 
+const KILLED: &str = "kill -9 $$";
+
 /// Everything has lasted for hours by then.
 const LATER: Timestamp = Timestamp::from_micros(36_000_000_000);
 
@@ -248,6 +250,41 @@ async fn a_command_that_fails_is_only_reported() {
         lines,
         ["the notify command failed (exit status: 6): no such host; the run continues"]
     );
+    harness.resume();
+    assert!(harness.calls().await.is_empty(), "it has got its call");
+}
+
+#[tokio::test]
+async fn a_call_that_no_command_has_got_is_owed_by_the_next_runner() {
+    let failed = || Event::RunFailed {
+        error: "no".to_owned(),
+    };
+    for (command, event, later, owed) in [
+        (None, gate(0), None, "gate"),
+        (Some(KILLED), gate(0), None, "gate"),
+        (Some(KILLED), failed(), None, "ended"),
+        (Some(KILLED), gate(0), Some(failed()), "ended"),
+    ] {
+        let mut harness = Harness::new();
+        let channels = Channels {
+            command: command.map(str::to_owned),
+            ..Channels::default()
+        };
+        let ui = Ui::new(Format::Table, Detail::Normal, false);
+        harness.notifier = Notifier::driving(&ui, &channels, harness.dir.path());
+        harness.happens(event);
+        harness.notifier.poll(&harness.board, LATER);
+        harness.notifier.finish().await;
+        if let Some(event) = later {
+            harness.happens(event);
+        }
+        harness.resume();
+        let calls = harness.calls().await;
+        let events: Vec<_> = calls.iter().map(|call| &call["event"]).collect();
+        assert_eq!(events, [owed], "{command:?}");
+        harness.resume();
+        assert!(harness.calls().await.is_empty(), "{command:?}");
+    }
 }
 
 #[tokio::test]

@@ -5,15 +5,16 @@ use std::collections::BTreeSet;
 use chrono::{DateTime, Utc};
 use serde_json::json;
 use windlass_activities::openshift::workloads::WORSE_SIGNAL;
-use windlass_engine::Timestamp;
+use windlass_engine::{CommandId, Progress, Timestamp};
 use windlass_history::run::needs::{NeedDeadline, NotifyEvent};
-use windlass_workflows::{UNASKED_SIGNAL, WINDOW_SIGNAL};
+use windlass_workflows::{PlannedStep, UNASKED_SIGNAL, WINDOW_SIGNAL};
 
 use super::stage::{RunStage, daily, finding, minutes};
 use crate::notify::calls::{Call, RunNeeds};
 use crate::notify::notice::Notice;
 use crate::notify::policy::CallPolicy;
 use crate::notify::run_calls::CallLogs;
+use crate::notify::wake::WakeWatch;
 
 fn at(time: &str) -> Timestamp {
     let time: DateTime<Utc> = format!("2026-03-{time}:00Z").parse().unwrap();
@@ -104,6 +105,24 @@ fn an_outage_by_day_hides_none_in_the_middle_of_a_step() {
     desk.stage.begin("await-control-plane", &json!({}));
     cut_off(&mut desk, Some("no route"), "02T22:10");
     assert_eq!(desk.events("02T22:15"), [NotifyEvent::Blocked]);
+}
+
+#[test]
+fn one_outage_calls_once_while_steps_begin_and_end() {
+    for begins_in_step in [true, false] {
+        let mut desk = Desk::new("02T22:00");
+        let step = begins_in_step.then(|| desk.stage.begin("await-control-plane", &json!({})));
+        let why = Some("the login has ended".to_owned());
+        desk.stage.run.on_obstacle(why, at("02T22:10"));
+        assert_eq!(desk.events("02T22:15"), [NotifyEvent::Blocked]);
+        if let Some(step) = step {
+            desk.stage.end(step, &json!({}));
+        } else {
+            desk.stage.now = at("02T22:16");
+            desk.stage.begin("read-nodes", &json!({}));
+        }
+        assert_eq!(desk.events("02T22:50"), []);
+    }
 }
 
 #[test]
@@ -340,4 +359,66 @@ fn a_protected_workload_that_dies_in_a_hop_calls_before_any_recheck() {
         calls[0].is_urgent && calls[0].needs[0].text.contains("shop/cart"),
         "{calls:?}"
     );
+}
+
+#[test]
+fn a_server_that_fails_calls_about_work_that_a_restart_would_not() {
+    for (is_requested, expected) in [(true, vec![]), (false, vec![(NotifyEvent::Stopped, true)])] {
+        let mut desk = Desk::new("02T22:00");
+        desk.stage.begin("await-control-plane", &json!({}));
+        let needs = RunNeeds::at_server_exit(&desk.stage.run, at("02T22:30"), is_requested);
+        let calls = desk.calls(&needs);
+        let calls: Vec<_> = calls.iter().map(|it| (it.event, it.is_urgent)).collect();
+        assert_eq!(calls, expected);
+    }
+}
+
+#[test]
+fn an_overdue_step_calls_only_once_its_runner_has_had_time_to_read() {
+    // Each row has the minutes in which the runner is awake, whether its wait has reported, and the
+    // minute of the call. The step is overdue after an hour.
+    for (awake, has_report, expected) in [
+        ([0..30, 30..90], true, 60),
+        ([0..30, 80..90], true, 82),
+        ([0..0, 80..90], false, 82),
+        ([0..0, 80..90], true, 80),
+    ] {
+        let mut desk = Desk::new("02T22:00");
+        let start = desk.stage.now;
+        desk.stage.run.planned.push(PlannedStep {
+            p50_seconds: 3000,
+            p90_seconds: 3600,
+            ..PlannedStep::from_summary("wait")
+        });
+        let step = desk.stage.begin("wait", &json!({}));
+        if has_report {
+            desk.stage.run.on_progress(&Progress {
+                run: desk.stage.run.view.state.run,
+                command: CommandId(step),
+                text: "the pool is moving".to_owned(),
+                at: start,
+                details: None,
+            });
+        }
+        let mut wake = WakeWatch::default();
+        let mut looks = awake
+            .into_iter()
+            .flatten()
+            .flat_map(|it| [0, 1, 2].map(|third| (it, third)));
+        let called = looks.find(|(minute, third)| {
+            let now = start.plus(minutes(*minute) + minutes(*third) / 3);
+            let needs = wake.hold(&desk.stage.run, RunNeeds::of(&desk.stage.run, now), now);
+            desk.calls(&needs)
+                .iter()
+                .any(|it| it.event == NotifyEvent::Stuck)
+        });
+        assert_eq!(called.map(|(minute, _)| minute), Some(expected));
+    }
+}
+
+#[test]
+fn the_next_command_of_a_message_is_escaped() {
+    let run = Desk::new("02T22:00").stage.run;
+    let notice = Notice::new(NotifyEvent::Gate, &run, "", "oc --context 'a\u{1b}b'");
+    assert_eq!(notice.next, r"oc --context 'a\u{1b}b'");
 }

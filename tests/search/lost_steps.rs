@@ -55,7 +55,7 @@ fn what_an_ended_run_has_left_is_named_although_its_journal_is_lost() {
 }
 
 #[test]
-fn a_restored_fleet_that_is_cancelled_lists_what_its_lost_runs_have_left() {
+fn a_restored_fleet_that_is_cancelled_lists_what_its_lost_runs_have_left_also_after_a_prune() {
     let setting = Setting {
         options: vec![GUARD],
         launch: Launch::Fleet(2),
@@ -68,6 +68,9 @@ fn a_restored_fleet_that_is_cancelled_lists_what_its_lost_runs_have_left() {
             Cue::Unattended { seconds: 1800 },
             Deed::Say(Verb::CancelFleet, 1),
         ),
+        (Cue::End, Deed::Say(Verb::Prune, 0)),
     ];
-    tell(setting, &events).assert_says("windlass cancel");
+    let telling = tell(setting, &events);
+    telling.assert_says("windlass cancel");
+    telling.assert_says("windlass journal prune");
 }

@@ -74,7 +74,7 @@ struct CopiedRun {
     outcome: CopyOutcome,
 }
 
-pub(crate) fn run(app: &App, args: &Args) -> Outcome {
+pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if app.cluster_access().named_context().is_some() {
         return Err(Failure::usage(
             "`windlass journal` works on the runs of all clusters, and can't select by --context",
@@ -90,11 +90,21 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
             dry_run,
         } => {
             let retention = Retention::new(older_than, export_to)?;
+            let mut cutoff = retention.cutoff();
+            let needed = Box::pin(app.runner.first_with_unrecorded()).await?;
+            if let Some(run) = needed.filter(|run| run.last_at < cutoff) {
+                app.ui.notice(&format!(
+                    "run {:#} and later runs stay: its lost steps have left changes, which \
+                     `windlass leftovers` lists",
+                    run.run
+                ));
+                cutoff = run.last_at;
+            }
             if *dry_run {
-                let plan = app.runner.plan_prune(retention.cutoff())?;
+                let plan = app.runner.plan_prune(cutoff)?;
                 print_plan(app, &plan, "would be removed")?;
             } else {
-                print_plan(app, &retention.apply(&app.runner)?, "removed")?;
+                print_plan(app, &retention.apply(&app.runner, cutoff)?, "removed")?;
                 app.ui.info(&retention.describe(&app.runner)?);
             }
             Ok(Exit::Done)

@@ -249,7 +249,7 @@ impl CliCommand {
             Self::BugReport(args) => bug_report::run(app, &args).await,
             Self::Replay(args) => replay::run(app, &args),
             Self::Import(args) => import::run(app, &args),
-            Self::Journal(args) => journal::run(app, &args),
+            Self::Journal(args) => journal::run(app, &args).await,
             Self::Sim(args) => sim::serve::run(app, &args).await,
             Self::Snapshot(args) => snapshot::run(app, &args).await,
             Self::Rbac(args) => rbac::run(app, &args),

@@ -35,9 +35,9 @@ impl Retention {
         Timestamp::from_micros(SystemClock.now().as_micros().saturating_sub(age))
     }
 
-    pub(crate) fn apply(&self, runner: &Runner) -> Result<PrunePlan, Failure> {
+    pub(crate) fn apply(&self, runner: &Runner, cutoff: Timestamp) -> Result<PrunePlan, Failure> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        runner.prune(self.cutoff(), &clock, &mut |journal, run| {
+        runner.prune(cutoff, &clock, &mut |journal, run| {
             self.archive(journal, run, &SigningKey::of(runner.journal_dir()?)?)
         })
     }

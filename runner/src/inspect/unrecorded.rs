@@ -69,6 +69,16 @@ impl Runner {
         }
     }
 
+    /// The run that ended first among those with [unrecorded changes](Self::add_unrecorded). Only
+    /// such a run leads `leftovers` to the cluster that has them.
+    pub async fn first_with_unrecorded(&self) -> Result<Option<OpenRun>, Failure> {
+        let mut runs = self.view()?.runs().runs;
+        let mut survey = ChangeSurvey::default();
+        self.add_unrecorded(&mut runs, &[], &mut survey).await;
+        runs.retain(|it| survey.in_force.keys().any(|(run, _)| *run == it.run));
+        Ok(runs.into_iter().min_by_key(|run| run.last_at))
+    }
+
     /// By the id of each cluster that has no open run.
     fn restored_runs(
         &self,

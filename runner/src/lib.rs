@@ -26,7 +26,7 @@
 //! | drive all runs until stopped | [`Runner::serve`] |
 //! | take over the runs of a lost machine | [`Runner::adopt`] |
 //! | find those runs | [`Runner::runs_elsewhere`] |
-//! | end a run whose cluster is gone | [`Runner::abandon`] |
+//! | end a run whose cluster is gone, or that does not replay | [`Runner::abandon`] |
 //! | decide about runs after a restore | [`Runner::hold_restored`], [`Runner::review`] |
 //! | approve, pause, cancel, retry | [`Runner::send`] |
 //! | stop a run wherever it goes on, or freeze a cluster | [`Runner::stop`], [`Visit`], [`stops`] |

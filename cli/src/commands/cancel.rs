@@ -1,15 +1,17 @@
 //! `windlass cancel`
 
-use windlass_engine::RunId;
 use windlass_engine::control::Action;
+use windlass_engine::{OpenRun, RunId};
 use windlass_history::report::aftermath::Stop;
-use windlass_history::report::change;
+use windlass_history::report::run_option::RunOption;
+use windlass_history::report::{change, unreplayable};
 use windlass_history::run::kind::is_watch;
-use windlass_runner::{Failure, JournalView, is_named};
+use windlass_runner::{Delivery, Failure, JournalView, is_named};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::located::{Located, Purpose};
+use crate::output::ui::NEXT;
 use crate::{steer, stop};
 
 /// Cancel a run: it stops waiting, reverts what it safely can, and ends.
@@ -23,8 +25,8 @@ pub(crate) struct Args {
     /// Why, for the record
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
-    /// The cluster is gone, or a runbook has taken the run over: end it now, and record what was not
-    /// reverted; needs --reason
+    /// The cluster is gone, a runbook has taken the run over, or this version can't replay it: end it
+    /// now, and record what was not reverted; needs --reason
     #[arg(long, requires = "reason")]
     abandon: bool,
 }
@@ -66,16 +68,32 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         return Ok(Exit::NeedsPerson);
     }
     if let Some(reason) = args.reason.as_deref().filter(|_| args.abandon) {
-        let state = app.runner.abandon(run, reason).await?;
-        steer::print_done(app, run, "abandoned");
+        let has_rest = app.runner.cannot_replay(run);
+        let state = abandon(app, run, reason).await?;
         for change in state.held.values() {
             app.ui
                 .notice(&format!("not reverted: {}", change::describe(change)));
         }
+        if has_rest {
+            let model = app.runner.model(run).await?.model;
+            print_options(app, run, unreplayable::afterwards(&model).as_slice());
+        }
         return Ok(Exit::Done);
     }
+    // The cancel unparks the run, so its state is read first.
+    let state = app.runner.view()?.state(run);
+    let stays_parked =
+        found.elsewhere().is_none() && state.is_some_and(|it| app.runner.stays_parked(&it));
     let exit = stop::send(&found, args.reason, Action::Cancel, "cancellation recorded").await?;
     stop::print_lasting_pauses(app, &runs).await;
+    if stays_parked {
+        app.ui.prose(&app.hints(run).complete(&format!(
+            "warning: this build can't replay the run, so only the build that recorded it can \
+             revert its changes. Without that build, `windlass cancel {run:#} --abandon --reason \
+             '…'` ends it"
+        )));
+        return Ok(Exit::NeedsPerson);
+    }
     // Only now, so that the cluster's answer does not delay the cancel.
     if found.elsewhere().is_none()
         && let Err(failure) = super::resume::overtaken::explain(app, run).await
@@ -86,6 +104,28 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         ));
     }
     Ok(exit)
+}
+
+/// Ends a run as it is, and says how the runs of a fleet come to their end.
+pub(super) async fn abandon(app: &App, run: RunId, reason: &str) -> Result<OpenRun, Failure> {
+    let state = app.runner.abandon(run, reason).await?;
+    steer::print_done(app, run, "abandoned");
+    if let Some(fleet) = app.runner.fleet_table(run)? {
+        for child in [fleet.open_children(false), fleet.open_children(true)].concat() {
+            steer::print_done(app, child, "cancellation recorded");
+            if app.runner.worker().await.is_none() {
+                steer::print_next(app, child, Delivery::Offline);
+            }
+        }
+    }
+    Ok(state)
+}
+
+pub(super) fn print_options(app: &App, run: RunId, options: &[RunOption]) {
+    for option in options {
+        let line = app.hints(run).complete(&option.commented());
+        app.ui.notice(&format!("{NEXT}{line}"));
+    }
 }
 
 /// Other commands prefer a run to a watch. Here that guess could end an update by mistake.

@@ -78,8 +78,10 @@ fn conclude(app: &App, verdicts: &[ReplayCheck], on_context: &str) -> Outcome {
             bad.len()
         ),
         format!(
-            "finish it with the version that recorded it (`windlass resume {:#}`), then upgrade",
-            first.run
+            "finish it with the version that recorded it (`windlass resume {run:#}`), then \
+             upgrade; without that version, `windlass cancel {run:#} --abandon --reason '…'` ends \
+             it, and reverts nothing",
+            run = first.run
         ),
     );
     Err(failure)

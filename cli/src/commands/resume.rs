@@ -3,7 +3,7 @@
 pub(super) mod overtaken;
 mod takeover;
 
-use windlass_engine::OpenRun;
+use windlass_engine::{OpenRun, RunId};
 use windlass_runner::{ResumeOptions, Resumed};
 
 use self::takeover::Takeover;
@@ -27,7 +27,8 @@ use crate::{elsewhere, steer};
 /// stopped, a terminal offers the takeover.
 ///
 /// A parked run continues only if it is named, a paused one only after `windlass unpause`. If
-/// people have finished or undone its work by hand, it is held, and you can plan the rest.
+/// people have finished or undone its work by hand, it is held, and you can plan the rest. A
+/// terminal offers the same for a run that this version can't replay.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The run: its id, a part of it, or its cluster's or fleet's name [default: all open runs]
@@ -67,15 +68,31 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     resume(app, &options, args.detach, asks.then_some(&args.replica)).await
 }
 
-/// With `way_out`, it offers to replace an overtaken run with one that has this replica.
+/// With `way_out`, it offers to replace a run that can't go on with one that has this replica.
 pub(super) async fn resume(
     app: &App,
     options: &ResumeOptions,
     detach: bool,
     way_out: Option<&ReplicaArgs>,
 ) -> Outcome {
+    let offer_if_parked = async |runs: &[RunId], exit: Exit| {
+        if let ([run], Some(replica)) = (runs, way_out)
+            && let Some(state) = app.runner.view()?.state(*run)
+            && app.runner.stays_parked(&state)
+        {
+            return Box::pin(overtaken::offer_to_abandon(app, *run, replica)).await;
+        }
+        Ok(exit)
+    };
     match app.runner.resume(&app.cluster_access(), options).await? {
-        Resumed::Ready(session) => drive(app, *session).await?.conclude(app),
+        Resumed::Ready(session) => {
+            let runs = session.runs().to_vec();
+            let mut driver = app.with_runner(app.runner.clone());
+            // No answer at a gate reaches a run that is about to park for its history.
+            driver.ui.asks = app.ui.asks && !runs.iter().all(|run| app.runner.cannot_replay(*run));
+            let exit = drive(&driver, *session).await?.conclude(app)?;
+            offer_if_parked(&runs, exit).await
+        }
         Resumed::HandedOver(run) => follow_handed_over(app, run, detach).await,
         Resumed::Suspended(runs) => {
             if let ([run], Some(replica)) = (runs.as_slice(), way_out)
@@ -83,7 +100,9 @@ pub(super) async fn resume(
             {
                 return Box::pin(overtaken::offer(app, run.run, replica)).await;
             }
-            conclude_suspended(app, &runs).await
+            let exit = conclude_suspended(app, &runs).await?;
+            let runs: Vec<RunId> = runs.iter().map(|it| it.run).collect();
+            offer_if_parked(&runs, exit).await
         }
         Resumed::AdoptedElsewhere => Ok(Exit::Done),
         Resumed::Forwarded { run, delivery } => {

@@ -8,11 +8,12 @@ use windlass_history::local_time;
 use windlass_history::report::adviser::Adviser;
 use windlass_history::report::fleet::FleetTable;
 use windlass_history::report::result::{alerts, follow_up, interference, work_done};
+use windlass_history::report::run_option::RunOption;
 use windlass_history::report::schedule::RunSchedule;
 use windlass_history::report::suggestion::Suggestion;
 use windlass_history::report::unfinished::Alarm;
 use windlass_history::report::worse;
-use windlass_history::report::{backups, change, format, list, logbook};
+use windlass_history::report::{backups, change, format, list, logbook, unreplayable};
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::labels;
 use windlass_history::run::model::RunModel;
@@ -512,7 +513,7 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
             let state = if run.paused.is_some() { "" } else { "parked: " };
             (
                 format!("run {id:#} is {state}{}", local_time::local_times(&why)),
-                vec![suggest(Suggestion::Explain)],
+                next_for_parked(app, run),
                 Exit::NeedsPerson,
             )
         }
@@ -528,6 +529,17 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
             )
         }
         RunStatus::Running | RunStatus::Waiting => awaiting_approval(run),
+    }
+}
+
+fn next_for_parked(app: &App, run: &OpenRun) -> Vec<String> {
+    let model = unreplayable::is_parked(run).then(|| read_model(app, run));
+    match model.flatten() {
+        Some(model) => (unreplayable::options(&model)
+            .iter()
+            .map(RunOption::commented))
+        .collect(),
+        None => vec![Adviser::of_own(run).next(Suggestion::Explain)],
     }
 }
 

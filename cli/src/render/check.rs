@@ -6,6 +6,7 @@ use windlass_engine::{
 };
 use windlass_history::report::columns::columns;
 use windlass_history::report::printable::visible;
+use windlass_history::report::unreplayable;
 use windlass_history::run::labels;
 
 /// What this build would do with a run; a public contract.
@@ -121,7 +122,7 @@ pub(crate) fn table(verdicts: &[ReplayCheck], width: Option<usize>) -> String {
     let messages = verdicts
         .iter()
         .filter_map(|verdict| verdict.message.as_ref())
-        .map(|message| format!("\n{}\n", visible(message)));
+        .map(|message| format!("\n{}\n", visible(unreplayable::cause(message))));
     columns(&rows, width) + &messages.collect::<String>()
 }
 

@@ -36,6 +36,7 @@ mod streams;
 mod support;
 mod takeover;
 mod unfinished;
+mod unreplayable;
 mod usage;
 mod words;
 mod workers;

@@ -1,4 +1,4 @@
-//! What an overtaken run leaves to do, as the input of a new run.
+//! What an overtaken or ended run leaves to do, as the input of a new run.
 
 use std::net::IpAddr;
 
@@ -16,6 +16,7 @@ use windlass_engine::view::RunView;
 use windlass_engine::{OpenRun, Record, RunId};
 use windlass_history::report::unfinished::with_host_options;
 use windlass_history::run::calendar::calendar_standing;
+use windlass_history::run::kind::RunKind;
 use windlass_history::run::model::RunModel;
 use windlass_history::run::overtaken::{Expectation, Rest};
 use windlass_history::run::recorded::{fleet_of, over_clause};
@@ -43,6 +44,14 @@ pub struct RestOfRun {
     pub new_local_use: Vec<String>,
 }
 
+/// Who removes the pauses and policies that the run still has.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CleanUp {
+    /// It is open, and reverts them as it ends.
+    ByRun,
+    ByNextRun,
+}
+
 impl Runner {
     /// Adds to the model whether the run is overtaken, and what is left then.
     pub(super) async fn look_at_overtaking(&self, run: &mut RunModel) -> Result<(), Failure> {
@@ -59,7 +68,8 @@ impl Runner {
         if run.found_overtaking.is_none() {
             return Ok(());
         }
-        run.rest = Some(Box::pin(rest_of(&planner, run, &history, &expected)).await?);
+        run.rest =
+            Some(Box::pin(rest_of(&planner, run, &history, &expected, CleanUp::ByRun)).await?);
         if Unfinished::of(run).is_empty() {
             let survey = Survey { cluster, clock };
             run.has_foreign_outage = is_switched(&survey, &run.view).await?;
@@ -75,15 +85,17 @@ impl Runner {
             if ended.ended.is_none() {
                 return Err(Failure::usage(
                     format!("run {run:#} is still open, so no other can take over its work"),
-                    format!("windlass cancel {run:#} && windlass resume {run:#}"),
+                    if self.cannot_replay(run) {
+                        format!("windlass cancel {run:#} --abandon --reason '…'")
+                    } else {
+                        format!("windlass cancel {run:#} && windlass resume {run:#}")
+                    },
                 ));
             }
             let of_owner = self.owners_history(&ended).await?;
             let mut history = of_owner.map_or_else(|| self.history(run), Ok)?;
             history.retain(|record| !record.event.ends_run());
-            let expected = Expectation::of(&history);
-            let planner = self.advisory_planner(&ended).await?;
-            let rest = Box::pin(rest_of(&planner, &model, &history, &expected)).await?;
+            let rest = self.rest_after(&model, &history).await?;
             let mut new_local_use = local_use_of(&ended.workflow, &ended.input).lines();
             new_local_use.retain(|line| !self.was_allowed(line));
             Ok(RestOfRun {
@@ -92,6 +104,34 @@ impl Runner {
                 new_local_use,
             })
         })
+    }
+
+    /// What an open run would leave if it were abandoned now. `None` if no plan can tell.
+    pub fn rest_if_abandoned<'a>(&'a self, run: &'a RunModel) -> RunnerFuture<'a, Option<Rest>> {
+        Box::pin(async move {
+            let state = &run.view.state;
+            if RunKind::of(state) != RunKind::Cluster {
+                return Ok(None);
+            }
+            let rest = self.rest_after(run, &self.history(state.run)?).await?;
+            // Starting over would not finish what is half done. The run's alarm says what does.
+            let starts_over = matches!(rest, Rest::Work { input: None, .. });
+            Ok((!starts_over || Unfinished::of(run).is_empty()).then_some(rest))
+        })
+    }
+
+    /// What is left by a run that reverts nothing more.
+    async fn rest_after(&self, run: &RunModel, history: &[Record]) -> Result<Rest, Failure> {
+        let expected = Expectation::of(history);
+        let planner = self.advisory_planner(&run.view.state).await?;
+        Box::pin(rest_of(
+            &planner,
+            run,
+            history,
+            &expected,
+            CleanUp::ByNextRun,
+        ))
+        .await
     }
 
     async fn advisory_planner(&self, run: &OpenRun) -> Result<Planner, Failure> {
@@ -129,6 +169,7 @@ async fn rest_of(
     run: &RunModel,
     history: &[Record],
     expected: &Expectation,
+    clean_up: CleanUp,
 ) -> Result<Rest, Failure> {
     let state = &run.view.state;
     let seen = run.found_overtaking.as_ref().or(expected.held_for.as_ref());
@@ -143,7 +184,7 @@ async fn rest_of(
             input: None,
         }
     } else if let Some(found) = read_field(&planner.cluster, expected).await? {
-        rest_from(planner, run, input, &found).await?
+        rest_from(planner, run, input, &found, clean_up).await?
     } else if declaration_of(&state.workflow).is_some_and(|it| it.goal.is_some()) {
         // Its plan leaves out what is done.
         Rest::Work {
@@ -169,6 +210,7 @@ async fn rest_from(
     run: &RunModel,
     mut input: WorkflowInput,
     found: &FieldValue,
+    clean_up: CleanUp,
 ) -> Result<Rest, Failure> {
     if let WorkflowInput::Eus(update) = &mut input {
         follow_in_eus_update(update, found);
@@ -222,7 +264,7 @@ async fn rest_from(
             }
             Some(_) | None => return Ok(Rest::Nothing(why)),
         },
-        Ok(None) if is_updated(planner, &input).await? => {
+        Ok(None) if clean_up == CleanUp::ByRun && is_updated(planner, &input).await? => {
             return Ok(Rest::Nothing(format!("it is at {}", found.name)));
         }
         Ok(None) => {}
@@ -289,7 +331,7 @@ fn work(input: &WorkflowInput, found: &FieldValue) -> Result<Rest, Failure> {
     })
 }
 
-/// An update's goal also wants the pauses and policies gone, which the end of this run sees to.
+/// Whether an update has reached its goal, apart from the pauses and policies that are left.
 async fn is_updated(planner: &Planner, input: &WorkflowInput) -> Result<bool, Failure> {
     if input.settings().is_none_or(|it| it.rhel.is_some()) {
         return Ok(false);

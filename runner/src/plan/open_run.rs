@@ -11,6 +11,7 @@ use windlass_history::local_time;
 use windlass_history::report::adviser::Adviser;
 use windlass_history::report::list::to_release;
 use windlass_history::report::suggestion::Suggestion;
+use windlass_history::report::unreplayable;
 use windlass_history::run::kind::is_watch;
 use windlass_workflows::hosted::hosted_cluster;
 use windlass_workflows::{
@@ -180,6 +181,11 @@ impl BlockingRun {
                 FailureClass::NeedsPerson,
                 format!("{title} is open on this cluster, and held after a restore of the journal"),
                 go_on,
+            ),
+            _ if unreplayable::is_parked(run) => (
+                FailureClass::NeedsPerson,
+                format!("{title} is open on this cluster, and its last runner could not replay it"),
+                format!("windlass explain {id:#}"),
             ),
             (_, Some(pause)) => {
                 let summary = format!(

@@ -1,7 +1,8 @@
-//! The way out of a run that people have overtaken: end it, then plan what is left.
+//! The way out of a run that people have overtaken, or that this build can't replay: end it, then plan what is left.
 
 use windlass_engine::RunId;
 use windlass_engine::control::Action;
+use windlass_history::report::aftermath::Stop;
 use windlass_history::report::overtaken::{commands, headline, rest_command, what_is_left};
 use windlass_history::report::unfinished::Alarm;
 use windlass_history::run::model::RunModel;
@@ -11,7 +12,7 @@ use windlass_runner::{Delivery, Failure, ResumeOptions, Resumed, WorkflowInput, 
 
 use crate::app::App;
 use crate::args::replica::ReplicaArgs;
-use crate::commands::{leftovers, start};
+use crate::commands::{cancel, leftovers, start};
 use crate::exit::{Exit, Outcome};
 use crate::live::drive::{drive, follow_handed_over};
 use crate::output::ui::NEXT;
@@ -30,6 +31,34 @@ pub(crate) async fn explain(app: &App, run: RunId) -> Result<(), Failure> {
 pub(super) async fn offer(app: &App, run: RunId, replica: &ReplicaArgs) -> Outcome {
     let model = app.runner.model(run).await?.model;
     print_findings(app, &model);
+    if app.runner.cannot_replay(run) {
+        return offer_to_abandon(app, run, replica).await;
+    }
+    Box::pin(replace(app, &model, Stop::End, replica)).await
+}
+
+/// The same for a run that this build can't replay, and so can't revert. It asks only if no runner
+/// is in the way.
+pub(super) async fn offer_to_abandon(app: &App, run: RunId, replica: &ReplicaArgs) -> Outcome {
+    if !app.runner.is_shared() && app.runner.worker().await.is_some() {
+        return Ok(Exit::NeedsPerson);
+    }
+    let mut model = app.runner.model(run).await?.model;
+    model.rest = app.runner.rest_if_abandoned(&model).await?;
+    app.ui.prose(if model.fleet.is_some() {
+        "This build can't replay the fleet. It can only end it, and cancel the runs of its clusters."
+    } else {
+        "This build can't replay the run. It can only end it, without reverting anything."
+    });
+    if let Some(line) = what_is_left(&model) {
+        app.ui.prose(&line);
+    }
+    Box::pin(replace(app, &model, Stop::Abandon, replica)).await
+}
+
+/// Plans the rest, asks, ends the run in this way, and starts the rest.
+async fn replace(app: &App, model: &RunModel, stop: Stop, replica: &ReplicaArgs) -> Outcome {
+    let run = model.view.state.run;
     let rest = match &model.rest {
         Some(Rest::Work { input, .. }) => input.as_ref(),
         Some(Rest::Nothing(_)) | None => None,
@@ -38,6 +67,7 @@ pub(super) async fn offer(app: &App, run: RunId, replica: &ReplicaArgs) -> Outco
     let rest = rest.transpose()?;
     let state = &model.view.state;
     let question = match rest.clone() {
+        None if stop == Stop::Abandon => format!("End run {run:#} as it is? [y/N]"),
         None => format!("End run {run:#}, and clean up? [y/N]"),
         Some(input) => match Box::pin(start::rest::check(app, state, input)).await {
             Ok(()) => format!("End run {run:#}, and plan the rest with the same options? [y/N]"),
@@ -51,11 +81,16 @@ pub(super) async fn offer(app: &App, run: RunId, replica: &ReplicaArgs) -> Outco
             }
         },
     };
-    if model.rest.is_none() || !app.ui.confirm(&question).await {
-        print_commands(app, &model);
+    if stop == Stop::Abandon {
+        if !app.ui.confirm(&question).await {
+            app.ui.info("the run stays open");
+            return Ok(Exit::NeedsPerson);
+        }
+        cancel::abandon(app, run, "this build can't replay it").await?;
+    } else if model.rest.is_none() || !app.ui.confirm(&question).await {
+        print_commands(app, model);
         return Ok(Exit::NeedsPerson);
-    }
-    if !end(app, run, replica).await? {
+    } else if !end(app, run, replica).await? {
         return Ok(Exit::NeedsPerson);
     }
     let mut exit = Ok(Exit::NeedsPerson);
@@ -69,7 +104,7 @@ pub(super) async fn offer(app: &App, run: RunId, replica: &ReplicaArgs) -> Outco
     }
     // No new run has taken over what the old one leaves.
     let listed = Box::pin(leftovers::run(app, &leftovers::Args {})).await?;
-    let Some(command) = rest_command(&model) else {
+    let Some(command) = rest_command(model) else {
         return Ok(listed);
     };
     let next = model.hints.complete(&command);
@@ -121,9 +156,5 @@ fn print_commands(app: &App, model: &RunModel) {
         // `cancel` has said how the run ends.
         options.remove(0);
     }
-    for option in options {
-        let command = model.hints.complete(&option.text);
-        let effect = option.effect.unwrap_or_default();
-        app.ui.notice(&format!("{NEXT}{command}    # {effect}"));
-    }
+    cancel::print_options(app, model.view.state.run, &options);
 }

@@ -6,6 +6,7 @@ use windlass_engine::{OpenRun, RunId};
 
 use crate::report::run_option::{RunOption, option};
 use crate::report::suggestion::Suggestion;
+use crate::report::unreplayable;
 use crate::run::model::RunModel;
 use crate::run::open_pool::open_pool_advice;
 use crate::run::recorded::PauseCause;
@@ -127,7 +128,9 @@ impl<'a> Adviser<'a> {
             S::FollowHistory => only_if(!is_away),
             _ if is_away => self.way_back(),
             S::CatchUp | S::TakeOver | S::Adopt { .. } => None,
-            S::Abandon => only_if(self.may_have_lost_cluster()),
+            S::Abandon => {
+                only_if(self.may_have_lost_cluster() || unreplayable::is_parked(self.state))
+            }
             S::GiveUpReplica => Some(wanted),
             S::MakeSafe => only_if(!self.is_driven),
             _ if is_held => Some(S::Recover),

@@ -17,7 +17,7 @@ use crate::report::status::decided;
 use crate::report::suggestion::Suggestion;
 use crate::report::watch::{WatchStatus, latest_unseen};
 use crate::report::wrap::wrap;
-use crate::report::{change, gate_facts, options, overtaken, parked, recheck};
+use crate::report::{change, gate_facts, options, overtaken, parked, recheck, unreplayable};
 use crate::run::frozen::frozen_until;
 use crate::run::labels;
 use crate::run::recorded::{
@@ -126,7 +126,7 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     if let Some(fleet) = &details.fleet {
         let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
         explanation.evidence.extend(table);
-        if details.run.view.state.ended.is_none() && !details.run.view.state.awaits_recovery() {
+        if state.ended.is_none() && !state.awaits_recovery() && !unreplayable::is_parked(state) {
             let options = fleet.options(&details.adviser());
             explanation.options.splice(..0, options);
         }

@@ -329,8 +329,11 @@ impl Logbook {
                 ),
             ),
             Event::RunParked { why } => {
-                let step = why.command().map(|step| format!("{step} "));
-                let text = format!("{}parked: {}", step.unwrap_or_default(), park_reason(why));
+                let reason = park_reason(why);
+                let text = match why.command() {
+                    Some(step) => format!("{step} parked: {reason}"),
+                    None => format!("parked (see `windlass explain {:#}`): {reason}", record.run),
+                };
                 (Tone::Bad, text)
             }
             Event::RunPaused { by, reason } => {

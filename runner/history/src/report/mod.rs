@@ -65,6 +65,7 @@ pub mod suggestion;
 pub(crate) mod test_events;
 pub mod tonight;
 pub mod unfinished;
+pub mod unreplayable;
 pub mod watch;
 pub mod worse;
 pub mod wrap;

@@ -13,6 +13,7 @@ use crate::report::run_details::RunDetails;
 use crate::report::run_option::{RunOption, option};
 use crate::report::schedule::RunSchedule;
 use crate::report::suggestion::Suggestion;
+use crate::report::unreplayable;
 use crate::report::watch::WatchStatus;
 use crate::run::recheck::is_poll;
 use crate::run::recorded::{PauseCause, is_about_findings};
@@ -47,6 +48,9 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         };
         return Vec::from_iter(adviser.option(Suggestion::Recover, effect));
     }
+    if unreplayable::is_parked(state) && !adviser.is_away() {
+        return unreplayable::options(details.run);
+    }
     if details.run.overtaking().is_some() {
         return super::overtaken::options(details.run);
     }
@@ -74,10 +78,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
         // A fleet is steered by cluster, not by step.
         let effect = "starts no new cluster, and pauses those under way";
         options.extend(adviser.option(Suggestion::Pause, effect));
-    } else if !matches!(
-        state.parked,
-        Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })
-    ) {
+    } else {
         options.extend(
             details
                 .situation()
@@ -213,10 +214,7 @@ fn moving(details: &RunDetails<'_>) -> Option<RunOption> {
         Some(ParkReason::InDoubt { .. }) => {
             "checks again; continues once the cluster gives a clear answer"
         }
-        Some(ParkReason::Nondeterminism { .. }) => {
-            "with the build that recorded the run, or a fixed one"
-        }
-        Some(ParkReason::Unsupported { .. }) => "with a build that has what is missing",
+        Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }) => return None,
         None if details.fleet.as_ref().is_some_and(FleetTable::needs_person) => {
             "afterwards, to continue; a cluster that needs a person stays as it is"
         }

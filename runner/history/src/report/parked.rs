@@ -5,6 +5,7 @@ use windlass_workflows::is_health_check_pause;
 
 use crate::local_time;
 use crate::report::hints::Hints;
+use crate::report::unreplayable;
 use crate::run::recorded::{PauseCause, START_HOLD};
 
 /// One line on why a run is held after a restore of its journal. [`explain`] has the rest.
@@ -81,7 +82,7 @@ fn reason(why: &ParkReason) -> Vec<String> {
             "windlass does not repeat the step until that is clear.".to_owned(),
         ],
         ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
-            vec![message.clone()]
+            vec![unreplayable::cause(message).to_owned()]
         }
     }
 }

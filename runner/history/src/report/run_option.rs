@@ -54,6 +54,12 @@ impl RunOption {
         self.text = hints.complete(&self.text);
     }
 
+    /// The command with its effect as a comment, so that the line can be pasted.
+    pub fn commented(&self) -> String {
+        let effect = self.effect.as_deref().unwrap_or_default();
+        format!("{}    # {effect}", self.text)
+    }
+
     pub fn runs_windlass(&self) -> bool {
         self.text.starts_with("windlass ")
     }

@@ -369,6 +369,7 @@ impl RunDetails<'_> {
                 )
             }
             None if self.run.obstacle().is_some()
+                || super::unreplayable::is_parked(&self.run.view.state)
                 || adviser.fit(Suggestion::Resume) != Some(Suggestion::Resume) =>
             {
                 "not running".to_owned()

@@ -86,8 +86,11 @@ impl Resumption<'_> {
         open: &[OpenRun],
         writes: &mut PendingWrites,
     ) -> Result<(), Failure> {
-        let stands_still =
-            |run: &&OpenRun| run.paused.is_some() || run.parked.is_some() && self.only.is_none();
+        let stands_still = |run: &&OpenRun| {
+            run.paused.is_some()
+                || run.parked.is_some() && self.only.is_none()
+                || self.runner.stays_parked(run)
+        };
         for run in open.iter().filter(stands_still) {
             if let Some(power_on) = stopped_vm::power_on(&self.journal, run)?
                 && self.runner.rival_of(Some(run)).await.is_none()

@@ -2,6 +2,8 @@
 
 use windlass_engine::{OpenRun, ParkReason};
 
+use crate::report::unreplayable;
+
 /// One line on why a run starts no new steps, if so.
 pub fn suspension_reason(run: &OpenRun) -> Option<String> {
     if let Some(why) = crate::report::parked::hold(run) {
@@ -42,7 +44,7 @@ pub fn park_reason(why: &ParkReason) -> String {
             format!("unknown whether this took effect: {summary} ({evidence})")
         }
         ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {
-            message.clone()
+            unreplayable::cause(message).to_owned()
         }
     }
 }

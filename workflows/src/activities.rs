@@ -76,7 +76,8 @@ impl Purpose {
             ),
             Self::Disconnected => (
                 "-disconnected",
-                "For --to-image and mirror registries: reads the signatures of releases.",
+                "For the check of a mirror registry or of --to-image: reads the signatures of \
+                 releases.",
             ),
             Self::AdoptProcedure => (
                 "-adopt",
@@ -95,8 +96,8 @@ impl Purpose {
             ),
             Self::EnforcePause => (
                 "-enforce-pause",
-                "For --enforce-pause: creates admission policies. RBAC can't limit that to one \
-                 name, and a policy can deny almost any write.",
+                "For the admission policies. RBAC can't limit their creation to one name, and a \
+                 policy can deny almost any write. A run with --no-enforce-pause does without.",
             ),
             Self::Operators => (
                 "-operators",
@@ -106,7 +107,8 @@ impl Purpose {
 
             Self::Alerts => (
                 "-alerts",
-                "For --alerts: gives tokens of a service account that reads all metrics and alerts.",
+                "For the alerts: gives tokens of a service account that reads all metrics and \
+                 alerts. A run with --alerts off does without.",
             ),
 
             Self::Silence => (
@@ -141,8 +143,8 @@ impl Purpose {
 
             Self::Mirror => (
                 "-mirror",
-                "For --replica cluster: reads and rewrites the histories of all runs copied \
-                 there.",
+                "For the replica: reads and rewrites the histories of all runs copied here. A run \
+                 with another --replica does without.",
             ),
         }
     }

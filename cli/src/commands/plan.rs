@@ -14,6 +14,7 @@ use windlass_runner::{BlockingRun, Failure, FailureClass, PlanFile, PreparedRun,
 use crate::app::App;
 use crate::args::dump::DumpArgs;
 use crate::args::inherit::InheritArgs;
+use crate::args::replica::PlannedReplicaArgs;
 use crate::args::subject::CommandTarget;
 use crate::exit::{Exit, Outcome};
 use crate::files::plan_file::{self, SigningKey};
@@ -49,6 +50,8 @@ pub(crate) struct Args {
     despite_freeze: Vec<String>,
     #[command(flatten)]
     inherit: InheritArgs,
+    #[command(flatten)]
+    replica: PlannedReplicaArgs,
 }
 
 #[derive(clap::Args, Clone, Debug)]
@@ -204,7 +207,10 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
         // The signing key is stored with the journal.
         refuse_newer(&app.journal()?)?;
     }
-    let (planner, open) = args.dump.planner(app, workflow).await?;
+    let (mut planner, open) = args.dump.planner(app, workflow).await?;
+    if app.global.is_runbook() {
+        planner = planner.requiring_no_safeguards();
+    }
     let explained = |failure| match &open {
         Some(open) => open.with_next_step(failure),
         None => failure,

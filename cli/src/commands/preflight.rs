@@ -11,6 +11,7 @@ use windlass_workflows::local_use_of;
 use crate::app::App;
 use crate::args::dump::DumpArgs;
 use crate::args::inherit::InheritArgs;
+use crate::args::replica::PlannedReplicaArgs;
 use crate::exit::{Exit, Outcome};
 use crate::located::{Located, Purpose};
 use crate::output::progress::ReadProgress;
@@ -31,6 +32,8 @@ pub(crate) struct Args {
     dump: DumpArgs,
     #[command(flatten)]
     inherit: InheritArgs,
+    #[command(flatten)]
+    replica: PlannedReplicaArgs,
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {

@@ -57,7 +57,7 @@ fn roles_for_one_hosted_cluster_write_only_in_its_namespaces() {
         .collect();
     assert_eq!(
         namespaces,
-        ["clusters", "clusters-shop", "windlass"].map(Some)
+        ["clusters", "clusters-shop", "windlass", "windlass"].map(Some)
     );
 }
 

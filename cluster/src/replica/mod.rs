@@ -35,8 +35,8 @@ fn describe(error: &CallError) -> ReplicaError {
     if error.is_permission_missing() {
         let permission = error.call.permission();
         return ReplicaError::trouble(format!(
-            "{PERMISSION_MISSING}: {permission}; `windlass rbac WORKFLOW --replica cluster` prints \
-             the roles that this login needs"
+            "{PERMISSION_MISSING}: {permission}; `windlass rbac WORKFLOW` prints the roles that this \
+             login needs"
         ));
     }
     match &error.failure {

@@ -199,7 +199,6 @@ impl Starter {
     ) -> RunnerFuture<'_, (RunId, Started)> {
         Box::pin(async move {
             prepared.refuse_blocked()?;
-            self.runner = self.runner.after_showing(&prepared.plan);
             let input = WorkflowInput::read(&prepared.plan.workflow, &prepared.input)?;
             let access = match &self.mode {
                 StartMode::Real(access) => access,

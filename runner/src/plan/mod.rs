@@ -14,7 +14,7 @@ mod planner;
 mod preflight;
 mod prepared;
 mod read_only;
-mod replica;
+mod safeguards;
 mod standing;
 mod stops;
 mod survey;

@@ -340,10 +340,7 @@ pub(super) async fn plan_with_checks(
     if let Some(runbook) = runbook_in_series(asked, &prepared.outline, planner).await? {
         prepared.runbook = runbook;
     }
-    // A runbook has no replica, and a login that only reads starts no run.
-    if !is_read_only {
-        planner.add_replica(&mut prepared, &kube_ovn).await;
-    }
+    Box::pin(planner.require_safeguards(&mut prepared, &draft, &kube_ovn)).await;
     Ok((prepared, draft.preflight))
 }
 

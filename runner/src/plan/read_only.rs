@@ -29,7 +29,7 @@ impl Planner {
         else {
             return false;
         };
-        if !self.is_advisory || !self.is_read_only().await {
+        if !self.only_looks().await {
             return false;
         }
         access.verdict = CheckVerdict::Warn;
@@ -41,8 +41,11 @@ impl Planner {
         true
     }
 
-    /// If the server does not say, the blocker stands.
-    async fn is_read_only(&self) -> bool {
+    /// Whether the plan is only shown, and to a read-only login. If the server does not say, it is not.
+    pub(super) async fn only_looks(&self) -> bool {
+        if !self.is_advisory {
+            return false;
+        }
         let update = on("patch", "config.openshift.io", "clusterversions").named("version");
         let lease = LEASE.into_iter().filter(|one| !one.is_read());
         let writes: BTreeSet<_> = lease.chain([update]).collect();

@@ -74,7 +74,7 @@ async fn a_watch_follows_the_runbook_through_a_kill_and_writes_nothing() -> Resu
 
 #[tokio::test]
 async fn a_run_that_stops_between_the_hops_is_finished_by_its_runbook() -> Result<()> {
-    let Some(cluster) = cluster_with_role("eus-update --with enforce-pause").await? else {
+    let Some(cluster) = cluster_with_role("eus-update").await? else {
         return Ok(());
     };
     let before = ClusterBaseline::of(&cluster.sim);

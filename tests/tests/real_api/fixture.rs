@@ -138,12 +138,7 @@ impl RealCluster {
 
     /// Gives a user the roles that `windlass rbac` prints for these words.
     pub async fn grant(&self, rbac: &str, user: &str) -> Result<()> {
-        let replica = if rbac == "watch" {
-            ""
-        } else {
-            " --replica cluster"
-        };
-        let words = format!("rbac {rbac}{replica} --to-user {user}");
+        let words = format!("rbac {rbac} --to-user {user}");
         let printed = self.windlass(&words).await?;
         ensure!(printed.code == Some(0), "{}", printed.stderr);
         for object in serde_saphyr::from_multiple::<Value>(&printed.stdout)? {
@@ -369,7 +364,7 @@ impl RealCluster {
 
     /// The same for a test in which a person has a write repeated.
     pub async fn finish_with_repeats(mut self) -> Result<()> {
-        // Only the roles `-secrets` and `-alerts` are optional in these runs.
+        // Only the role `-secrets` is optional in these runs, and a read-only login has no alerts.
         let denied = self.audited(|event| {
             let object = &event.object_ref;
             let is_optional = event.verb == "get"

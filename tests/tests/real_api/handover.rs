@@ -1,34 +1,55 @@
-//! One run on three machines, with `resume` alone.
+//! The tutorial's run, with the tutorial's roles, on three machines and with `resume` alone.
 
 use anyhow::{Context as _, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Child;
+use windlass_activities::openshift::guard::policy::TICKETS;
 use windlass_tests::TIMEOUT;
 
 use crate::fixture::{RealCluster, small_cluster};
 
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/windlass/leases/windlass";
 
+const POLICIES: &str = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies";
+
+const TUTORIAL: &str = include_str!("../../../docs/start/first-cluster.md");
+
+/// The arguments of the tutorial's first such command, up to those that name Ana or her reasons.
+fn typed(command: &str) -> Result<&'static str> {
+    let mut lines = (TUTORIAL.lines()).filter_map(|line| line.strip_prefix("$ windlass "));
+    let line = lines.find(|line| line.starts_with(command));
+    let line = line.with_context(|| format!("the tutorial has no {command}"))?;
+    let own = line.find(" --to-user").or_else(|| line.find(" --reason"));
+    Ok(&line[..own.unwrap_or(line.len())])
+}
+
 #[tokio::test]
 async fn a_run_outlives_two_machines_and_ends_alike_on_all() -> Result<()> {
-    let Some(mut cluster) = RealCluster::start(small_cluster(), "cluster-update").await? else {
+    let rbac = typed("rbac")?.trim_start_matches("rbac ");
+    let Some(mut cluster) = RealCluster::start(small_cluster(), rbac).await? else {
         return Ok(());
     };
     // The lease of a dead runner then lapses in simulated time too.
     cluster.date_answers_in_simulated_time().await?;
-    let update = "cluster-update --to 4.16.23 --alerts off";
-    let plan = cluster.stdout_of(&format!("plan {update} -o json")).await?;
-    let plan: serde_json::Value = serde_json::from_str(&plan)?;
+    cluster.stdout_of(typed("preflight")?).await?;
+    let plan = format!("{} -o json", typed("plan")?);
+    let plan: serde_json::Value = serde_json::from_str(&cluster.stdout_of(&plan).await?)?;
     let digest = plan["digest"].as_str().context("a plan has a digest")?;
     cluster.use_journal("a");
-    let start = format!("start {update} --digest {digest}");
+    let start = format!("{} --digest {digest}", typed("start")?);
     let started = cluster.windlass(&start).await?;
     ensure!(started.code == Some(3), "{started:?}");
+    let is_guarded = cluster.exists(&format!("{POLICIES}/{TICKETS}")).await?;
+    ensure!(is_guarded, "{started:?}");
+    // This cluster has another name.
+    let approve = typed("approve")?.replace(" sim ", " latest ");
+    cluster.stdout_of(&approve).await?;
 
     cluster.use_journal("b");
     let mut terminal = cluster.on_terminal("resume");
     answer(&mut terminal, "continue it here? [y/N]").await?;
+    await_prompt(&mut terminal, "y/n/l: ").await?;
     cluster.use_journal("no-journal");
     let killed = tokio::time::timeout(TIMEOUT, kill_in_rollout(&cluster, terminal));
     cluster.without_news(killed).await??;
@@ -60,14 +81,14 @@ async fn a_run_outlives_two_machines_and_ends_alike_on_all() -> Result<()> {
     ensure!(cluster.is_completed()?, "the old copy is still open");
     assert_eq!(events(&cluster).await?, events_in(&history)?);
     let reboots = cluster.sim.reboot_counts();
-    assert!(reboots.values().eq(&[1; 5]), "{reboots:?}");
+    assert!(reboots.values().eq(&[2, 2, 2, 1, 1]), "{reboots:?}");
     cluster.finish().await
 }
 
 /// Approves the pool's gate, and kills the runner when the replica shows the first round.
 /// The server must get no news, so that the run can't end before that.
 async fn kill_in_rollout(cluster: &RealCluster, mut terminal: Child) -> Result<()> {
-    answer(&mut terminal, "y/n/l: ").await?;
+    agree(&mut terminal).await?;
     let has_begun = async || {
         let history = cluster.stdout_of("history -o json").await?;
         let opened = history.split_once("\"open-round\"");
@@ -84,6 +105,11 @@ async fn kill_in_rollout(cluster: &RealCluster, mut terminal: Child) -> Result<(
 
 /// Types `y` at the next prompt, which must end with this text.
 async fn answer(terminal: &mut Child, prompt: &str) -> Result<()> {
+    await_prompt(terminal, prompt).await?;
+    agree(terminal).await
+}
+
+async fn await_prompt(terminal: &mut Child, prompt: &str) -> Result<()> {
     let output = terminal.stdout.as_mut().context("it is piped")?;
     let mut screen = Vec::new();
     let has_prompt = |screen: &[u8]| {
@@ -96,6 +122,10 @@ async fn answer(terminal: &mut Child, prompt: &str) -> Result<()> {
         let has_more = matches!(read.await, Ok(Ok(1..)));
         ensure!(has_more, "{}", String::from_utf8_lossy(&screen));
     }
+    Ok(())
+}
+
+async fn agree(terminal: &mut Child) -> Result<()> {
     let keyboard = terminal.stdin.as_mut().context("it is piped")?;
     Ok(keyboard.write_all(b"y\n").await?)
 }

@@ -14,8 +14,7 @@ pub const HOPS: [&str; 2] = ["4.17.11", "4.18.5"];
 
 #[tokio::test]
 async fn eus_update_reboots_each_worker_once() -> Result<()> {
-    let rbac = "eus-update --with alerts";
-    let Some(cluster) = RealCluster::start(small_cluster(), rbac).await? else {
+    let Some(cluster) = RealCluster::start(small_cluster(), "eus-update").await? else {
         return Ok(());
     };
     let before = ClusterBaseline::of(&cluster.sim);

@@ -15,7 +15,7 @@ use crate::fixture::{RealCluster, small_cluster};
 use crate::person::has_programs;
 use crate::runs::HOPS;
 
-const ROLES: &str = "eus-update --with enforce-pause";
+const ROLES: &str = "eus-update";
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/windlass/leases/windlass";
 
 /// As in the manual.

@@ -479,12 +479,13 @@ fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
 }
 
 #[test]
-fn a_role_without_secrets_gets_a_warning_and_its_run() {
+fn an_open_run_whose_role_lacks_secrets_goes_on_with_a_warning() {
     let site = Site::new(600.0);
-    site.fail_secrets(FaultEffect::Forbidden);
     let (worker, ..) = site.start_before_window(&[]);
-    let warning = "would not survive the loss of this machine";
-    assert!(worker.log().contains(warning), "{}", worker.log());
+    worker.terminate();
+    site.fail_secrets(FaultEffect::Forbidden);
+    let worker = site.spawn(&["resume"]);
+    await_text("is not copied to the cluster", || worker.log());
     expect(
         &site.laptop,
         &["status"],

@@ -12,8 +12,8 @@ use crate::rbac::granted;
 const PAGE: &str = "docs/start/impact.md";
 
 /// The options of `windlass rbac` that add a role, apart from those that name the user's own objects.
-const EVERY_ROLE: &str = "--replica cluster --with adopt-procedure,alerts,canary,disconnected,\
-    enforce-pause,etcd-backup,operators,prepull,rhel,secrets,silence";
+const EVERY_ROLE: &str =
+    "--with adopt-procedure,alerts,canary,etcd-backup,operators,prepull,rhel,secrets,silence";
 
 /// Pairs of a resource without its API group, and a verb.
 type Writes = BTreeSet<(String, String)>;

@@ -135,10 +135,26 @@ pub(super) fn roles(args: &str) -> Vec<Value> {
 
 /// Each verb on each object in the printed roles. An absent namespace or name means all.
 pub(super) fn granted(args: &str) -> BTreeSet<AuditedAccess> {
+    granted_by(roles(args))
+}
+
+/// The name endings of the roles for safeguards, which are printed without an option.
+const SAFEGUARDS: [&str; 4] = ["mirror", "enforce-pause", "alerts", "disconnected"];
+
+/// Leaves out the roles of the safeguards that `args` does not name, since the run had them off.
+fn granted_for_run(args: &str) -> BTreeSet<AuditedAccess> {
+    let mut roles = roles(args);
+    for unused in SAFEGUARDS.iter().filter(|it| !args.contains(**it)) {
+        roles.retain(|role| !text(&role["metadata"]["name"]).ends_with(unused));
+    }
+    granted_by(roles)
+}
+
+fn granted_by(roles: Vec<Value>) -> BTreeSet<AuditedAccess> {
     let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
     let owned = |value: &Value| value.as_str().map(str::to_owned);
     let mut all = BTreeSet::new();
-    for role in roles(args) {
+    for role in roles {
         for rule in items(&role["rules"]) {
             for name in items(rule.get("resourceNames").unwrap_or(&json!([null]))) {
                 all.extend(items(&rule["verbs"]).iter().map(|verb| AuditedAccess {
@@ -212,7 +228,7 @@ fn is_unsimulated_list(grant: &AuditedAccess) -> bool {
 
 fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
     assert_listed(args.split(' ').next().unwrap_or_default(), used);
-    let granted = granted(args);
+    let granted = granted_for_run(args);
     let missing = used
         .iter()
         .filter(|request| !granted.iter().any(|grant| allows(grant, request)));
@@ -292,7 +308,7 @@ async fn used_on(
     used
 }
 
-/// Without the two optional roles that a run uses if it has them.
+/// Without the admission policies and the alerts, whose roles have their own comparisons.
 fn settings() -> Value {
     json!({
         "no_enforce_pause": true,
@@ -615,8 +631,8 @@ async fn command_roles_match_usage() {
     );
 }
 
-/// Catches: applying one workflow's roles revokes another's permissions; Secrets are granted by
-/// default.
+/// Catches: applying one workflow's roles revokes another's permissions; the cluster's own Secrets
+/// are granted by default.
 #[test]
 fn workflows_share_no_role_and_secrets_have_their_own() {
     let mut names = BTreeSet::new();
@@ -625,15 +641,18 @@ fn workflows_share_no_role_and_secrets_have_their_own() {
         .map(|known| known.name)
         .chain(["snapshot"])
     {
-        assert!(
-            granted(workflow)
-                .iter()
-                .all(|one| one.resource != "secrets"),
+        let secrets = granted(workflow).into_iter();
+        let secrets = secrets.filter(|one| one.resource == "secrets");
+        let of_replica =
+            ["create", "delete", "list", "patch"].map(|verb| format!("{verb} secrets windlass/*"));
+        assert_eq!(
+            secrets.map(|one| describe(&one)).collect::<Vec<_>>(),
+            of_replica[..if workflow == "snapshot" { 0 } else { 4 }],
             "{workflow}"
         );
         for role in roles(&format!("{workflow} --with canary,secrets"))
             .iter()
-            .filter(|object| object["kind"] != "Namespace")
+            .filter(|object| object["rules"].is_array())
         {
             let name = text(&role["metadata"]["name"]);
             assert!(
@@ -642,11 +661,35 @@ fn workflows_share_no_role_and_secrets_have_their_own() {
             );
             assert_eq!(
                 role["rules"].to_string().contains("\"secrets\""),
-                name.ends_with("-secrets"),
+                name.ends_with("-secrets") || name == format!("windlass-{workflow}-mirror"),
                 "{role}"
             );
         }
     }
+}
+
+/// The manual of 0.7 shows these options.
+#[test]
+fn the_default_roles_allow_the_default_safeguards() {
+    for (workflow, options) in [
+        ("eus-update", "--with enforce-pause,alerts,disconnected"),
+        ("cluster-update", "--with enforce-pause,alerts,disconnected"),
+        ("sdn-to-ovn", "--replica cluster"),
+    ] {
+        assert_eq!(roles(workflow), roles(&format!("{workflow} {options}")));
+    }
+    let granted: Vec<String> = granted("eus-update").iter().map(describe).collect();
+    for right in [
+        "create validatingadmissionpolicies.admissionregistration.k8s.io */*",
+        "create serviceaccounts/token windlass/windlass-alerts",
+        "list configmaps openshift-config-managed/*",
+    ] {
+        assert!(granted.iter().any(|it| it == right), "{right}");
+    }
+    assert_ne!(
+        roles("ovn-central-add"),
+        roles("ovn-central-add --with alerts")
+    );
 }
 
 /// Catches: a role is left without its binding, or the output without bindings changes.

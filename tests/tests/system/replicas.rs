@@ -363,8 +363,7 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
     });
     let missing = "permission missing: list secrets in namespace windlass";
     let output = expect_exit(&served, 1, &["resume", "--replica", "cluster"]).await;
-    let next =
-        "next: `windlass rbac WORKFLOW --replica cluster` prints the roles that this login needs";
+    let next = "next: `windlass rbac WORKFLOW` prints the roles that this login needs";
     assert!(
         output.contains(missing) && output.contains(next) && is_free(&served),
         "{output}"
@@ -392,7 +391,7 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
     expect_exit(&served, 3, &["resume"]).await;
     notes_are_replicated_after_a_crash(&served).await;
     assert_eq!(replica_status(&served).await.0, "cluster: up to date");
-    let output = expect_exit(&served, 0, &["rbac", "eus-update", "--replica", "cluster"]).await;
+    let output = expect_exit(&served, 0, &["rbac", "eus-update"]).await;
     assert!(output.contains("- secrets"), "{output}");
 }
 

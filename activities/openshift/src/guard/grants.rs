@@ -84,7 +84,7 @@ fn naming_role(error: CallError) -> ActivityError {
     let mut error = ActivityError::from(error);
     if lacks_role {
         error.message +=
-            "; this run has the admission policies, so add `--with enforce-pause` to that role";
+            "; this run has the admission policies, so it needs all that `windlass rbac` prints";
     }
     error
 }

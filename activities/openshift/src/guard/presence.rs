@@ -34,8 +34,7 @@ impl ClusterActivity for FindGuardObstacle {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
         let needed = [GuardPools::permissions(), LiftGuard::permissions()].concat();
         let lacking = lacking(cx.world(), &needed.into_iter().collect()).await?;
-        let why =
-            "the admission policies need the role of `windlass rbac WORKFLOW --with enforce-pause`";
+        let why = "the admission policies need the roles that `windlass rbac WORKFLOW` prints";
         Ok((!lacking.is_empty()).then(|| why.to_owned()))
     }
 }

@@ -45,7 +45,7 @@ pub struct UpdateSettingsArgs {
     #[arg(long, value_name = "FILE")]
     probes: Option<PathBuf>,
     /// Insist that the cluster refuses a worker's update that the run has not started [default: from
-    /// 4.17, if the login allows it]
+    /// 4.17]
     #[arg(long)]
     enforce_pause: bool,
     /// Create no admission policies; only their pauses then hold the pools

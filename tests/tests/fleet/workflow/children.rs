@@ -8,7 +8,11 @@ use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, RunEnd, RunId, Update};
 use windlass_history::run::plan_signal::plan_in;
 use windlass_history::run::recorded::fleet_of;
-use windlass_runner::{ActiveWorker, ResumeOptions, ServeOptions, user_request};
+use windlass_runner::{
+    ActiveWorker, MemberStanding, ReplicaOptions, ResumeOptions, ServeOptions, user_request,
+};
+use windlass_sim::ClusterShape;
+use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::CLUSTERVERSIONS;
 use windlass_workflows::fleet::{ClusterCount, RolloutStrategy, child_id};
@@ -349,4 +353,54 @@ async fn the_check_after_the_soak_time_runs_the_probes() {
     let row = after_soak(&clusters, || std::fs::remove_file(&flag).unwrap()).await;
     let is_unhealthy = row.starts_with("failed unhealthy after its soak time");
     assert!(is_unhealthy && row.contains("test"), "{row}");
+}
+
+/// Catches: a role from before an upgrade fails each cluster of an open fleet at its turn.
+#[tokio::test(start_paused = true)]
+async fn an_open_fleet_goes_on_without_its_safeguards_and_says_so() {
+    let shape = ClusterShape::default().with_pools("worker=2").unwrap();
+    let mut clusters = SimulatedFleet::of_shape(1, &shape.with_version("4.18.4"));
+    clusters.runner = (clusters.runner.clone()).planning_for(ReplicaOptions::default());
+    clusters.update["terms"] = json!({"extras": {"alerts": {}}});
+    let input = clusters.plan(&[1], tolerating(0)).await;
+    let fleet = clusters.start(input).await;
+    let rules = ["validatingadmission*", "routes*"]
+        .map(|resource| json!({"on": {"resource": resource}, "effect": "forbidden"}));
+    let faults = serde_json::from_value(json!({"api": rules})).unwrap();
+    clusters.sims[0].faults().add(faults);
+    finish(clusters.resume(None).await).await;
+    let history = clusters.history(child(fleet, 0));
+    let Some(Event::RunCompleted { output, .. }) = history.last().map(|it| &it.event) else {
+        panic!("{:?}", clusters.rows(fleet));
+    };
+    for lack in ["did not enforce the pause", "may not read the route"] {
+        assert!(output.to_string().contains(lack), "{output}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_whose_login_may_not_list_all_pods_is_blocked_unless_that_is_declined() {
+    let shape = ClusterShape {
+        kube_ovn: Some(KubeOvnShape::default()),
+        ..ClusterShape::default()
+    };
+    let mut clusters = SimulatedFleet::of_shape(1, &shape);
+    clusters.runner = (clusters.runner.clone()).planning_for(ReplicaOptions::default());
+    clusters.workflow = "ovn-central-remove";
+    let everywhere = json!({"verbs": ["list"], "resource": "pods", "namespace": ""});
+    let faults = json!({"api": [{"on": everywhere, "effect": "forbidden"}]});
+    (clusters.sims[0].faults()).add(serde_json::from_value(faults).unwrap());
+    for (mode, is_blocked) in [("block", true), ("off", false)] {
+        let settings = json!({"extras": {"workloads": {"mode": mode}}});
+        clusters.update = json!({"node": "control-plane-2", "terms": settings});
+        let Ok(MemberStanding::Work(prepared, _)) = clusters.standing(0, "less").await else {
+            panic!("it has no plan");
+        };
+        let blockers = prepared.plan.blockers.concat();
+        assert_eq!(
+            blockers.contains("--workloads off"),
+            is_blocked,
+            "{blockers}"
+        );
+    }
 }

@@ -287,10 +287,10 @@ fn a_login_that_may_not_write_the_policies_is_told_the_role_and_can_still_cancel
         });
         cluster.approve(GATE).await.unwrap();
         let text = cluster.gate_text("retry-rollout-worker");
-        assert!(text.contains("--with enforce-pause"), "{text}");
+        assert!(text.contains("has the admission policies"), "{text}");
         send(&cluster, Action::Cancel).await;
         cluster.resume(None).await.unwrap();
-        assert!(cluster.assert_failed().contains("--with enforce-pause"));
+        assert!(cluster.assert_failed().contains("`windlass rbac` prints"));
         assert!(held(&cluster).iter().any(|it| it.ends_with(TICKETS)));
         assert_eq!(rebooted_workers(&cluster.sim).len(), WORKERS);
     });

@@ -389,8 +389,8 @@ async fn missing_permission_is_reported_with_the_command_to_fix_it() {
         leased.fault(verb, None, FaultEffect::Forbidden);
         let error = leased.mirror().open(true).await.expect_err("it may not");
         let expect = format!(
-            "permission missing: {expect} secrets in namespace windlass; `windlass rbac WORKFLOW \
-             --replica cluster` prints "
+            "permission missing: {expect} secrets in namespace windlass; `windlass rbac WORKFLOW` \
+             prints "
         );
         assert!(error.to_string().starts_with(&expect), "{error}");
         assert!(

@@ -187,6 +187,10 @@ async fn adopting_run_reverts_temporary_changes_of_a_cancelled_migration() -> Re
         left.contains("machine health check ") && left.contains("the migration of the network"),
         "{left}"
     );
+    // A role that allows no replica must not prolong the outage.
+    let faults =
+        serde_json::json!({"api": [{"on": {"resource": "secrets"}, "effect": "forbidden"}]});
+    (run.cluster.sim.faults()).add(serde_json::from_value(faults)?);
     run.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"])
         .await;
     let left = run.expect(0, &["leftovers"]).await;

@@ -250,10 +250,7 @@ async fn what_is_pruned_while_the_run_waits_is_asked_for_before_it_is_needed() {
         at_start["spec"]["channel"]
     );
     let used = cluster.sim.audit().accesses();
-    crate::rbac::assert_granted(
-        "eus-update --with disconnected,secrets,alerts,enforce-pause",
-        &used,
-    );
+    crate::rbac::assert_granted("eus-update --with secrets", &used);
 }
 
 /// upstream: release-payload

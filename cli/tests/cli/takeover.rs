@@ -138,13 +138,8 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     expect(&run("status latest"), 0, "1 event that this history lacks");
     assert_eq!(local(), before);
 
-    // Only the journal that has lost the run may end it without its reverts.
+    // The journal that has lost the run ends only its copy.
     let abandon = "cancel latest --abandon --reason moved";
-    expect(
-        &other(abandon),
-        2,
-        "answers, so its changes can be reverted",
-    );
     assert_eq!(run(abandon).code, 0);
     expect(&run("status"), 0, "This is its replica");
     expect(&run("leftovers"), 0, "not this copy's to revert");

@@ -2,6 +2,7 @@
 
 use windlass_activities::card::ClusterActivity;
 use windlass_activities::hosted::pools::{AwaitNodePool, NodePoolGoal, PoolAtStop};
+use windlass_activities::mirror::AwaitRules;
 use windlass_activities::network::live::AwaitLivePhase;
 use windlass_activities::network::reboot::AwaitReboots;
 use windlass_activities::openshift::pool::AwaitPool;
@@ -90,7 +91,17 @@ pub fn unstopped(run: &OpenRun, is_driven: bool) -> Vec<String> {
             format!("no runner is active, so pool {pool} goes on rolling; to stop it: {pause}")
         }
     }));
+    lines.extend(pools_with_mirror_rules(run).iter().map(|pool| {
+        let pause = pause_command(pool);
+        format!("pool {pool} goes on draining its nodes for the mirror rules; to stop it: {pause}")
+    }));
     lines
+}
+
+/// The pools whose nodes drain for new mirror rules.
+fn pools_with_mirror_rules(run: &OpenRun) -> Vec<PoolName> {
+    let wait = open_step::<AwaitRules>(run).filter(|(wait, _)| wait.drains);
+    wait.map_or_default(|(wait, _)| wait.was.into_keys().collect())
 }
 
 /// Whether the cluster goes on to further nodes by itself.
@@ -100,6 +111,7 @@ pub fn outruns_stop(run: &OpenRun, is_driven: bool) -> bool {
         || is_left_open && !is_driven
         || is_open::<AwaitLivePhase>(run)
         || is_open::<AwaitReboots>(run)
+        || !pools_with_mirror_rules(run).is_empty()
         || node_pool_goes_on(run, is_driven)
 }
 
@@ -170,13 +182,18 @@ mod tests {
 
     /// A run of this workflow that waits in this step.
     fn waiting(workflow: &str, step: &str, is_driven: bool) -> RunModel {
+        let input = if step == AwaitRules::NAME.as_str() {
+            json!({"was": {"worker": "rendered-worker-1"}, "turns": 3, "drains": true})
+        } else {
+            json!({"pool": "worker"})
+        };
         let events = [
             json!({"RunStarted": {
                 "workflow": workflow, "revision": 1, "build": "1", "input": null, "by": "ana",
             }}),
             json!({"ActivityScheduled": {
                 "command": 1, "activity": step, "class": "observe",
-                "input": {"pool": "worker"}, "summary": "wait for worker", "site": "",
+                "input": input, "summary": "wait for worker", "site": "",
             }}),
         ];
         let record = |(seq, event): (u64, serde_json::Value)| Record {
@@ -231,6 +248,7 @@ mod tests {
             ("sdn-to-ovn", "await-pool", true, false),
             ("sdn-to-ovn", "await-live-phase", true, false),
             ("sdn-to-ovn", "await-reboots", false, false),
+            ("release-mirror", "await-mirror-rules", true, false),
             ("hosted-restart", "await-hosted-restart", true, true),
         ] {
             for stop in [StopKind::Pause, StopKind::Cancel, StopKind::Freeze] {

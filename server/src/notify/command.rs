@@ -80,6 +80,10 @@ async fn ended(child: &mut Child, text: &[u8]) -> Result<(ExitStatus, String), S
         let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
     }
     let status = child.wait().await.map_err(|error| error.to_string())?;
+    // A line that was cut may end in half a secret, which nothing would recognise.
+    if printed.len() as u64 == LONGEST_COMPLAINT {
+        printed.truncate(printed.iter().rposition(|it| *it == b'\n').unwrap_or(0));
+    }
     let printed = String::from_utf8_lossy(&printed);
     let last = printed
         .lines()
@@ -91,6 +95,13 @@ async fn ended(child: &mut Child, text: &[u8]) -> Result<(ExitStatus, String), S
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_complaint_that_is_cut_shows_no_part_of_its_last_line() {
+        let line = "printf 'refused\\n%4080s half-a-secret' '' >&2; exit 1";
+        let ended = run("it", line, Vec::new(), &(), Duration::from_secs(60)).await;
+        assert!(matches!(ended, Err(SendError::Failed(text)) if text.ends_with(": refused")));
+    }
 
     #[tokio::test]
     async fn only_a_command_that_does_not_exit_by_itself_is_aborted() {

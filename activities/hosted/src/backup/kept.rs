@@ -13,8 +13,7 @@ use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::rbac::Permission;
 use windlass_engine::{ActivityContext, ActivityError, Timestamp};
 
-use super::kinds::{self, grants};
-use super::pauses::BY_FIELD;
+use super::kinds::{self, BY_FIELD, grants};
 use crate::pools::HELD_UNTIL;
 use crate::pools::observation::PLUGIN_PAUSED_BY;
 use crate::rbac::HOSTED;

@@ -12,6 +12,9 @@ use crate::target::HostedRef;
 
 pub(crate) type ObjectKind = ApiResource<'static>;
 
+/// The kinds that are paused by `spec.pausedUntil`.
+pub(super) const BY_FIELD: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
+
 const fn kind(api_version: &'static str, plural: &'static str) -> ObjectKind {
     ApiResource {
         api_version,

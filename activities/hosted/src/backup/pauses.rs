@@ -12,7 +12,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 
 use super::kept::{FOUND_PAUSED, persons_pause};
 use super::kinds::{
-    self, AGENT_CLUSTERS, AGENT_MACHINES, CAPI_CLUSTERS, CAPI_PAUSED, HOSTED_CLUSTERS, NODE_POOLS,
+    self, AGENT_CLUSTERS, AGENT_MACHINES, BY_FIELD, CAPI_CLUSTERS, CAPI_PAUSED, NODE_POOLS,
     ObjectKind, grants,
 };
 use super::tool::{running_backups, velero};
@@ -24,7 +24,6 @@ pub(crate) const PLUGIN_PAUSED_AT: &str = "oadp.openshift.io/paused-at";
 
 /// No operator removes the annotation from these.
 const BY_ANNOTATION: [ObjectKind; 3] = [AGENT_MACHINES, AGENT_CLUSTERS, CAPI_CLUSTERS];
-pub(super) const BY_FIELD: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
 
 /// The HostedCluster comes last.
 async fn paused(

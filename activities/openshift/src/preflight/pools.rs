@@ -151,7 +151,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         "let updating pools finish, and repair degraded ones as docs/update/node-config.md says"
     } else {
         "let updating pools finish; if a pool is paused on purpose, accept this check: the run \
-         then asks before unpausing it"
+         then asks before updating it"
     };
     found.conclude(advice)
 }

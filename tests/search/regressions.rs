@@ -4,7 +4,8 @@ use chrono::{DateTime, TimeDelta, Utc};
 
 use super::Telling;
 use super::setting::{
-    Hook, Launch, NO_GUARD, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows, Workflow, epoch,
+    DELETE_PODS, Hook, Launch, NO_GUARD, Replica, SIMPLEST_POOLS, Setting, WORKFLOWS, Windows,
+    Workflow, epoch,
 };
 use super::story::{Cue, Deed, Meddling, Mishap, Story, Trouble, Verb};
 
@@ -271,6 +272,22 @@ fn a_clock_that_is_set_back_does_not_stop_the_watch_over_a_pool() {
     let telling = tell(served_update(), &events);
     let unpauses = telling.script.iter().filter(|it| it.contains("patch mcp"));
     assert_eq!(unpauses.count(), 5);
+}
+
+#[test]
+fn a_clock_that_jumps_ahead_deletes_no_blocking_pod_early() {
+    let setting = Setting {
+        options: vec![DELETE_PODS],
+        windows: None,
+        ..served_update()
+    };
+    let pdb = Meddling::Trouble(Trouble::NewPdb, 600);
+    let jump = Mishap::WrongClock { minutes_ahead: 200 };
+    let events = [
+        (Cue::Write(1), Deed::Neighbour(pdb, 0)),
+        (Cue::Drain, Deed::Machine(jump)),
+    ];
+    tell(setting, &events).assert_says("200 minutes ahead");
 }
 
 /// Catches: at a gate, the hooks stay until the close of the old calendar's window.

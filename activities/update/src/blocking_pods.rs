@@ -111,7 +111,7 @@ impl ClusterActivity for WatchBlockingPods {
                     for found in &pods {
                         found.pod.announce(self.fate(found), cx.now());
                     }
-                    if let Some(overdue) = self.overdue(&pods, cx.now()) {
+                    if let Some(overdue) = self.overdue(&pods, cx.now(), cx.world().time()) {
                         return Ok(Some(overdue));
                     }
                 }
@@ -155,17 +155,23 @@ impl WatchBlockingPods {
         }
     }
 
-    /// Notes which pods may be deleted now, and returns one whose time is up.
-    fn overdue(&mut self, found: &[Candidate], now: Timestamp) -> Option<OverduePod> {
+    /// Notes which pods may be deleted now, and returns one whose time is up. The cluster's clock
+    /// measures that time, because this machine's may jump.
+    fn overdue(
+        &mut self,
+        found: &[Candidate],
+        now: Timestamp,
+        cluster_time: Timestamp,
+    ) -> Option<OverduePod> {
         let found = || found.iter().filter(|it| !it.is_needed);
         let before = std::mem::take(&mut self.since);
         for Candidate { pod, .. } in found() {
-            let since = before.get(&pod.uid).copied().unwrap_or(now);
+            let since = before.get(&pod.uid).copied().unwrap_or(cluster_time);
             self.since.insert(pod.uid.clone(), since);
         }
         let first = found().min_by_key(|it| self.since[&it.pod.uid])?;
         let pod = &first.pod;
-        let waited = now.since(self.since[&pod.uid]);
+        let waited = cluster_time.since(self.since[&pod.uid]);
         if waited.as_secs() < self.deletion.after_seconds || now < self.not_before {
             return None;
         }
@@ -460,9 +466,9 @@ mod tests {
                 is_deleted,
                 "{case:?}"
             );
-            watch.overdue(&found, at(0));
+            watch.overdue(&found, at(0), at(0));
             assert_eq!(
-                watch.overdue(&found, at(10)).is_some(),
+                watch.overdue(&found, at(10), at(10)).is_some(),
                 is_deleted,
                 "{case:?}"
             );
@@ -475,7 +481,7 @@ mod tests {
         let mut watch = watch();
         let mut deleted = Vec::new();
         for minute in 0..30 {
-            if let Some(OverduePod { pod, .. }) = watch.overdue(&pods, at(minute)) {
+            if let Some(OverduePod { pod, .. }) = watch.overdue(&pods, at(minute), at(minute)) {
                 pods.retain(|it| it.pod != pod);
                 deleted.push(format!("{} at {minute}", pod.name));
             }

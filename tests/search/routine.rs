@@ -255,6 +255,9 @@ impl Play {
             let explained = reply.json();
             if !self.has_worker(self.desk) && reply.stderr.contains(" has ended on ") {
                 self.command(&["resume", &id]).await;
+            } else if reply.stderr.contains(" --journal NEW ") && !self.has_worker(1 - self.desk) {
+                // A backup has brought back an old copy of a run whose later journal is lost.
+                return self.adopt().await;
             } else if explained["why"].to_string().contains(" adopt --from ") {
                 self.interrupt().await;
                 let place = self.replica_place();

@@ -70,7 +70,12 @@ fn warning(run: &RunModel, one: Unfinished<'_>, stop: Stop) -> Option<String> {
             "{what} Ending the run neither undoes nor finishes that. To finish it afterwards: {}",
             after_the_end(run, one)
         )),
-        (Course::Lasts, Stop::Pause) if run.is_driven && one.is_finished_in_pause(run) => None,
+        (Course::Lasts, Stop::Pause) if one.is_finished_in_pause(run) => {
+            let what = format!(
+                "{what} No runner is active, and only `windlass serve` ends that for a paused run."
+            );
+            (!run.is_driven).then(|| prolonged(run, &what))
+        }
         (Course::UndoneAtTheEnd | Course::Lasts, Stop::Pause) => Some(prolonged(run, &what)),
     }
 }
@@ -80,10 +85,15 @@ fn prolonged(run: &RunModel, what: &str) -> String {
     format!("{what} A pause prolongs that, until: {unpause}")
 }
 
+/// Whether egress IPs are down for a switch that neither the run nor anyone else has made.
+fn awaits_switch(run: &RunModel) -> bool {
+    are_egress_ips_down(&run.view) && !run.has_foreign_outage
+}
+
 /// No stop holds the preparation, but each holds the switch, which starts an outage.
 fn egress_warning(run: &RunModel, stop: Stop) -> Option<String> {
     let state = &run.view.state;
-    are_egress_ips_down(&run.view).then(|| match stop {
+    awaits_switch(run).then(|| match stop {
         Stop::Pause => prolonged(run, EGRESS_IPS_DOWN),
         Stop::End | Stop::Abandon => {
             let adopt = format!("windlass adopt-procedure {}", state.workflow);
@@ -95,7 +105,7 @@ fn egress_warning(run: &RunModel, stop: Stop) -> Option<String> {
 
 /// The same for a freeze.
 pub fn egress_warning_of_freeze(run: &RunModel) -> Option<String> {
-    are_egress_ips_down(&run.view).then(|| format!("{EGRESS_IPS_DOWN} A freeze prolongs that."))
+    awaits_switch(run).then(|| format!("{EGRESS_IPS_DOWN} A freeze prolongs that."))
 }
 
 /// Says what must be finished and goes on under a freeze, or else under a pause.

@@ -82,10 +82,14 @@ impl Alarm {
 }
 
 /// What a runner finishes before it obeys a signal to stop. `None` if the run has no such work, or if
-/// it could not get on with it: waiting would then only delay the stop.
+/// it could not get on with it: waiting would then only delay the stop. Like a pause, a signal lets
+/// no run pass a point of no return.
 pub fn work_before_exit(run: &RunModel, now: Timestamp) -> Option<String> {
     let mut unfinished = Unfinished::of(run).into_iter();
-    let work = unfinished.find(|it| it.course != Course::EndsByItself)?;
+    let work = unfinished.find(|it| match it.course {
+        Course::EndsByItself | Course::EndedByRunner => true,
+        Course::UndoneAtTheEnd | Course::Lasts => it.is_finished_in_pause(run),
+    })?;
     let state = run.state_at(now);
     let goes_on = if state == RunState::Paused(PauseCause::Person) {
         run.view.current().next().is_some() && run.view.open_gates().next().is_none()
@@ -165,7 +169,7 @@ fn next(run: &RunModel, one: Unfinished<'_>, now: Timestamp) -> Option<String> {
         // A pause hides a step that is stuck, so that one still calls for the unpause.
         RunState::Paused(PauseCause::Person)
             if run.is_driven
-                && run.obstacle.is_none()
+                && (run.obstacle.is_none() || run.is_in_planned_outage(now))
                 && (one.course == Course::EndsByItself || one.is_finished_in_pause(run))
                 && run.view.current().next().is_some()
                 && run.at(now).trouble().is_none() =>
@@ -279,6 +283,53 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::report::aftermath::{Aftermath, Stop};
+    use crate::report::scene::{done, minute, model, step};
+
+    /// An offline migration that has switched the network, and is now in this step.
+    fn in_outage(activity: &str, is_paused: bool) -> RunModel {
+        let input = json!({"boots": [], "outage_minutes": 60});
+        let mut events = vec![
+            step(1, "switch-network-plugin", &json!({})),
+            done(1, &json!(null)),
+            step(2, activity, &input),
+        ];
+        events.extend(is_paused.then(|| json!({"RunPaused": {"by": "ana", "reason": "lunch"}})));
+        model("sdn-to-ovn", &json!({}), &events)
+    }
+
+    #[test]
+    fn a_signal_waits_for_an_outage_to_end_but_passes_no_point_of_no_return() {
+        for activity in ["await-multus", "await-reboots"] {
+            let work = work_before_exit(&in_outage(activity, false), minute(11));
+            assert!(work.is_some(), "{activity}");
+        }
+        let key = windlass_workflows::fate::MOVED_SOURCE;
+        let held = json!({"ChangeHeld": {"command": 1, "key": key, "text": "", "prior": null}});
+        let events = [held, step(2, "await-restore", &json!({}))];
+        let moving = model(HOSTED_MOVE, &json!({}), &events);
+        assert!(!Unfinished::of(&moving).is_empty());
+        assert_eq!(work_before_exit(&moving, minute(11)), None);
+    }
+
+    #[test]
+    fn a_paused_run_calls_no_one_for_the_api_outage_of_its_reboots() {
+        let mut run = in_outage("await-reboots", true);
+        run.on_obstacle(Some("its lease can't be renewed".to_owned()), minute(12));
+        assert_eq!(Alarm::of(&run, minute(13))[0].next, None);
+        assert!(Alarm::of(&run, minute(90))[0].next.is_some());
+    }
+
+    #[test]
+    fn a_pause_without_a_runner_says_that_a_server_would_end_the_outage() {
+        let mut run = in_outage("await-multus", false);
+        run.is_driven = false;
+        let warnings = Aftermath::of(&run, Stop::Pause).warnings.concat();
+        assert!(
+            warnings.contains("only `windlass serve` ends that"),
+            "{warnings}"
+        );
+    }
 
     #[test]
     fn an_adoption_reaches_the_hosts_as_the_run_did() {

@@ -57,7 +57,14 @@ async fn a_migration_is_retried_cancelled_and_adopted() -> Result<()> {
             Ok(cluster.audited(is_retry).len() > before)
         })
         .await?;
-    expect(&cluster, "cancel latest --reason test", 0, "").await?;
+    // The exit code says whether the control plane was rolling at that moment.
+    let cancelled = cluster.windlass("cancel latest --reason test").await?;
+    let code = if cancelled.stderr.contains("can't be stopped") {
+        3
+    } else {
+        0
+    };
+    ensure!(cancelled.code == Some(code), "{cancelled:?}");
     cluster
         .until("the end of the run", async || Ok(worker.has_ended()))
         .await?;

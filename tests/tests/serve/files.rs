@@ -34,17 +34,17 @@ pub(crate) fn write(served: &Served, name: &str, text: &str) {
 
 /// Two clusters, and a server with the directory `files`.
 pub(crate) fn serving(rules: &str) -> Served {
-    serving_with_faults(rules, "[]")
+    serving_with_faults(rules, None)
 }
 
-fn serving_with_faults(rules: &str, api: &str) -> Served {
+fn serving_with_faults(rules: &str, api: Option<&str>) -> Served {
     let mut served = Served::new();
-    write(&served, "faults.yaml", &format!("api: {api}"));
-    let faults = ["--faults", "faults.yaml"];
-    served.simulate(
-        2,
-        &[&faults[..], &["--nodes", "3+2", "--speed", "200"]].concat(),
-    );
+    let mut options = vec!["--nodes", "3+2", "--speed", "200"];
+    if let Some(api) = api {
+        write(&served, "faults.yaml", &format!("api: {api}"));
+        options.extend(["--faults", "faults.yaml"]);
+    }
+    served.simulate(2, &options);
     let tokens = ["ana", "ben", "vic"].map(|name| format!("{name} {}\n", token(name)));
     write(&served, "tokens", &tokens.concat());
     write(&served, "roles", &format!("{ROLES}{rules}"));
@@ -236,7 +236,7 @@ fn nothing_starts_while_the_journal_lacks_a_rule_of_the_server() {
 
 #[test]
 fn a_server_whose_login_may_not_write_the_replica_starts_no_run() {
-    let served = serving_with_faults("", "[{on: {resource: secrets}, effect: forbidden}]");
+    let served = serving_with_faults("", Some("[{on: {resource: secrets}, effect: forbidden}]"));
     let file = Person(&served, "ana").act("one.yaml", "plan", &json!({}));
     let is_named = file.to_string().contains("replica: this login may not");
     assert!(is_named && file["state"] != "ready", "{file}");

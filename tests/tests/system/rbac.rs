@@ -145,7 +145,7 @@ const SAFEGUARDS: [&str; 4] = ["mirror", "enforce-pause", "alerts", "disconnecte
 fn granted_for_run(args: &str) -> BTreeSet<AuditedAccess> {
     let mut roles = roles(args);
     for unused in SAFEGUARDS.iter().filter(|it| !args.contains(**it)) {
-        roles.retain(|role| !text(&role["metadata"]["name"]).ends_with(unused));
+        roles.retain(|role| !text(&role["metadata"]["name"]).contains(unused));
     }
     granted_by(roles)
 }

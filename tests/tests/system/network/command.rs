@@ -151,12 +151,16 @@ async fn worker_started_during_an_api_outage_reports_it_and_waits() -> Result<()
     run.cluster.sim.service().cut_off(true);
     let mut second = run.cli.runner().stderr(Stdio::piped()).spawn()?;
     let mut output = BufReader::new(second.stderr.take().context("stderr is piped")?).lines();
-    let first_line = tokio::time::timeout(TIMEOUT, output.next_line())
-        .await??
-        .context("it says nothing")?;
+    let mut next_line = async || {
+        let line = tokio::time::timeout(TIMEOUT, output.next_line()).await??;
+        line.context("it says nothing")
+    };
+    let repeat = next_line().await?;
+    ensure!(repeat.starts_with("retrying after: "), "{repeat}");
+    let cause = next_line().await?;
     ensure!(
-        first_line.contains("cannot be reached") && first_line.contains("hosts are rebooting"),
-        "{first_line}"
+        cause.contains("cannot be reached") && cause.contains("hosts are rebooting"),
+        "{cause}"
     );
     run.cluster.sim.service().cut_off(false);
     while output.next_line().await?.is_some() {}

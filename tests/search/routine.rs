@@ -240,9 +240,24 @@ impl Play {
         self.say(Verb::CancelFleet, 0).await;
         self.attend(self.now() + TimeDelta::days(1), |_| false)
             .await;
+        self.catch_up_from_replica().await;
         let workflows: Vec<String> = self.open_runs().map(|run| run.workflow.clone()).collect();
         if !workflows.is_empty() {
             self.find(FindingKind::NeverEnds, workflows.join(", "));
+        }
+    }
+
+    /// A restored copy may show a pause that its run has left behind, and she resumes no paused run.
+    /// In the end she does, if `explain` tells her to.
+    async fn catch_up_from_replica(&mut self) {
+        let runs = self.open_runs().map(|run| format!("{:#}", run.run));
+        for id in runs.collect::<Vec<_>>() {
+            let reply = self.command(&["explain", &id]).await;
+            if reply.stderr.contains(" catches up from the replica") {
+                self.drive(&["resume", &id], TimeDelta::zero()).await;
+                self.attend(self.now() + TimeDelta::days(1), |_| false)
+                    .await;
+            }
         }
     }
 

@@ -32,6 +32,11 @@ pub struct Options {
 }
 
 impl Options {
+    /// Whether a hop reserves the vendor's figure, for want of the cluster's own.
+    pub fn has_vendors_hop(&self) -> bool {
+        self.settings.estimates().hop_nodes.is_some()
+    }
+
     /// Whether the run has `--side-by-side`.
     pub fn is_side_by_side(&self) -> bool {
         self.settings.side_by_side

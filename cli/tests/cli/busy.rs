@@ -93,3 +93,14 @@ fn assert_effects(cli: &CliHarness, report: &Value) {
         assert!(update["seconds"].as_u64() > Some(16 * 60), "{update}");
     }
 }
+
+/// Its second hop takes two and a half hours.
+#[test]
+fn a_hop_that_outlasts_only_the_vendors_figure_calls_no_one() {
+    let line = "rehearse eus-update --faults busy --seed 6 -o json";
+    let output = CliHarness::new().windlass(&line.split(' ').collect::<Vec<_>>());
+    let report: Value = serde_json::from_str(&output.out).unwrap();
+    let notifications = list(&report["notifications"]).iter();
+    let events: Vec<&Value> = notifications.map(|it| &it["event"]).collect();
+    assert_eq!(events, ["ended"]);
+}

@@ -8,6 +8,7 @@ use windlass_activities::condition::{Finding, PoolRollout, Severity, WaitReport}
 use windlass_activities::hooks::is_hook_activity;
 use windlass_activities::meaning::StepRole;
 use windlass_activities::openshift::admin_ack::UNKNOWN_UNTIL_HOP;
+use windlass_activities::openshift::estimate::MEASURED_HOP;
 use windlass_activities::update::watch::FollowUpdate;
 use windlass_cluster::lease::Stop;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
@@ -15,12 +16,12 @@ use windlass_engine::{ActivityError, FailureKind, Progress, Timestamp};
 use windlass_workflows::fleet::CLUSTER_SIGNAL;
 use windlass_workflows::plan::reworded_from;
 use windlass_workflows::recorded::is_deadline_timer;
-use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL};
+use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL, options_of};
 
 use crate::local_time::moment;
 use crate::report::format;
 use crate::report::wrap::two_lines;
-use crate::run::cards::{has_role, plays};
+use crate::run::cards::{has_role, plays, release_move};
 use crate::run::kind::RunKind;
 use crate::run::recheck::{is_health_wait, is_poll};
 use crate::run::recorded::{is_about_whole_hop, is_renewed};
@@ -349,7 +350,8 @@ impl<'a> Situation<'a> {
             let longest = self
                 .estimate(step)
                 .map(|planned| Duration::from_secs(planned.p90_seconds));
-            longest.is_some_and(|longest| self.now.since(step.started_at) > longest)
+            let elapsed = self.now.since(step.started_at);
+            longest.is_some_and(|longest| elapsed > longest) && !self.is_usual_hop(step, elapsed)
         };
         let late = self.steps().into_iter().find(is_late)?;
         let mut findings = self.report(late).findings.into_iter();
@@ -358,6 +360,15 @@ impl<'a> Situation<'a> {
             None => late.summary.clone(),
         };
         Some((late, StepTrouble::Overdue { summary }))
+    }
+
+    /// Whether a hop has outlasted only the vendor's figure. That sizes its window, but healthy
+    /// clusters often take longer, so it is no reason to call a person.
+    fn is_usual_hop(&self, step: &StepView, elapsed: Duration) -> bool {
+        let run = &self.view.state;
+        elapsed.as_secs() <= MEASURED_HOP.p90_seconds
+            && release_move(step).is_some_and(|it| it.pool.is_none())
+            && options_of(&run.workflow, &run.input).is_some_and(|it| it.has_vendors_hop())
     }
 }
 

@@ -46,6 +46,7 @@ mod connect;
 pub mod documents;
 mod drive;
 mod event;
+pub mod export;
 mod failure;
 mod fleet;
 mod host;
@@ -97,8 +98,8 @@ pub use journal::{
 pub use owner::standing_refusal;
 pub use plan::{
     BlockingRun, CalendarSource, ClusterStanding, DumpSource, Inheritance, PlanFile, PlanFileError,
-    Planner, PreparedRun, WorkflowInput, always_open, combine_calendars, has_goal,
-    ignored_blackout, refuse_missing_programs,
+    Planner, PreparedRun, Route, RouteRun, RunEstimate, WorkflowInput, always_open,
+    combine_calendars, has_goal, ignored_blackout, refuse_missing_programs,
 };
 pub use replica::{
     ReplicaOptions, WITHOUT_REPLICA, has_replica, is_replica_chosen, replica_selector,

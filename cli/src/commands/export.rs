@@ -6,18 +6,14 @@ use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 use windlass_apply::text_file;
 use windlass_cluster::shell::quote;
-use windlass_engine::archive::{self, Export, ExportError, Exported, Redactor, export};
+use windlass_engine::archive::{Exported, Redactor};
 use windlass_engine::journal::refuse_newer;
-use windlass_engine::{OpenRun, Record, RunId};
-use windlass_history::report::fleet_audit::ClusterRun;
 use windlass_history::report::format;
-use windlass_history::run::kind::RunKind;
-use windlass_runner::{Failure, FailureClass, JournalView, RunLog, no_such_run};
+use windlass_runner::export::{ExportSource, SigningKey, records_in, refused};
+use windlass_runner::{Failure, JournalView, no_such_run};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
-use crate::files::fleet_export;
-use crate::files::plan_file::SigningKey;
 use crate::located::{Located, Purpose};
 use crate::output::ui::Ui;
 
@@ -59,11 +55,6 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             "warning: your key signs a copy from the cluster, which its owner has not signed",
         );
     }
-    // A run that starts after the damage is unreadable.
-    let first = journal
-        .records_of(run)
-        .next()
-        .ok_or_else(|| no_such_run(&args.run))??;
     let listed = args
         .redact_file
         .as_deref()
@@ -85,13 +76,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     } else {
         Some(Redactor::new(&named).map_err(|e| refused(e, None))?)
     };
-    let source = ExportSource {
-        log: journal.log_of(run)?,
-        run,
-        key: key_of(&app.journal()?)?,
-        app: found.app(),
-        is_fleet: OpenRun::begin(&first).is_some_and(|it| RunKind::of(&it) == RunKind::Fleet),
-    };
+    let key = key_of(app, args.html.is_none())?;
+    let warn = |line: &str| app.ui.notice(line);
+    let source = ExportSource::new(&found.app().runner, &journal, run, &key, &warn)?;
     if let Some(path) = &args.html {
         return write_html(found.app(), &source, redactor.as_ref(), path);
     }
@@ -105,7 +92,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     app.ui.info(&format!(
         "`windlass verify {} --signer {}` checks it on any machine",
         quote(path.display()),
-        source.key.public()
+        key.public()
     ));
     conclude(exported)
 }
@@ -141,13 +128,6 @@ fn write_html(
     conclude(parts.total)
 }
 
-fn records_in(mut export: &[u8]) -> Result<Vec<Record>, Failure> {
-    let mut records = Vec::new();
-    archive::read(&mut export, &mut |record| records.push(record))
-        .map_err(|e| Failure::new(FailureClass::Failed, e.to_string(), "windlass verify"))?;
-    Ok(records)
-}
-
 fn report_written(app: &App, exported: &Exported, path: &Path) {
     let redacted = match exported.redacted {
         0 => String::new(),
@@ -162,114 +142,26 @@ fn report_written(app: &App, exported: &Exported, path: &Path) {
 }
 
 /// The journal's signing key. Never created in a newer version's journal, which must not change.
-fn key_of(dir: &Path) -> Result<SigningKey, Failure> {
-    if let Some(key) = SigningKey::known(dir)? {
+/// A journal that can't take a key gets one for this export alone: no one knows a new key either way.
+fn key_of(app: &App, is_signed: bool) -> Result<SigningKey, Failure> {
+    let dir = app.journal()?;
+    if let Some(key) = SigningKey::known(&dir)? {
         return Ok(key);
     }
-    refuse_newer(dir)?;
-    SigningKey::of(dir)
-}
-
-/// A run in its journal, and the key that signs its export.
-struct ExportSource<'a> {
-    log: RunLog,
-    run: RunId,
-    key: SigningKey,
-    app: &'a App,
-    is_fleet: bool,
-}
-
-/// The export of a run, followed by those of its clusters' runs if it is a fleet.
-struct ExportParts {
-    texts: Vec<(RunId, Vec<u8>)>,
-    /// Without their records. They include those that the journal lacks.
-    clusters: Vec<ClusterRun>,
-    total: Exported,
-}
-
-impl ExportSource<'_> {
-    /// `path` is that of `out`, for errors.
-    fn write(
-        &self,
-        redactor: Option<Redactor>,
-        out: &mut dyn Write,
-        path: Option<&Path>,
-    ) -> Result<Exported, Failure> {
-        if !self.is_fleet {
-            let exported = self.write_run(&self.log, self.run, redactor, out);
-            return exported.map_err(|e| refused(e, path));
-        }
-        let parts = self.parts(redactor.as_ref(), path)?;
-        let sign = |bytes: &[u8]| self.key.sign(bytes);
-        fleet_export::write(&parts.texts, self.key.public(), &sign, out)
-            .map_err(|e| refused(ExportError::Write(e), path))?;
-        Ok(parts.total)
+    if !is_signed {
+        return SigningKey::unsaved();
     }
-
-    fn parts(
-        &self,
-        redactor: Option<&Redactor>,
-        path: Option<&Path>,
-    ) -> Result<ExportParts, Failure> {
-        let text_of = |log: &RunLog, run| {
-            let mut text = Vec::new();
-            let exported = self.write_run(log, run, redactor.cloned(), &mut text);
-            Ok::<_, Failure>((exported.map_err(|e| refused(e, path))?, text))
-        };
-        let (mut total, own) = text_of(&self.log, self.run)?;
-        // From the export, so that the clusters have their redacted names.
-        let mut clusters = self.app.runner.fleet_runs(&records_in(&own)?)?;
-        let mut texts = vec![(self.run, own)];
-        for ClusterRun {
-            label,
-            run,
-            records,
-            ..
-        } in &mut clusters
-        {
-            if records.is_empty() {
-                self.app.ui.notice(&format!(
-                    "warning: run {run:#} of cluster {label} is not in this journal, so the export \
-                     lacks it"
-                ));
-                continue;
-            }
-            let log = RunLog::of_records(std::mem::take(records))?;
-            let (exported, text) = text_of(&log, *run)?;
-            total.events += exported.events;
-            total.redacted += exported.redacted;
-            texts.push((*run, text));
-        }
-        Ok(ExportParts {
-            texts,
-            clusters,
-            total,
-        })
-    }
-
-    fn write_run(
-        &self,
-        log: &RunLog,
-        run: RunId,
-        redactor: Option<Redactor>,
-        out: &mut dyn Write,
-    ) -> Result<Exported, ExportError> {
-        let sign = |bytes: &[u8]| self.key.sign(bytes);
-        let build = env!("CARGO_PKG_VERSION");
-        let key = self.key.public();
-        export(
-            &log.reader,
-            Export {
-                run,
-                build,
-                journal: None,
-                key,
-                sign: &sign,
-                redactor,
-            },
-            out,
-        )
-    }
+    refuse_newer(&dir)?;
+    SigningKey::of(&dir).or_else(|failure| {
+        let key = SigningKey::unsaved()?;
+        app.ui.notice(&format!(
+            "warning: the journal has no signing key ({}), so a key that is kept nowhere signs \
+             this export alone: {}",
+            failure.message,
+            key.public()
+        ));
+        Ok(key)
+    })
 }
 
 /// Creates an owner-only temporary file in the directory of `path`.
@@ -308,21 +200,6 @@ fn conclude(exported: Exported) -> Outcome {
     exported
         .damage
         .map_or(Ok(Exit::Done), |damage| Err(damage.into()))
-}
-
-fn refused(error: ExportError, path: Option<&Path>) -> Failure {
-    match error {
-        ExportError::Write(e) => Failure::io("writing", path.unwrap_or(Path::new("stdout")), &e),
-        ExportError::Journal(e) => e.into(),
-        ExportError::Unredactable { .. } => Failure::usage(
-            error.to_string(),
-            "use a longer TEXT, or --no-redact and keep the file private",
-        ),
-        ExportError::Redaction(_) => Failure::usage(error.to_string(), "give --redact a value"),
-        ExportError::Unwritable { .. } => {
-            Failure::new(FailureClass::Failed, error.to_string(), "windlass verify")
-        }
-    }
 }
 
 struct Stdout<'a>(&'a Ui);

@@ -1,14 +1,19 @@
 //! `windlass plan`
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use windlass_apply::application::{Application, PlanReview, ProposedWork};
 use windlass_apply::fleet::{self, FleetFile, FleetPlan};
 use windlass_apply::procedure::Procedure;
 use windlass_cluster::shell::quote;
+use windlass_engine::Timestamp;
 use windlass_engine::journal::refuse_newer;
+use windlass_history::local_time;
+use windlass_history::report::change_page::{ChangePage, RecordedOutline};
 use windlass_history::report::format;
 use windlass_history::report::plan_text::{self, Layout};
+use windlass_runner::export::SigningKey;
 use windlass_runner::{BlockingRun, Failure, FailureClass, PlanFile, PreparedRun, current_user};
 
 use crate::app::App;
@@ -17,11 +22,12 @@ use crate::args::inherit::InheritArgs;
 use crate::args::replica::PlannedReplicaArgs;
 use crate::args::subject::CommandTarget;
 use crate::exit::{Exit, Outcome};
-use crate::files::plan_file::{self, SigningKey};
+use crate::files::plan_file;
 use crate::output::ui::{Format, NEXT};
+use crate::route;
 
 /// Show what a workflow would do on this cluster, and how long it takes. With --file, show what
-/// `windlass apply` would do. Changes nothing.
+/// `windlass apply` would do. With `-o markdown`, print a page for a change board. Changes nothing.
 #[derive(clap::Args)]
 #[command(
     subcommand_value_name = "WORKFLOW",
@@ -39,9 +45,12 @@ pub(crate) struct Args {
     /// Sign the plan and write it to this file, for `windlass start --plan FILE`
     #[arg(long, value_name = "FILE", global = true)]
     out: Option<PathBuf>,
-    /// How long the plan file stays valid
-    #[arg(long, value_name = "DURATION", default_value = "7d", global = true)]
-    valid: String,
+    /// How long the plan file stays valid [default: 7d, or until its first window closes]
+    #[arg(long, value_name = "DURATION", global = true)]
+    valid: Option<String>,
+    /// The ticket, for the page of -o markdown
+    #[arg(long, value_name = "TEXT", global = true)]
+    reason: Option<String>,
     /// List every step with its exact requests
     #[arg(long, global = true)]
     requests: bool,
@@ -143,8 +152,14 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 async fn plan_application(app: &App, args: &Args, file: &FleetFile) -> Outcome {
     let application = app.application(file).await?;
     if app.global.is_markdown() {
-        let review = PlanReview::of_file(&app.apply_context(), file, &application);
+        let reason = args.reason.as_deref();
+        let review = PlanReview::of_file(&app.apply_context(), file, &application, reason);
         app.ui.data(&review.markdown())?;
+        if let Application::Start(proposal) = &application
+            && let ProposedWork::Fleet(plan) = &proposal.work
+        {
+            print_pages(app, args, file, plan)?;
+        }
     } else if app.ui.format != Format::Table {
         app.ui.value(&application.value()?)?;
     } else if let Application::Start(proposal) = &application {
@@ -168,8 +183,13 @@ async fn plan_application(app: &App, args: &Args, file: &FleetFile) -> Outcome {
 fn print_fleet(app: &App, args: &Args, file: &FleetFile, plan: &FleetPlan) -> Result<(), Failure> {
     if app.global.is_markdown() {
         let approved = plan.approved_by(file);
-        app.ui
-            .data(&PlanReview::of_fleet(plan, &approved).markdown())
+        let mut review = PlanReview::of_fleet(plan, &approved);
+        let reason = args.reason.as_ref().or(file.reason.as_ref());
+        review
+            .facts
+            .insert(0, ("Reason", reason.cloned().unwrap_or_default()));
+        app.ui.data(&review.markdown())?;
+        print_pages(app, args, file, plan)
     } else if app.ui.format == Format::Table {
         print_members(app, args, plan)?;
         app.ui
@@ -177,6 +197,23 @@ fn print_fleet(app: &App, args: &Args, file: &FleetFile, plan: &FleetPlan) -> Re
     } else {
         app.ui.value(&fleet::render::value(plan))
     }
+}
+
+/// Each cluster's page for a change board, if details were asked for.
+fn print_pages(app: &App, args: &Args, file: &FleetFile, plan: &FleetPlan) -> Result<(), Failure> {
+    let reason = args.reason.as_deref().or(file.reason.as_deref());
+    let digest = plan.digest();
+    for (_, member) in plan.input.members().filter(|_| app.ui.verbose()) {
+        let PreparedRun { plan, outline, .. } = &plan.members[&member.id].prepared;
+        let outline = RecordedOutline::of(plan, outline);
+        let page = ChangePage {
+            digest: &digest,
+            approved: &member.approvals,
+            ..ChangePage::new(plan, &outline, reason)
+        };
+        app.ui.data(&format!("\n{}", page.markdown()))?;
+    }
+    Ok(())
 }
 
 /// Each cluster's own plan, if details were asked for.
@@ -195,7 +232,11 @@ fn print_members(app: &App, args: &Args, plan: &FleetPlan) -> Result<(), Failure
 }
 
 async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
-    let valid = format::parse_duration(&args.valid)
+    let valid = args
+        .valid
+        .as_deref()
+        .map(format::parse_duration)
+        .transpose()
         .map_err(|e| Failure::usage(e, "write it as in: --valid 7d"))?;
     if args.out.is_some() {
         if args.dump.path(Some(workflow)).is_some() {
@@ -220,14 +261,26 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
         return Ok(Exit::Done);
     }
     let prepared = args.inherit.prepare(app, &planner, workflow).await;
-    let mut prepared = prepared.map_err(explained)?;
+    let mut prepared = match prepared {
+        Err(failure) if open.is_none() => {
+            return Err(route::explain(app, &planner, workflow, failure, false).await);
+        }
+        prepared => prepared.map_err(explained)?,
+    };
     prepared.pass_freezes(&args.despite_freeze)?;
     let PreparedRun { plan, outline, .. } = &prepared;
+    let now = planner.now();
+    let valid = valid.unwrap_or_else(|| PlanFile::default_validity(plan, now));
     match app.ui.format {
         Format::Table if app.global.is_runbook() => app.ui.exact(&prepared.runbook.markdown())?,
         Format::Table if app.global.is_markdown() => {
-            app.ui
-                .data(&PlanReview::of_cluster(&prepared, &[]).markdown())?;
+            let outline = RecordedOutline::of(plan, outline);
+            let has_file = args.out.is_some() && plan.blockers.is_empty();
+            let page = ChangePage {
+                expires_at: has_file.then(|| now.plus(valid)),
+                ..ChangePage::new(plan, &outline, args.reason.as_deref())
+            };
+            app.ui.data(&page.markdown())?;
         }
         Format::Table => {
             let layout = Layout {
@@ -241,35 +294,51 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
             .ui
             .value(&plan_text::value(plan, outline).map_err(|e| unwritable(&e))?)?,
     }
-    prepared
-        .refuse_blocked_as_printed()
-        .map_err(|failure| match &open {
+    if let Err(failure) = prepared.refuse_blocked_as_printed() {
+        return Err(match &open {
             Some(open) => open.blocks(&prepared.plan.workflow),
-            None => failure,
-        })?;
+            None => route::explain(app, &planner, workflow, failure, true).await,
+        });
+    }
     if let Some(path) = &args.out {
-        let dir = app.journal()?;
-        let key = SigningKey::of(&dir)?;
-        let file = PlanFile::new(
-            prepared.plan.clone(),
-            &prepared.input,
-            current_user(),
-            planner.now(),
-            valid,
-        );
-        plan_file::write(file, path, &key)?;
-        let path = quote(path.display());
-        app.ui.info(&format!(
-            "plan {} is in {path}, signed with your key {}",
-            prepared.plan.digest,
-            key.public()
-        ));
-        app.ui.info(
-            "A colleague starts it with --signer KEY. Send that key separately from the file.",
-        );
-        app.ui.info(&format!("{NEXT}windlass start --plan {path}"));
+        write_file(app, &prepared, path, now, valid)?;
     }
     Ok(Exit::Done)
+}
+
+fn write_file(
+    app: &App,
+    prepared: &PreparedRun,
+    path: &Path,
+    now: Timestamp,
+    valid: Duration,
+) -> Result<(), Failure> {
+    let PreparedRun { plan, input, .. } = prepared;
+    let key = SigningKey::of(&app.journal()?)?;
+    let file = PlanFile::new(plan.clone(), input, current_user(), now, valid);
+    plan_file::write(file, path, &key)?;
+    let path = quote(path.display());
+    app.ui.info(&format!(
+        "plan {} is in {path}, signed with your key {}",
+        plan.digest,
+        key.public()
+    ));
+    let expires_at = now.plus(valid);
+    let first = plan.placements.first();
+    let is_early = first.is_some_and(|it| expires_at < it.placement.window.begins);
+    app.ui.info(&format!(
+        "The file expires on {}{}.",
+        local_time::weekday_moment(expires_at),
+        if is_early {
+            ", before its first window"
+        } else {
+            ""
+        }
+    ));
+    app.ui
+        .info("A colleague starts it with --signer KEY. Send that key separately from the file.");
+    app.ui.info(&format!("{NEXT}windlass start --plan {path}"));
+    Ok(())
 }
 
 fn unwritable(error: &serde_json::Error) -> Failure {

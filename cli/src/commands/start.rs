@@ -11,6 +11,7 @@ use windlass_engine::Timestamp;
 use windlass_history::report::plan_text::{self, Layout};
 use windlass_history::report::{essentials, format};
 use windlass_history::run::forgotten_freeze::way_past;
+use windlass_runner::export::SigningKey;
 use windlass_runner::{
     Failure, FailureClass, PreparedRun, StartOptions, Starter, WorkflowInput, ignored_blackout,
 };
@@ -21,7 +22,7 @@ use crate::args::inherit::InheritArgs;
 use crate::args::replica::ReplicaArgs;
 use crate::args::subject::{CommandTarget, FleetArgs};
 use crate::exit::{Exit, Outcome};
-use crate::files::plan_file::{self, SigningKey};
+use crate::files::plan_file;
 use crate::live::drive::{follow_started, require_worker};
 use crate::output::progress::ReadProgress;
 use crate::output::terminal::width_of_stderr;

@@ -10,12 +10,12 @@ use windlass_etcd::EtcdStore;
 use windlass_history::report::fleet_audit::{ClusterRun, runs_of_fleet};
 use windlass_history::report::format::{self, PushLine as _};
 use windlass_history::run::kind::RunKind;
+use windlass_runner::export::ExportedRuns;
 use windlass_runner::{Failure, FailureCause, FailureClass};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
 use crate::files::archive_file::{self, ExportTrust};
-use crate::files::fleet_export::ExportedRuns;
 use crate::output::ui::Format;
 
 /// Verify every record of the journal, or an exported history: checksums, order and hash chain.

@@ -9,11 +9,10 @@ use windlass_engine::archive::{Archive, ReadError};
 use windlass_engine::{Record, RunId};
 use windlass_input::Limit;
 use windlass_input::limits::EXPORT;
+use windlass_runner::export::{self, ExportedRuns, SigningKey};
 use windlass_runner::{Failure, FailureClass};
 
 use crate::app::App;
-use crate::files::fleet_export::{self, ExportedRuns};
-use crate::files::plan_file::SigningKey;
 
 /// Who signed an export.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -95,7 +94,7 @@ fn read_within(
         Failure::io("opening", path, &e)
     })?;
     let mut lines = BufReader::new(file.take(limit.bytes));
-    fleet_export::read(&mut lines, each).map_err(|error| match lines.get_ref().limit() {
+    export::read(&mut lines, each).map_err(|error| match lines.get_ref().limit() {
         0 => Failure::input(path, &limit.too_large()),
         _ => refused(path, &error),
     })

@@ -2,6 +2,5 @@
 
 pub(crate) mod archive_file;
 pub(crate) mod damaged_keys;
-pub(crate) mod fleet_export;
 pub(crate) mod plan_file;
 pub(crate) mod retention;

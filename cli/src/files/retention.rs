@@ -8,13 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tempfile::NamedTempFile;
-use windlass_engine::archive::{Export, export};
 use windlass_engine::{Clock, Record, RunId, SystemClock, Timestamp};
 use windlass_history::report::format;
+use windlass_runner::export::{ExportSource, SigningKey};
 use windlass_runner::{Failure, FailureClass, JournalView, PrunePlan, Runner};
 
 use crate::files::archive_file;
-use crate::files::plan_file::SigningKey;
 
 pub(crate) struct Retention {
     age: Duration,
@@ -38,7 +37,12 @@ impl Retention {
     pub(crate) fn apply(&self, runner: &Runner, cutoff: Timestamp) -> Result<PrunePlan, Failure> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         runner.prune(cutoff, &clock, &mut |journal, run| {
-            self.archive(journal, run, &SigningKey::of(runner.journal_dir()?)?)
+            self.archive(
+                runner,
+                journal,
+                run,
+                &SigningKey::of(runner.journal_dir()?)?,
+            )
         })
     }
 
@@ -52,7 +56,13 @@ impl Retention {
     }
 
     /// An export from an interrupted prune is checked like a new one, and kept.
-    fn archive(&self, journal: &JournalView, run: RunId, key: &SigningKey) -> Result<(), Failure> {
+    fn archive(
+        &self,
+        runner: &Runner,
+        journal: &JournalView,
+        run: RunId,
+        key: &SigningKey,
+    ) -> Result<(), Failure> {
         let path = self.exports.join(format!("{run}.jsonl"));
         let failed = |error| Failure::io("writing", &path, &error);
         let mut builder = DirBuilder::new();
@@ -64,16 +74,12 @@ impl Retention {
         if !path.exists() {
             let file = NamedTempFile::new_in(&self.exports).map_err(failed)?;
             let mut out = BufWriter::new(file.as_file());
-            let whole = Export {
-                run,
-                build: env!("CARGO_PKG_VERSION"),
-                journal: None,
-                key: key.public(),
-                sign: &|bytes| key.sign(bytes),
-                redactor: None,
-            };
-            export(&journal.log_of(run)?.reader, whole, &mut out)
-                .map_err(|error| failed(std::io::Error::other(error.to_string())))?;
+            // A fleet's export names the runs that an earlier release has pruned without it.
+            ExportSource::new(runner, journal, run, key, &|_| {})?.write(
+                None,
+                &mut out,
+                Some(&path),
+            )?;
             out.flush().map_err(failed)?;
             drop(out);
             file.as_file().sync_all().map_err(failed)?;

@@ -1,12 +1,13 @@
 //! The export of a fleet with the runs of its clusters: docs/dev/journal.md, "Export".
 //!
 //! Each run's export has its own hash chain and signature, so one of them could be cut out
-//! unnoticed. A signed first line therefore lists them all, each with its length and its hash.
+//! unnoticed. A signed first line therefore lists them all, each with its length and its hash. The
+//! fleet's own export has a format that says so, so that line can't be cut out either.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 
 use serde::{Deserialize, Serialize};
-use windlass_engine::archive::{self, Archive, Part, ReadError};
+use windlass_engine::archive::{self, Archive, INDEXED_FORMAT, Part, ReadError};
 use windlass_engine::{Record, RunId, signed_by};
 
 /// How the first line begins.
@@ -37,11 +38,11 @@ struct IndexedRun {
 }
 
 /// The verified contents of an exported file.
-pub(crate) struct ExportedRuns {
+pub struct ExportedRuns {
     /// The run that was exported.
-    pub(crate) own: Archive,
+    pub own: Archive,
     /// The runs of its clusters, if it is a fleet.
-    pub(crate) clusters: Vec<Archive>,
+    pub clusters: Vec<Archive>,
 }
 
 impl FleetIndex {
@@ -58,7 +59,7 @@ impl FleetIndex {
 }
 
 /// Joins the exports of a fleet and of its clusters' runs, in this order.
-pub(crate) fn write(
+pub(super) fn write(
     parts: &[(RunId, Vec<u8>)],
     key: String,
     sign: &dyn Fn(&[u8]) -> String,
@@ -85,7 +86,7 @@ pub(crate) fn write(
 }
 
 /// Reads the export of a fleet or of a single run. The events are verified only once it succeeds.
-pub(crate) fn read(
+pub fn read(
     source: &mut dyn BufRead,
     each: &mut dyn FnMut(Record),
 ) -> Result<ExportedRuns, ReadError> {
@@ -94,6 +95,11 @@ pub(crate) fn read(
     let mut source = start.as_slice().chain(source);
     if start != START {
         let own = archive::read(&mut source, each)?;
+        if own.format == INDEXED_FORMAT {
+            return Err(wrong_index(
+                "is that of a fleet whose index, with the runs of its clusters, was cut out",
+            ));
+        }
         let clusters = Vec::new();
         return Ok(ExportedRuns { own, clusters });
     }

@@ -58,7 +58,9 @@ impl FreezeDates {
         }
         let given = Vec::from_iter(self.days.clone());
         let calendar = Calendar::from_flags(&[], &given, local_time::zone_name());
-        let calendar = calendar.map_err(|_| {
+        let recurs = |it: &Calendar| it.blackouts.iter().any(|days| days.monthly.is_some());
+        let calendar = calendar.ok().filter(|it| !it.as_ref().is_some_and(recurs));
+        let calendar = calendar.ok_or_else(|| {
             Failure::usage(
                 format!("{:?} is neither a day nor a span of days", self.text()),
                 "write it as in 2026-12-24 or 2026-12-24..2027-01-02, or use --until 4h",

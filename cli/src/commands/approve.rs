@@ -243,9 +243,7 @@ async fn approve_ahead(app: &App, run: RunId, gates: &[String], reason: Option<&
             ahead.choices(),
         ));
     }
-    for name in gates {
-        ahead.approvable(name)?;
-    }
+    let gates = &ahead.named(gates)?;
     let mut delivery = Delivery::Worker;
     let mut incomplete = None;
     for name in gates {

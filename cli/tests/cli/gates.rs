@@ -177,7 +177,7 @@ fn only_a_planned_gate_that_is_still_to_come_is_approved_ahead() {
     );
     check(&["approve", open, "--ahead"], 2, &["is open now"]);
     let shown = ["The plan expects gate", "pool worker", "(irreversible)"];
-    check(&["approve", gate, "--ahead"], 0, &shown);
+    check(&["approve", "release-pool-*", "--ahead"], 0, &shown);
     check(
         &["status", "-v"],
         0,

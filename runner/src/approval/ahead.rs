@@ -8,6 +8,7 @@ use windlass_history::run::planned_gate::{PlannedGate, is_ahead};
 use windlass_workflows::{PlannedStep, options_of};
 
 use crate::failure::Failure;
+use crate::rollout::NamePattern;
 
 /// The planned gates of a run, and how far it has come.
 pub struct GatesAhead<'a> {
@@ -48,6 +49,26 @@ impl<'a> GatesAhead<'a> {
         to_come
             .filter(|gate| !state.approved.contains(&gate.name))
             .collect()
+    }
+
+    /// The gates with these names, in which `*` stands for any text. Fails for a name that fits no
+    /// gate which can be approved ahead.
+    pub fn named(&self, names: &[String]) -> Result<Vec<String>, Failure> {
+        let mut gates = Vec::new();
+        for name in names {
+            let pattern = NamePattern(name.clone());
+            let mut fitting = self.undecided();
+            fitting.retain(|gate| pattern.matches(&gate.name));
+            if fitting.is_empty() {
+                self.approvable(name)?;
+            }
+            for gate in fitting {
+                if !gates.contains(&gate.name) {
+                    gates.push(gate.name.clone());
+                }
+            }
+        }
+        Ok(gates)
     }
 
     /// The gate, or why it can't be approved ahead.

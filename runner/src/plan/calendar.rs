@@ -121,6 +121,38 @@ pub(super) fn continued_calendar(
 
 /// The days next to a blackout of the zone `from` that it touches in the zone `to`.
 fn overhang(blackout: &Blackout, from: Zone, to: Zone) -> Vec<Blackout> {
+    let Some(monthly) = blackout.monthly else {
+        return span_overhang(blackout, from, to);
+    };
+    // Summer time can change the side on which the days reach over, so each month is tried.
+    let mut found: Vec<Blackout> = Vec::new();
+    for day in (1..=12).filter_map(|month| NaiveDate::from_ymd_opt(2027, month, 1)) {
+        let sample = Blackout {
+            first: day,
+            last: day,
+            ..blackout.clone()
+        };
+        for next in span_overhang(&sample, from, to) {
+            let days = if next.first < day {
+                monthly.with_day_before()
+            } else {
+                monthly.with_day_after()
+            };
+            let wider = Blackout {
+                monthly: Some(days),
+                reason: next.reason,
+                ..blackout.clone()
+            };
+            if !found.contains(&wider) {
+                found.push(wider);
+            }
+        }
+    }
+    found
+}
+
+/// Like [`overhang`], for all days from the blackout's first to its last.
+fn span_overhang(blackout: &Blackout, from: Zone, to: Zone) -> Vec<Blackout> {
     let begins = blackout.first.and_time(NaiveTime::MIN);
     let begins = from.from_local_datetime(&begins).earliest();
     let ends = blackout.last.and_hms_opt(23, 59, 59);
@@ -146,6 +178,7 @@ fn overhang(blackout: &Blackout, from: Zone, to: Zone) -> Vec<Blackout> {
             days.push(Blackout {
                 first,
                 last,
+                monthly: None,
                 reason: reason.clone(),
             });
         }
@@ -162,7 +195,9 @@ fn is_storable(day: NaiveDate) -> bool {
 fn covers(calendar: &Calendar, days: &Blackout) -> bool {
     let mut day = days.first;
     loop {
-        let mut blackouts = calendar.blackouts.iter();
+        let blackouts = calendar.blackouts.iter();
+        let mut blackouts =
+            blackouts.filter(|one| one.monthly.is_none() || one.monthly == days.monthly);
         let Some(found) = blackouts.find(|one| one.first <= day && day <= one.last) else {
             return false;
         };

@@ -54,7 +54,7 @@ impl Hours {
         Ok(Self {
             zone: read_zone(zone).ok_or_else(|| format!("the zone {zone}"))?,
             windows: slots.chain(once).collect::<Result<_, _>>()?,
-            blackouts: blackouts.collect::<Result<_, _>>()?,
+            blackouts: blackouts.collect::<Result<Vec<_>, _>>()?.concat(),
         })
     }
 
@@ -149,7 +149,17 @@ fn read_once(once: &Value) -> Option<Window> {
     })
 }
 
-fn read_days(blackout: &Value) -> Option<(NaiveDate, NaiveDate)> {
+/// One span, or for `last 2 days of month` each such day of the first hundred years.
+fn read_days(blackout: &Value) -> Option<Vec<(NaiveDate, NaiveDate)>> {
     let day = |key: &str| parsed(&blackout["day"]).or_else(|| parsed(&blackout[key]));
-    day("from").zip(day("until"))
+    let (first, last): (NaiveDate, NaiveDate) = day("from").zip(day("until"))?;
+    let Some((end, rest)) = blackout["day"].as_str().and_then(|it| it.split_once(' ')) else {
+        return Some(vec![(first, last)]);
+    };
+    let count = TimeDelta::days(rest.split(' ').next()?.parse().unwrap_or(1));
+    let step = if end == "last" { count } else { -count };
+    let month = |day: NaiveDate| chrono::Datelike::month(&day);
+    let days = first.iter_days().take(36_500).take_while(|it| *it <= last);
+    let days = days.filter(|it| month(*it + step) != month(*it));
+    Some(days.map(|it| (it, it)).collect())
 }

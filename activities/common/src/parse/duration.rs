@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Reads a duration: `90m`, `2 h`, `4 hours`, `1d12h`, `1.5h`, `1 h and 30 min`.
+/// Reads a duration: `90m`, `2 h`, `4 hours`, `1d12h`, `1.5h`, `1h30`, `1 h and 30 min`.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let wrong = || format!("{text:?} is not a duration, as in 90m, 2h or 1d12h");
     let mut rest = text.trim();
@@ -15,6 +15,11 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         let (unit, after) = super::word(after.trim_start());
         let count: f64 = number.parse().map_err(|_| wrong())?;
         if unit.is_empty() && after.is_empty() {
+            let before = text.trim().strip_suffix(number).unwrap_or_default();
+            if before.ends_with(['h', 'H']) && number.len() == 2 && count < 60.0 {
+                seconds += count * 60.0;
+                break;
+            }
             return Err(format!(
                 "{text:?} has no unit: write {number}m for minutes, or {number}h for hours"
             ));
@@ -57,6 +62,7 @@ mod tests {
         check("4H", 14_400);
         check(" 2 h ", 7200);
         check("1.5h", 5400);
+        check("1h30", 5400);
         check("1 h 30 min", 5400);
         check("1 hour, 30 minutes", 5400);
         check("1 day and 12 hours", 129_600);

@@ -1,11 +1,13 @@
-//! Limits a weekly window to some of its days: `odd weeks`, `second Saturday`, a range of dates.
+//! Limits a weekly window to some of its days: `odd weeks`, `second Saturday`, a range of dates,
+//! or a start date.
 
 use std::collections::BTreeSet;
 
 use chrono::{Datelike as _, Days, NaiveDate};
 use serde::{Deserialize, Serialize};
 
-use crate::parse::{after_word, date_ahead, range_ahead, weekday_ahead};
+use super::text::NO_LAST_DAY;
+use crate::parse::{after_word, date_ahead, dated_day_ahead, range_ahead, weekday_ahead};
 
 /// Which of its days of the week a window opens on. The default allows all.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -15,7 +17,7 @@ pub struct DayFilter {
     weeks: Option<WeekParity>,
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     of_month: BTreeSet<PlaceInMonth>,
-    /// The first and the last day.
+    /// The first and the last day. A start date alone has [`NO_LAST_DAY`].
     #[serde(skip_serializing_if = "Option::is_none")]
     dates: Option<(NaiveDate, NaiveDate)>,
 }
@@ -79,13 +81,15 @@ impl DayFilter {
 
     /// A second phrase of one kind is left in the text, which is then refused.
     fn take_phrase<'a>(&mut self, text: &'a str) -> Result<Option<&'a str>, String> {
-        let text = text.strip_prefix('(').unwrap_or(text);
-        let text = after_word(text, &["in", "of", "on", "from"]).unwrap_or(text);
+        let phrase = text.strip_prefix('(').unwrap_or(text);
+        let text = after_word(phrase, &["in", "of", "on", "from"]).unwrap_or(phrase);
         let text = after_word(text, &["the", "each", "every"]).unwrap_or(text);
         let rest = if let (None, Some((weeks, rest))) = (self.weeks, weeks_ahead(text)) {
             self.weeks = Some(weeks);
             rest
-        } else if let (None, Some((first, last, rest))) = (self.dates, dates_ahead(text)?) {
+        } else if let (None, Some((first, last, rest))) =
+            (self.dates, dates_ahead(text)?.or(start_ahead(phrase)?))
+        {
             self.dates = Some((first, last));
             rest
         } else if let (true, Some((places, rest))) = (self.of_month.is_empty(), places_ahead(text))
@@ -123,6 +127,20 @@ impl DayFilter {
             .is_some_and(|(first, last)| first.succ_opt() == Some(last))
     }
 
+    /// Whether it has a start date and nothing else.
+    pub(super) fn is_only_start(&self) -> bool {
+        self.weeks.is_none() && self.of_month.is_empty() && self.is_open_ended()
+    }
+
+    /// Whether it has a first day, and no last one.
+    pub(super) fn is_open_ended(&self) -> bool {
+        self.dates.is_some_and(|(_, last)| last == NO_LAST_DAY)
+    }
+
+    pub(super) fn has_dates(&self) -> bool {
+        self.dates.is_some()
+    }
+
     pub(super) fn allows_all(&self) -> bool {
         *self == Self::default()
     }
@@ -158,6 +176,7 @@ impl DayFilter {
             None => "",
         };
         match self.dates {
+            Some((first, NO_LAST_DAY)) => format!("{days}{weeks} from {first},"),
             Some((first, last)) => format!("{days}{weeks} from {first} to {last},"),
             None => format!("{days}{weeks}"),
         }
@@ -189,6 +208,24 @@ fn dates_ahead(text: &str) -> Result<Option<(NaiveDate, NaiveDate, &str)>, Strin
         return Ok(None);
     };
     Ok(Some((first?, last?, rest)))
+}
+
+/// `from 2027-01-19`, `starting on Tue 19 Jan 2027`, `not before 2027-01-19`. A last day may follow.
+fn start_ahead(text: &str) -> Result<Option<(NaiveDate, NaiveDate, &str)>, String> {
+    let two_words = |first, second| after_word(after_word(text, &[first])?, &[second]);
+    let lead = after_word(text, &["from", "starting", "beginning", "since"])
+        .or_else(|| two_words("as", "of"))
+        .or_else(|| two_words("not", "before"));
+    let lead = lead.map(|rest| after_word(rest, &["from", "on"]).unwrap_or(rest));
+    let Some((first, rest)) = lead.and_then(dated_day_ahead) else {
+        return Ok(None);
+    };
+    if let Some((last, rest)) = range_ahead(rest).and_then(dated_day_ahead) {
+        return Ok(Some((first?, last?, rest)));
+    }
+    let rest = after_word(rest.trim_start(), &["onward", "onwards"]).unwrap_or(rest);
+    let time = rest.strip_prefix(['T', 't']);
+    Ok(Some((first?, NO_LAST_DAY, time.unwrap_or(rest))))
 }
 
 /// `first and third`, if a day of the week follows.

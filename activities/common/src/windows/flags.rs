@@ -1,8 +1,10 @@
 //! Calendars as they are written on a command line.
 
-use super::written::{ParsedWindow, written};
+use super::month_days::MonthDays;
+use super::text::NO_FIRST_DAY;
+use super::written::{ParsedWindow, each_window, written};
 use super::zone::zone_meant;
-use super::{Blackout, Calendar, CalendarError};
+use super::{Blackout, Calendar, CalendarError, RecurringWindow};
 use crate::parse::{
     after_word, date_ahead, dated_day_ahead, duration, range_ahead, time_ahead, weekday_ahead, word,
 };
@@ -26,6 +28,10 @@ impl Calendar {
                     cause.to_owned(),
                 ));
             }
+            if after_word(zone, &["from"]).is_some() {
+                let cause = "it has no days that could recur; write \"daily from DATE\" and a zone";
+                return Err(CalendarError::malformed(format!("window {text:?}"), cause));
+            }
             let zone = if zone.is_empty() { home } else { zone };
             return Self::always(zone).with_blackouts(blackouts).map(Some);
         }
@@ -38,13 +44,17 @@ impl Calendar {
         };
         let mut calendar = Self::default();
         for text in windows {
-            let (windows, zone) = written(text)
-                .map_err(|cause| CalendarError::malformed(format!("window {text:?}"), cause))?;
-            match windows {
-                ParsedWindow::Slots(slots) => calendar.slots.extend(slots),
-                ParsedWindow::Once(once) => calendar.once.push(once),
+            let malformed = |cause| CalendarError::malformed(format!("window {text:?}"), cause);
+            let earlier = calendar.slots.len();
+            for window in each_window(text) {
+                let (window, zone) = written(window).map_err(malformed)?;
+                match window {
+                    ParsedWindow::Slots(slots) => calendar.slots.extend(slots),
+                    ParsedWindow::Once(once) => calendar.once.push(once),
+                }
+                calendar.zone = one_zone(calendar.zone, &zone)?;
             }
-            calendar.zone = one_zone(calendar.zone, &zone)?;
+            refuse_partial_start(&calendar.slots[earlier..]).map_err(malformed)?;
         }
         if calendar.zone.is_empty() {
             return Err(CalendarError::Zones(format!(
@@ -53,6 +63,28 @@ impl Calendar {
         }
         calendar.with_blackouts(blackouts).map(Some)
     }
+}
+
+/// One start date among several windows of a text may be meant for all of them.
+fn refuse_partial_start(slots: &[RecurringWindow]) -> Result<(), String> {
+    let (mut has_start, mut has_undated) = (false, false);
+    for slot in slots {
+        match slot {
+            RecurringWindow::Weekly { only, .. } => {
+                has_start |= only.is_open_ended();
+                has_undated |= !only.has_dates();
+            }
+            RecurringWindow::Cron { .. } => has_undated = true,
+        }
+    }
+    if has_start && has_undated {
+        return Err(
+            "only some of its windows have a start date; write it in each, or give the others a \
+             --window of their own"
+                .to_owned(),
+        );
+    }
+    Ok(())
 }
 
 /// The zone that follows `always`, which may be empty. `None` for any other window.
@@ -94,9 +126,16 @@ pub(super) fn blackout(text: &str) -> Result<Blackout, CalendarError> {
 fn days_and_reason(text: &str) -> Result<Blackout, String> {
     let begins = |text: &str| text.split(' ').next().unwrap_or_default().to_owned();
     let text = after_word(text, &["from", "on"]).unwrap_or(text);
-    let (first, rest) =
-        dated_day_ahead(text).ok_or_else(|| format!("{:?} is not a date", begins(text)))?;
-    let first = first?;
+    if let Some((days, reason)) = MonthDays::ahead(text) {
+        return Ok(Blackout::monthly(days, bare_reason(reason)?));
+    }
+    // Days that have passed stop nothing, so `today` needs no clock, and means the same tomorrow.
+    let open = after_word(text, &["today", "now"]).unwrap_or(text);
+    let (first, rest) = match dated_day_ahead(text) {
+        Some((first, rest)) => (first?, rest),
+        None if range_ahead(open).is_some() => (NO_FIRST_DAY, open),
+        None => return Err(format!("{:?} is not a date", begins(text))),
+    };
     let range = range_ahead(rest).or_else(|| rest.trim_start().strip_prefix('/'));
     let (last, reason) = match range {
         Some(after) => {
@@ -111,16 +150,15 @@ fn days_and_reason(text: &str) -> Result<Blackout, String> {
         }
         None => (first, rest),
     };
-    let reason = reason.trim_matches([',', ':', ' ']);
+    Blackout::new(first, last, bare_reason(reason)?)
+}
+
+/// The text after a blackout's days, without its brackets.
+fn bare_reason(text: &str) -> Result<&str, String> {
+    let reason = text.trim_matches([',', ':', ' ']);
     refuse_more_days(reason)?;
-    Blackout::new(
-        first,
-        last,
-        reason
-            .strip_prefix('(')
-            .and_then(|inside| inside.strip_suffix(')'))
-            .unwrap_or(reason),
-    )
+    let inside = reason.strip_prefix('(').and_then(|it| it.strip_suffix(')'));
+    Ok(inside.unwrap_or(reason))
 }
 
 /// Lengths of time that a reason may begin with.

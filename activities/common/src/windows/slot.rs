@@ -8,7 +8,10 @@ use croner::parser::{CronParser, Seconds, Year};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::day_filter::DayFilter;
-use super::text::{Day, LocalTime, TimeOfDay, days, length, length_text};
+use super::month_days::MonthDays;
+use super::text::{
+    Day, LocalTime, NO_FIRST_DAY, NO_LAST_DAY, TimeOfDay, days, length, length_text,
+};
 use crate::parse::{date, one_or_many};
 
 /// A recurring window.
@@ -346,6 +349,8 @@ pub struct Blackout {
     pub first: NaiveDate,
     /// Inclusive.
     pub last: NaiveDate,
+    /// If set, only these days between the two are without windows.
+    pub monthly: Option<MonthDays>,
     /// May be empty.
     pub reason: String,
 }
@@ -375,17 +380,47 @@ impl Blackout {
         Ok(Self {
             first,
             last,
+            monthly: None,
             reason: reason.trim().to_owned(),
         })
+    }
+
+    /// The same days of every month.
+    pub(super) fn monthly(days: MonthDays, reason: &str) -> Self {
+        Self {
+            first: NO_FIRST_DAY,
+            last: NO_LAST_DAY,
+            monthly: Some(days),
+            reason: reason.trim().to_owned(),
+        }
+    }
+
+    /// How many days it has; `None` if it recurs, or was written without a first day.
+    pub fn length_in_days(&self) -> Option<i64> {
+        let is_span = self.monthly.is_none() && self.first != NO_FIRST_DAY;
+        is_span.then(|| (self.last - self.first).num_days() + 1)
+    }
+
+    /// Its days in words, with dates in this format of chrono.
+    pub fn days(&self, format: &str) -> String {
+        let [first, last] = [self.first, self.last].map(|day| day.format(format).to_string());
+        let span = match (self.first, self.last, self.monthly) {
+            (NO_FIRST_DAY, NO_LAST_DAY, Some(days)) => return days.to_string(),
+            (_, NO_LAST_DAY, Some(_)) => format!("from {first}"),
+            _ if self.first == self.last => first,
+            (NO_FIRST_DAY, ..) => format!("until {last}"),
+            _ => format!("{first} to {last}"),
+        };
+        match self.monthly {
+            Some(days) => format!("{days}, {span}"),
+            None => span,
+        }
     }
 }
 
 impl fmt::Display for Blackout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.first)?;
-        if self.last != self.first {
-            write!(f, " to {}", self.last)?;
-        }
+        f.write_str(&self.days("%Y-%m-%d"))?;
         if self.reason.is_empty() {
             Ok(())
         } else {
@@ -398,16 +433,31 @@ impl TryFrom<BlackoutText> for Blackout {
     type Error = String;
 
     fn try_from(text: BlackoutText) -> Result<Self, String> {
-        let (first, last) = match (&text.day, &text.from, &text.until) {
-            (Some(day), None, None) => (day, day),
-            (None, Some(first), Some(last)) => (first, last),
+        let monthly = text
+            .day
+            .as_deref()
+            .and_then(|day| MonthDays::ahead(day.trim()));
+        let monthly = monthly.filter(|(_, rest)| rest.is_empty()).map(|it| it.0);
+        let from = text
+            .from
+            .filter(|it| !it.trim().eq_ignore_ascii_case("today"));
+        let first = from.as_deref().map_or(Ok(NO_FIRST_DAY), date)?;
+        let (first, last) = match (&text.day, &from, &text.until) {
+            (_, _, last) if monthly.is_some() => {
+                (first, last.as_deref().map_or(Ok(NO_LAST_DAY), date)?)
+            }
+            (Some(day), None, None) => (date(day)?, date(day)?),
+            (None, _, Some(last)) => (first, date(last)?),
             _ => {
                 return Err(
                     "a blackout has a day, or from and until; write one or the other".to_owned(),
                 );
             }
         };
-        Self::new(date(first)?, date(last)?, &text.reason)
+        Ok(Self {
+            monthly,
+            ..Self::new(first, last, &text.reason)?
+        })
     }
 }
 
@@ -416,9 +466,10 @@ impl From<Blackout> for BlackoutText {
         let Blackout {
             first,
             last,
+            monthly,
             reason,
         } = blackout;
-        if first == last {
+        if first == last && monthly.is_none() {
             return Self {
                 day: Some(first.to_string()),
                 reason,
@@ -426,7 +477,7 @@ impl From<Blackout> for BlackoutText {
             };
         }
         Self {
-            day: None,
+            day: monthly.map(|days| days.to_string()),
             from: Some(first.to_string()),
             until: Some(last.to_string()),
             reason,

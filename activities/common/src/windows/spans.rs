@@ -57,7 +57,7 @@ impl Calendar {
     /// Like [`Calendar::windows_from`], including the parts removed by blackouts.
     pub fn agenda(&self, at: Timestamp) -> impl Iterator<Item = AgendaEntry<'_>> {
         let zone = zone(&self.zone).ok();
-        let closed = zone.map_or_default(|zone| self.closed(zone));
+        let closed = zone.map_or_default(|zone| self.closed(zone, at));
         let open = zone.into_iter().flat_map(move |zone| self.open(zone, at));
         let mut over = 0;
         let parts = move |window: Window| {
@@ -73,7 +73,7 @@ impl Calendar {
 
     /// The blackout in effect at `at`.
     pub fn blackout_at(&self, at: Timestamp) -> Option<&Blackout> {
-        let closed = self.closed(zone(&self.zone).ok()?);
+        let closed = self.closed(zone(&self.zone).ok()?, at);
         closed
             .into_iter()
             .find(|(window, _)| window.begins <= at && at < window.ends)
@@ -82,9 +82,7 @@ impl Calendar {
 
     /// The windows before blackouts.
     fn open(&self, zone: Zone, at: Timestamp) -> impl Iterator<Item = Window> {
-        let today = at.to_datetime().with_timezone(&zone).date_naive();
-        let first = today.checked_sub_days(LOOK_BACK).unwrap_or(today);
-        let last = today.checked_add_days(HORIZON).unwrap_or(today);
+        let (first, last) = searched_days(zone, at);
         let slots = self.slots.iter().map(|slot| slot_spans(slot, first, last));
         let mut once: Vec<_> = self
             .once
@@ -106,26 +104,36 @@ impl Calendar {
 
     /// The blackouts in order. With ambiguous midnights, they run from the first occurrence to the
     /// last.
-    fn closed(&self, zone: Zone) -> Vec<(Window, &Blackout)> {
+    fn closed(&self, zone: Zone, at: Timestamp) -> Vec<(Window, &Blackout)> {
         let midnight = |day: NaiveDate| instants(zone, day.and_time(NaiveTime::MIN));
-        let span = |blackout: &Blackout| {
-            let after = blackout
-                .last
-                .checked_add_days(Days::new(1))
-                .unwrap_or(blackout.last);
-            Window {
-                begins: midnight(blackout.first).0.into(),
-                ends: midnight(after).1.into(),
-            }
+        let span = |first: NaiveDate, last: NaiveDate| Window {
+            begins: midnight(first).0.into(),
+            ends: midnight(last.succ_opt().unwrap_or(last)).1.into(),
         };
-        let mut closed: Vec<_> = self
-            .blackouts
-            .iter()
-            .map(|blackout| (span(blackout), blackout))
-            .collect();
+        let mut closed = Vec::new();
+        for blackout in &self.blackouts {
+            let Some(monthly) = blackout.monthly else {
+                closed.push((span(blackout.first, blackout.last), blackout));
+                continue;
+            };
+            let (first, last) = searched_days(zone, at);
+            // The last window may stay open for a week.
+            let last = last.checked_add_days(LOOK_BACK).unwrap_or(last);
+            let days = first.max(blackout.first).iter_days();
+            let days = days.take_while(|day| *day <= last.min(blackout.last));
+            let days = days.filter(|day| monthly.contains(*day));
+            closed.extend(days.map(|day| (span(day, day), blackout)));
+        }
         closed.sort_by_key(|(window, _)| *window);
         closed
     }
+}
+
+/// The first and the last day on which a window that matters at `at` may open.
+fn searched_days(zone: Zone, at: Timestamp) -> Span<NaiveDate> {
+    let today = at.to_datetime().with_timezone(&zone).date_naive();
+    let first = today.checked_sub_days(LOOK_BACK).unwrap_or(today);
+    (first, today.checked_add_days(HORIZON).unwrap_or(today))
 }
 
 fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Spans<'_> {

@@ -27,6 +27,10 @@ pub struct LocalTime(pub NaiveDateTime);
 
 const DAY_MINUTES: u16 = 24 * 60;
 
+/// The bounds of days that were written without one. They are stored like any other date.
+pub(super) const NO_FIRST_DAY: NaiveDate = NaiveDate::from_ymd_opt(2000, 1, 1).unwrap();
+pub(super) const NO_LAST_DAY: NaiveDate = NaiveDate::from_ymd_opt(9999, 12, 31).unwrap();
+
 impl TimeOfDay {
     pub(super) const START: Self = Self(0);
     pub(super) const END: Self = Self(DAY_MINUTES);

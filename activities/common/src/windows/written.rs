@@ -6,6 +6,7 @@ use std::time::Duration;
 use chrono::{Datelike as _, NaiveDate, TimeDelta, Timelike as _, Weekday};
 
 use super::text::{Day, LocalTime, TimeOfDay, days_ahead, length};
+use super::zone::zone_meant;
 use super::{DayFilter, Once, RecurringWindow};
 use crate::parse::{after_word, date_ahead, duration, range_ahead, time_ahead};
 
@@ -90,11 +91,12 @@ pub(super) fn written(text: &str) -> Result<(ParsedWindow, String), String> {
     }
     let text = &spelled_out(text)?;
     let (filter, mut others) = DayFilter::take_from(text)?;
-    if filter.allows_all() {
+    let names_no_days = time_ahead(filled(&others)).is_some();
+    // Without days that recur, `from 2026-12-05 22:00` is the opening of one window.
+    if filter.allows_all() || filter.is_only_start() && names_no_days {
         let (window, zone) = unfiltered(text)?;
         return Ok((window, zone.to_owned()));
     }
-    let names_no_days = time_ahead(filled(&others)).is_some();
     if names_no_days {
         others.insert_str(0, "daily ");
     }
@@ -108,6 +110,11 @@ pub(super) fn written(text: &str) -> Result<(ParsedWindow, String), String> {
             }
             let slot = slot.limited_to(filter)?;
             Ok((ParsedWindow::Slots(vec![slot]), zone.to_owned()))
+        }
+        (ParsedWindow::Slots(slots), zone) if filter.is_only_start() => {
+            let slots = slots.into_iter().map(|it| it.limited_to(filter.clone()));
+            let slots = slots.collect::<Result<_, _>>()?;
+            Ok((ParsedWindow::Slots(slots), zone.to_owned()))
         }
         (ParsedWindow::Slots(_) | ParsedWindow::Once(_), _) => Err(
             "only a recurring window of up to a day can be limited to some weeks or dates; write \
@@ -157,7 +164,13 @@ fn spelled_out(text: &str) -> Result<String, String> {
 fn unfiltered(text: &str) -> Result<(ParsedWindow, &str), String> {
     if let Some(rest) = after_word(text.trim(), &["cron"]) {
         let (slot, zone) = cron(rest)?;
-        return Ok((ParsedWindow::Slots(vec![slot]), zone));
+        return Ok((ParsedWindow::Slots(vec![slot]), bare_zone(zone)));
+    }
+    if let Some((days, rest)) = days_ahead(filled(text))
+        && is_zone(rest)
+    {
+        let whole_days = RecurringWindow::weekly(days, TimeOfDay::START, TimeOfDay::END)?;
+        return Ok((ParsedWindow::Slots(vec![whole_days]), bare_zone(rest)));
     }
     let (from, rest) = end(text)?;
     let no_end = || format!("it does not say until when; {FORMS}");
@@ -176,12 +189,37 @@ fn unfiltered(text: &str) -> Result<(ParsedWindow, &str), String> {
                 .to_owned(),
         );
     }
-    let zone = after_word(rest.trim_start_matches([',', ' ']), &["in"]).unwrap_or(rest);
-    let zone = zone.trim_matches([' ', ',', '(', ')', ';']);
+    let zone = bare_zone(rest);
     if days_ahead(zone).is_some() || date_ahead(zone).is_some() || time_ahead(zone).is_some() {
         return Err("it has more than one window; write one --window for each".to_owned());
     }
     Ok((between(from, &until)?, zone))
+}
+
+/// What follows a window's times, without the words and signs around a zone.
+fn bare_zone(rest: &str) -> &str {
+    let zone = after_word(rest.trim_start_matches([',', ' ']), &["in"]).unwrap_or(rest);
+    zone.trim_matches([' ', ',', '(', ')', ';'])
+}
+
+fn is_zone(rest: &str) -> bool {
+    let zone = bare_zone(rest);
+    !zone.is_empty() && zone_meant(zone).is_ok()
+}
+
+/// The windows of a text, which [`Calendar::summary`](super::Calendar::summary) joins with `;`.
+pub(super) fn each_window(text: &str) -> Vec<&str> {
+    let mut windows = Vec::new();
+    let mut rest = text;
+    while let Some((window, after)) = rest.split_once(';')
+        && !bare_zone(after).is_empty()
+        && !is_zone(after)
+    {
+        windows.push(window);
+        rest = after;
+    }
+    windows.push(rest);
+    windows
 }
 
 /// Ignored words before a day or time.
@@ -215,6 +253,15 @@ fn end(text: &str) -> Result<(End, &str), String> {
         return Err(format!(
             "{date} is a {}; correct the day or the date",
             date.format("%A")
+        ));
+    }
+    if let Some(date) = date
+        && days.len() > 1
+        && (days.iter()).any(|day| ![date.weekday(), date.weekday().succ()].contains(&day.0))
+    {
+        return Err(format!(
+            "it has several days and one date; write \"from {date}\" for a start date, or leave \
+             the days out for one window"
         ));
     }
     let clock = ClockFormat::of(&rest[..rest.len() - after.len()]);

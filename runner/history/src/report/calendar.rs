@@ -209,16 +209,10 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 3
             [local, length, remark]
         }
         CalendarRow::Closed(blackout, windows) => {
-            let days = if blackout.first == blackout.last {
-                blackout.first.format("%a %Y-%m-%d").to_string()
-            } else {
-                format!(
-                    "{} to {}",
-                    blackout.first.format("%a %Y-%m-%d"),
-                    blackout.last.format("%a %Y-%m-%d")
-                )
-            };
-            let length = format!("{} d", (blackout.last - blackout.first).num_days() + 1);
+            let days = blackout.days("%a %Y-%m-%d");
+            let length = blackout
+                .length_in_days()
+                .map_or_default(|it| format!("{it} d"));
             let reason = if blackout.reason.is_empty() {
                 String::new()
             } else {

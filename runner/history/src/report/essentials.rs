@@ -135,13 +135,7 @@ fn slot(slot: &RecurringWindow) -> String {
 }
 
 fn blackout(closed: &Blackout) -> String {
-    let [first, last] =
-        [closed.first, closed.last].map(|day| day.format("%a %Y-%m-%d").to_string());
-    let days = if first == last {
-        first
-    } else {
-        format!("{first} to {last}")
-    };
+    let days = closed.days("%a %Y-%m-%d");
     if closed.reason.is_empty() {
         days
     } else {

@@ -105,8 +105,11 @@ impl CalendarEdit {
     }
 }
 
-fn overlap(one: &Blackout, other: &Blackout) -> bool {
-    one.first <= other.last && other.first <= one.last
+/// Days of each month lift only the blackout that has the same ones.
+fn overlap(blackout: &Blackout, lifted: &Blackout) -> bool {
+    blackout.first <= lifted.last
+        && lifted.first <= blackout.last
+        && (lifted.monthly.is_none() || lifted.monthly == blackout.monthly)
 }
 
 /// What is left of a blackout before and after `days`.
@@ -117,7 +120,13 @@ fn without(blackout: &Blackout, days: &Blackout) -> Vec<Blackout> {
     let before = days.first.pred_opt().map(|last| (blackout.first, last));
     let after = days.last.succ_opt().map(|first| (first, blackout.last));
     // An empty span is no blackout.
-    let rest = |(first, last)| Blackout::new(first, last, &blackout.reason).ok();
+    let rest = |(first, last)| {
+        (first <= last).then(|| Blackout {
+            first,
+            last,
+            ..blackout.clone()
+        })
+    };
     before.into_iter().chain(after).filter_map(rest).collect()
 }
 
@@ -135,5 +144,28 @@ mod tests {
         let days: Vec<String> = changed.blackouts.iter().map(ToString::to_string).collect();
         assert_eq!(days, ["2027-02-01 (sale)", "2027-02-02 (sale, UTC time)"]);
         assert_eq!(edit.applied_to(Some(&changed)).unwrap(), Some(changed));
+    }
+
+    #[test]
+    fn days_of_each_month_follow_the_zone_and_can_be_lifted() {
+        let days = ["last day of month".to_owned(), "2027-03-10".to_owned()];
+        let present = Calendar::from_flags(&[], &days, "UTC").unwrap();
+        let check = |window: &[String], lifted: &[String], expect: &str| {
+            let edit = CalendarEdit::parse(window, &[], lifted).unwrap();
+            let changed = edit.applied_to(present.as_ref()).unwrap().unwrap();
+            let days: Vec<String> = changed.blackouts.iter().map(ToString::to_string).collect();
+            assert_eq!(days.join("; "), expect);
+        };
+        check(&[], &days[..1], "2027-03-10");
+        check(
+            &[],
+            &["2027-02-28".to_owned()],
+            "last day of month, until 2027-02-27; last day of month, from 2027-03-01; 2027-03-10",
+        );
+        check(
+            &["daily 01:00-23:00 Asia/Tokyo".to_owned()],
+            &[],
+            "last day of month; 2027-03-10; first day of month (UTC time); 2027-03-11 (UTC time)",
+        );
     }
 }

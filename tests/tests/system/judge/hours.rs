@@ -35,8 +35,12 @@ fn both_agree_on_every_half_hour_of_a_quarter_with_a_change_of_the_clocks() {
     });
     for mut written in crons.into_iter().chain(others).chain(limited) {
         written["zone"] = json!("Europe/Berlin");
-        written["blackouts"] =
-            json!([{"day": "2026-03-08"}, {"from": "2026-04-03", "until": "2026-04-07"}]);
+        written["blackouts"] = json!([
+            {"day": "2026-03-08"},
+            {"from": "2026-04-03", "until": "2026-04-07"},
+            {"day": "last 2 days of month", "from": "2026-04-01"},
+            {"day": "first day of month"},
+        ]);
         let calendar: Calendar = serde_json::from_value(written.clone()).unwrap();
         let hours = Hours::read(&serde_json::to_value(&calendar).unwrap()).unwrap();
         let windows = calendar.windows_from(hour(0).into());

@@ -17,6 +17,7 @@ mod live;
 mod located;
 mod output;
 mod render;
+mod route;
 #[cfg_attr(not(feature = "sim"), path = "sim/absent.rs")]
 mod sim;
 mod steer;

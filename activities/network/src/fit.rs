@@ -67,6 +67,11 @@ impl Stretch {
         }
     }
 
+    /// The shortest window that it fits, without hooks.
+    pub fn window(self, estimates: &Estimates, pools: &[PoolState]) -> Duration {
+        self.length(estimates, pools) + CHECKS
+    }
+
     /// Those of the pools that roll in it.
     fn pools(self, all: &[PoolState]) -> Vec<PoolState> {
         let rolls = |pool: &&PoolState| pool.required || self != Self::ControlPlane;

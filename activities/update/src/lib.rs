@@ -18,6 +18,7 @@ pub mod path;
 pub mod prepull;
 pub mod recheck;
 pub mod rhel;
+pub mod route;
 pub mod target;
 pub mod waiting_change;
 pub mod watch;

@@ -18,6 +18,8 @@ use windlass_openshift::guard::left_policy;
 use windlass_openshift::machine_health::is_any_left_paused;
 use windlass_openshift::registry::RegistryAccess;
 
+use crate::route;
+
 /// Finds the hops from the cluster's release to the next EUS release, by digest, along edges that
 /// exist.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -325,22 +327,16 @@ fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), Act
         );
         return Err(ActivityError::permanent("odd-target", message));
     }
-    // Windows kubelets are updated by their own operator.
-    let is_behind = |node: &Node| {
-        !node.is_windows()
-            && node
-                .kubelet_minor()
-                .is_some_and(|kubelet| kubelet < here.kubernetes())
-    };
+    let has_nodes_behind = has_nodes_behind(here, nodes);
     let message = match here.hops_to(target) {
         // Pools stay behind, so their kubelets must be compatible with the target control plane.
         Some(2..) if here.hops_to(target) <= Some(target.kubelet_lag()) => return Ok(()),
-        Some(1) if nodes.iter().any(is_behind) => return Ok(()),
+        Some(1) if has_nodes_behind => return Ok(()),
         Some(1) => format!(
             "the cluster is at {from} with all its nodes, one minor release before {target}; \
              update it with `cluster-update --to latest --channel eus-{target}`"
         ),
-        None if here == target && nodes.iter().any(is_behind) => return Ok(()),
+        None if here == target && has_nodes_behind => return Ok(()),
         None if here == target => {
             format!(
                 "the cluster is at {from} with all its nodes: nothing is left to do; the next EUS \
@@ -348,6 +344,10 @@ fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), Act
                 here.next_eus()
             )
         }
+        _ if route::runs(here, target, "", false).len() > 1 => format!(
+            "the cluster is at {from}, and no single update leads from there to {target}; \
+             `windlass plan eus-update --to {target}` shows the runs that do"
+        ),
         _ => {
             format!(
                 "the cluster is at {from}, and there is no EUS-to-EUS update from there to \
@@ -357,6 +357,13 @@ fn check_target(from: &Version, target: Minor, nodes: &[Node]) -> Result<(), Act
         }
     };
     Err(ActivityError::permanent("wrong-target", message))
+}
+
+/// Whether a node is older than the control plane. Windows kubelets have their own operator.
+pub fn has_nodes_behind(control_plane: Minor, nodes: &[Node]) -> bool {
+    let kubelets = nodes.iter().filter(|node| !node.is_windows());
+    let mut kubelets = kubelets.filter_map(Node::kubelet_minor);
+    kubelets.any(|kubelet| kubelet < control_plane.kubernetes())
 }
 
 /// Whether an earlier run has left its admission policy, or a health check paused.
@@ -452,8 +459,8 @@ mod tests {
             29,
             "4.20",
             Some(
-                "the cluster is at 4.16.20, and there is no EUS-to-EUS update from there to 4.20; \
-                 use --to 4.18",
+                "the cluster is at 4.16.20, and no single update leads from there to 4.20; \
+                 `windlass plan eus-update --to 4.20` shows the runs that do",
             ),
         );
         check("4.22.9", 35, "5.2", None);
@@ -476,9 +483,9 @@ mod tests {
         check(
             "4.20.9",
             33,
-            "5.2",
+            "4.18",
             Some(
-                "the cluster is at 4.20.9, and there is no EUS-to-EUS update from there to 5.2; \
+                "the cluster is at 4.20.9, and there is no EUS-to-EUS update from there to 4.18; \
                  use --to 4.22",
             ),
         );

@@ -16,6 +16,7 @@ use crate::exit::{Exit, Outcome};
 use crate::located::{Located, Purpose};
 use crate::output::progress::ReadProgress;
 use crate::output::ui::Format;
+use crate::route;
 
 /// Check whether a workflow can start on this cluster, and predict how each node drains. Changes
 /// nothing; exits with code 1 if a check fails. Without a workflow, it checks the open run's next steps.
@@ -46,8 +47,20 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         app.ui.info(&format!("inherits the {inherited}"));
     }
     let reading = ReadProgress::of(planner.cluster(), &app.ui);
-    let name = input.workflow();
-    let mut report = planner.preflight(input).await?;
+    let mut name = input.workflow();
+    let mut report = planner.preflight(input).await;
+    let is_blocked = (report.as_ref()).map_or(true, |it| it.blockers().next().is_some());
+    let mut route = None;
+    if is_blocked && open.is_none() {
+        route = route::find(&planner, workflow).await;
+    }
+    // Without a plan, the checks would judge the cluster as if one run could take it to the target.
+    if let Some((route, first)) = route.as_ref().and_then(|it| Some((it, it.first_update()?))) {
+        name = first.workflow();
+        let of_first = planner.preflight(first.clone()).await;
+        report = of_first.map(|it| route.with_refusal(it));
+    }
+    let mut report = report?;
     drop(reading);
     if let Some(open) = &open {
         open.annotate_checks(&mut report);
@@ -61,7 +74,11 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         )))?,
         Format::Json | Format::Yaml => app.ui.value(&report)?,
     }
-    blocked(&report).map_or(Ok(Exit::Done), Err)
+    match (blocked(&report), route) {
+        (Some(failure), Some(route)) => Err(route::print(app, &route, "preflight", failure, true)),
+        (Some(failure), None) => Err(failure),
+        (None, _) => Ok(Exit::Done),
+    }
 }
 
 async fn check_open_run(app: &App, args: &Args) -> Outcome {
@@ -135,7 +152,9 @@ fn way_past(blockers: &[Obstacle]) -> &'static str {
 
 /// The failed checks, by the names that `--accept-check` takes.
 fn blocked(report: &PreflightReport) -> Option<Failure> {
-    let ids: Vec<&str> = report.blockers().map(|check| check.id.as_str()).collect();
+    let mut ids: Vec<&str> = report.blockers().map(|check| check.id.as_str()).collect();
+    let mut seen = std::collections::BTreeSet::new();
+    ids.retain(|id| seen.insert(*id));
     let message = format!(
         "{} failed: {}",
         format::count(ids.len(), "check"),

@@ -458,7 +458,7 @@ fn without_a_terminal_a_start_needs_consent() {
 fn migration_plan_compares_both_methods_and_recommends_one() {
     for (version, expect) in [
         ("4.16.21", "live, which the vendor prefers: add --live"),
-        ("4.14.30", "offline, because live is blocked"),
+        ("4.14.30", "update first, then live, without an outage"),
     ] {
         let cli = CliHarness::new();
         let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--version", version]);

@@ -155,7 +155,7 @@ impl Planner {
         Ok(releases)
     }
 
-    async fn read_version(&self) -> Result<(ClusterVersion, Release), Failure> {
+    pub(super) async fn read_version(&self) -> Result<(ClusterVersion, Release), Failure> {
         let version = self.cluster.must_get(None, "version").await;
         let version: ClusterVersion = version.map_err(|error| survey_failure(&error))?;
         let release = present(&version).map_err(|error| survey_failure(&error))?;

@@ -6,6 +6,7 @@ use windlass_activities::openshift::estimate::{Estimated, Estimates};
 use windlass_activities::openshift::health::HealthProbes;
 use windlass_activities::operators::OperatorSettings;
 use windlass_activities::ovn_central::check::CheckCentral;
+use windlass_activities::release::Minor;
 use windlass_activities::update::canary::Wave;
 use windlass_activities::update::path::ResolvePath;
 use windlass_activities::update::target::{ResolveTarget, Wanted};
@@ -221,6 +222,19 @@ impl WorkflowInput {
             | Self::FromKuryr(_)
             | Self::Hosted(..)
             | Self::Plain(..) => None,
+        }
+    }
+
+    /// The minor release that an update names as its target, if it does.
+    pub fn target(&self) -> Option<Minor> {
+        if let Self::Eus(update) = self {
+            Some(update.target)
+        } else if let Self::Cluster(update) = self
+            && let Wanted::Version(version) = &update.wanted
+        {
+            Some(Minor::of(version))
+        } else {
+            None
         }
     }
 

@@ -112,7 +112,8 @@ impl Planner {
             let (input, inventory) = self.resolve(input, detect_layered).await?;
             match Box::pin(plan_for(input, &inventory, self)).await {
                 Err(failure) if self.dump.is_some() => Err(self.with_old_release(failure).await?),
-                planned => planned,
+                Err(failure) => Err(failure),
+                Ok(prepared) => Ok(self.with_plugin_end(prepared).await),
             }
         }))
     }

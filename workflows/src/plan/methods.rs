@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use windlass_activities::card::Spread;
-use windlass_activities::network::check::PROXY_CHECK;
+use windlass_activities::network::check::{PROXY_CHECK, needs_newer_release};
 use windlass_activities::network::egress::Egress;
 use windlass_activities::network::fit::rollout_in_rounds;
 use windlass_activities::network::live::AwaitLivePhase;
@@ -22,7 +22,7 @@ pub struct MigrationMethod {
     pub name: &'static str,
     /// Whether the plan uses this method.
     pub planned: bool,
-    /// Live is recommended, unless it has blockers that offline does not.
+    /// Live is recommended, unless it has blockers of its own that no update removes.
     pub recommended: bool,
     /// The median pod network outage.
     pub outage_seconds: u64,
@@ -57,7 +57,7 @@ pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<Mi
     }
     let own = if input.live { only_live } else { only_offline };
     let shared = planned_seconds.saturating_sub(own);
-    let prefers_live = blockers.live.is_empty();
+    let prefers_live = blockers.live.iter().all(|it| needs_newer_release(it));
     vec![
         MigrationMethod {
             name: "offline",
@@ -104,6 +104,9 @@ pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> 
         );
     }
     let advice = match (better.name, better.planned) {
+        ("live", _) if !better.blockers.is_empty() => {
+            "update first, then live, without an outage; `windlass plan eus-update --to 4.18` shows how"
+        }
         ("live", true) => "live, which the vendor prefers",
         ("live", false) => "live, which the vendor prefers: add --live",
         (_, true) => "offline, because live is blocked",

@@ -12,6 +12,13 @@ use crate::egress::named;
 /// Earlier releases of 4.15 allow it only on clusters that the vendor manages.
 const FIRST_RELEASE: Version = Version::new(4, 15, 31);
 
+const TOO_OLD: &str = "the live migration needs ";
+
+/// Whether a blocker of the live method says only that the cluster's release is too old for it.
+pub fn needs_newer_release(blocker: &str) -> bool {
+    blocker.starts_with(&format!("{TOO_OLD}{FIRST_RELEASE}"))
+}
+
 /// Enabled by default.
 const FEATURE_GATE: &str = "NetworkLiveMigration";
 
@@ -57,7 +64,7 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
         .filter(|release| **release < FIRST_RELEASE)
     {
         found.live.blockers.push(format!(
-            "the live migration needs {FIRST_RELEASE} or later, and the cluster runs {release}; \
+            "{TOO_OLD}{FIRST_RELEASE} or later, and the cluster runs {release}; \
              update it first, or migrate offline"
         ));
     } else if is_gated(facts) {

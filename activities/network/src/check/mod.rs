@@ -43,6 +43,7 @@ use crate::settings::{ClusterRange, Features, OvnSettings};
 use facts::NetworkFacts;
 
 pub(crate) use facts::PROBED_MTU;
+pub use live::needs_newer_release;
 
 /// The checks of all three migrations.
 pub const NETWORK_CHECKS: CheckFamily = CheckFamily {

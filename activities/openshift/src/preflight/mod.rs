@@ -36,7 +36,7 @@ pub use accept::{AcceptChecks, NotAcceptable, PLAN_CHECK, acceptable, why_firm, 
 pub use facts::{ComponentReplicas, Fact, Facts, Listing, OptionalRead, OwnImage};
 pub use family::{CheckFamily, CheckIds};
 pub use input::{LongestStep, Preflight};
-pub use platform::OLDEST;
+pub use platform::{OLDEST, first_release_without};
 pub use pools::shows_pause;
 pub use rbac::RunActivities;
 pub use report::{CheckFindings, PreflightReport};

@@ -30,6 +30,12 @@ const GONE_PLUGINS: [(&str, Minor); 2] = [
     ("OpenShiftSDN", Minor::new(4, 17)),
 ];
 
+/// The first minor release without this network plugin, if there is one.
+pub fn first_release_without(plugin: &str) -> Option<Minor> {
+    let gone = GONE_PLUGINS.iter().find(|(name, _)| *name == plugin);
+    gone.map(|(_, minor)| *minor)
+}
+
 /// The procedure fits the cluster: the hops follow its release, it runs its own control plane, and
 /// its network plugin stays supported.
 pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
@@ -65,11 +71,9 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         .network
         .seen()
         .map_or_default(|network| network.status.network_type.as_str());
-    let gone = GONE_PLUGINS
-        .iter()
-        .find(|(name, minor)| *name == plugin && plan.last_hop() >= *minor);
-    found.block(gone.map(|(name, minor)| {
-        format!("network plugin {name} is removed in {minor}: migrate to OVNKubernetes first")
+    let gone = first_release_without(plugin).filter(|minor| plan.last_hop() >= *minor);
+    found.block(gone.map(|minor| {
+        format!("network plugin {plugin} is removed in {minor}: migrate to OVNKubernetes first")
     }));
     found.unread("the platform", &facts.platform);
     found.unread("the network", &facts.network);
@@ -83,6 +87,12 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         [minor] => format!("a patch release of {minor}{on}"),
         _ => format!("{}{on}", path.join(" → ")),
     });
+    if gone.is_some() {
+        return found.conclude(&format!(
+            "`windlass plan eus-update --to {}` shows the runs that lead there, in the best order",
+            plan.last_hop()
+        ));
+    }
     found.conclude("do what the finding says, or choose another workflow or target (--to)")
 }
 

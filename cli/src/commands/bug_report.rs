@@ -111,7 +111,7 @@ async fn layout(app: &App, args: &Args, first: &Event) -> Result<Value, &'static
 async fn capture(app: &App, id: &str) -> Result<Value, Failure> {
     let cluster = app.runner.connect_to(id).await?;
     let clock = app.runner.clock_of(Some(id));
-    let snapshot = snapshot::capture(app, &cluster, &clock).await?;
+    let snapshot = snapshot::capture(app, &cluster, &clock, &windlass_snapshot::KINDS).await?;
     Ok(json!(snapshot))
 }
 

@@ -9,7 +9,9 @@ use windlass_cluster::{CallError, Cluster};
 use windlass_engine::secrets::scrub_value;
 use windlass_engine::{ActivityError, Clock, FailureKind};
 use windlass_runner::{Failure, FailureClass};
-use windlass_snapshot::{Capture, CaptureScope, CapturedKind, KINDS, check_essentials};
+use windlass_snapshot::{
+    Capture, CaptureScope, CapturedKind, KINDS, PLAN_KINDS, check_essentials, drop_unused_packages,
+};
 
 use crate::app::App;
 use crate::exit::{Exit, Outcome};
@@ -22,8 +24,8 @@ use crate::sim;
 /// rehearse --from cluster.yaml eus-update --to 4.18
 ///
 /// Changes nothing. Keeps only the fields that affect an update: no secret data, no environment
-/// variables, no images, and only the platform's own annotations. Prints YAML, or JSON with -o
-/// json.
+/// variables, no images of pods, and only the platform's own annotations. It has the network's
+/// addresses, and the operators with their catalogs. Prints YAML, or JSON with -o json.
 #[derive(clap::Args)]
 pub(crate) struct Args {}
 
@@ -38,7 +40,9 @@ const NEEDED: [&str; 4] = [
 pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let access = app.cluster_access();
     let cluster = app.runner.connect(&access).await?;
-    let snapshot = capture(app, &cluster, &access.settings.clock).await?;
+    let kinds = [&KINDS[..], &PLAN_KINDS].concat();
+    let mut snapshot = capture(app, &cluster, &access.settings.clock, &kinds).await?;
+    drop_unused_packages(&mut snapshot.objects);
     write(app, &snapshot)?;
     app.ui.info(&format!(
         "exported {} objects of cluster {}; what looks like a secret is left out",
@@ -54,14 +58,15 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// Reads the layout of a cluster.
+/// Reads these kinds of a cluster.
 pub(crate) async fn capture(
     app: &App,
     cluster: &Cluster,
     clock: &Arc<dyn Clock>,
+    kinds: &[CapturedKind],
 ) -> Result<Capture, Failure> {
     let mut snapshot = Capture::new(cluster.time().to_datetime());
-    for kept in &KINDS {
+    for kept in kinds {
         let before = snapshot.objects.len();
         let reading = ReadProgress::of(cluster, &app.ui);
         let read = read_with_retries(cluster, clock, kept).await;
@@ -74,6 +79,11 @@ pub(crate) async fn capture(
                 snapshot
                     .unread
                     .push(format!("{} (needs {permission})", kept.plural));
+            }
+            // A server of its own lists these, and the cluster works without it.
+            Err(SnapshotReadError::Failed(error)) if kept.kind == "PackageManifest" => {
+                app.ui.info(&format!("left out: {}", error.message));
+                snapshot.unread.push(kept.plural.to_owned());
             }
             Err(error) => return Err(unreadable(kept, error)),
         }

@@ -1,5 +1,9 @@
 //! The fields a snapshot keeps for each kind: an allowlist, so that nothing else can slip in.
 
+mod for_plans;
+
+pub use for_plans::{PLAN_KINDS, drop_unused_packages, has_plan_kinds, is_only_for_plans};
+
 use serde_json::{Map, Value, json};
 
 /// A kind in a snapshot: its API location and retained fields.
@@ -28,12 +32,18 @@ pub enum CaptureScope {
 }
 
 /// Keys or key prefixes of annotations relevant to an update.
-const ANNOTATIONS: [&str; 13] = [
+const ANNOTATIONS: [&str; 19] = [
     "machineconfiguration.openshift.io/",
     "machine.openshift.io/machine",
     "cluster.x-k8s.io/paused",
     "olm.properties",
+    "olm.generated-by",
+    "olm.catalogImageTemplate",
     "operatorframework.io/properties",
+    "operatorframework.io/managed-by",
+    "network.openshift.io/network-type-migration",
+    "netnamespace.network.openshift.io/multicast-enabled",
+    "pod.network.openshift.io/assign-macvlan",
     "auth.openshift.io/certificate-not-",
     "kubernetes.io/config.mirror",
     "cloudcredential.openshift.io/upgradeable-to",
@@ -114,7 +124,7 @@ const NODE_SETTINGS: [&str; 3] = [
     "status.observedGeneration",
 ];
 
-/// Every kind, in the order in which they are read.
+/// The kinds of a cluster's layout, which a rehearsal needs, in the order in which they are read.
 pub const KINDS: [CapturedKind; 26] = [
     kept(
         "config.openshift.io/v1",
@@ -337,8 +347,22 @@ pub const KINDS: [CapturedKind; 26] = [
     },
 ];
 
+impl CaptureScope {
+    /// Whether an object of its kind is among those that are read.
+    pub fn contains(self, object: &Value) -> bool {
+        let metadata = &object["metadata"];
+        match self {
+            Self::All | Self::Without(_) => true,
+            Self::Named(names) | Self::MetadataOf(names) => {
+                let wanted = (text(&metadata["namespace"]), text(&metadata["name"]));
+                names.iter().any(|it| it.0 == wanted.0 && it.1 == wanted.1)
+            }
+        }
+    }
+}
+
 impl CapturedKind {
-    /// The kind of an object.
+    /// The kind of an object, if it is one of [`KINDS`].
     pub fn of(object: &Value) -> Option<&'static Self> {
         let version = &object["apiVersion"];
         let kind = &object["kind"];
@@ -372,6 +396,12 @@ impl CapturedKind {
         let conditions = matches!(
             self.kind,
             "ClusterVersion"
+                | "ClusterCatalog"
+                | "ClusterExtension"
+                | "InstallPlan"
+                | "Network"
+                | "OperatorCondition"
+                | "Subscription"
                 | "ClusterOperator"
                 | "ContainerRuntimeConfig"
                 | "KubeletConfig"
@@ -388,6 +418,7 @@ impl CapturedKind {
             "MachineConfigPool" if object["spec"]["paused"] == true => {
                 keep_pausers(metadata, &mut trimmed["metadata"]);
             }
+            "PackageManifest" => for_plans::keep_edges(&mut trimmed),
             "Pod" => keep_pod(&object["spec"], &mut trimmed["spec"]),
             "Deployment" | "ReplicaSet" | "StatefulSet" => {
                 keep_pod(

@@ -1,10 +1,13 @@
-//! What `windlass snapshot` keeps of a cluster: the data that a rehearsal needs, and no secrets.
+//! What `windlass snapshot` keeps of a cluster: what rehearsals and plans need, and no secrets.
 //!
 //! A build without the simulator writes snapshots too, so this crate depends on no other of ours.
 
 mod kinds;
 
-pub use kinds::{CaptureScope, CapturedKind, KINDS};
+pub use kinds::{
+    CaptureScope, CapturedKind, KINDS, PLAN_KINDS, drop_unused_packages, has_plan_kinds,
+    is_only_for_plans,
+};
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;

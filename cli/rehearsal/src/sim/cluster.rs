@@ -48,9 +48,9 @@ pub struct ShapeArgs {
     #[arg(long, value_name = "PLUGIN", value_parser = network, conflicts_with = "kube_ovn", global = true, help_heading = CLUSTER)]
     network: Option<NetworkPlugin>,
     /// What else the cluster has: windows, rhel, rhel-not-ready, image-mode, virtual-machines,
-    /// databases, node-health-checks, aro, aro-health-check, multi-arch, disconnected,
-    /// stale-mirror, update-service, hosted, second-management, operators, virtualization, odf,
-    /// sr-iov, multicluster-engine
+    /// databases, node-health-checks, aro, aro-health-check, vsphere, bare-metal, multi-arch,
+    /// disconnected, stale-mirror, update-service, hosted, second-management, operators,
+    /// virtualization, odf, sr-iov, multicluster-engine
     #[arg(long, value_name = "NAME,…", conflicts_with_all = ["kube_ovn", "from"], global = true, help_heading = CLUSTER)]
     pub with: Option<String>,
     /// Simulate the cluster of this must-gather, dump or snapshot
@@ -89,7 +89,7 @@ impl ShapeArgs {
     /// Like `plan`, for a served cluster. It gets a unique id, like a real one, unless a seed is
     /// given.
     pub fn plan_served(&self) -> Result<PlannedSim, Failure> {
-        let mut planned = self.plan(|_| {})?;
+        let mut planned = self.plan(ClusterShape::extend_past_sdn)?;
         if self.seed.is_none() && planned.shape.copied.is_none() {
             let id = random_id().map_err(|e| {
                 Failure::new(

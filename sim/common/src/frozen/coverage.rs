@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
-use windlass_snapshot::{CaptureScope, KINDS};
+use windlass_snapshot::{CaptureScope, KINDS, PLAN_KINDS, has_plan_kinds};
 
 use super::FrozenCluster;
 use super::place::FilePlace;
@@ -155,7 +155,11 @@ impl DumpCoverage {
     }
 
     pub(super) fn note_snapshot(&mut self, snapshot: &SnapshotFile) {
-        for kept in &KINDS {
+        let has_plan_kinds = has_plan_kinds(&snapshot.objects);
+        for kept in KINDS
+            .iter()
+            .chain(PLAN_KINDS.iter().filter(|_| has_plan_kinds))
+        {
             let mut unread = snapshot.unread.iter();
             if unread.any(|what| what.split(' ').next() == Some(kept.plural)) {
                 continue;

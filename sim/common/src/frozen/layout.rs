@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use windlass_input::InputError;
-use windlass_snapshot::{CaptureScope, CapturedKind};
+use windlass_snapshot::CapturedKind;
 
 use super::FrozenCluster;
 use super::read::{ObjectReader, ReadMode};
@@ -31,22 +31,13 @@ pub(crate) fn read_layout(path: &Path) -> Result<SnapshotFile, InputError> {
     }
     for (_, object) in &dump.objects {
         if let Some(kind) = CapturedKind::of(object)
-            && is_in_scope(kind, object)
+            && kind.scope.contains(object)
         {
             snapshot.objects.extend(kind.trim(object));
         }
     }
     add_missing_owners(&dump, &mut snapshot);
     Ok(snapshot)
-}
-
-fn is_in_scope(kind: &CapturedKind, object: &Value) -> bool {
-    match kind.scope {
-        CaptureScope::All | CaptureScope::Without(_) => true,
-        CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
-            names.contains(&(namespace(object), name(object)))
-        }
-    }
 }
 
 /// Nothing would replace a pod whose owner the dump lacks, so its PDB would stop the next drain. The

@@ -314,6 +314,29 @@ impl UpdateGraph {
         graph
     }
 
+    /// Replaces what follows the minor release `from` by another EUS update, which each release of
+    /// `from` can take.
+    pub(crate) fn continue_from(&mut self, from: u64) {
+        self.releases.retain(|it| it.ordinal() <= from);
+        self.edges.retain(|it| ordinal(&parse(&it.to)) <= from);
+        let start = format!("{}.0", name_of(from));
+        let later = Self::eus(&start);
+        let is_later = |version: &str| ordinal(&parse(version)) > from;
+        let onward = later.edges.iter().filter(|it| is_later(&it.to));
+        for release in self.releases.iter_mut().filter(|it| it.ordinal() == from) {
+            release.channels = channels(from, next_extended(from));
+            let first_hops = onward.clone().filter(|it| it.from == start);
+            self.edges.extend(first_hops.map(|it| Edge {
+                from: release.version.clone(),
+                ..it.clone()
+            }));
+        }
+        self.edges
+            .extend(onward.filter(|it| is_later(&it.from)).cloned());
+        let releases = later.releases.iter().filter(|it| is_later(&it.version));
+        self.releases.extend(releases.cloned());
+    }
+
     fn connect(&mut self, first: u64, z: u64) {
         let versions: Vec<Version> = self.releases.iter().map(Release::semver).collect();
         for from in &versions {
@@ -608,6 +631,19 @@ mod tests {
                 .updates("stable-4.16", "4.17.11")
                 .is_none()
         );
+    }
+
+    #[test]
+    fn a_continued_graph_has_a_further_eus_update() {
+        for (start, reached) in [("4.14.30", "4.16.5"), ("4.15.30", "4.16.12")] {
+            let mut graph = UpdateGraph::eus(start);
+            graph.continue_from(16);
+            for (from, to) in [(reached, "4.17.11"), ("4.17.11", "4.18.5")] {
+                let offered = graph.updates("eus-4.18", from).expect(from);
+                assert!(offered.iter().any(|(it, _)| it.version == to), "{from}");
+            }
+            assert!(graph.updates("eus-4.18", start).is_none());
+        }
     }
 
     /// upstream: releases-after-4.22

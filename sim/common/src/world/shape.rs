@@ -319,6 +319,8 @@ impl AdminGate {
 
 /// The last minor version with Kuryr.
 const LAST_WITH_KURYR: u64 = 14;
+/// The last minor version with OpenShift SDN.
+const LAST_WITH_SDN: u64 = 16;
 
 fn one() -> String {
     "1".into()
@@ -366,14 +368,35 @@ impl ClusterShape {
         self.channel = format!("stable-{minor}");
         version.clone_into(&mut self.version);
         self.admin_gates = vec![AdminGate::api_removals(installed + 1)];
-        let last = next_extended(installed).max(installed + 2);
+        self.allow_updates_to(next_extended(installed).max(installed + 2));
+        self
+    }
+
+    /// Lets a connected cluster that is older than 4.16 go on to 4.18, so that people can practise the
+    /// migration between two EUS updates.
+    pub fn extend_past_sdn(&mut self) {
+        let installed = ordinal(&parse(&self.version));
+        if installed >= LAST_WITH_SDN || self.graph.is_some() || self.disconnected {
+            return;
+        }
+        let mut graph = UpdateGraph::eus(&self.version);
+        for from in (installed + 1..=LAST_WITH_SDN).filter(|it| it.is_multiple_of(2)) {
+            graph.continue_from(from);
+        }
+        self.graph = Some(graph);
+        self.admin_gates
+            .push(AdminGate::api_removals(LAST_WITH_SDN + 1));
+        self.allow_updates_to(next_extended(LAST_WITH_SDN));
+    }
+
+    /// Moves the operators' limits and the removals of APIs beyond this minor release.
+    fn allow_updates_to(&mut self, last: u64) {
         for api in &mut self.removed_apis {
             api.removed_in = format!("1.{}", kubernetes(last + 1));
         }
         for operator in &mut self.installed_operators {
             operator.max_openshift = operator.max_openshift.take().map(|_| name_of(last));
         }
-        self
     }
 
     /// Adds an extra and its prerequisites.

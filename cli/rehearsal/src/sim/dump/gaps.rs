@@ -6,18 +6,25 @@ use serde_json::Value;
 use windlass_activities::alerts::check_saved;
 use windlass_activities::openshift::mirrored::FindMirrored;
 use windlass_activities::preflight::{
-    CHECKS, Check, CheckRow, CheckVerdict, PLAN_CHECK, PreflightReport,
+    CHECKS, Check, CheckRow, CheckVerdict, PLAN_CHECK, PreflightReport, first_release_without,
 };
+use windlass_activities::release::Minor;
+use windlass_activities::update::target::Wanted;
+use windlass_cluster::Channel;
 use windlass_runner::WorkflowInput;
 use windlass_sim::FrozenCluster;
 use windlass_sim::store::resources::{
-    CLUSTERVERSIONS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, NODES, PDBS, PODS,
+    CLUSTERVERSIONS, IMAGECONTENTSOURCEPOLICIES, IMAGEDIGESTMIRRORSETS, NETWORKS_CONFIG, NODES,
+    PDBS, PODS,
 };
 
 use super::needs::{DumpPart, LIVE_CHECKS, part_of, parts_of};
 
 const ADD_WORKLOADS: &str =
     "add the output of `oc get pod,pdb,service,namespace -A -o json` to the dump";
+
+pub(super) const ADD_NETWORK: &str = "take a new dump with `windlass snapshot`, or add the output \
+     of `oc get network.config,network.operator -o yaml` to this one";
 
 /// They pass on the understanding that a plan has found the releases.
 const OF_RELEASES: [&str; 2] = ["path", "risks"];
@@ -28,6 +35,9 @@ pub(super) struct DumpGaps {
     updates_from_mirror: bool,
     /// The verdict on the alerts that the dump has saved.
     alerts: Option<Check>,
+    /// Set if the update may pass this release, the first without OpenShift SDN, and the dump does
+    /// not say which plugin the cluster has.
+    needs_network: Option<Minor>,
 }
 
 #[derive(Default)]
@@ -111,6 +121,7 @@ impl DumpGaps {
             has_workloads,
             updates_from_mirror,
             alerts,
+            needs_network: needs_network(dump, &input),
         }
     }
 
@@ -132,6 +143,16 @@ impl DumpGaps {
             {
                 mark_unchecked(check, "without a plan, the releases are not known");
             }
+        }
+        let platform = report.checks.iter_mut().find(|it| it.id == "platform");
+        if let Some((check, gone)) = platform.zip(self.needs_network)
+            && check.verdict != CheckVerdict::Block
+        {
+            check.verdict = CheckVerdict::Block;
+            check.evidence = vec![format!(
+                "the dump does not show the network plugin, and {gone} has no OpenShift SDN"
+            )];
+            check.remedy = Some(ADD_NETWORK.to_owned());
         }
         report.checks.dedup();
         if !self.has_workloads {
@@ -163,6 +184,30 @@ impl DumpGaps {
             check.evidence.push(format!("there may be more: {line}"));
         }
     }
+}
+
+/// See [`DumpGaps::needs_network`].
+fn needs_network(dump: &FrozenCluster, input: &WorkflowInput) -> Option<Minor> {
+    let gone = first_release_without("OpenShiftSDN")?;
+    let version = dump.of(&CLUSTERVERSIONS).next()?;
+    let here = version["status"]["desired"]["version"].as_str()?;
+    let here = Minor::of(&here.parse().ok()?);
+    let furthest = match (input.target(), input) {
+        (Some(target), _) => target,
+        (None, WorkflowInput::Cluster(update)) => match update.wanted {
+            Wanted::Newest => {
+                let own = version["spec"]["channel"].as_str();
+                let channel = update.channel.as_ref().map(Channel::as_str).or(own)?;
+                let last = channel.rsplit('-').next()?.parse();
+                last.map_or(here.next(), |last: Minor| last.min(here.next()))
+            }
+            Wanted::Digest(_) => here.next(),
+            Wanted::Version(_) | Wanted::NewestPatch | Wanted::Current => here,
+        },
+        (None, _) => here,
+    };
+    let is_unknown = dump.of(&NETWORKS_CONFIG).next().is_none();
+    (is_unknown && here < gone && gone <= furthest).then_some(gone)
 }
 
 fn mark_unchecked(check: &mut Check, why: &str) {

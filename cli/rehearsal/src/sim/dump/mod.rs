@@ -7,13 +7,15 @@ mod stand_ins;
 use std::path::Path;
 use std::sync::Arc;
 
-use gaps::DumpGaps;
+use gaps::{ADD_NETWORK, DumpGaps};
 use windlass_apply::Messages;
 use windlass_apply::procedure::Procedure;
 use windlass_cluster::Settings;
 use windlass_history::report::format;
 use windlass_runner::{DumpSource, Failure, Planner};
-use windlass_sim::store::resources::{CLUSTERVERSIONS, MACHINECONFIGPOOLS, NODES};
+use windlass_sim::store::resources::{
+    CLUSTERVERSIONS, MACHINECONFIGPOOLS, NETWORKS_CONFIG, NETWORKS_OPERATOR, NODES,
+};
 use windlass_sim::{FrozenCluster, SimClock};
 use windlass_workflows::{CLUSTER_UPDATE, EUS_UPDATE, OVN_TO_SDN, SDN_TO_OVN};
 
@@ -61,7 +63,7 @@ pub async fn planner(
     let gaps = DumpGaps::of(&dump, input);
     let source = DumpSource {
         description: format!("a dump of {date}; this plan can't be started"),
-        why_no_plan: why_no_plan(&dump),
+        why_no_plan: why_no_plan(&dump, name),
         review: Box::new(move |report| gaps.review(report)),
     };
     stand_ins::add(&mut dump);
@@ -73,7 +75,14 @@ pub async fn planner(
     Planner::of_dump(client, settings, source).await
 }
 
-fn why_no_plan(dump: &FrozenCluster) -> Option<Failure> {
+fn why_no_plan(dump: &FrozenCluster, workflow: &str) -> Option<Failure> {
+    let networks = [&NETWORKS_CONFIG, &NETWORKS_OPERATOR];
+    if [SDN_TO_OVN, OVN_TO_SDN].contains(&workflow)
+        && networks.iter().any(|it| dump.of(it).next().is_none())
+    {
+        let message = "a migration's plan needs the network's settings, and the dump lacks them";
+        return Some(Failure::usage(message, ADD_NETWORK));
+    }
     let mut needed = [&MACHINECONFIGPOOLS, &NODES].into_iter();
     let missing = needed.find(|resource| !dump.covers(resource, "", ""))?;
     let message = format!(

@@ -29,6 +29,14 @@ pub(super) fn add(dump: &mut FrozenCluster) {
         }
     }
     dump.replace(&CLUSTERVERSIONS, versions);
+    // A snapshot has no boot IDs, which a migration needs only when it reboots the nodes.
+    let mut nodes: Vec<Value> = dump.of(&NODES).cloned().collect();
+    for node in &mut nodes {
+        if let Some(Value::Object(info)) = node.pointer_mut("/status/nodeInfo") {
+            info.entry("bootID").or_insert(json!("unknown"));
+        }
+    }
+    dump.replace(&NODES, nodes);
     if !dump.covers(&MACHINECONFIGS, "", "") {
         dump.replace(&MACHINECONFIGS, assumed_configs(dump));
     }

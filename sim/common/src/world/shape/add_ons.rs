@@ -64,6 +64,9 @@ impl RhelShape {
     }
 }
 
+/// With its drain and its new image, such a node takes the 18 minutes that plans assume.
+const BARE_METAL_BOOT_MINUTES: f64 = 14.0;
+
 /// The operator version installed with NodeHealthChecks.
 const NODE_HEALTH_CHECK: &str = "0.9.0";
 
@@ -75,7 +78,7 @@ impl AddOns {
 
 impl ClusterShape {
     /// The names that [`ClusterShape::with_add_ons`] accepts.
-    pub const ADD_ONS: [&'static str; 21] = [
+    pub const ADD_ONS: [&'static str; 22] = [
         "windows",
         "rhel",
         "rhel-not-ready",
@@ -86,6 +89,7 @@ impl ClusterShape {
         "aro",
         "aro-health-check",
         "vsphere",
+        "bare-metal",
         "multi-arch",
         "disconnected",
         "stale-mirror",
@@ -116,6 +120,10 @@ impl ClusterShape {
                 "aro" => self = self.with(Extra::Aro),
                 "aro-health-check" => self = self.with(Extra::Aro).with(Extra::AroHealthCheck),
                 "vsphere" => self.use_vsphere(),
+                "bare-metal" => {
+                    self.platform = Platform::BareMetal;
+                    self.timing.reboot_minutes = BARE_METAL_BOOT_MINUTES;
+                }
                 "multi-arch" => self = self.with(Extra::MultiArch),
                 "disconnected" => _ = self.disconnect(),
                 "stale-mirror" => self.disconnect().stale = true,

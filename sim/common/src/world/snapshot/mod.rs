@@ -18,7 +18,7 @@ use serde_json::Value;
 use thiserror::Error;
 use windlass_input::InputError;
 use windlass_input::limits::{SNAPSHOT, SNAPSHOT_OBJECTS};
-use windlass_snapshot::{FORMAT, MARK, check_essentials};
+use windlass_snapshot::{FORMAT, MARK, check_essentials, is_only_for_plans};
 
 use super::graph::UpdateGraph;
 use super::json::{name, namespace, selects, text};
@@ -52,6 +52,9 @@ pub struct SnapshotFile {
     #[serde(skip)]
     pub repeated: Option<String>,
 }
+
+const OLM_IS_LEFT_OUT: &str = "operators with a subscription are neither updated nor in the way of an \
+     update; `windlass plan --from` has their limits and updates";
 
 /// Size in bytes from which parsing YAML is worth two threads.
 const LARGE: usize = 1 << 20;
@@ -95,15 +98,36 @@ impl SnapshotFile {
 
     /// Reads a snapshot, or makes one of any other dump, and checks it.
     pub fn load(path: &std::path::Path) -> Result<Self, SnapshotError> {
-        let snapshot = crate::frozen::read_layout(path).map_err(|error| SnapshotError::Read {
-            path: path.into(),
-            error,
-        })?;
+        let mut snapshot =
+            crate::frozen::read_layout(path).map_err(|error| SnapshotError::Read {
+                path: path.into(),
+                error,
+            })?;
         snapshot.check().map_err(|message| SnapshotError::Content {
             path: path.into(),
             message,
         })?;
+        snapshot.lift_operator_limits();
+        snapshot.objects.retain(|it| !is_only_for_plans(it));
         Ok(snapshot)
+    }
+
+    /// The simulator has no catalogs for a real cluster's operators. Their limits would block an
+    /// update for good, although their subscriptions update them on the real cluster.
+    fn lift_operator_limits(&mut self) {
+        let installed = |it: &Value| [namespace(it), text(it, "/status/installedCSV")].join("/");
+        let subscribed: Vec<String> = self.of("Subscription").map(installed).collect();
+        for csv in &mut self.objects {
+            if csv["kind"] == "ClusterServiceVersion"
+                && subscribed.contains(&[namespace(csv), name(csv)].join("/"))
+                && let Some(Value::Object(all)) = csv.pointer_mut("/metadata/annotations")
+            {
+                all.retain(|key, _| !key.ends_with("properties"));
+            }
+        }
+        if !subscribed.is_empty() {
+            self.gaps.push(OLM_IS_LEFT_OUT.to_owned());
+        }
     }
 
     pub(crate) fn parse(text: &str) -> Result<Self, InputError> {
@@ -313,6 +337,12 @@ fn check_object(index: usize, object: &Value) -> Result<(String, String, String)
     }
     listed("/spec", "spec")?;
     listed("/status", "status")?;
+    // Two groups have a Network of the same name.
+    let kind = if kind == "Network" {
+        format!("{kind} {}", text(object, "/apiVersion"))
+    } else {
+        kind
+    };
     Ok((kind, namespace, name))
 }
 

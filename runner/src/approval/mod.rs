@@ -26,3 +26,4 @@ pub(crate) use names::RuledCluster;
 pub use quorum::Quorum;
 pub use rules::{ApprovalRule, ApprovalRules};
 pub use team::{Person, PresentedToken, fingerprint};
+pub use withdraw::withdrawable;

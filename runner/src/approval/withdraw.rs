@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use windlass_activities::hooks::is_hook_activity;
-use windlass_engine::control::{Action, WITHDRAWAL_SIGNAL, WithdrawnApproval};
-use windlass_engine::view::{RunView, StepKind};
+use windlass_engine::control::{Action, Request, WITHDRAWAL_SIGNAL, WithdrawnApproval};
+use windlass_engine::view::{GateView, RunView, StepKind};
 use windlass_engine::{Clock, Effect, Event, Json, Record, RunId, Timestamp, replay};
 use windlass_history::run::first_approval::FirstApproval;
-use windlass_history::run::planned_gate::is_ahead;
+use windlass_history::run::model::RunModel;
+use windlass_history::run::planned_gate::{PlannedGate, is_ahead};
 use windlass_history::run::recheck::{RecheckLog, is_poll};
 use windlass_workflows::recorded::is_freeze_timer;
 use windlass_workflows::{CHECKS_HOLD, DESPITE_GATE, WINDOW_SIGNAL};
 
 use crate::failure::{Failure, FailureClass};
+use crate::host::identity::current_user;
 use crate::inspect::workers::offline_registry;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::{Delivery, user_request};
@@ -24,6 +26,19 @@ impl Runner {
     /// Makes a gate wait for a new approval. Like any stop, it needs no token.
     pub fn withdraw_approval<'a>(
         &'a self,
+        run: RunId,
+        gate: &'a str,
+        reason: Option<&'a str>,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Delivery> {
+        self.withdraw_approval_as(current_user(), run, gate, reason, clock)
+    }
+
+    /// Like [`withdraw_approval`](Self::withdraw_approval), for a person who has logged in to a
+    /// server.
+    pub fn withdraw_approval_as<'a>(
+        &'a self,
+        by: String,
         run: RunId,
         gate: &'a str,
         reason: Option<&'a str>,
@@ -42,7 +57,10 @@ impl Runner {
                     clock.now(),
                 )
                 .map_err(|why| not_withdrawn(run, gate, &why))?;
-                let request = user_request(run, reason.map(str::to_owned), action);
+                let request = Request {
+                    by: by.clone(),
+                    ..user_request(run, reason.map(str::to_owned), action)
+                };
                 let sent = self.send(request, clock).await;
                 let is_refused = matches!(&sent, Err(it) if it.kind == FailureClass::NotFound);
                 if !is_refused || self.history(run)?.len() == events {
@@ -52,6 +70,30 @@ impl Runner {
             Err(not_withdrawn(run, gate, "the run goes on too fast"))
         })
     }
+}
+
+/// The decided gates that are worth offering for a withdrawal. It replays nothing, so the request
+/// may still come too late.
+pub fn withdrawable(run: &RunModel, now: Timestamp) -> Vec<&GateView> {
+    let view = &run.view;
+    let planned = PlannedGate::in_steps(&run.planned).into_iter();
+    let planned: Vec<String> = planned.map(|gate| gate.name).collect();
+    let can_be = |gate: &&GateView| {
+        let name = gate.name.as_str();
+        let mut blockers = run.blockers().iter();
+        match &gate.decision {
+            None => false,
+            Some(_) if is_ahead(gate) => true,
+            Some(decision) if !decision.approved => {
+                blockers.any(|it| run.rechecks.rejected_at(&it.key) == Some(name))
+            }
+            Some(_) if name.starts_with(DESPITE_GATE) => {
+                run.rechecks.is_accepted_at(name) && rechecks_next(view, &planned, true, now)
+            }
+            Some(_) => awaits_window(view) && is_unused(view, &planned, name),
+        }
+    };
+    view.gates.iter().filter(can_be).collect()
 }
 
 /// The request, or why there is none. `planned` are the gates of the run's plan.

@@ -3,6 +3,7 @@
 //! All of it comes from the run's history, so each fact says how old it is.
 
 mod alerts;
+mod harm;
 mod previous;
 
 use serde::{Serialize, Serializer};
@@ -27,6 +28,7 @@ use crate::run::model::RunModel;
 use crate::run::recorded::{leaves_member_short, says_pool_by_pool};
 
 pub use alerts::critical_alerts;
+pub use harm::{harm_in_brief, harm_lines};
 
 /// The column where a fact's text starts.
 const HEAD: usize = 10;
@@ -47,6 +49,17 @@ pub struct GateFact {
 
 impl GateFact {
     pub fn all(run: &RunModel, gate: &GateView, now: Timestamp) -> Vec<Self> {
+        let mut facts = Self::of_run(run, gate, now);
+        let withdrawal = run.answers.withdrawal(&gate.name);
+        facts.extend(withdrawal.map(|it| {
+            Self::new("withdrawn", &it.text)
+                .seen_at(it.at)
+                .warning(true)
+        }));
+        facts
+    }
+
+    fn of_run(run: &RunModel, gate: &GateView, now: Timestamp) -> Vec<Self> {
         let state = &run.view.state;
         if run.fleet.is_some() {
             return of_fleet(run);
@@ -62,6 +75,7 @@ impl GateFact {
         let mut facts = vec![Self::new("cluster", cluster)];
         facts.extend(release(run));
         facts.extend(previous::fact(run, now));
+        facts.extend(harm::facts(run));
         facts.extend(alerts::facts(run));
         facts.push(Self::new("begins", begins(run, now)));
         let notes = left_out(run, gate).into_iter();
@@ -117,13 +131,11 @@ fn of_fleet(run: &RunModel) -> Vec<GateFact> {
         0 => name,
         _ => format!("{name}; {} failed", format::count(failed, "cluster")),
     };
-    vec![
-        GateFact::new("fleet", fleet).warning(failed > 0),
-        GateFact::new(
-            "alerts",
-            "not shown here; the run of each cluster has its own",
-        ),
-    ]
+    let mut facts = vec![GateFact::new("fleet", fleet).warning(failed > 0)];
+    facts.extend(harm::of_fleet(run));
+    let alerts = "not shown here; the run of each cluster has its own";
+    facts.push(GateFact::new("alerts", alerts));
+    facts
 }
 
 fn release(run: &RunModel) -> Option<GateFact> {
@@ -158,6 +170,13 @@ fn begins(run: &RunModel, now: Timestamp) -> String {
     let when = by_calendar(run, now);
     if state.is_suspended() {
         format!("not while the run is halted; otherwise {when}")
+    } else if let Some(freeze) = run.at(now).freeze() {
+        let end = freeze.until.map(|end| local_time::moment(end.into()));
+        let end = end.map_or("is lifted".to_owned(), |end| format!("ends at {end}"));
+        format!(
+            "not until the freeze of {} {end}; otherwise {when}",
+            freeze.by
+        )
     } else if run.obstacle().is_some() {
         format!("not while its runner is held up; otherwise {when}")
     } else if run.is_driven {

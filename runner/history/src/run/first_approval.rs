@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use windlass_engine::control::{Action, RECOVERY_SIGNAL, Recovery, WithdrawnApproval, text_digest};
 use windlass_engine::{CommandId, Event, Json, OpenCommand, OpenRun, Record, Timestamp};
 use windlass_workflows::WINDOW_SIGNAL;
-use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterAction, ClusterOverride};
+use windlass_workflows::fleet::{
+    CLUSTER_SIGNAL, ClusterAction, ClusterOverride, FleetProgress, MemberState, split_member_gate,
+};
 
 use crate::run::recorded::PauseCause;
 
@@ -212,6 +214,15 @@ impl FirstApproval {
             }
         }
         found
+    }
+
+    /// Whether a fleet has kept it for a cluster that has a run now. That run counts from none.
+    pub(crate) fn is_left_behind(&self, fleet: &FleetProgress) -> bool {
+        let ApprovalSubject::Ahead { name } = &self.subject else {
+            return false;
+        };
+        let member = split_member_gate(name).and_then(|(_, cluster)| fleet.position(cluster));
+        member.is_some_and(|it| matches!(fleet.members[it].state, MemberState::Running { .. }))
     }
 
     /// As in `1 of 2`.

@@ -1,5 +1,6 @@
 //! What a run is, as its history tells. Nothing here reads a disk or a cluster.
 
+pub mod answers;
 pub mod calendar;
 pub mod cards;
 pub mod change;

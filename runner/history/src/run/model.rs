@@ -27,6 +27,7 @@ use crate::report::consent::PlanConsent;
 use crate::report::hints::Hints;
 use crate::report::interference::Interference;
 use crate::report::watch::WatchStatus;
+use crate::run::answers::GateAnswers;
 use crate::run::first_approval::FirstApproval;
 use crate::run::fleet_input::new_fleet_history;
 use crate::run::nodes::{NodeMove, RecordedNodes};
@@ -84,6 +85,9 @@ pub struct RunModel {
     pub last_hold: Option<(Timestamp, Hold)>,
     /// Those that still wait for a second one.
     pub first_approvals: Vec<FirstApproval>,
+    pub answers: GateAnswers,
+    /// Who had approved a gate before the approval that decided it, by gate.
+    pub co_approvers: BTreeMap<String, Vec<String>>,
     pub consent: PlanConsent,
     /// If it is a fleet.
     pub fleet: Option<FleetHistory>,
@@ -167,6 +171,8 @@ impl RunModel {
             alerts_in_plan: None,
             last_hold: None,
             first_approvals: Vec::new(),
+            co_approvers: BTreeMap::new(),
+            answers: GateAnswers::default(),
             hints,
             is_driven: true,
             obstacle: None,
@@ -258,7 +264,17 @@ impl RunModel {
         self.worse.apply(record);
         Interference::collect(&mut self.interference, record);
         AlertNote::collect(&mut self.alerts, &record.event);
+        self.answers.apply(record, &self.first_approvals);
+        if let Event::GateApproved { gate, .. } = &record.event {
+            let earlier = self.first_approvals.iter();
+            let earlier = earlier.filter(|first| first.subject.is_of_gate(gate));
+            let names = earlier.map(|first| first.by.clone()).collect();
+            self.co_approvers.insert(gate.clone(), names);
+        }
         FirstApproval::collect(&mut self.first_approvals, &record.event, &self.view.state);
+        if let Some(fleet) = &self.fleet {
+            (self.first_approvals).retain(|first| !first.is_left_behind(&fleet.progress));
+        }
         if let Some(mut plan) = plan_in(&record.event) {
             for step in &mut plan.steps {
                 step.requests = Vec::new();

@@ -24,6 +24,8 @@ pub(super) struct FileStop {
     clusters: Vec<String>,
     /// A failed canary stops the other clusters, unless it is tried again.
     is_canary: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_skip: bool,
 }
 
 /// A cluster's id and name.
@@ -34,10 +36,23 @@ impl FileRuns {
     /// cancellation, rejection, skip and change of its calendar, and for each failed canary that is
     /// not tried again.
     pub fn stops(&self, clusters: &BTreeSet<&str>) -> Result<Vec<String>, Failure> {
+        self.sentences(clusters, |_| true)
+    }
+
+    /// Those of [`stops`](Self::stops) that are the skip of a cluster.
+    pub fn skips(&self, clusters: &BTreeSet<&str>) -> Result<Vec<String>, Failure> {
+        self.sentences(clusters, |stop| stop.is_skip)
+    }
+
+    fn sentences(
+        &self,
+        clusters: &BTreeSet<&str>,
+        is_wanted: fn(&FileStop) -> bool,
+    ) -> Result<Vec<String>, Failure> {
         let mut stops = self.recorded_stops(clusters)?;
         stops.extend(self.kept_stops()?);
         let mut texts = Vec::new();
-        for stop in stops {
+        for stop in stops.into_iter().filter(is_wanted) {
             let has_work = stop.clusters.iter().any(|id| clusters.contains(&**id));
             if has_work != stop.is_canary && !texts.contains(&stop.text) {
                 texts.push(stop.text);
@@ -145,6 +160,7 @@ impl FileRuns {
                 since: of_file.state.started_at,
                 clusters: meant.map(|(id, _)| (*id).clone()).collect(),
                 is_canary: false,
+                is_skip: only.is_some(),
             });
         }
         Ok(stops)
@@ -182,6 +198,7 @@ impl FileRuns {
             since: last.started_at,
             clusters: vec![row.cluster_id],
             is_canary: true,
+            is_skip: false,
         };
         Ok(failed.map(stop).collect())
     }

@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_activities::windows::Calendar;
+use windlass_cluster::lease::{Stop, StopKind};
 use windlass_engine::OBSERVED_SIGNAL;
 use windlass_workflows::PlacedStep;
 use windlass_workflows::recorded::window_step;
@@ -139,6 +140,12 @@ fn the_work_begins_in_the_first_window_that_has_room() {
     check(&run, 670, &format!("opens {}", shown(24 * 60 + 600)));
     run.is_driven = false;
     check(&run, 60, "not until the run is resumed");
+    run.on_stops(vec![Stop {
+        kind: StopKind::Freeze,
+        by: "bo".to_owned(),
+        ..Stop::default()
+    }]);
+    check(&run, 60, "not until the freeze of bo is lifted");
     let unplanned = with_windows(&steps[1..], &[gate("retry")]);
     check(
         &unplanned,
@@ -164,4 +171,47 @@ fn the_preparation_of_nodes_says_what_its_text_leaves_out() {
     released["GateOpened"]["text"] = json!("Each drains and reboots once, pool by pool; workloads");
     let run = model(SDN_TO_OVN, &json!({}), &[released]);
     check(&run, 10, "at the same time, not one after the other");
+}
+
+#[test]
+fn a_gate_marks_what_the_work_has_broken() {
+    let workload = |id, name, has_lasted| {
+        json!({"id": id, "kind": "Deployment", "namespace": "pay", "name": name, "node": "a",
+            "pods": {"all": 4, "ready": 3}, "since": minute(0), "reason": "Error",
+            "has_lasted": has_lasted, "origin": "updated_nodes", "found_at": minute(0),
+            "read_at": minute(0)})
+    };
+    let signal =
+        |name, payload| json!({"SignalReceived": {"signal": name, "by": "", "payload": payload}});
+    let lost = json!({"node": "b", "since": minute(0), "fate": "down"});
+    let found = json!({"workloads": [workload(1, "api", true)], "nodes": [lost]});
+    let worse = json!({"found": found, "suspects": [workload(2, "web", false)]});
+    let undone = json!({"key": "pool", "what": "pool infra was unpaused"});
+    let run = watching(&[
+        signal("worse-than-before", worse),
+        signal("change-undone", undone),
+    ]);
+    for expect in [
+        "worse     ! node b: went down after its update (as of 20 min ago)",
+        "! Deployment pay/api: 3 of 4 pods ready since a was updated (Error) (as of",
+        "! Deployment pay/web: 3 of 4 pods ready since a was updated (Error); it may recover",
+        "others    ! interference: pool infra was unpaused (seen at",
+    ] {
+        check(&run, 30, expect);
+    }
+    let brief = " (! worse than before: node b: went down after its update; and more)";
+    assert_eq!(harm_in_brief(&run), brief);
+    assert_eq!(harm_lines(&watching(&[])), [""; 0]);
+}
+
+#[test]
+fn the_next_approver_reads_who_has_withdrawn_and_why() {
+    let payload = json!({"gate": "go", "seq": 1, "reason": "not tonight"});
+    let signal = windlass_engine::control::WITHDRAWAL_SIGNAL;
+    let withdrawal = json!({"SignalReceived": {"signal": signal, "payload": payload, "by": "ben"}});
+    check(
+        &watching(&[withdrawal]),
+        220,
+        "withdrawn ! by ben: not tonight",
+    );
 }

@@ -1,4 +1,5 @@
-// Live updates, countdowns and keys. Everything else works without this script.
+// Live updates, forms that stay on the page, countdowns and keys.
+// Everything else works without this script.
 "use strict";
 
 const $ = (selector, within = document) => within.querySelector(selector);
@@ -37,31 +38,96 @@ document.addEventListener("mouseover", ({ target }) => {
   target.title = `${local} (your zone)\n${at.toISOString().slice(0, 19).replace("T", " ")} UTC`;
 });
 
-// Changing the page in place, which keeps focus, scroll, typed text and open details
+// Forms in use. `page/form.rs` writes them all, each with an id that names its object.
 
-const isTypedIn = (form) => $$("textarea", form).some((field) => field.value !== "");
-const hasDraft = () => $$("[data-guard]").some(isTypedIn);
-const isReleased = (form) => "released" in form.dataset;
+const FORMS = "form[data-kind]:not([data-kind=LogOut])";
+const FIELDS = "textarea, select, input:not([type=hidden])";
 
-function markStale(form) {
+// The form that is on its way to the server, and those that the server has accepted.
+let sending = null;
+const accepted = new WeakSet();
+
+// A field with the name "id" hides a form's property.
+const idOf = (node) => node.getAttribute?.("id");
+
+function isEntered(field) {
+  if (field.matches("select")) return field.selectedIndex > 0;
+  return field.type === "checkbox" ? field.checked : field.value !== "";
+}
+
+const entries = (form) => (accepted.has(form) ? [] : $$(FIELDS, form).filter(isEntered));
+const formsInUse = () => $$(FORMS).filter((form) => entries(form).length > 0);
+const hasDraft = () => formsInUse().length > 0;
+
+function clear(form, fields = FIELDS) {
+  for (const field of $$(fields, form)) {
+    if (field.matches("select")) field.selectedIndex = 0;
+    else if (field.type === "checkbox") field.checked = false;
+    else field.value = "";
+  }
+}
+
+function element(name, properties, ...children) {
+  const made = Object.assign(document.createElement(name), properties);
+  made.append(...children);
+  return made;
+}
+
+function markStale(form, text) {
+  if (form === sending) return;
   form.dataset.stale = "";
-  $(".stale", form).hidden = false;
+  const known = $(".stale", form);
+  if (known?.firstChild.nodeValue === text) return;
+  known?.remove();
+  const button = element("button", { type: "button" }, "Show the current state");
+  button.dataset.release = "";
+  const notice = element("p", { className: "stale", role: "alert" }, text, button);
+  const place = $(".answer, label", form);
+  if (place) place.before(notice);
+  else ($("aside", form) ?? form).append(notice);
 }
 
-// A form keeps the digest that its reader saw: a gate always, others once there is text in them.
-function mustStay(form, fresh) {
-  if (!form.matches("[data-guard]") || isReleased(form)) return false;
-  if (form.dataset.digest === fresh.dataset.digest) return false;
-  return form.dataset.guard === "gate" || isTypedIn(form);
+// Returns what has changed, if the form must keep what its reader saw or entered.
+function whyItStays(form, fresh) {
+  if ("released" in form.dataset) return "";
+  const entered = entries(form);
+  const isRead = "question" in form.dataset && form.checkVisibility();
+  if (form.dataset.digest !== fresh.dataset.digest && (isRead || entered.length > 0)) {
+    return form.dataset.subject;
+  }
+  const isOffered = (field) => {
+    const twin = $(`[name="${field.name}"]`, fresh);
+    if (!twin?.matches("select")) return Boolean(twin);
+    return [...twin.options].some((option) => option.value === field.value);
+  };
+  return entered.every(isOffered) ? "" : "What you have chosen";
 }
+
+// Changing the page in place, which keeps focus, scroll, what was entered, and open details
 
 function remove(node) {
-  const forms = node instanceof Element ? [node, ...$$("[data-guard]", node)] : [];
-  const inUse = forms.filter((form) =>
-    form.matches("[data-guard]") && isTypedIn(form) && !isReleased(form));
-  if (inUse.length === 0) node.remove();
-  else node.dataset.stale = "";
-  inUse.forEach(markStale);
+  const isKept = node instanceof Element && (node.matches("[data-gone]") || $("[data-gone]", node));
+  if (isKept) node.dataset.stale = "";
+  else node.remove();
+}
+
+// The choice is found again by its name, never by its position. If it is gone, it stays chosen and
+// the server refuses it: the first line may mean all. An open list is left alone.
+function morphSelect(select, fresh) {
+  if (select.matches(":focus")) return;
+  const name = (option) => option.dataset.name ?? option.value;
+  const chosen = select.selectedIndex > 0 && select.selectedOptions[0];
+  select.replaceChildren(...fresh.childNodes);
+  if (!chosen) {
+    select.selectedIndex = 0;
+    return;
+  }
+  const twin = [...select.options].find((option) => name(option) === name(chosen));
+  if (!twin) {
+    chosen.text = `${name(chosen)} (no longer offered)`;
+    select.append(chosen);
+  }
+  (twin ?? chosen).selected = true;
 }
 
 function morph(node, fresh) {
@@ -70,23 +136,25 @@ function morph(node, fresh) {
     node.nodeValue = fresh.nodeValue;
     return;
   }
-  if (node.matches("textarea") || (node.matches("select") && node.matches(":focus"))) return;
-  if (mustStay(node, fresh)) {
-    markStale(node);
+  const changedPart = node.matches(FORMS) && whyItStays(node, fresh);
+  if (changedPart) {
+    node.inert = false;
+    markStale(node, `${changedPart} has changed since it was shown.`);
     return;
   }
   for (const name of new Set([...node.getAttributeNames(), ...fresh.getAttributeNames()])) {
     const value = fresh.getAttribute(name);
-    if (name === "open" || value === node.getAttribute(name)) continue;
+    if (["open", "checked"].includes(name) || value === node.getAttribute(name)) continue;
     if (value === null) node.removeAttribute(name);
     else node.setAttribute(name, value);
   }
-  morphChildren(node, fresh);
+  if (node.matches("select")) morphSelect(node, fresh);
+  else if (!node.matches("textarea")) morphChildren(node, fresh);
 }
 
 // Children are paired by id, or else in order among those of their kind.
 function morphChildren(parent, fresh) {
-  const key = (node) => `${node.nodeName} ${node.id || node.classList?.[0] || ""}`;
+  const key = (node) => `${node.nodeName} ${idOf(node) ?? node.classList?.[0] ?? ""}`;
   const unpaired = new Map();
   for (const node of parent.childNodes) {
     if (!unpaired.has(key(node))) unpaired.set(key(node), []);
@@ -108,7 +176,20 @@ function show(fresh) {
   if (fresh.body.dataset.version !== document.body.dataset.version && !hasDraft()) location.reload();
   const focused = document.activeElement;
   document.title = fresh.title;
-  for (const part of ["#icon", "#nav", "#main"]) morph($(part), $(part, fresh));
+  const inUse = formsInUse();
+  for (const form of $$(FORMS)) {
+    const isGone = inUse.includes(form) && !fresh.getElementById(idOf(form));
+    form.toggleAttribute("data-gone", isGone);
+    if (isGone) markStale(form, "The run has moved on, or someone else was first.");
+  }
+  for (const part of ["#icon", "#nav", "#user", "#main"]) morph($(part), $(part, fresh));
+  // What surrounded such a form was replaced, so it takes the place of its new copy.
+  for (const form of inUse.filter((form) => !form.isConnected)) {
+    const twin = document.getElementById(idOf(form));
+    twin.replaceWith(form);
+    morph(form, twin);
+    for (const details of $$(`details:has(#${idOf(form)})`)) details.open = true;
+  }
   if (focused.isConnected && focused !== document.activeElement) {
     focused.focus({ preventScroll: true });
   }
@@ -161,9 +242,11 @@ function report(problem) {
 const AIMING = 1000;
 let aimedAt = -Infinity;
 
-document.addEventListener("pointermove", ({ target }) => {
-  if (target.closest(".answer")) aimedAt = performance.now();
-});
+for (const type of ["pointermove", "pointerdown"]) {
+  document.addEventListener(type, ({ target }) => {
+    if (target.closest(".answer")) aimedAt = performance.now();
+  });
+}
 
 async function untilPointerRests() {
   while (performance.now() - aimedAt < AIMING) await new Promise((go) => setTimeout(go, 100));
@@ -177,6 +260,8 @@ async function fetchPage() {
   const fresh = new DOMParser().parseFromString(text, "text/html");
   if ($(".login", fresh)) return "You are logged out. Reload the page to log in.";
   if (!$("#main", fresh)) return away;
+  const error = $("#error h1", fresh);
+  if (error && !$("#error")) return `This page can't be updated: ${error.textContent}`;
   await untilPointerRests();
   show(fresh);
   return "";
@@ -191,6 +276,9 @@ async function refresh() {
     const problem = await fetchPage();
     report(problem);
     if (problem) setTimeout(changed, RETRY);
+  } catch (error) {
+    report("This page can't be updated, so it may be out of date. Reload it.");
+    reportError(error);
   } finally {
     fetchedAt = performance.now();
     took = Math.min(fetchedAt - began, RETRY);
@@ -198,6 +286,63 @@ async function refresh() {
     schedule();
   }
 }
+
+// Sending a form. The page stays, so that no answer, and no lack of one, loses what was entered.
+
+// Longer than the server waits for its runner.
+const SEND_TIMEOUT = 90_000;
+
+function announce(...nodes) {
+  $("#notice").replaceChildren(...nodes);
+  $("#notice > .refusal")?.scrollIntoView({ block: "center" });
+}
+
+async function send(form, action) {
+  const body = new URLSearchParams(new FormData(form));
+  const signal = AbortSignal.timeout(SEND_TIMEOUT);
+  const answer = await fetch(action, { method: "POST", body, signal }).catch(() => null);
+  const text = (await answer?.text().catch(() => "")) ?? "";
+  const fresh = new DOMParser().parseFromString(text, "text/html");
+  const notice = $("#notice", fresh);
+  if (!notice || $("#error", fresh)) {
+    let why = "No answer has come, so check whether it is recorded before you send it again.";
+    if ($(".login", fresh)) why = "Nothing was recorded: you are logged out.";
+    else if (notice) why = `Refused: ${$("#error h1", fresh).textContent}`;
+    else if (text.startsWith("error: ")) why = text;
+    announce(element("p", { className: "refusal", role: "alert" }, why));
+    return;
+  }
+  announce(...notice.childNodes);
+  if (!answer.ok) return;
+  if ("leads" in form.dataset) {
+    // A start that takes long can still fail, so its reason stays in the form.
+    if (new URL(answer.url).pathname !== location.pathname || !hasDraft()) location.assign(answer.url);
+    accepted.add(form);
+  } else {
+    clear(form);
+    form.closest("details.control")?.removeAttribute("open");
+    $("details.control[open]", form)?.removeAttribute("open");
+  }
+  // The next update lifts this. Until then, a second click must not send the form again.
+  form.inert = true;
+}
+
+document.addEventListener("submit", async (event) => {
+  const form = event.target;
+  if (!form.matches(FORMS)) return;
+  event.preventDefault();
+  if (form === sending) return;
+  sending = form;
+  announce(element("p", { className: "toast waiting" }, "Sending…"));
+  try {
+    await send(form, event.submitter?.getAttribute("formaction") ?? form.getAttribute("action"));
+  } finally {
+    if (form === sending) sending = null;
+    changed();
+  }
+});
+
+document.addEventListener("input", ({ target }) => accepted.delete(target.form));
 
 // The event stream. A browser opens only six connections to a host, so its tabs share one.
 
@@ -210,17 +355,17 @@ function onChange(run) {
 }
 
 function listen() {
-  const announce = (run) => {
+  const tell = (run) => {
     tabs.postMessage(run);
     onChange(run);
   };
   const stream = new EventSource("/events");
-  stream.addEventListener("change", ({ data }) => announce(JSON.parse(data).run));
-  stream.addEventListener("reload", () => announce(null));
+  stream.addEventListener("change", ({ data }) => tell(JSON.parse(data).run));
+  stream.addEventListener("reload", () => tell(null));
   // A browser gives up on a stream after a proxy's error page.
   stream.addEventListener("error", () => {
     stream.close();
-    announce(null);
+    tell(null);
     setTimeout(listen, RETRY);
   });
 }
@@ -276,14 +421,14 @@ document.addEventListener("keydown", (event) => {
 
 document.addEventListener("click", ({ target }) => {
   if (!target.matches("[data-release]")) return;
-  target.closest("[data-guard]").dataset.released = "";
+  const form = target.closest("form");
+  // A tick has accepted only what was shown with it.
+  if ("gone" in form.dataset) clear(form);
+  else clear(form, "[type=checkbox]");
+  form.dataset.released = "";
   changed();
 });
 
-// Reloading must neither repeat a form nor its confirmation.
-if ($("[data-address], .toast")) {
-  history.replaceState(null, "", $("[data-address]")?.dataset.address ?? location.pathname);
-}
 $("#pulse").hidden = false;
 $("#help").hidden = false;
 setInterval(() => document.hidden || tick(), 1000);

@@ -33,8 +33,17 @@ impl HttpCall {
 pub(crate) struct Params(Vec<(String, String)>);
 
 impl Params {
+    /// A browser sends each line break of a text area with a carriage return.
     pub(crate) fn parse(encoded: &[u8]) -> Self {
-        Self(form_urlencoded::parse(encoded).into_owned().collect())
+        form_urlencoded::parse(encoded)
+            .map(|(name, value)| (name.into_owned(), value.replace("\r\n", "\n")))
+            .collect()
+    }
+
+    /// This value comes before any other of its name.
+    pub(crate) fn with(mut self, name: &str, value: &str) -> Self {
+        self.0.insert(0, (name.to_owned(), value.to_owned()));
+        self
     }
 
     /// A misspelt name, or a cluster from an unset variable, must not pass as no filter.

@@ -115,14 +115,18 @@ impl BoundServer {
         lines
     }
 
-    /// The address of the first page. Only the journal's own token is ever included.
+    /// The address of the first page. Only the journal's own token is ever included, and its
+    /// private host is as secret as that.
     pub fn link(&self, with_token: bool) -> String {
         let token = self.credentials.tokens.shared().filter(|_| with_token);
         let query = token.map(|token| {
             let encoded = form_urlencoded::byte_serialize(token.expose_secret().as_bytes());
             format!("?token={}", encoded.collect::<String>())
         });
-        format!("{}/{}", self.url.as_str(), query.unwrap_or_default())
+        let private = self.credentials.tokens.shared_host().filter(|_| with_token);
+        let origin = private.and_then(|host| self.url.under(&host));
+        let origin = origin.as_deref().unwrap_or(self.url.as_str());
+        format!("{origin}/{}", query.unwrap_or_default())
     }
 
     pub fn start(self, worker: ServedWorker) -> Result<RunningServer, Failure> {

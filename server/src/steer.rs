@@ -1,5 +1,6 @@
 //! A person's request to a run, bound to what that person saw.
 
+pub(crate) mod ahead;
 mod approval;
 mod calendar;
 pub(crate) mod freeze;
@@ -13,13 +14,14 @@ use windlass_engine::control::{Action, Refusal, Request, text_digest};
 use windlass_engine::secrets::scrub;
 use windlass_engine::view::GateView;
 use windlass_engine::{OpenCommand, Pause, RunId};
-use windlass_history::report::fleet::FleetTable;
+use windlass_history::report::aftermath::{Aftermath, Stop};
+use windlass_history::report::fleet::{FleetRow, FleetRowState, FleetTable};
 use windlass_history::run::first_approval::ApprovalSubject;
 use windlass_history::run::recorded::PauseCause;
 use windlass_runner::approval::{GatesAhead, MemberGates, refuse_rejection_ahead};
 use windlass_runner::needs_identity;
 use windlass_runner::stops::{came_with, is_pause_of};
-use windlass_runner::{Failure, FailureClass, override_action};
+use windlass_runner::{Failure, FailureClass, override_action, user_request};
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride, split_member_gate};
 
 use self::approval::submit;
@@ -57,6 +59,8 @@ pub(crate) enum Steering {
     Cluster {
         cluster: String,
         action: ClusterAction,
+        /// The [`cluster_digest`] that a page has shown.
+        shown: Option<String>,
     },
     /// Continues a parked run.
     Resume,
@@ -95,10 +99,12 @@ impl Steering {
             "skip" => Self::Cluster {
                 cluster: field("cluster")?,
                 action: ClusterAction::Skip,
+                shown: field("cluster_digest").ok(),
             },
             "retry" if form.get("cluster").is_some() => Self::Cluster {
                 cluster: field("cluster")?,
                 action: ClusterAction::Retry,
+                shown: field("cluster_digest").ok(),
             },
             "resume" => Self::Resume,
             "recheck" => Self::Recheck,
@@ -112,7 +118,7 @@ impl Steering {
             _ => {
                 return Err(Failure::not_found(
                     format!("there is no action {action}"),
-                    "use approve, reject, pause, unpause, resume, recheck, retry, skip, cancel or note",
+                    "use approve, reject, withdraw, pause, unpause, resume, recheck, retry, skip, cancel or note",
                 ));
             }
         })
@@ -195,15 +201,23 @@ impl Steering {
             }
             Self::Pause => if_unchanged(Action::Pause),
             Self::Unpause => if_unchanged(Action::Unpause),
-            Self::Cluster { cluster, action } => if_unchanged(override_action(
-                &fleet(tracker, run)?,
-                &ClusterOverride {
+            Self::Cluster {
+                cluster,
+                action,
+                shown,
+            } => {
+                let table = fleet(tracker, run)?;
+                if let Some(shown) = shown {
+                    same_cluster(tracker, &table, &cluster, action, &shown)?;
+                }
+                let wanted = ClusterOverride {
                     cluster,
                     action,
                     by: user.to_owned(),
                     reason: scrub(reason.unwrap_or_default()).into_owned(),
-                },
-            )?),
+                };
+                if_unchanged(override_action(&table, &wanted)?)
+            }
             Self::Resume => if_unchanged(Action::Unpark),
             Self::Recheck => tracker.runner().check_again(state.run).await,
             Self::Retry { step } => if_unchanged(Action::Retry { step }),
@@ -257,6 +271,15 @@ pub(crate) async fn send(
             }
         }
         tracker.runner().refuse_old_copy(run).await?;
+        if pauses {
+            // The pause must outlast that of a colleague who was first.
+            let mut request = user_request(run, reason.map(str::to_owned), Action::Pause);
+            user.clone_into(&mut request.by);
+            let queued = tracker.runner().queue_pause(current.state(), &request);
+            if queued.await?.is_some() {
+                return Ok(());
+            }
+        }
         let table = tracker.fleet_table(&current);
         let withdrawn = table.map_or_else(Vec::new, |fleet| fleet.withdrawn_by(&action));
         if !with_children || current.state().paused.is_some() != pauses {
@@ -342,6 +365,45 @@ pub(crate) fn state_digest(run: &TrackedRun) -> String {
     text_digest(&seen.to_string())
 }
 
+/// Identifies what a decision on one cluster of a fleet would do. The other clusters don't count,
+/// and neither do the steps of its run, as long as a skip would leave the same behind.
+pub(crate) fn cluster_digest(tracker: &Tracker, row: &FleetRow, action: ClusterAction) -> String {
+    let child = row.run.and_then(|run| tracker.followed(run));
+    let child = child.filter(|child| child.state().ended.is_none());
+    let left = child.map(|child| Aftermath::of(&child.watched, Stop::End).notes);
+    let seen = match action {
+        ClusterAction::Skip => {
+            let is_soaking = row.state == FleetRowState::Soaking;
+            serde_json::json!([row.cluster, row.allows(action), is_soaking, left])
+        }
+        ClusterAction::Retry => serde_json::json!([row.cluster, row.state, row.run]),
+    };
+    text_digest(&seen.to_string())
+}
+
+fn same_cluster(
+    tracker: &Tracker,
+    table: &FleetTable,
+    cluster: &str,
+    action: ClusterAction,
+    shown: &str,
+) -> Result<(), Failure> {
+    let row = table.clusters.iter().find(|row| row.cluster == cluster);
+    let Some(row) = row.filter(|row| cluster_digest(tracker, row, action) != shown) else {
+        return Ok(());
+    };
+    let why = match row.reason.as_str() {
+        "" => String::new(),
+        reason => format!(" ({reason})"),
+    };
+    let message = format!(
+        "cluster {} has changed since it was shown, and is {} now{why}; nothing was recorded",
+        row.label,
+        row.state.as_str()
+    );
+    Err(Failure::usage(message, READ_AGAIN))
+}
+
 /// The digest that the worker knows, if `shown` identifies the open gate's text. The two differ
 /// where a secret was redacted.
 fn recorded_digest(run: &TrackedRun, gate: &str, shown: String) -> Result<String, Failure> {
@@ -364,10 +426,11 @@ fn recorded_digest(run: &TrackedRun, gate: &str, shown: String) -> Result<String
             open: state.open_gates().map(str::to_owned).collect(),
         },
     };
-    let next = if matches!(refusal, Refusal::GateNotOpen { .. }) {
-        format!("{READ_AGAIN}; the field `ahead` approves a planned gate before it opens")
-    } else {
+    let is_known = run.watched.view.gates.iter().any(|it| it.name == gate);
+    let next = if is_known {
         READ_AGAIN.to_owned()
+    } else {
+        format!("{READ_AGAIN}; the field `ahead` approves a planned gate before it opens")
     };
     Err(Failure {
         next,

@@ -22,6 +22,7 @@ use windlass_workflows::fleet::FleetHistory;
 use super::error::HttpError;
 use crate::call::{HttpCall, HttpReply, JSON, Params, reply};
 use crate::clusters;
+use crate::steer::ahead::GateRequest;
 use crate::steer::{self, CalendarRequest, Steering};
 use crate::tracker::Tracker;
 
@@ -30,8 +31,9 @@ pub(super) type ApiResult = Result<HttpReply, HttpError>;
 /// The header of a status that carries its [`steer::state_digest`].
 const STATE_DIGEST: &str = "windlass-state-digest";
 
-const ACTIONS: [(&str, &[&str]); 11] = [
-    ("approve", &["gate", "digest", "reason", "ahead"]),
+const ACTIONS: [(&str, &[&str]); 12] = [
+    ("approve", &["gate", "digest", "reason", "ahead", "wave"]),
+    ("withdraw", &["gate", "reason", "wave"]),
     ("reject", &["gate", "digest", "reason"]),
     ("pause", &["children", "digest", "reason"]),
     ("unpause", &["children", "digest", "reason"]),
@@ -200,6 +202,8 @@ async fn act(
     let sent = if action == RESCHEDULE {
         let change = CalendarRequest::from_form(&fields)?;
         change.send(tracker, run, seen).await
+    } else if let Some(request) = GateRequest::from_form(action, &fields)? {
+        request.send(tracker, run).await.map(drop)
     } else {
         let steering = Steering::from_form(action, &fields)?;
         steering.check_reason(reason)?;
@@ -245,9 +249,13 @@ pub(super) fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
             let lines: Vec<&str> = items.iter().filter_map(Value::as_str).collect();
             Ok((name, lines.join("\n")))
         }
-        // An unset shell variable must not switch the comparison off.
-        Value::String(text) if name != "digest" || !text.trim().is_empty() => Ok((name, text)),
-        Value::String(_) => Err(Failure::usage("the field digest is empty", &next)),
+        // An unset shell variable must neither switch the comparison off, nor pass as no wave.
+        Value::String(text)
+            if ["digest", "wave"].contains(&name.as_str()) && text.trim().is_empty() =>
+        {
+            Err(Failure::usage(format!("the field {name} is empty"), &next))
+        }
+        Value::String(text) => Ok((name, text)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
             Err(Failure::usage(
                 format!("the field {name} is not a string"),

@@ -202,6 +202,7 @@ impl JobResult {
             return Ok(());
         };
         consent.check(plan)?;
+        plan.check_skips(caller)?;
         let action = plan.action;
         if action == FileAction::Start {
             caller.check_rules_are_recorded(&runner.approval_rules()?)?;
@@ -238,6 +239,9 @@ async fn planned(
     caller.require(Role::Operator, &plan.clusters)?;
     plan.text = scrub(&plan.text).into_owned();
     scrub_value(&mut plan.json);
+    for skip in &mut plan.skips {
+        *skip = scrub(skip).into_owned();
+    }
     plan.obstacle = plan.obstacle.map(as_refusal);
     Ok((plan, application))
 }

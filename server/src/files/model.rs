@@ -45,6 +45,8 @@ pub struct FilePlan {
     pub approvals: Vec<String>,
     /// The clusters that it can only start without.
     pub blocked: Vec<String>,
+    /// A sentence for each skip of a cluster that its start would undo.
+    pub skips: Vec<String>,
     /// Why it can't go ahead at all.
     pub obstacle: Option<Failure>,
 }

@@ -127,6 +127,7 @@ impl FilesOnDisk {
             clusters: self.names(file).await?,
             approvals: Vec::new(),
             blocked: Vec::new(),
+            skips: Vec::new(),
             obstacle: None,
         };
         match application {
@@ -149,6 +150,17 @@ impl FilesOnDisk {
                 plan.action = FileAction::Start;
                 plan.approvals.clone_from(&proposal.approvals);
                 plan.obstacle = self.check(proposal).await.err();
+                if !proposal.stops.is_empty() {
+                    let ids = match &proposal.work {
+                        ProposedWork::One { starter, .. } => {
+                            [starter.planner().cluster().id().as_str()].into()
+                        }
+                        ProposedWork::Fleet(fleet) => {
+                            fleet.members.keys().map(String::as_str).collect()
+                        }
+                    };
+                    plan.skips = context.runner.file_runs(&file.name)?.skips(&ids)?;
+                }
                 if let ProposedWork::Fleet(fleet) = &proposal.work {
                     let members = fleet.input.members().map(|(_, one)| one.name.clone());
                     plan.clusters.extend(members);

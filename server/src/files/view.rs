@@ -81,6 +81,26 @@ impl FileView {
 }
 
 impl FilePlan {
+    /// Only an approver undoes a skip. Under a rule, one approves each new plan anyway.
+    pub(crate) fn check_skips(&self, caller: &Caller) -> Result<(), Failure> {
+        if self.skips.is_empty() || caller.rule_on(&self.clusters).applies() {
+            return Ok(());
+        }
+        caller
+            .require(Role::Approver, &self.clusters)
+            .map_err(|lacking| {
+                let skips = self.skips.join("; ");
+                Failure::new(
+                    FailureClass::Forbidden,
+                    format!(
+                        "this start would undo a skip ({skips}), and {}",
+                        lacking.message
+                    ),
+                    "ask an operator who is also an approver, or take that cluster out of the file",
+                )
+            })
+    }
+
     /// Why its approvals in advance would not count if this caller started it.
     pub(crate) fn void_approvals(&self, caller: &Caller) -> Option<String> {
         let rule = caller.rule_on(&self.clusters);

@@ -2,6 +2,12 @@
 //!
 //! A cookie holds a name and an expiry, signed with the token that logged in. So the server keeps
 //! no sessions, a restart logs no one out, and removing a token ends its sessions.
+//!
+//! A browser sends a host's cookies to all its ports. Without TLS, every server on 127.0.0.1 would
+//! get the login. So a browser gets its cookie only under the token's private host, to which a
+//! short-lived ticket takes it. That host is a secret, or another server could lead the browser to
+//! it on its own port. A login by the printed address passes the shared host too, where
+//! `login.js` notes the private one for later links.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,11 +18,17 @@ use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use windlass_runner::current_user;
 
-use super::origin::single;
+use super::origin::{is_private_host, single};
 use super::tokens::{AccessToken, AccessTokens, is_user_name, name_rule};
 
 /// Covers a maintenance of several weekends.
 const SESSION: Duration = Duration::from_hours(720);
+
+const TICKET_LIFE: Duration = Duration::from_secs(60);
+
+/// What a signature is for. A stolen cookie must not renew itself as a ticket.
+const AS_COOKIE: &str = "cookie";
+const AS_TICKET: &str = "ticket";
 
 pub(super) struct Visitor {
     pub(super) name: String,
@@ -74,9 +86,76 @@ impl Visitor {
     }
 }
 
+/// A token, and the name that was typed with it.
+pub(super) struct TokenLogin<'a> {
+    pub(super) token: &'a AccessToken,
+    name: String,
+    /// In seconds since 1970.
+    expiry: u64,
+}
+
+impl<'a> TokenLogin<'a> {
+    /// The error says what is wrong with the login.
+    pub(super) fn new(tokens: &'a AccessTokens, offered: &str, name: &str) -> Result<Self, String> {
+        let token = tokens.find(offered).ok_or("this token is not valid")?;
+        Self::from_now(token, String::new()).named(name)
+    }
+
+    pub(super) fn of_ticket(tokens: &'a AccessTokens, ticket: &str) -> Result<Self, String> {
+        let login = Self::verify(tokens, AS_TICKET, ticket).ok_or("this link has expired")?;
+        Ok(Self::from_now(login.token, login.name))
+    }
+
+    pub(super) fn named(self, name: &str) -> Result<Self, String> {
+        if !name.is_empty() && !is_user_name(name) {
+            return Err(name_rule());
+        }
+        let name = name.to_owned();
+        Ok(Self { name, ..self })
+    }
+
+    pub(super) fn ticket(&self) -> String {
+        self.signed(AS_TICKET, unix_seconds() + TICKET_LIFE.as_secs())
+    }
+
+    pub(super) fn visitor(&self) -> Visitor {
+        Visitor::of_token(self.token, &self.name, true)
+    }
+
+    fn from_now(token: &'a AccessToken, name: String) -> Self {
+        let expiry = unix_seconds() + SESSION.as_secs();
+        Self {
+            token,
+            name,
+            expiry,
+        }
+    }
+
+    fn signed(&self, purpose: &str, expiry: u64) -> String {
+        let claim = format!("{}.{expiry}", BASE64.encode(&self.name));
+        let signature = self.token.sign(&format!("{purpose} {claim}"));
+        format!("{claim}.{}", signature.to_hex())
+    }
+
+    fn verify(tokens: &'a AccessTokens, purpose: &str, text: &str) -> Option<Self> {
+        let (claim, signature) = text.rsplit_once('.')?;
+        let token = tokens.signer(&format!("{purpose} {claim}"), signature.parse().ok()?)?;
+        let (name, expiry) = claim.split_once('.')?;
+        let name = String::from_utf8(BASE64.decode(name).ok()?).ok()?;
+        let expiry = expiry.parse().ok()?;
+        (unix_seconds() < expiry).then_some(Self {
+            token,
+            name,
+            expiry,
+        })
+    }
+}
+
 pub(super) struct SessionCookie {
     name: String,
-    is_secure: bool,
+    pub(super) is_secure: bool,
+    /// A private host is another site than the shared one, whose links must arrive with the cookie.
+    same_site: &'static str,
 }
 
 impl SessionCookie {
@@ -86,59 +165,47 @@ impl SessionCookie {
         Self {
             name: format!("windlass-{}", host.port_u16().unwrap_or(usual)),
             is_secure,
+            same_site: if is_private_host(host.host()) {
+                "Lax"
+            } else {
+                "Strict"
+            },
         }
     }
 
-    /// The `Set-Cookie` value, or what is wrong with the login.
-    pub(super) fn log_in(
-        &self,
-        tokens: &AccessTokens,
-        offered: &str,
-        name: &str,
-    ) -> Result<HeaderValue, String> {
-        let token = tokens.find(offered).ok_or("this token is not valid")?;
-        if !name.is_empty() && !is_user_name(name) {
-            return Err(name_rule());
-        }
-        let claim = format!(
-            "{}.{}",
-            BASE64.encode(name),
-            unix_seconds() + SESSION.as_secs()
-        );
-        Ok(self.header(&format!("{claim}.{}", token.sign(&claim).to_hex()), SESSION))
+    /// The `Set-Cookie` value.
+    pub(super) fn log_in(&self, login: &TokenLogin<'_>) -> HeaderValue {
+        self.header(&login.signed(AS_COOKIE, login.expiry), SESSION)
     }
 
     pub(super) fn log_out(&self) -> HeaderValue {
         self.header("", Duration::ZERO)
     }
 
-    pub(super) fn visitor(&self, headers: &HeaderMap, tokens: &AccessTokens) -> Option<Visitor> {
+    pub(super) fn login<'a>(
+        &self,
+        headers: &HeaderMap,
+        tokens: &'a AccessTokens,
+    ) -> Option<TokenLogin<'a>> {
         // Cookies of other programs on this host need not be ASCII.
         let lines = headers.get_all(COOKIE).iter();
         lines
             .flat_map(|line| line.as_bytes().split(|byte| *byte == b';'))
             .filter_map(|cookie| std::str::from_utf8(cookie).ok()?.trim().split_once('='))
             .filter(|(name, _)| *name == self.name)
-            .find_map(|(_, value)| verify(value, tokens))
+            .find_map(|(_, value)| TokenLogin::verify(tokens, AS_COOKIE, value))
     }
 
     fn header(&self, value: &str, lifetime: Duration) -> HeaderValue {
         let secure = if self.is_secure { "; Secure" } else { "" };
         let cookie = format!(
-            "{}={value}; Path=/; Max-Age={}; HttpOnly; SameSite=Strict{secure}",
+            "{}={value}; Path=/; Max-Age={}; HttpOnly; SameSite={}{secure}",
             self.name,
-            lifetime.as_secs()
+            lifetime.as_secs(),
+            self.same_site
         );
         HeaderValue::try_from(cookie).expect("base64 and hex are valid in a header")
     }
-}
-
-fn verify(cookie: &str, tokens: &AccessTokens) -> Option<Visitor> {
-    let (claim, signature) = cookie.rsplit_once('.')?;
-    let token = tokens.signer(claim, signature.parse().ok()?)?;
-    let (name, expiry) = claim.split_once('.')?;
-    let name = String::from_utf8(BASE64.decode(name).ok()?).ok()?;
-    (unix_seconds() < expiry.parse().ok()?).then(|| Visitor::of_token(token, &name, true))
 }
 
 fn unix_seconds() -> u64 {

@@ -74,6 +74,26 @@ impl PublicUrl {
         &self.origin
     }
 
+    /// The same address under a private host, if its own is one that other servers share.
+    pub(crate) fn under(&self, private: &str) -> Option<String> {
+        let is_shared = self.origin.starts_with("http:") && is_shared_host(&self.host);
+        is_shared.then(|| self.origin.replacen(&self.host, private, 1))
+    }
+
+    /// The host of this machine that links are most likely to name.
+    pub(super) fn shared_host(&self) -> &str {
+        if is_shared_host(&self.host) {
+            &self.host
+        } else {
+            "localhost"
+        }
+    }
+
+    /// Whether a form was sent from this address, through a proxy that has replaced the host.
+    pub(super) fn is_behind_proxy(&self, headers: &HeaderMap) -> bool {
+        !is_shared_host(&self.host) && single(headers, ORIGIN.as_str()) == Some(&self.origin)
+    }
+
     /// Whether the browser speaks TLS, if only to a proxy.
     pub(super) fn is_https_for(&self, host: &Authority) -> bool {
         self.origin.starts_with("https:") && host.host().eq_ignore_ascii_case(&self.host)
@@ -85,7 +105,8 @@ impl PublicUrl {
         let name = authority.host();
         let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
         let is_ours = name.eq_ignore_ascii_case(&self.host)
-            || name.eq_ignore_ascii_case("localhost")
+            || is_shared_host(name)
+            || is_private_host(name)
             || address.is_ok_and(|ip| ip.is_loopback() || Some(ip) == local);
         let is_consistent = request
             .uri
@@ -113,6 +134,20 @@ impl PublicUrl {
             Initiator::Foreign
         }
     }
+}
+
+/// Whether all servers of the browser's machine go by this name, and so get each other's cookies.
+pub(super) fn is_shared_host(name: &str) -> bool {
+    let names = ["127.0.0.1", "[::1]", "localhost"];
+    names.iter().any(|shared| name.eq_ignore_ascii_case(shared))
+}
+
+/// A browser resolves such a name to loopback by itself, so no one can point it elsewhere.
+pub(super) fn is_private_host(name: &str) -> bool {
+    let key = name
+        .strip_prefix("windlass-")
+        .and_then(|it| it.strip_suffix(".localhost"));
+    key.is_some_and(|key| key.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 /// The value of a header that occurs exactly once.

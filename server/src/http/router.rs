@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{ALLOW, CONTENT_TYPE, LOCATION, REFERER, REFRESH, SET_COOKIE, WWW_AUTHENTICATE};
+use http::header::{ALLOW, CONTENT_TYPE, LOCATION, REFRESH, SET_COOKIE, WWW_AUTHENTICATE};
 use http::request::Parts;
+use http::uri::Authority;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Either, Full, LengthLimitError, Limited};
 use hyper::body::Incoming;
@@ -15,12 +16,13 @@ use windlass_runner::unblocked;
 
 use super::events::{self, EventBody};
 use super::listener::BoundListener;
-use super::login::{SessionCookie, Visitor};
-use super::origin::{Initiator, single};
+use super::login::{SessionCookie, TokenLogin, Visitor};
+use super::origin::{Initiator, is_private_host, is_shared_host, single};
 use super::site::Site;
 use crate::access::Role;
 use crate::api::{self, HttpError};
 use crate::call::{HttpCall, HttpReply, JSON, Params, TEXT, reply};
+use crate::page::login::{LoginForm, onward};
 use crate::tracker::Tracker;
 use crate::{metrics, page};
 
@@ -99,6 +101,7 @@ struct Visit<'a> {
     head: &'a Parts,
     /// Without a body or a user until the guards have passed.
     call: HttpCall,
+    host: Authority,
     initiator: Initiator,
     cookie: SessionCookie,
 }
@@ -142,6 +145,7 @@ impl<'a> Visit<'a> {
             call,
             initiator: site.url.initiator(&head.headers, &host),
             cookie: SessionCookie::new(&host, is_secure),
+            host,
         })
     }
 
@@ -158,10 +162,14 @@ impl<'a> Visit<'a> {
         };
         self.call.caller = Arc::new(self.site.credentials.borrow().caller(&visitor));
         if !self.call.caller.may_somewhere(Role::Viewer) {
-            return Err(forbidden(
-                &format!("{} has no role on any cluster", visitor.name),
-                "ask the administrator of this server for a line in its roles file",
-            ));
+            let problem = format!("{} has no role on any cluster", visitor.name);
+            let next = "ask the administrator of this server for a line in its roles file";
+            if self.listener.user_header.is_some() || self.is_for_programs() {
+                return Err(forbidden(&problem, next));
+            }
+            let problem = format!("{problem}; {next}");
+            let form = self.login_form(StatusCode::FORBIDDEN, Some(&problem), &self.wanted_page());
+            return Ok(whole(form));
         }
         if is_post {
             self.check_change(&visitor)?;
@@ -182,6 +190,7 @@ impl<'a> Visit<'a> {
                 let text = metrics::render(tracker, &self.site.metrics);
                 whole(reply(StatusCode::OK, metrics::CONTENT_TYPE, text))
             }
+            ["name"] if is_post => whole(self.rename()?),
             ["login"] => whole(redirect(self.call.query.get("next"), None)),
             _ => whole(aside(seen(), self.call.clone(), page::respond).await),
         })
@@ -205,12 +214,14 @@ impl<'a> Visit<'a> {
                     reply(StatusCode::NOT_FOUND, TEXT, "not found\n")
                 }
             }
-            (&Method::GET, _) if takes_tokens && query.get("token").is_some() => {
-                self.log_in(query, Some(&without_token(&self.head.uri)))
+            (&Method::GET, _)
+                if takes_tokens && query.get("token").or(query.get("ticket")).is_some() =>
+            {
+                self.log_in(query, &self.wanted_page())
             }
             (&Method::POST, ["login"]) if takes_tokens => {
                 let form = Params::parse(&read_body(body).await?);
-                self.log_in(&form, self.page_of_form().as_deref())
+                self.log_in(&form, own_page(form.get("next")))
             }
             (&Method::POST, ["logout"]) => redirect(None, Some(self.cookie.log_out())),
             _ => return Ok(None),
@@ -225,9 +236,8 @@ impl<'a> Visit<'a> {
             Some(header) => {
                 Visitor::of_proxy(headers, header, self.listener.groups_header.as_ref())
             }
-            None => {
-                Visitor::of_bearer(headers, tokens).or_else(|| self.cookie.visitor(headers, tokens))
-            }
+            None => Visitor::of_bearer(headers, tokens)
+                .or_else(|| Some(self.cookie.login(headers, tokens)?.visitor())),
         }
     }
 
@@ -251,13 +261,79 @@ impl<'a> Visit<'a> {
         Ok(())
     }
 
-    fn log_in(&self, fields: &Params, next: Option<&str>) -> HttpReply {
+    fn log_in(&self, fields: &Params, next: &str) -> HttpReply {
         let field = |name| fields.get(name).unwrap_or_default();
         let tokens = &self.site.credentials.borrow().tokens;
-        match self.cookie.log_in(tokens, field("token"), field("name")) {
-            Ok(cookie) => redirect(next, Some(cookie)),
-            Err(problem) => login_form(Some(&problem)),
+        let ticket = fields.get("ticket");
+        let login = match ticket {
+            Some(ticket) => TokenLogin::of_ticket(tokens, ticket),
+            None => TokenLogin::new(tokens, field("token"), field("name")),
+        };
+        let login = match login {
+            Ok(login) => login,
+            Err(problem) => return self.login_form(StatusCode::UNAUTHORIZED, Some(&problem), next),
+        };
+        let Some(host) = self.next_host(&login, ticket.is_some()) else {
+            return redirect(Some(next), Some(self.cookie.log_in(&login)));
+        };
+        let port = self.host.port().map_or_default(|port| format!(":{port}"));
+        let separator = if next.contains('?') { '&' } else { '?' };
+        let address = format!(
+            "http://{host}{port}{next}{separator}ticket={}",
+            login.ticket()
+        );
+        // The page's policy lets no form end in a redirect to another host.
+        let mut page = onward(&address);
+        let refresh = HeaderValue::try_from(format!("0; url={address}"));
+        (page.headers_mut()).insert(REFRESH, refresh.expect("it is visible ASCII"));
+        page
+    }
+
+    /// Where a browser's login must go before it gets its cookie. `login.rs` says why.
+    fn next_host(&self, login: &TokenLogin<'_>, has_ticket: bool) -> Option<String> {
+        let (url, here) = (&self.site.url, self.host.host());
+        let own = login.token.private_host();
+        if self.cookie.is_secure
+            || self.initiator == Initiator::Unknown
+            || url.is_behind_proxy(&self.head.headers)
+            || here == own && (has_ticket || self.call.method == Method::POST)
+        {
+            return None;
         }
+        if is_private_host(here) {
+            return Some(url.shared_host().to_owned());
+        }
+        is_shared_host(here).then_some(own)
+    }
+
+    /// Gives the login of a shared token another name.
+    fn rename(&self) -> Result<HttpReply, HttpError> {
+        let form = Params::parse(&self.call.body);
+        let tokens = &self.site.credentials.borrow().tokens;
+        let login = self.cookie.login(&self.head.headers, tokens);
+        let login = login.ok_or_else(|| "only a browser's login has a name".to_owned());
+        let login = login
+            .and_then(|login| login.named(form.get("name").unwrap_or_default()))
+            .map_err(|why| HttpError::new(StatusCode::BAD_REQUEST, &why, "give another name"))?;
+        Ok(redirect(None, Some(self.cookie.log_in(&login))))
+    }
+
+    fn login_form(&self, status: StatusCode, problem: Option<&str>, next: &str) -> HttpReply {
+        let tokens = &self.site.credentials.borrow().tokens;
+        let form = LoginForm {
+            problem,
+            next,
+            has_names: tokens.are_named(),
+            is_printed: tokens.shared().is_some(),
+        };
+        form.page(status)
+    }
+
+    fn is_for_programs(&self) -> bool {
+        matches!(
+            self.call.segments().as_slice(),
+            ["api", ..] | ["events" | "metrics"]
+        )
     }
 
     fn ask_for_login(&self) -> Result<HttpReply, HttpError> {
@@ -269,39 +345,30 @@ impl<'a> Visit<'a> {
                 "make it set the header that --proxy-header names",
             );
         }
-        match self.call.segments().as_slice() {
-            ["api", ..] | ["events" | "metrics"] => unauthorized(
+        if self.is_for_programs() {
+            return unauthorized(
                 "the token is missing or not valid",
                 "send it in the Authorization header, with the scheme Bearer",
-            ),
-            ["login"] => Ok(login_form(None)),
-            _ => {
-                let mut form = login_form(None);
-                // A link on another site arrives without the cookie. A second request has it.
-                if self.initiator == Initiator::Foreign {
-                    let target = self
-                        .head
-                        .uri
-                        .path_and_query()
-                        .map_or("/", |path| path.as_str());
-                    let next: String = form_urlencoded::byte_serialize(target.as_bytes()).collect();
-                    let refresh = HeaderValue::try_from(format!("0; url=/login?next={next}"));
-                    form.headers_mut()
-                        .insert(REFRESH, refresh.expect("it is percent-encoded"));
-                }
-                Ok(form)
-            }
+            );
         }
+        let wanted = self.wanted_page();
+        let mut form = self.login_form(StatusCode::UNAUTHORIZED, None, &wanted);
+        // A link on another site arrives without the cookie. A second request has it.
+        if self.initiator == Initiator::Foreign && self.call.segments() != ["login"] {
+            let next: String = form_urlencoded::byte_serialize(wanted.as_bytes()).collect();
+            let refresh = HeaderValue::try_from(format!("0; url=/login?next={next}"));
+            (form.headers_mut()).insert(REFRESH, refresh.expect("it is percent-encoded"));
+        }
+        Ok(form)
     }
 
-    /// The page that the user wanted when the login form appeared instead.
-    fn page_of_form(&self) -> Option<String> {
-        let page: Uri = single(&self.head.headers, REFERER.as_str())?.parse().ok()?;
-        if page.path() == "/login" {
-            let query = Params::parse(page.query()?.as_bytes());
-            return query.get("next").map(str::to_owned);
+    /// The page to show after a login.
+    fn wanted_page(&self) -> String {
+        match (&self.call.method, self.call.segments().as_slice()) {
+            (&Method::POST, _) | (_, ["logout"]) => "/".to_owned(),
+            (_, ["login"]) => own_page(self.call.query.get("next")).to_owned(),
+            _ => own_page(Some(&without_token(&self.head.uri))).to_owned(),
         }
-        Some(without_token(&page))
     }
 }
 
@@ -335,14 +402,8 @@ fn whole(reply: HttpReply) -> Response<ResponseBody> {
     reply.map(|body| Either::Left(Full::new(body)))
 }
 
-fn login_form(problem: Option<&str>) -> HttpReply {
-    let mut form = page::login(problem);
-    *form.status_mut() = StatusCode::UNAUTHORIZED;
-    form
-}
-
-/// Leads to the first page instead of any target that could be another site.
-fn redirect(target: Option<&str>, cookie: Option<HeaderValue>) -> HttpReply {
+/// The first page, instead of any target that could be another site.
+fn own_page(target: Option<&str>) -> &str {
     let is_local = |target: &&str| {
         target.starts_with('/')
             && !target.starts_with("//")
@@ -350,7 +411,11 @@ fn redirect(target: Option<&str>, cookie: Option<HeaderValue>) -> HttpReply {
                 .bytes()
                 .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
     };
-    let target = HeaderValue::try_from(target.filter(is_local).unwrap_or("/"));
+    target.filter(is_local).unwrap_or("/")
+}
+
+fn redirect(target: Option<&str>, cookie: Option<HeaderValue>) -> HttpReply {
+    let target = HeaderValue::try_from(own_page(target));
     let mut reply = reply(StatusCode::SEE_OTHER, TEXT, "");
     let headers = reply.headers_mut();
     headers.insert(LOCATION, target.expect("it is visible ASCII"));
@@ -360,7 +425,7 @@ fn redirect(target: Option<&str>, cookie: Option<HeaderValue>) -> HttpReply {
 
 fn without_token(uri: &Uri) -> String {
     let fields = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
-    let kept = fields.filter(|(name, _)| name != "token" && name != "name");
+    let kept = fields.filter(|(name, _)| !["token", "ticket", "name"].contains(&name.as_ref()));
     let query = form_urlencoded::Serializer::new(String::new())
         .extend_pairs(kept)
         .finish();

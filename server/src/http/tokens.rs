@@ -93,6 +93,11 @@ impl AccessTokens {
         self.shared.as_ref()
     }
 
+    /// The private host of the journal's own token.
+    pub(crate) fn shared_host(&self) -> Option<String> {
+        Some(self.find(self.shared()?.expose_secret())?.private_host())
+    }
+
     pub(super) fn all(&self) -> &[AccessToken] {
         &self.tokens
     }
@@ -148,6 +153,12 @@ impl AccessTokens {
 impl AccessToken {
     pub(super) fn sign(&self, text: &str) -> blake3::Hash {
         blake3::keyed_hash(self.hash.as_bytes(), text.as_bytes())
+    }
+
+    /// The name under which a browser keeps this token's login, if it has no TLS. No one can work
+    /// it out without the token.
+    pub(super) fn private_host(&self) -> String {
+        format!("windlass-{}.localhost", &self.sign("host").to_hex()[..16])
     }
 
     fn parse(words: &[&str], is_alone: bool) -> Result<Self, String> {

@@ -1,13 +1,16 @@
 //! What a run has changed on its cluster: what must be finished, what stays, what is reverted.
 
 use maud::{Html, html};
+use windlass_engine::{OpenRun, RunEnd};
 use windlass_history::local_time;
-use windlass_history::report::aftermath::{Aftermath, Stop};
+use windlass_history::report::aftermath::{Aftermath, Stop, what_goes_on};
 use windlass_history::report::change::{self, ChangeGroup};
 use windlass_history::report::hints::Hints;
+use windlass_history::report::result::end_row;
 use windlass_history::report::run_details::RunDetails;
 use windlass_runner::{Failure, FailureClass};
 
+use super::form::PostForm;
 use super::text;
 use crate::call::Params;
 use crate::tracker::{TrackedRun, Tracker};
@@ -18,7 +21,7 @@ const TEXT_WIDTH: usize = 800;
 const LEAVE_UNFINISHED: &str = "leave-unfinished";
 
 /// What must be finished, with its command. It comes before anything else about the run.
-pub(super) fn alarms(details: &RunDetails<'_>) -> Html {
+pub(crate) fn alarms(details: &RunDetails<'_>) -> Html {
     html! {
         @for alarm in details.alarms() {
             div.obstacle.alarm role="alert" {
@@ -28,6 +31,17 @@ pub(super) fn alarms(details: &RunDetails<'_>) -> Html {
                     code.command { (text::verbatim(next)) }
                 }
             }
+        }
+    }
+}
+
+/// What a run said when it ended early. That tells which of its changes must stay for now, so no
+/// page shows their commands without it.
+pub(super) fn ending(run: &OpenRun, hints: &Hints) -> Html {
+    let is_early = !matches!(run.ended, Some(RunEnd::Completed(_)));
+    html! {
+        @if let Some((_, said)) = end_row(run).filter(|_| is_early) {
+            p.obstacle.ending { (text::shown(&hints.complete(&said))) }
         }
     }
 }
@@ -61,12 +75,13 @@ pub(super) fn groups(groups: &[ChangeGroup<'_>], hints: &Hints, limit: usize) ->
 }
 
 /// The part of a form that says what it leaves. If that must be finished, it has a box to tick.
-pub(super) fn aftermath(tracker: &Tracker, run: &TrackedRun, stop: Stop) -> Html {
-    let Aftermath {
-        mut warnings,
-        notes,
-    } = Aftermath::of(&run.watched, stop);
-    warnings.extend(warnings_of_children(tracker, run, stop, None));
+pub(super) fn aftermath(
+    tracker: &Tracker,
+    run: &TrackedRun,
+    stop: Stop,
+    form: &PostForm<'_>,
+) -> Html {
+    let Aftermath { warnings, notes } = with_children(tracker, run, stop, None);
     html! {
         @for warning in &warnings { p.obstacle.alarm { (text::shown(warning)) } }
         @if !notes.is_empty() {
@@ -74,7 +89,8 @@ pub(super) fn aftermath(tracker: &Tracker, run: &TrackedRun, stop: Stop) -> Html
         }
         @if !warnings.is_empty() {
             label.check {
-                input type="checkbox" name=(LEAVE_UNFINISHED) value="true";
+                input type="checkbox" name=(LEAVE_UNFINISHED) value="true"
+                    checked[form.is_ticked(LEAVE_UNFINISHED)];
                 span { "Leave it unfinished" }
             }
         }
@@ -100,13 +116,7 @@ pub(super) fn require_consent(
     let Some(stop) = stop_of(action) else {
         return Ok(());
     };
-    let mut warnings = Aftermath::of(&run.watched, stop).warnings;
-    warnings.extend(warnings_of_children(
-        tracker,
-        run,
-        stop,
-        form.get("cluster"),
-    ));
+    let warnings = with_children(tracker, run, stop, form.get("cluster")).warnings;
     if warnings.is_empty() || form.get(LEAVE_UNFINISHED).is_some() {
         return Ok(());
     }
@@ -117,22 +127,24 @@ pub(super) fn require_consent(
     ))
 }
 
-/// For the open runs of a fleet, or that of one of its clusters.
-fn warnings_of_children(
-    tracker: &Tracker,
-    run: &TrackedRun,
-    stop: Stop,
-    only: Option<&str>,
-) -> Vec<String> {
-    let mut warnings = Vec::new();
+/// For a fleet, it adds what stays of the open runs of its clusters, or of only one.
+fn with_children(tracker: &Tracker, run: &TrackedRun, stop: Stop, only: Option<&str>) -> Aftermath {
+    let mut all = Aftermath::of(&run.watched, stop);
     for member in run.watched.fleet.iter().flat_map(|it| &it.progress.members) {
         if only.is_none_or(|name| name == member.name)
             && let Some(child) = member.run.and_then(|id| tracker.followed(id))
         {
-            for warning in Aftermath::of(&child.watched, stop).warnings {
-                warnings.push(format!("{}: {warning}", member.name));
+            let Aftermath { warnings, notes } = Aftermath::of(&child.watched, stop);
+            let name = &member.name;
+            (all.warnings).extend(warnings.iter().map(|it| format!("{name}: {it}")));
+            if stop == Stop::End && !notes.is_empty() {
+                let goes_on = what_goes_on(&child.watched);
+                (all.notes).push(format!(
+                    "{name} would stay half done: {goes_on}; {}",
+                    notes.join("; ")
+                ));
             }
         }
     }
-    warnings
+    all
 }

@@ -1,6 +1,4 @@
-//! The forms that steer a run. Each carries the digest of what was shown with it.
-//!
-//! A reason is typed into a text area, where Enter starts a new line. So no single key submits.
+//! The forms that steer a run.
 
 use maud::{Html, html};
 use windlass_cluster::own_secrets::TOKEN_VARIABLE;
@@ -9,28 +7,24 @@ use windlass_engine::{CommandId, RunId};
 use windlass_history::local_time;
 use windlass_history::report::adviser::Adviser;
 use windlass_history::report::aftermath::{Stop, what_goes_on};
-use windlass_history::report::fleet::FleetTable;
-use windlass_history::report::recheck;
+use windlass_history::report::fleet::{FleetRow, FleetTable};
 use windlass_history::report::run_option::{OptionPurpose, RunOption};
 use windlass_history::report::suggestion::Suggestion;
 use windlass_history::run::first_approval::ApprovalSubject;
 use windlass_history::run::kind::is_watch;
-use windlass_history::run::recorded::{PauseCause, is_about_findings, rejection_ends_run};
+use windlass_history::run::recorded::{
+    PauseCause, fleet_of, is_about_findings, rejection_ends_run,
+};
 use windlass_runner::Failure;
-use windlass_workflows::fleet::ClusterAction;
+use windlass_workflows::fleet::{ClusterAction, member_gate};
 
+use super::form::{FormChoice, FormKind, PostForm};
 use super::times::ClusterTime;
 use super::{changes, text, widgets};
 use crate::access::{Role, RunRights};
 use crate::call::Params;
-use crate::steer::state_digest;
+use crate::steer::{cluster_digest, state_digest};
 use crate::tracker::TrackedRun;
-
-/// A form that is shown again, with what was typed into it.
-pub(super) struct RefusedForm<'a> {
-    pub(super) action: &'a str,
-    pub(super) form: &'a Params,
-}
 
 pub(super) struct RunForms<'a> {
     pub(super) run: &'a TrackedRun,
@@ -39,11 +33,13 @@ pub(super) struct RunForms<'a> {
     pub(super) from_tonight: bool,
     /// No form is shown that these would refuse.
     pub(super) rights: RunRights<'a>,
-    pub(super) refused: Option<&'a RefusedForm<'a>>,
+    /// The fields of a form that the server has refused.
+    pub(super) refused: Option<&'a Params>,
 }
 
 /// A button that opens a form.
 struct ControlSpec {
+    kind: FormKind,
     action: &'static str,
     label: &'static str,
     effect: &'static str,
@@ -52,6 +48,7 @@ struct ControlSpec {
 }
 
 const PAUSE: ControlSpec = ControlSpec {
+    kind: FormKind::Pause,
     action: "pause",
     label: "Pause",
     effect: "This run begins nothing new.",
@@ -59,13 +56,15 @@ const PAUSE: ControlSpec = ControlSpec {
     needs_text: true,
 };
 const UNPAUSE: ControlSpec = ControlSpec {
+    kind: FormKind::Unpause,
     action: "unpause",
     label: "Unpause",
-    effect: "New steps can start again.",
+    effect: "Unless something else holds the run, new steps can start again.",
     submit: "Unpause run",
     needs_text: false,
 };
 const APPROVE_PLAN: ControlSpec = ControlSpec {
+    kind: FormKind::Unpause,
     action: "unpause",
     label: "Approve the plan",
     effect: "The run begins, and may disrupt clusters before its first gate. Read its plan first.",
@@ -73,6 +72,7 @@ const APPROVE_PLAN: ControlSpec = ControlSpec {
     needs_text: false,
 };
 const RESUME: ControlSpec = ControlSpec {
+    kind: FormKind::Resume,
     action: "resume",
     label: "Resume",
     effect: "The run continues from the step that parked it. Fix the cause first.",
@@ -80,6 +80,7 @@ const RESUME: ControlSpec = ControlSpec {
     needs_text: false,
 };
 const RETRY: ControlSpec = ControlSpec {
+    kind: FormKind::Retry,
     action: "retry",
     label: "Retry",
     effect: "",
@@ -87,6 +88,7 @@ const RETRY: ControlSpec = ControlSpec {
     needs_text: true,
 };
 const NOTE: ControlSpec = ControlSpec {
+    kind: FormKind::Note,
     action: "note",
     label: "Note",
     effect: "Adds a line to the history, and changes nothing else.",
@@ -94,6 +96,7 @@ const NOTE: ControlSpec = ControlSpec {
     needs_text: true,
 };
 const CANCEL: ControlSpec = ControlSpec {
+    kind: FormKind::Cancel,
     action: "cancel",
     label: "Cancel",
     effect: "Ends the run and reverts what it safely can. This can't be undone.",
@@ -102,6 +105,7 @@ const CANCEL: ControlSpec = ControlSpec {
 };
 
 const END_WATCH: ControlSpec = ControlSpec {
+    kind: FormKind::Cancel,
     action: "cancel",
     label: "End watch",
     effect: "Ends this watch, and changes nothing on the cluster: an update goes on.",
@@ -110,6 +114,7 @@ const END_WATCH: ControlSpec = ControlSpec {
 };
 
 const CONTINUE_HELD: ControlSpec = ControlSpec {
+    kind: FormKind::Unpause,
     action: "unpause",
     label: "Continue",
     effect: "The run goes on from the restored history, unless its cluster knows more by now. A \
@@ -118,6 +123,7 @@ const CONTINUE_HELD: ControlSpec = ControlSpec {
     needs_text: false,
 };
 const END_HELD: ControlSpec = ControlSpec {
+    kind: FormKind::Cancel,
     action: "cancel",
     label: "End",
     effect: "Ends the run, and a fleet's runs too. Nothing is repeated or reverted. Then start or \
@@ -127,6 +133,7 @@ const END_HELD: ControlSpec = ControlSpec {
 };
 
 const OVERRULE: ControlSpec = ControlSpec {
+    kind: FormKind::Unpause,
     action: "unpause",
     label: "Go on anyway",
     effect: "The run goes on from its own last step, and may undo what people have done since.",
@@ -135,13 +142,15 @@ const OVERRULE: ControlSpec = ControlSpec {
 };
 
 const SKIP_CLUSTER: ControlSpec = ControlSpec {
+    kind: FormKind::SkipCluster,
     action: "skip",
     label: "Skip a cluster",
-    effect: "The fleet leaves it out. Its run is cancelled: only what has started on the cluster goes on.",
+    effect: "The fleet leaves it out, and cancels its run, even half-way through an update.",
     submit: "Skip cluster",
     needs_text: true,
 };
 const RETRY_CLUSTER: ControlSpec = ControlSpec {
+    kind: FormKind::RetryCluster,
     action: "retry",
     label: "Retry a cluster",
     effect: "Repeats what failed: its run, the wait for it, or the soak time and the check.",
@@ -149,22 +158,48 @@ const RETRY_CLUSTER: ControlSpec = ControlSpec {
     needs_text: true,
 };
 
-impl RunForms<'_> {
-    /// How to fix what blocks the run, and the button for afterwards.
+impl<'a> RunForms<'a> {
+    /// A form for this run. The field `shown` lets a refusal tell what has happened since.
+    pub(super) fn form(&self, kind: FormKind, action: &str, object: &str) -> PostForm<'a> {
+        let form = PostForm::new(kind, format!("/runs/{}/{action}", self.id()), object)
+            .refilled(self.refused)
+            .hidden("shown", self.run.state().next_seq);
+        if self.from_tonight {
+            form.hidden("back", "tonight")
+        } else {
+            form
+        }
+    }
+
+    pub(super) fn reason(&self, form: &PostForm<'_>, required: bool) -> Html {
+        form.text(self.rights.tracker.caller(), "reason", required, None)
+    }
+
+    /// Who has withdrawn the approval that this run's fleet had kept for a gate, and why.
+    pub(super) fn withdrawal_in_fleet(&self, gate: &str) -> Option<String> {
+        let fleet = self
+            .rights
+            .tracker
+            .followed(fleet_of(&self.run.watched.view.by)?)?;
+        let mut members = fleet.watched.fleet.as_ref()?.progress.members.iter();
+        let member = members.find(|member| member.run == Some(self.id()))?;
+        let withdrawal = fleet
+            .watched
+            .answers
+            .withdrawal(&member_gate(gate, &member.name))?;
+        Some(withdrawal.text.clone())
+    }
+
+    /// The button for when a person has fixed what blocks the run.
     pub(super) fn check_again(&self) -> Html {
         let watched = &self.run.watched;
         if watched.blockers().is_empty() {
             return Html::default();
         }
         html! {
-            @for cure in recheck::remedies(watched.blockers()) {
-                p { b { "To fix it: " } (text::shown(&watched.hints.complete(cure))) }
-            }
             @if self.rights.note().is_ok() {
-                form.answer method="post" action={ "/runs/" (self.id()) "/recheck" } {
-                    (self.hidden_fields(None))
-                    button.primary { "Check again" }
-                }
+                (self.form(FormKind::Recheck, "recheck", "")
+                    .around("answer", &html! { button.primary { "Check again" } }))
             }
         }
     }
@@ -176,8 +211,8 @@ impl RunForms<'_> {
             return self.gate_form(gate);
         }
         let is_refused = self
-            .refused
-            .is_some_and(|it| it.form.get("gate") == Some(&gate.name));
+            .form(FormKind::Gate, "approve", &gate.name)
+            .is_refused();
         html! {
             details.ahead id={ "accept-" (self.id()) } open[is_refused] {
                 summary { "Or accept it, and go on anyway" }
@@ -187,13 +222,11 @@ impl RunForms<'_> {
     }
 
     fn gate_form(&self, gate: &GateView) -> Html {
-        let run = self.id();
         let digest = gate.digest();
-        let key = &blake3::hash(gate.name.as_bytes()).to_hex()[..12];
-        let typed = self
-            .refused
-            .filter(|refused| refused.form.get("gate") == Some(&gate.name))
-            .and_then(|refused| refused.form.get("reason"));
+        let form = self
+            .form(FormKind::Gate, "approve", &gate.name)
+            .hidden("gate", &gate.name)
+            .guarded("This gate", "digest", &digest);
         let hints = &self.run.watched.hints;
         let command = Adviser::of(&self.run.watched).next(Suggestion::Approve {
             gate: &gate.name,
@@ -201,29 +234,27 @@ impl RunForms<'_> {
         });
         let subject = ApprovalSubject::gate(self.run.state(), &gate.name);
         let approval = self.rights.approve(subject.as_ref());
-        html! {
-            form.gate id={ "gate-" (run) "-" (key) } method="post" autocomplete="off"
-                action={ "/runs/" (run) "/approve" } data-guard="gate" data-digest=(digest) {
-                p.muted {
-                    @if is_about_findings(&gate.name) { "The run's question" }
-                    @else { "Gate " b { (text::shown(&gate.name)) } }
-                    @if let Some(at) = gate.opened_at { ", open for " (self.time.age(at)) }
-                }
-                blockquote { (text::with_links(&local_time::local_times(&hints.complete(&gate.text)))) }
-                (widgets::gate_facts(self.run, gate, self.time))
-                (stale_notice("This gate has changed or was answered since it was shown."))
-                input type="hidden" name="gate" value=(gate.name);
-                (self.hidden_fields(Some(&digest)))
-                (self.tally(subject.as_ref()))
-                (denial(&approval))
-                @if self.rights.require(Role::Approver).is_ok() {
-                    (answer(self, &gate.name, typed, approval.is_ok()))
-                }
-                @if !self.rights.rule.applies() {
-                    code.command { (text::verbatim(&hints.complete(&command))) }
-                }
+        let body = html! {
+            p.muted {
+                @if is_about_findings(&gate.name) { "The run's question" }
+                @else { "Gate " b { (text::shown(&gate.name)) } }
+                @if let Some(at) = gate.opened_at { ", open for " (self.time.age(at)) }
             }
-        }
+            blockquote { (text::with_links(&local_time::local_times(&hints.complete(&gate.text)))) }
+            (widgets::gate_facts(self.run, gate, self.time))
+            @if let Some(withdrawal) = self.withdrawal_in_fleet(&gate.name) {
+                p.obstacle.warning { "An approval in advance was withdrawn " (text::shown(&withdrawal)) }
+            }
+            (self.tally(subject.as_ref()))
+            (denial(&approval))
+            @if self.rights.require(Role::Approver).is_ok() {
+                (answer(self, &form, &gate.name, approval.is_ok()))
+            }
+            @if !self.rights.rule.applies() {
+                code.command { (text::verbatim(&hints.complete(&command))) }
+            }
+        };
+        form.around("gate", &body)
     }
 
     /// Commands to paste. Under a rule they are refused without a token, so it says that.
@@ -348,7 +379,7 @@ impl RunForms<'_> {
         }
     }
 
-    /// It carries no digest, because the other clusters keep changing the fleet's state.
+    /// Each choice has a digest of its own, because the other clusters keep changing the fleet.
     fn cluster_control(
         &self,
         spec: &ControlSpec,
@@ -356,85 +387,77 @@ impl RunForms<'_> {
         action: ClusterAction,
     ) -> Html {
         let may = |name: &str| action == ClusterAction::Skip || self.rights.retry(name).is_ok();
-        let allowed =
-            || (fleet.clusters.iter()).filter(|row| row.allows(action) && may(&row.cluster));
-        if allowed().next().is_none() {
+        let choice = |row: &FleetRow| FormChoice {
+            name: row.cluster.clone(),
+            value: format!(
+                "{} {}",
+                cluster_digest(self.rights.tracker, row, action),
+                row.cluster
+            ),
+            label: format!("{} ({})", row.label, row.state.as_str()),
+        };
+        let rows = fleet.clusters.iter();
+        let allowed = rows.filter(|row| row.allows(action) && may(&row.cluster));
+        let choices: Vec<FormChoice> = allowed.map(choice).collect();
+        if choices.is_empty() {
             return Html::default();
         }
-        let run = self.id();
-        let refused = self.refused.filter(|refused| refused.action == spec.action);
-        let typed = refused.and_then(|refused| refused.form.get("reason"));
-        html! {
-            details.control id={ (spec.action) "-cluster" } name="control" open[refused.is_some()] {
-                summary { (spec.label) }
-                form.panel method="post" action={ "/runs/" (run) "/" (spec.action) }
-                    autocomplete="off" data-guard="state" {
-                    p { (spec.effect) }
-                    label {
-                        span { "Cluster" }
-                        select name="cluster" required {
-                            option value="" { "Choose…" }
-                            @for row in allowed() {
-                                option value=(row.cluster) { (text::shown(&row.cluster)) }
-                            }
-                        }
-                    }
-                    @if let Some(stop) = changes::stop_of(spec.action) {
-                        (changes::aftermath(self.rights.tracker, self.run, stop))
-                    }
-                    (text_field("Reason", "reason", typed, spec.needs_text))
-                    button.primary { (spec.submit) }
-                }
+        let form = self.form(spec.kind, spec.action, "");
+        let body = html! {
+            p { (spec.effect) }
+            label {
+                span { "Cluster" }
+                select name="chosen" required { (form.options("Choose…", &choices, "cluster")) }
             }
-        }
+            @if let Some(stop) = changes::stop_of(spec.action) {
+                (changes::aftermath(self.rights.tracker, self.run, stop, &form))
+            }
+            (self.reason(&form, spec.needs_text))
+            button.primary { (spec.submit) }
+        };
+        form.behind(spec.label, &body)
     }
 
     fn control(&self, spec: &ControlSpec, step: Option<(CommandId, String)>) -> Html {
-        let run = self.id();
-        let is_note = spec.action == NOTE.action;
-        let is_final = spec.action == CANCEL.action;
-        let (label, field) = if is_note {
-            ("Text", "text")
+        let watched = &self.run.watched;
+        let is_final = spec.kind == FormKind::Cancel;
+        let field = if spec.kind == FormKind::Note {
+            "text"
         } else {
-            ("Reason", "reason")
+            "reason"
         };
-        let digest = (!is_note).then(|| state_digest(self.run));
-        let refused = self.refused.filter(|refused| refused.action == spec.action);
-        let typed = refused.and_then(|refused| refused.form.get(field));
         let (number, effect) = step.map(|(command, effect)| (command.0, effect)).unzip();
-        let id = format!("{}-{run}-{}", spec.action, number.unwrap_or_default());
-        html! {
-            details.control.danger[is_final] id=(id) name="control" open[refused.is_some()] {
-                summary { (spec.label) }
-                form.panel method="post" action={ "/runs/" (run) "/" (spec.action) }
-                    autocomplete="off" data-guard="state" data-digest=[&digest] {
-                    p { (text::shown(effect.as_deref().unwrap_or(spec.effect))) }
-                    @if [PAUSE.label, CANCEL.label].contains(&spec.label) && self.run.watched.fleet.is_none() {
-                        p { "However, " (what_goes_on(&self.run.watched)) "." }
-                    }
-                    @if [PAUSE.label, UNPAUSE.label].contains(&spec.label) && self.run.watched.fleet.is_some() {
-                        p { "That goes for the runs of its clusters too." }
-                    }
-                    @if let Some(stop) = changes::stop_of(spec.action) {
-                        (changes::aftermath(self.rights.tracker, self.run, stop))
-                    }
-                    (stale_notice("The run has moved on since you started typing."))
-                    @if let Some(number) = number {
-                        input type="hidden" name="step" value=(number);
-                    }
-                    (self.hidden_fields(digest.as_deref()))
-                    (text_field(label, field, typed, spec.needs_text))
-                    button.primary[!is_final].danger[is_final] { (spec.submit) }
-                }
+        let mut form = self.form(
+            spec.kind,
+            spec.action,
+            &number.unwrap_or_default().to_string(),
+        );
+        if let Some(number) = number {
+            form = form.hidden("step", number);
+        }
+        // A busy run is when someone most needs the brake.
+        if !matches!(spec.kind, FormKind::Note | FormKind::Pause) {
+            form = form.guarded("The run", "digest", &state_digest(self.run));
+        }
+        let lifted = self.run.state().paused.as_ref();
+        let body = html! {
+            @if let Some(pause) = lifted.filter(|_| spec.label == UNPAUSE.label) {
+                p { "It lifts the pause of " b { (text::shown(&pause.by)) } ": " (text::shown(&pause.reason)) }
             }
-        }
-    }
-
-    fn hidden_fields(&self, digest: Option<&str>) -> Html {
-        html! {
-            @if let Some(digest) = digest { input type="hidden" name="digest" value=(digest); }
-            @if self.from_tonight { input type="hidden" name="back" value="tonight"; }
-        }
+            p { (text::shown(effect.as_deref().unwrap_or(spec.effect))) }
+            @if [PAUSE.label, CANCEL.label].contains(&spec.label) && watched.fleet.is_none() {
+                p { "However, " (what_goes_on(watched)) "." }
+            }
+            @if [PAUSE.label, UNPAUSE.label].contains(&spec.label) && watched.fleet.is_some() {
+                p { "That goes for the runs of its clusters too." }
+            }
+            @if let Some(stop) = changes::stop_of(spec.action) {
+                (changes::aftermath(self.rights.tracker, self.run, stop, &form))
+            }
+            (form.text(self.rights.tracker.caller(), field, spec.needs_text, None))
+            button.primary[!is_final].danger[is_final] { (spec.submit) }
+        };
+        form.behind(spec.label, &body)
     }
 
     fn id(&self) -> RunId {
@@ -453,16 +476,16 @@ pub(super) fn denial(allowed: &Result<(), Failure>) -> Html {
 fn operator_denial(allowed: &Result<(), Failure>) -> Html {
     html! {
         @if let Err(refusal) = allowed {
-            p.muted.denied { "You can't pause, retry or end it: " (text::shown(&refusal.message)) "." }
+            p.muted.denied { "You can't pause or end it, or retry a step: " (text::shown(&refusal.message)) "." }
         }
     }
 }
 
-fn answer(forms: &RunForms<'_>, gate: &str, typed: Option<&str>, may_approve: bool) -> Html {
+fn answer(forms: &RunForms<'_>, form: &PostForm<'_>, gate: &str, may_approve: bool) -> Html {
     let run = forms.id();
     html! {
         div.answer {
-            (text_field("Reason", "reason", typed, false))
+            (forms.reason(form, false))
             @if may_approve && is_about_findings(gate) {
                 button { "Accept" }
             } @else if may_approve {
@@ -476,33 +499,13 @@ fn answer(forms: &RunForms<'_>, gate: &str, typed: Option<&str>, may_approve: bo
                             "At most gates, rejecting ends the run. "
                             "For “not tonight”, leave the gate open."
                         }
-                        (changes::aftermath(forms.rights.tracker, forms.run, Stop::End))
+                        (changes::aftermath(forms.rights.tracker, forms.run, Stop::End, form))
                     } @else {
                         p { "Rejecting this gate does not end the run." }
                     }
                     button.danger formaction={ "/runs/" (run) "/reject" } { "Confirm rejection" }
                 }
             }
-        }
-    }
-}
-
-pub(super) fn text_field(label: &str, name: &str, typed: Option<&str>, required: bool) -> Html {
-    html! {
-        label.grow {
-            span { (label) }
-            textarea name=(name) rows="1" maxlength="2000" required[required] {
-                (typed.unwrap_or_default())
-            }
-        }
-    }
-}
-
-/// The script shows this instead of replacing a form.
-pub(super) fn stale_notice(text: &str) -> Html {
-    html! {
-        p.stale role="alert" hidden {
-            (text) " " button type="button" data-release { "Show the current state" }
         }
     }
 }

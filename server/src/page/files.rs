@@ -9,7 +9,8 @@ use windlass_history::report::format;
 use windlass_history::report::plan::{IRREVERSIBLE, WARNING};
 use windlass_runner::Failure;
 
-use super::controls::stale_notice;
+use super::answer;
+use super::form::{FormKind, PostForm};
 use super::glance::StateLabel;
 use super::layout::{self, PageContent};
 use super::routes::{no_such_page, redirect};
@@ -59,13 +60,10 @@ async fn submit(
         Err(failure) => failure,
     };
     let view = files::find(tracker, id).await?;
-    let mut shown = one(tracker, &view, form.get("reason"));
-    let is_shown = view.failure() == Some(&failure);
-    shown.notice = html! {
-        div.refusal role="alert" hidden[is_shown] data-address=(address(&view)) {
-            (explanation(&failure))
-        }
-    };
+    let mut shown = one(tracker, &view, Some(&form));
+    if view.failure() != Some(&failure) {
+        shown.notice = answer::refusal(&failure, &form, &[]);
+    }
     Ok(layout::page(
         tracker,
         call,
@@ -145,7 +143,7 @@ fn list(tracker: &Tracker, files: &[FileView]) -> PageContent {
     PageContent::new("Files", body)
 }
 
-fn one(tracker: &Tracker, view: &FileView, typed: Option<&str>) -> PageContent {
+fn one(tracker: &Tracker, view: &FileView, refused: Option<&Params>) -> PageContent {
     let time = ClusterTime::at(SystemClock.now());
     let rights = view.require_operator(tracker.caller());
     let can_plan = rights.is_ok() && view.file.summary.is_ok() && view.job.is_none();
@@ -154,9 +152,9 @@ fn one(tracker: &Tracker, view: &FileView, typed: Option<&str>) -> PageContent {
         header.heading {
             div.title { h1 { (title(view)) } (stage(view)) p.muted { (subtitle(view)) } }
             @if can_plan {
-                form #replan method="post" action={ (address(view)) "/plan" } {
+                (PostForm::new(FormKind::Plan, address(view) + "/plan", "").around("replan", &html! {
                     button.primary[is_fresh] { @if view.last.is_some() { "Plan again" } @else { "Plan" } }
-                }
+                }))
             }
         }
         @if let Some(job) = &view.job {
@@ -173,26 +171,28 @@ fn one(tracker: &Tracker, view: &FileView, typed: Option<&str>) -> PageContent {
             section #latest { h2 { "Latest run" } ul #runs.card.rows { (run_line(tracker, run)) } }
         }
         @if let Some((last, plan)) = view.last.as_ref().zip(view.plan()) {
-            // A live update must not swap the plan under its reader.
-            form #plan.columns method="post" action={ (address(view)) "/start" } autocomplete="off"
-                data-guard="gate" data-digest=[&plan.digest] {
+            @let form = PostForm::new(FormKind::Start, address(view) + "/start", "")
+                .refilled(refused)
+                .guarded("The plan", "digest", plan.digest.as_deref().unwrap_or_default());
+            (form.around("columns", &html! {
                 section {
                     h2 { "Planned by " (text::verbatim(&last.by)) ", " (time.age(last.at)) " ago" }
                     (printed(&plan.text))
                 }
                 aside.consent {
-                    (stale_notice("The plan has changed since it was shown."))
                     @if let Some(obstacle) = &plan.obstacle {
                         div.obstacle { (explanation(obstacle)) }
-                    } @else if let Some(digest) = &plan.digest {
-                        input type="hidden" name="digest" value=(digest);
-                        @match &rights {
-                            Ok(()) => (consent(tracker, view, plan, typed)),
-                            Err(failure) => p.muted { (text::shown(&failure.message)) },
+                    } @else if plan.digest.is_some() {
+                        @if let Err(failure) = &rights {
+                            p.muted { (text::shown(&failure.message)) }
+                        } @else if let Err(failure) = plan.check_skips(tracker.caller()) {
+                            div.obstacle { (explanation(&failure)) }
+                        } @else {
+                            (consent(tracker, view, plan, &form))
                         }
                     }
                 }
-            }
+            }))
         } @else if view.stage() == FileStage::Unplanned {
             p #hint.muted {
                 @match &rights {
@@ -235,7 +235,7 @@ fn run_line(tracker: &Tracker, run: &OpenRun) -> Html {
     }
 }
 
-fn consent(tracker: &Tracker, view: &FileView, plan: &FilePlan, typed: Option<&str>) -> Html {
+fn consent(tracker: &Tracker, view: &FileView, plan: &FilePlan, form: &PostForm<'_>) -> Html {
     let own_reason = view.file.summary.as_ref().ok();
     let own_reason = own_reason.and_then(|read| read.reason.as_deref());
     let gates = text::shown(&plan.approvals.join(", "));
@@ -255,24 +255,21 @@ fn consent(tracker: &Tracker, view: &FileView, plan: &FilePlan, typed: Option<&s
             @if plan.action == FileAction::Start && tracker.caller().rule_on(&plan.clusters).applies() {
                 p { "The run will change nothing until its plan is approved." }
             }
+            @for skip in &plan.skips { p.caution { b { "It undoes a skip: " } (text::shown(skip)) } }
             @if !plan.blocked.is_empty() {
                 label.check {
-                    input type="checkbox" name="leave_out_blocked" value="true" required;
+                    input type="checkbox" name="leave_out_blocked" value="true" required
+                        checked[form.is_ticked("leave_out_blocked")];
                     "Leave out " (format::count(plan.blocked.len(), "blocked cluster")) ": "
                     (text::line(&plan.blocked.join(", "), 2 * NAME_WIDTH))
                 }
             }
-            label {
-                span { "Reason" }
-                textarea name="reason" required[own_reason.is_none()]
-                    placeholder=[own_reason.map(text::shown)] { (typed.unwrap_or_default()) }
-            }
+            (form.text(tracker.caller(), "reason", own_reason.is_none(), own_reason.map(text::shown).as_deref()))
             button.primary[!is_replace].danger[is_replace] disabled[view.job.is_some()] {
                 @if is_replace { "End the run and plan again" }
                 @else if plan.action == FileAction::Reschedule { "Change the calendar" }
                 @else { "Start this plan" }
             }
-            small { "It is recorded under the name " (text::verbatim(&tracker.caller().name)) "." }
         }
     }
 }

@@ -9,11 +9,13 @@ use windlass_engine::secrets::scrub;
 use windlass_history::run::frozen::frozen_until;
 use windlass_runner::Failure;
 
-use super::controls::{denial, text_field};
+use super::controls::denial;
+use super::form::{FormChoice, FormKind, PostForm};
 use super::layout::{self, PageContent, status_of};
-use super::text;
 use super::times::moment;
 use super::widgets::NAME_WIDTH;
+use super::{answer, text};
+use crate::access::Caller;
 use crate::call::{HttpCall, HttpReply, Params};
 use crate::steer::freeze::{ClusterFreezes, FreezeAnswer, LENGTHS, freezable, may_freeze};
 use crate::tracker::{TrackedRun, Tracker};
@@ -46,20 +48,35 @@ pub(super) async fn respond(
     if is_post {
         may_freeze(tracker, &run)?;
     }
-    let freezes = ClusterFreezes::of(tracker, &run).await?;
-    let answer = match form.get("id") {
+    let freezes = match ClusterFreezes::of(tracker, &run).await {
+        Err(failure) if freezable(run.state()).is_none() => return Err(failure),
+        reached => reached,
+    };
+    let answer = match (&freezes, form.get("id")) {
         _ if !is_post => None,
-        Some(_) => Some(freezes.lift(&form).await),
-        None => Some(freezes.add(&form).await),
+        (Ok(freezes), Some(_)) => Some(freezes.lift(&form).await),
+        (Ok(freezes), None) => Some(freezes.add(&form).await),
+        (Err(failure), lifted) => {
+            let what = lifted.map_or("frozen", |_| "lifted");
+            let message = format!("nothing was {what}: {}", failure.message);
+            Some(Err(Failure {
+                message,
+                ..failure.clone()
+            }))
+        }
     };
     let refusal = answer.as_ref().and_then(|it| it.as_ref().err());
-    let typed = refusal.and(form.get("reason"));
+    let refused = refusal.and(Some(&form));
     // The answer must be shown also if the cluster is gone by now.
-    let listed = freezes.list().await;
+    let listed = match &freezes {
+        Ok(freezes) => freezes.list().await,
+        Err(failure) => Err(failure.clone()),
+    };
     let failure = refusal.or(listed.as_ref().err().filter(|_| !is_post));
     let status = failure.map_or(StatusCode::OK, status_of);
     let title = format!("Freezes of {}", text::line(&run.cluster, NAME_WIDTH));
     let allowed = may_freeze(tracker, &run);
+    let operator = allowed.is_ok().then(|| tracker.caller());
     let body = html! {
         header #heading.heading {
             div.title {
@@ -72,17 +89,17 @@ pub(super) async fn respond(
             @match &listed {
                 Ok(all) => {
                     @if all.is_empty() { p.card { "The cluster is not frozen." } }
-                    @for freeze in all { (card(id, freeze, allowed.is_ok())) }
+                    @for freeze in all { (card(id, freeze, operator, refused)) }
                 }
                 Err(failure) => p.obstacle { (text::shown(&failure.with_next())) },
             }
         }
-        @if allowed.is_ok() { (new_freeze(id, typed)) } @else { (denial(&allowed)) }
+        @if let Some(caller) = operator { (new_freeze(id, caller, refused)) } @else { (denial(&allowed)) }
     };
     let mut content = PageContent::new(title, body);
     content.run = Some(id);
     if let Some(answer) = &answer {
-        content.notice = notice(id, answer);
+        content.notice = notice(&run, answer, &form);
     }
     Ok(layout::page(tracker, call, status, &content))
 }
@@ -91,10 +108,12 @@ fn address(run: RunId) -> String {
     format!("/runs/{run}/freezes")
 }
 
-fn card(run: RunId, freeze: &Stop, may_lift: bool) -> Html {
-    let key = &blake3::hash(freeze.id.as_bytes()).to_hex()[..12];
+fn card(run: RunId, freeze: &Stop, operator: Option<&Caller>, refused: Option<&Params>) -> Html {
+    let form = PostForm::new(FormKind::Lift, address(run), &freeze.id)
+        .refilled(refused)
+        .hidden("id", &freeze.id);
     html! {
-        article.card.need.violet id={ "freeze-" (key) } {
+        article.card.need.violet id={ "freeze-" (form.id) } {
             div {
                 p.headline { (frozen_until(freeze)) ": " (text::shown(&scrub(&freeze.reason))) }
                 p.muted {
@@ -103,55 +122,45 @@ fn card(run: RunId, freeze: &Stop, may_lift: bool) -> Html {
                     " · " (text::line(&freeze.id, NAME_WIDTH))
                 }
             }
-            @if may_lift {
+            @if let Some(caller) = operator {
                 div.controls {
-                    details.control {
-                        summary { "Lift" }
-                        form.panel method="post" action=(address(run)) autocomplete="off" {
-                            p { "Unless something else holds them, runs go on by themselves, and nodes may reboot at once." }
-                            input type="hidden" name="id" value=(freeze.id);
-                            (text_field("Reason", "reason", None, false))
-                            button.primary { "Lift freeze" }
-                        }
-                    }
+                    (form.behind("Lift", &html! {
+                        p { "Unless something else holds them, runs go on by themselves, and nodes may reboot at once." }
+                        (form.text(caller, "reason", false, None))
+                        button.primary { "Lift freeze" }
+                    }))
                 }
             }
         }
     }
 }
 
-fn new_freeze(run: RunId, typed: Option<&str>) -> Html {
-    html! {
-        section #new {
-            h2 { "Add a freeze" }
-            form.card.answer method="post" action=(address(run)) autocomplete="off" {
-                (text_field("Reason", "reason", typed, true))
-                label {
-                    span { "For" }
-                    select name="hours" {
-                        option value="" { "until someone lifts it" }
-                        @for (hours, words) in LENGTHS { option value=(hours) { (words) } }
-                    }
-                }
-                button.primary { "Freeze cluster" }
-            }
+fn new_freeze(run: RunId, caller: &Caller, refused: Option<&Params>) -> Html {
+    let form = PostForm::new(FormKind::Freeze, address(run), "").refilled(refused);
+    let lengths = LENGTHS.map(|(hours, words)| FormChoice {
+        name: hours.to_string(),
+        value: hours.to_string(),
+        label: words.to_owned(),
+    });
+    let body = html! {
+        (form.text(caller, "reason", true, None))
+        label {
+            span { "For" }
+            select name="hours" { (form.options("until someone lifts it", &lengths, "hours")) }
         }
-    }
+        button.primary { "Freeze cluster" }
+    };
+    html! { section #new { h2 { "Add a freeze" } (form.around("card answer", &body)) } }
 }
 
-fn notice(run: RunId, answer: &Result<FreezeAnswer, Failure>) -> Html {
-    html! {
-        div.refusal.accepted[answer.is_ok()] role="alert" data-address=(address(run)) {
-            @match answer {
-                Ok(FreezeAnswer { done, warnings }) => {
-                    strong { (text::shown(done)) }
-                    @for warning in warnings { p { (text::shown(warning)) } }
-                }
-                Err(failure) => {
-                    strong { (text::shown(&failure.message)) }
-                    p { "Next: " (text::shown(&failure.next)) }
-                }
+fn notice(run: &TrackedRun, answer: &Result<FreezeAnswer, Failure>, form: &Params) -> Html {
+    match answer {
+        Ok(FreezeAnswer { done, warnings }) => html! {
+            div.refusal.accepted role="status" {
+                strong { (text::line(&run.cluster, NAME_WIDTH)) ": " (text::shown(done)) }
+                @for warning in warnings { p { (text::shown(warning)) } }
             }
-        }
+        },
+        Err(failure) => answer::refusal(failure, form, &[]),
     }
 }

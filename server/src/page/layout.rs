@@ -6,6 +6,7 @@ use windlass_engine::RunId;
 use windlass_runner::{Failure, FailureClass};
 
 use super::assets::{self, VERSION};
+use super::form::{FormKind, PostForm};
 use super::text;
 use crate::call::{HttpCall, HttpReply, reply};
 use crate::tracker::Tracker;
@@ -59,7 +60,7 @@ pub(super) fn page(
             body data-run=[content.run] data-version=(*VERSION) {
                 (top_bar(call, waiting, tracker.files.is_some()))
                 div #away role="alert" hidden {}
-                (content.notice)
+                div #notice { (content.notice) }
                 main #main { (journal_trouble(tracker, content)) (content.body) }
                 div #keys popover {
                     h2 { "Keys" }
@@ -101,7 +102,7 @@ fn journal_trouble(tracker: &Tracker, content: &PageContent) -> Html {
     }
 }
 
-fn head(title: &str, icon: &str) -> Html {
+pub(super) fn head(title: &str, icon: &str) -> Html {
     html! {
         meta charset="utf-8";
         meta name="viewport" content="width=device-width, initial-scale=1";
@@ -127,9 +128,19 @@ fn top_bar(call: &HttpCall, waiting: usize, has_files: bool) -> Html {
             }
             span #pulse hidden { "Live" }
             button #help.quiet type="button" popovertarget="keys" hidden { "Keys" }
-            form method="post" action="/logout" {
-                span.user { (text::verbatim(&call.caller.name)) }
-                button.quiet { "Log out" }
+            div #user {
+                @let name = text::verbatim(&call.caller.name);
+                @if call.caller.is_verified {
+                    span.user { (name) }
+                } @else {
+                    (PostForm::new(FormKind::Name, "/name", "").behind(&name, &html! {
+                        p { "This login is shared. The history records the name that you give it." }
+                        label { span { "Your name" } input name="name" required; }
+                        button.primary { "Use this name" }
+                    }))
+                }
+                (PostForm::new(FormKind::LogOut, "/logout", "")
+                    .around("logout", &html! { button.quiet { "Log out" } }))
             }
         }
     }
@@ -137,41 +148,11 @@ fn top_bar(call: &HttpCall, waiting: usize, has_files: bool) -> Html {
 
 pub(super) fn failure(failure: &Failure) -> PageContent {
     let body = html! {
-        section.empty {
+        section #error.empty {
             h1 { (text::shown(&failure.message)) }
             p { (text::shown(&failure.next)) }
             p { a href="/runs" { "Show all runs" } }
         }
     };
     PageContent::new("Error", body)
-}
-
-pub(crate) fn login(problem: Option<&str>) -> HttpReply {
-    let document = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head { (head("Log in", "icon.svg")) }
-            body {
-                main.login {
-                    p.brand { img src=(assets::address("icon.svg")) alt=""; "windlass" }
-                    form.card method="post" action="/login" {
-                        h1 { "Log in" }
-                        @if let Some(problem) = problem {
-                            p.refusal role="alert" { (text::verbatim(problem)) }
-                        }
-                        label {
-                            "Token"
-                            input name="token" type="password" autocomplete="current-password"
-                                required autofocus;
-                        }
-                        p.muted { "It is in the address that the server prints." }
-                        label { "Name" input name="name" autocomplete="username"; }
-                        p.muted { "Optional. The history records it with your decisions." }
-                        button.primary { "Log in" }
-                    }
-                }
-            }
-        }
-    };
-    reply(StatusCode::UNAUTHORIZED, HTML, document.into_string())
 }

@@ -1,6 +1,7 @@
 //! The page: HTML from the server, which one small script keeps current.
 
 mod ahead;
+mod answer;
 mod assets;
 mod attention;
 mod changes;
@@ -9,10 +10,12 @@ mod controls;
 mod export;
 mod files;
 mod fleet;
+mod form;
 mod freezes;
 mod glance;
 mod layout;
 mod logbook;
+pub(crate) mod login;
 mod next;
 mod now;
 mod plan;
@@ -24,6 +27,7 @@ mod routes;
 mod run;
 mod runs;
 mod scale;
+mod status_rows;
 mod step;
 mod text;
 mod timeline;
@@ -35,5 +39,9 @@ mod widgets;
 pub use export::html_export;
 #[cfg(test)]
 pub(crate) use glance::StateLabel;
-pub(crate) use layout::login;
 pub(crate) use routes::respond;
+#[cfg(test)]
+pub(crate) use {
+    changes::alarms,
+    now::{NowForms, arranged},
+};

@@ -10,15 +10,15 @@ use windlass_history::run::labels;
 use windlass_history::run::recorded::fleet_of;
 use windlass_runner::Failure;
 
-use super::controls::{RefusedForm, RunForms};
+use super::controls::RunForms;
 use super::glance::StateLabel;
 use super::layout::PageContent;
-use super::report::report;
+use super::report::{ReportPlace, report};
 use super::times::{ClusterTime, moment};
 use super::widgets::NAME_WIDTH;
-use super::{changes, freezes, logbook, now, plan, raw, text, timeline};
+use super::{changes, export, freezes, logbook, now, plan, raw, text, timeline};
 use crate::access::RunRights;
-use crate::call::HttpCall;
+use crate::call::{HttpCall, Params};
 use crate::tracker::{TrackedRun, Tracker};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ pub(super) fn content(
     run: &TrackedRun,
     tab: RunTab,
     call: &HttpCall,
-    refused: Option<&RefusedForm<'_>>,
+    refused: Option<&Params>,
 ) -> Result<PageContent, Failure> {
     let id = run.state().run;
     let time = ClusterTime::of(run);
@@ -78,13 +78,11 @@ pub(super) fn content(
         RunTab::Report => {
             let records = tracker.records(id)?;
             let clusters = tracker.fleet_runs(&records)?;
-            report(
-                &run.cluster,
-                &run.watched.view,
-                &records,
-                &clusters,
-                time.now,
-            )
+            let view = &run.watched.view;
+            html! {
+                (export::offer(tracker, id))
+                (report(&run.cluster, view, &records, &clusters, time.now, ReportPlace::Page))
+            }
         }
         RunTab::Logbook => logbook::tab(&tracker.records(id)?, query)?,
         RunTab::Plan => plan::tab(&time, &run.watched, &tracker.records(id)?, query)?,
@@ -129,7 +127,7 @@ fn heading(forms: &RunForms<'_>, options: &[RunOption], details: &RunDetails<'_>
                     (text::line(&purpose(&run.watched), NAME_WIDTH)) " · " (format!("{:#}", state.run))
                     " · started " (moment(state.started_at))
                     " by "
-                    @match fleet_of(by) {
+                    @match fleet_of(by).filter(|id| forms.rights.tracker.shows_run(*id)) {
                         Some(id) => { a href={ "/runs/" (id) } { (format!("fleet {id:#}")) } }
                         None => { (text::line(by, NAME_WIDTH)) }
                     }
@@ -142,8 +140,7 @@ fn heading(forms: &RunForms<'_>, options: &[RunOption], details: &RunDetails<'_>
                     (forms.all(options))
                 }
                 (freezes::link(forms.rights.tracker, run))
-                a #export.button href={ "/runs/" (state.run) "/export" } download
-                    title="The report, timeline and history as one file" { "Export" }
+                a #export.button href={ "/runs/" (state.run) "/report" } { "Export" }
             }
         }
     }

@@ -23,8 +23,9 @@ const FLAGS: [&str; 13] = [
     // Its own toolbar is a set of pages, which cost more than those under test.
     "--disable-features=InitialWebUI,PreloadTopChromeWebUI,WebUIReloadButton,\
      WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup",
-    // Names under .test lead to loopback, and all others nowhere.
-    "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+    // Names under .test and .localhost lead to loopback, and all others nowhere.
+    "--host-resolver-rules=MAP *.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, \
+     EXCLUDE localhost, EXCLUDE *.localhost",
     // Containers have a small /dev/shm.
     "--disable-dev-shm-usage",
     // Chromium exits when this pipe closes, so it can't outlive the driver.

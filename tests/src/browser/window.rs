@@ -13,6 +13,10 @@ pub const TAB: &str = "\u{e004}";
 pub const ENTER: &str = "\u{e007}";
 pub const ESCAPE: &str = "\u{e00c}";
 
+/// Whether the page is more than a step on the way to a login's private address.
+const HAS_ARRIVED: &str = "document.readyState == 'complete' && !document.querySelector('#onward')
+    && !(document.querySelector('.login:not(:has(.refusal))') && localStorage.length)";
+
 /// Dropping it saves a screenshot under its name, also when the test fails. Declare the server
 /// first, so that it still runs then.
 pub struct Browser {
@@ -32,10 +36,11 @@ impl Browser {
         })
     }
 
-    /// Returns once the page has loaded.
+    /// Returns once the page has loaded, or the one that a login leads on to.
     #[track_caller]
     pub fn open(&self, url: &str) {
         self.post("/url", &json!({"url": url}));
+        self.await_true(HAS_ARRIVED);
     }
 
     pub fn url(&self) -> String {
@@ -146,12 +151,16 @@ impl Browser {
         self.post("/goog/cdp/execute", &call)
     }
 
-    /// The console's errors and warnings since the last call.
+    /// The console's errors and warnings since the last call. The status of a login form is none:
+    /// each link to 127.0.0.1 passes one.
     pub fn console_errors(&self) -> Vec<String> {
         let is_bad = |entry: &&Value| entry["level"] == "SEVERE" || entry["level"] == "WARNING";
         let entries = self.log("browser");
         let bad = entries.iter().filter(is_bad);
-        bad.map(|entry| string(&entry["message"])).collect()
+        let messages = bad.map(|entry| string(&entry["message"]));
+        messages
+            .filter(|it| !it.contains("status of 401"))
+            .collect()
     }
 
     /// The HTTP and HTTPS addresses that pages requested since the last call.

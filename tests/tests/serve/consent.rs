@@ -95,6 +95,12 @@ fn the_reviewed_digest_and_the_approvers_reach_a_fleets_clusters() {
     assert_has(&tab, &[&digest, "Approve the plan", "etcd backup"]);
     assert!(!tab.contains("lacks the role"), "{tab}");
 
+    let ahead = json!({"gate": format!("{GATE}@sim-1"), "digest": digest, "ahead": true});
+    assert_answer(
+        &team::act(&served, "ben", fleet, "approve", &ahead),
+        200,
+        "first_approvals",
+    );
     for name in ["ben", "cy"] {
         assert_eq!(team::approve_plan(&served, name, fleet).status, 200);
     }
@@ -117,6 +123,11 @@ fn the_reviewed_digest_and_the_approvers_reach_a_fleets_clusters() {
         &served.succeed(&["history", &child.to_string()]),
         &[&format!("ben and cy approved the plan {digest}")],
     );
+    // The cluster's run counts its approvers from none, so the fleet asks for no second one.
+    poll("the end of the half approval", || {
+        let status = served.succeed(&["status", &fleet.to_string()]);
+        (!status.contains("another approver gives")).then_some(())
+    });
 }
 
 #[test]
@@ -151,7 +162,7 @@ fn an_approval_ahead_obeys_the_rules_and_is_for_the_reviewed_plan() {
     let now = format!("/runs/{run}");
     assert_has(
         &page(&served, "cy", &now),
-        &["Approve ahead", "1 of 2: ben", "pool worker"],
+        &["Approve ahead", "1 of 2</span> by ben", "pool worker"],
     );
     let form = team::request(&served, "cy", "POST", &format!("{now}/approve"));
     let form = form.form(&[("gate", GATE), ("ahead", "true"), ("digest", &digest)]);
@@ -159,12 +170,21 @@ fn an_approval_ahead_obeys_the_rules_and_is_for_the_reviewed_plan() {
     assert_eq!(approved_ahead(&served, run), [format!("cy {GATE}")]);
     assert_has(
         &page(&served, "ana", &now),
-        &["approved in advance</span> by cy"],
+        &["approved in advance</span> by ben and cy"],
     );
     let rejection = json!({"gate": GATE, "digest": digest});
     assert_answer(
         &team::act(&served, "ben", run, "reject", &rejection),
         409,
         "cancel",
+    );
+
+    let withdrawal = json!({"gate": GATE, "reason": "not tonight"});
+    let withdraw = || team::act(&served, "ana", run, "withdraw", &withdrawal);
+    assert_eq!(withdraw().status, 200);
+    assert_answer(&withdraw(), 409, "it has no approval");
+    assert_has(
+        &page(&served, "cy", &now),
+        &["withdrawn</span> by ana: not tonight"],
     );
 }

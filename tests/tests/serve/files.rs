@@ -241,3 +241,60 @@ fn a_server_whose_login_may_not_write_the_replica_starts_no_run() {
     let is_named = file.to_string().contains("replica: this login may not");
     assert!(is_named && file["state"] != "ready", "{file}");
 }
+
+#[test]
+fn only_an_approver_starts_a_cluster_that_an_approver_has_skipped() {
+    let served = serving("ben operator *\n");
+    let file = UPDATE.replace(
+        "approve: '*'",
+        "clusters: [{contexts: sim-*}]\nwaves: [{name: all}]",
+    );
+    write(&served, "files/one.yaml", &file);
+    let [ana, ben] = ["ana", "ben"].map(|name| Person(&served, name));
+    let planned = ben.ready("one.yaml", 0);
+    ben.act("one.yaml", "start", &consent(&planned));
+    let fleet = served.runs()[0];
+    let act = |name: &str, action: &str, body: Value| {
+        let request = served.request("POST", &format!("/api/v1/runs/{fleet}/{action}"));
+        request.bearer(&token(name)).json(&body).send()
+    };
+
+    let (gate, digest) = ("release-pool-worker", &planned["plan"]["digest"]);
+    let ahead = json!({"gate": gate, "wave": "all", "ahead": true, "digest": digest});
+    let withdrawal = json!({"gate": gate, "wave": "all"});
+    for (name, action, body, status) in [
+        ("ben", "approve", &ahead, 403),
+        ("ana", "approve", &ahead, 200),
+        ("ana", "approve", &ahead, 409),
+        ("vic", "withdraw", &withdrawal, 403),
+        ("ben", "withdraw", &withdrawal, 200),
+        ("ben", "withdraw", &withdrawal, 409),
+    ] {
+        let answer = act(name, action, body.clone());
+        assert_eq!(answer.status, status, "{name} {action}: {}", answer.body);
+    }
+
+    for cluster in ["sim-2", "sim-1"] {
+        let skip = json!({"cluster": cluster, "reason": "not this week"});
+        assert_eq!(act("ana", "skip", skip).status, 200);
+    }
+    for run in served.runs() {
+        served.await_end(run);
+    }
+    let runs = served.runs();
+    let planned = ben.ready("one.yaml", 0);
+    let refused = ben.post("/one.yaml/start", &consent(&planned));
+    assert!([202, 403].contains(&refused.status), "{refused:?}");
+    try_until("the refusal", || {
+        let error = ben.get("/one.yaml").json()["error"].to_string();
+        error
+            .contains("would undo a skip")
+            .then_some(())
+            .ok_or(error)
+    });
+    assert_eq!(served.runs(), runs);
+    assert_eq!(
+        ana.act("one.yaml", "start", &consent(&planned))["state"],
+        "open"
+    );
+}

@@ -7,7 +7,6 @@ use std::process::Command;
 
 use serde_json::json;
 use windlass_engine::{Event, RunId};
-use windlass_tests::browser::Browser;
 use windlass_tests::served::{HttpAnswer, HttpRequest, Served, WAIT_LIMIT, poll, synthetic};
 
 const BEN: &str = "ben-0123456789abcdef";
@@ -82,7 +81,9 @@ fn only_health_checks_need_no_login() {
         let named = bare.clone().header("X-Forwarded-User", "ben");
         for answer in [bare.send(), wrong.send(), named.send()] {
             assert_eq!(answer.status, 401, "{path}");
-            assert!(!answer.body.contains(&format!("{run:#}")), "{path}");
+            // The login form repeats the address that was asked for.
+            let body = answer.body.replace(&page, "");
+            assert!(!body.contains(&format!("{run:#}")), "{path}");
         }
     }
     assert_eq!(note(served.address(), run).send().status, 401);
@@ -146,6 +147,9 @@ fn a_token_in_the_address_becomes_a_cookie_that_survives_a_restart() {
         401,
         "a later expiry"
     );
+    let (_, value) = cookie.split_once('=').expect("it has a value");
+    let as_ticket = served.request("GET", &format!("/?ticket={value}")).send();
+    assert_eq!(as_ticket.status, 401);
     let logout = served.request("POST", "/logout").send();
     assert_eq!(with(&cookie_of(&logout)).status, 401);
     let file = served
@@ -161,19 +165,18 @@ fn a_token_in_the_address_becomes_a_cookie_that_survives_a_restart() {
 fn a_login_returns_only_to_our_own_pages() {
     let (mut served, _) = with_run();
     served.serve(&[]);
-    for (page, location) in [
+    for (next, location) in [
         ("/runs?state=parked", "/runs?state=parked"),
-        ("/login?next=%2Fruns", "/runs"),
-        ("/login?next=//other.example", "/"),
-        ("/login?next=/%5Cother.example", "/"),
-        ("/login?next=/%09/other.example", "/"),
-        ("/login?next=https://other.example", "/"),
+        ("//other.example", "/"),
+        ("/\\other.example", "/"),
+        ("/\t/other.example", "/"),
+        ("https://other.example", "/"),
     ] {
-        let login = served
-            .request("POST", "/login")
-            .form(&[("token", served.token())]);
-        let answer = login.header("Referer", &served.url(page)).send();
-        assert_eq!(answer.header("location"), Some(location), "{page}");
+        let login = served.request("POST", "/login");
+        let answer = login
+            .form(&[("token", served.token()), ("next", next)])
+            .send();
+        assert_eq!(answer.header("location"), Some(location), "{next}");
     }
     let linked = served
         .request("GET", "/runs")
@@ -182,30 +185,47 @@ fn a_login_returns_only_to_our_own_pages() {
     assert_eq!(linked.header("refresh"), Some("0; url=/login?next=%2Fruns"));
 }
 
+/// The browser's own way is in `browser/login.rs`.
 #[test]
-fn a_link_on_another_site_keeps_the_login() {
-    let Some(browser) = Browser::start("linked") else {
-        return;
-    };
-    let (mut served, run) = with_run();
-    served.serve(&[]);
-    let page = served.url(&format!("/runs/{run}"));
-    let follow_link = || {
-        browser.open("data:text/html,another site");
-        browser.script(&format!("location.href = '{page}'"));
-    };
-    follow_link();
-    browser.await_true("location.pathname == '/login' && document.forms.length == 1");
-    let form = "document.forms[0]";
-    browser.script(&format!(
-        "{form}.token.value = '{}'; {form}.submit()",
-        served.token()
-    ));
-    browser.await_text("pause pool infra");
-    assert_eq!(browser.url(), page);
-    follow_link();
-    browser.await_text("pause pool infra");
-    assert_eq!(browser.url(), page);
+fn a_browser_gets_no_cookie_for_a_host_that_other_servers_share() {
+    let public = "https://windlass.example";
+    for (url, host, origin, has_cookie) in [
+        ("http://127.0.0.1:9000", "127.0.0.1:9000", None, false),
+        ("http://localhost:9000", "LOCALHOST:9000", None, false),
+        (public, "[::1]:9000", None, false),
+        (public, "windlass-00.localhost:9000", None, false),
+        (public, "windlass.example", None, true),
+        (public, "127.0.0.1:9000", Some(public), true),
+        ("http://bastion:9000", "bastion:9000", None, true),
+        ("https://localhost:9000", "localhost:9000", None, true),
+    ] {
+        let mut served = Served::new();
+        served.serve(&["--url", url]);
+        let is_private = served.login_url().contains(".localhost:9000/?token=");
+        assert_eq!(is_private, url.starts_with("http:") && !has_cookie, "{url}");
+        let own = format!("http://{host}");
+        let login = served.request("POST", "/login").header("Host", host);
+        let login = login.header("Origin", origin.unwrap_or(&own));
+        let answer = login.form(&[("token", served.token())]).send();
+        assert_eq!(
+            answer.header("set-cookie").is_some(),
+            has_cookie,
+            "{url} {host}"
+        );
+        assert_eq!(
+            answer.header("refresh").is_none(),
+            has_cookie,
+            "{url} {host}"
+        );
+        // Only a login learns the private host.
+        assert!(
+            !served
+                .request("GET", "/")
+                .send()
+                .body
+                .contains(".localhost")
+        );
+    }
 }
 
 #[test]
@@ -345,7 +365,7 @@ fn the_proxy_socket_is_private_and_replaced_after_a_crash() {
 #[test]
 fn tls_is_served_with_a_secure_cookie() {
     let mut served = Served::new();
-    let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("it is made");
+    let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("it is made");
     write_with_mode(&served, "tls.crt", &issued.cert.pem(), 0o644);
     write_with_mode(
         &served,
@@ -355,8 +375,13 @@ fn tls_is_served_with_a_secure_cookie() {
     );
     served.serve(&["--tls-cert", "tls.crt", "--tls-key", "tls.key"]);
     assert!(served.request("GET", "/healthz").try_send().is_err());
-    let link = format!("https://{}/?token={}", served.address(), served.token());
-    let output = curl(&served, &["--cacert", "tls.crt", &link]);
+    assert!(served.login_url().starts_with("https://127.0.0.1:"));
+    let port = served.address().port();
+    let link = format!("https://localhost:{port}/?token={}", served.token());
+    let output = curl(
+        &served,
+        &["--cacert", "tls.crt", "-H", "Sec-Fetch-Site: none", &link],
+    );
     let answer = String::from_utf8_lossy(&output.stdout);
     assert!(answer.contains("SameSite=Strict; Secure\r\n"), "{output:?}");
 }

@@ -63,6 +63,11 @@ fn a_gate_is_approved_only_for_the_text_that_was_shown() {
         ],
     );
     let shown = digest(&first, "approve");
+    let id = between(
+        between(&first, "/approve\"", "</form>"),
+        "name=\"form\" value=\"",
+        "\"",
+    );
     served.kill();
     synthetic::reword_gate(&served.journal(), run, "Unpause all pools?");
     served.restart();
@@ -70,7 +75,8 @@ fn a_gate_is_approved_only_for_the_text_that_was_shown() {
         let fields = [
             ("gate", synthetic::GATE),
             ("digest", digest),
-            ("reason", "all is calm"),
+            ("reason", "all is\r\ncalm"),
+            ("form", id),
         ];
         submit(&served, run, "approve", &fields)
     };
@@ -78,7 +84,7 @@ fn a_gate_is_approved_only_for_the_text_that_was_shown() {
     assert_eq!(refused.status, 409);
     assert_says(
         &refused.body,
-        &["Refused:", "Unpause all pools?", "Reason all is calm"],
+        &["Refused:", "Unpause all pools?", "change it) all is calm"],
     );
     let accepted = approve(&digest(&refused.body, "approve"));
     assert_eq!(accepted.status, 303);
@@ -87,11 +93,9 @@ fn a_gate_is_approved_only_for_the_text_that_was_shown() {
         &after,
         &["worker: Your approval is recorded.", ": all is calm"],
     );
-    let records = served.records(run);
-    let approvals = records
-        .iter()
-        .filter(|r| matches!(r.event, Event::GateApproved { .. }));
-    assert_eq!(approvals.count(), 1);
+    let is_it = |record: &&Record| matches!(&record.event, Event::GateApproved { reason: Some(it), .. } if it == "all is\ncalm");
+    assert_eq!(served.records(run).iter().filter(is_it).count(), 1);
+    assert!(!page(&served, "/?done=Call+me&seal=0").contains("Call me"));
 }
 
 #[test]
@@ -114,7 +118,12 @@ fn a_control_is_refused_once_the_run_has_changed() {
         &before,
         &["failed 10 times", "Retry step", "Resume run", "Cancel run"],
     );
-    let seen = digest(&before, "pause");
+    let unreached = submit(&served, run, "freezes", &[("reason", "INC-7")]);
+    assert_says(
+        &unreached.body,
+        &["nothing was frozen", "Your text: INC-7", "Freeze cluster"],
+    );
+    let seen = digest(&before, "cancel");
     assert_eq!(
         submit(&served, run, "pause", &[("digest", &seen)]).status,
         400
@@ -133,7 +142,7 @@ fn a_control_is_refused_once_the_run_has_changed() {
     ];
     assert_eq!(submit(&served, run, "cancel", &fields).status, 303);
     let after = page(&served, &format!("/runs/{run}"));
-    assert_says(&after, &["Being cancelled by", ": too late"]);
+    assert_says(&after, &["being cancelled by", ": too late"]);
     let timeline = page(&served, &format!("/runs/{run}/timeline"));
     assert_says(&timeline, &["was changed parked", ": lunch paused"]);
 }
@@ -247,10 +256,14 @@ fn what_an_ended_run_left_behind_comes_with_its_command() {
     let mut served = Served::new();
     recorded(&served, "eus-update-r2-rejected");
     served.serve(&[]);
+    let first = page(&served, "/");
     assert_says(
-        &page(&served, "/"),
+        &first,
         &["2 changes left by ended runs", "oc patch mcp/worker"],
     );
+    // What the run said at its end comes before any command.
+    let ending = between(&first, "Changes in place", "oc patch");
+    assert_says(ending, &["rejected"]);
 }
 
 #[test]

@@ -256,13 +256,10 @@ fn the_page_shows_a_fleet_and_links_its_children() {
     browser.open(&served.login_url());
     browser.open(&served.url(&format!("/runs/{fleet}")));
     browser.await_text("sim-1 needs a person");
-    browser.script("document.querySelector('#skip-cluster').open = true;");
-    browser.script("document.querySelector('#skip-cluster select').value = 'sim-3';");
-    browser
-        .find("textbox", "Reason")
-        .type_text("<b>being rebuilt</b>");
-    browser.find("button", "Skip cluster").click();
-    browser.await_text("<b>being rebuilt</b>");
+    browser.find("disclosure", "Skip a cluster").click();
+    browser.await_text("sim-1 would stay half done");
+    browser.await_text("left paused if nodes may still reboot: the health checks");
+    browser.screenshot("fleet-skip");
     browser.find("link", "sim-1").click();
     browser.find("link", &format!("fleet {fleet:#}")).click();
     browser.await_text("sim-1 needs a person");

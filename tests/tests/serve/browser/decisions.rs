@@ -7,8 +7,7 @@ use windlass_tests::browser::Browser;
 use windlass_tests::served::{Served, synthetic};
 
 use super::support::{
-    QUESTION, approvals, assert_clean, assert_not_reloaded, at_a_gate, await_answer, mark_page,
-    note,
+    QUESTION, approvals, assert_clean, assert_not_reloaded, at_a_gate, mark_page, note,
 };
 
 const REWORDED: &str = "Unpause pool worker?\nIts 40 nodes reboot, 10 at a time.";
@@ -28,8 +27,7 @@ fn an_approved_update_continues_on_screen() {
     browser.find("textbox", "Name").type_text("Bo");
     browser.find("button", "Log in").click();
     browser.await_text("No run is open");
-    // The login form came with status 401, which the console reports.
-    browser.console_errors();
+    browser.await_true("document.readyState == 'complete'");
     mark_page(&browser);
 
     let run = served.start_gated(0);
@@ -42,8 +40,7 @@ fn an_approved_update_continues_on_screen() {
             .type_text("graphs are quiet");
         browser.screenshot(&format!("update-at-{gate}"));
         browser.find("button", "Approve").click();
-        await_answer(&browser);
-        mark_page(&browser);
+        browser.await_text(&format!("Gate {gate}: Your approval is recorded"));
     }
     assert!(matches!(served.await_end(run), Event::RunCompleted { .. }));
     browser.await_text("Recently ended");
@@ -115,37 +112,5 @@ fn a_reason_survives_live_updates_while_it_is_typed() {
     let approvals = approvals(&served, run);
     assert_eq!(approvals[0].reason.as_deref(), Some("jk / ok? yes"));
     assert_eq!(approvals[0].seen, Some(text_digest(QUESTION)));
-    assert_clean(&browser, &served);
-}
-
-#[test]
-fn controls_record_their_reasons() {
-    let mut served = Served::new();
-    let Some(browser) = Browser::start("controls") else {
-        return;
-    };
-    let parked = synthetic::parked(&served.journal(), 1)[0];
-    let gated = at_a_gate(&browser, &mut served);
-    for (run, control, submit, event) in [
-        (gated, "Reject", "Confirm rejection", "GateRejected"),
-        (parked, "Retry", "Retry step", "RetryRequested"),
-        (parked, "Pause", "Pause run", "RunPaused"),
-        (parked, "Unpause", "Unpause run", "RunUnpaused"),
-        (parked, "Cancel", "Cancel run", "CancelRequested"),
-    ] {
-        browser.open(&served.url(&format!("/runs/{run}")));
-        let reason = format!("reason for {control}");
-        browser.find("disclosure", control).click();
-        browser.find("textbox", "Reason").type_text(&reason);
-        mark_page(&browser);
-        browser.find("button", submit).click();
-        await_answer(&browser);
-        let records = served.records(run);
-        let mut events = records.iter().map(|r| format!("{:?}", r.event));
-        assert!(
-            events.any(|e| e.starts_with(event) && e.contains(&reason)),
-            "{event}"
-        );
-    }
     assert_clean(&browser, &served);
 }

@@ -29,10 +29,13 @@ fn a_form_from_a_foreign_origin_is_refused() {
     };
     let run = at_a_gate(&browser, &mut served);
     let before = served.records(run);
-    let form = approval_form(&served.url(""), run);
+    let origin = browser.url();
+    let origin = origin.trim_end_matches('/');
+    let form = approval_form(origin, run);
     let site = ForeignSite::start(form.clone());
-    // Another port of the same address is the same site, so the browser sends the cookie along.
-    for host in ["127.0.0.1", "elsewhere.test"] {
+    // Another port of the same host is the same site, so the browser sends the cookie along.
+    let own = browser.script("return location.hostname");
+    for host in [own.as_str().unwrap(), "127.0.0.1", "elsewhere.test"] {
         browser.open(&format!("http://{host}:{}/", site.port));
         browser.find("button", "Win a prize").click();
         browser.await_true(&format!(

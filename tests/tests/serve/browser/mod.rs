@@ -1,10 +1,11 @@
 //! The page in Chromium. Each test leaves a screenshot in `target/screenshots/`.
 
-mod blocked;
 mod decisions;
 mod foreign;
+mod forms;
 mod hostile;
 mod live;
+mod login;
 mod looks;
 mod roles;
 mod starting;

@@ -117,6 +117,7 @@ fn a_gate_opens_at_the_second_approval() {
         .find("textbox", "Reason")
         .type_text("graphs are quiet");
     browser.find("button", "Approve").click();
+    browser.await_text("It is 1 of 2, so nothing begins yet");
     browser.await_text("ana has approved already");
     assert_eq!(browser.script(BUTTONS), json!(["Confirm rejection"]));
     browser.screenshot("roles-first-approver");

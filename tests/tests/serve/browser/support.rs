@@ -58,18 +58,6 @@ pub(super) fn mark_page(browser: &Browser) {
     browser.script("window.marked = true");
 }
 
-/// Marks the page, and keeps live updates from changing it. The next page is live again.
-pub(super) fn hold_page(browser: &Browser) {
-    mark_page(browser);
-    browser.script("'use strict'; show = () => {}");
-}
-
-/// Waits until a form of the marked page has led to one that confirms it.
-#[track_caller]
-pub(super) fn await_answer(browser: &Browser) {
-    browser.await_true("!window.marked && document.querySelector('[role=status]')");
-}
-
 #[track_caller]
 pub(super) fn assert_not_reloaded(browser: &Browser) {
     assert_eq!(browser.script("return window.marked"), true, "it reloaded");
@@ -80,8 +68,12 @@ pub(super) fn assert_not_reloaded(browser: &Browser) {
 pub(super) fn assert_clean(browser: &Browser, served: &Served) {
     assert_eq!(browser.console_errors(), [""; 0]);
     let own = served.url("/");
+    let private = format!(".localhost:{}/", served.address().port());
     let requests = browser.requests();
     assert!(requests.iter().any(|url| url.contains("page.js")));
-    let foreign: Vec<_> = requests.iter().filter(|r| !r.starts_with(&own)).collect();
+    let foreign: Vec<_> = requests
+        .iter()
+        .filter(|r| !r.starts_with(&own) && !r.contains(&private))
+        .collect();
     assert!(foreign.is_empty(), "{foreign:?}");
 }

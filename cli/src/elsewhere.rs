@@ -2,6 +2,7 @@
 
 use windlass_apply::elsewhere::{introduce, or_none};
 use windlass_history::run::elsewhere::RunElsewhere;
+use windlass_history::run::standing::RunOwner;
 use windlass_runner::{Failure, FailureCause, FailureClass, ReplicaOptions, WITHOUT_REPLICA};
 
 use crate::app::App;
@@ -16,11 +17,38 @@ pub(crate) async fn find_elsewhere(app: &App) -> Vec<RunElsewhere> {
 
 /// For a command that needs the run's journal. If this journal has no such open run, the error names
 /// the machine that has one. `replica` is what the command was given.
-pub(crate) async fn name_owner(app: &App, replica: &ReplicaOptions, failure: &mut Failure) {
-    if (failure.kind == FailureClass::NotFound || failure.cause == FailureCause::RunEnded)
-        && let Some(next) = introduce_any(app, replica).await
-    {
-        failure.next = next;
+pub(crate) async fn name_owner(
+    app: &App,
+    replica: &ReplicaOptions,
+    is_resume: bool,
+    failure: &mut Failure,
+) {
+    if failure.kind != FailureClass::NotFound && failure.cause != FailureCause::RunEnded {
+        return;
+    }
+    if is_resume {
+        if let Some(next) = introduce_any(app, replica).await {
+            failure.next = next;
+        }
+        return;
+    }
+    // Whoever only wants to answer or to add a note must not be led to a takeover.
+    let found = find_elsewhere(app).await;
+    if let Some(way_on) = introduce(&app.ui, &found, app.ui.asks) {
+        let (run, machine) = (found[0].state.run, found[0].machine());
+        failure.next = if found[0].standing.owner == RunOwner::Runbook {
+            way_on
+        } else {
+            format!(
+                "give this command on {machine}, or use the page of a server there (`serve`), which \
+                 takes approvals and notes from other machines; from here, `windlass status \
+                 {run:#}` shows the run, and `pause` or `cancel` stops it"
+            )
+        };
+    } else if matches!(app.runner.view_if_present(), Ok(None)) {
+        let next =
+            "give the command on the machine that has the run, or name its journal with --journal";
+        next.clone_into(&mut failure.next);
     }
 }
 

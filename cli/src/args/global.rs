@@ -39,7 +39,7 @@ pub(crate) struct Global {
     no_color: bool,
 }
 
-/// A [`Format`], or what only `plan` and `status` print.
+/// A [`Format`], or what only `plan`, `status` and `history` print.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, clap::ValueEnum)]
 enum OutputOption {
     /// For people.
@@ -49,7 +49,7 @@ enum OutputOption {
     Json,
     /// For programs and people.
     Yaml,
-    /// A plan, for a pull request.
+    /// A plan or a run, for a change board or a pull request.
     #[value(alias = "md")]
     Markdown,
     /// The steps as `oc` commands, for a change ticket.

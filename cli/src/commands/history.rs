@@ -1,11 +1,13 @@
 //! `windlass history`
 
+mod documents;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::path::Path;
 use std::time::Duration;
 
 use clap::ArgGroup;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::broadcast::Receiver;
 use windlass_cluster::shell::quote;
 use windlass_engine::remote::{Remote, Watch};
@@ -14,6 +16,7 @@ use windlass_history::local_time::{self, Bound};
 use windlass_history::report::cluster_history::ClusterHistory;
 use windlass_history::report::compare::Comparison;
 use windlass_history::report::fleet_audit::{ClusterRun, cluster_decisions, runs_of_fleet};
+use windlass_history::report::format;
 use windlass_history::report::hints::Hints;
 use windlass_history::report::history::Flattener;
 use windlass_history::report::identity::Identities;
@@ -26,6 +29,7 @@ use windlass_history::report::setbacks::Setback;
 use windlass_history::report::step::traced_history;
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::labels;
+use windlass_history::run::note::Note;
 use windlass_rehearsal::bug_report::BugReport;
 use windlass_runner::{Delivery, Failure, LATEST, is_file_missing, no_such_run, step_detail};
 
@@ -40,7 +44,7 @@ use crate::steer;
 const OF_LINES: [&str; 6] = ["follow", "lines", "since", "all", "failures", "people"];
 
 /// Show what happened in a run: its decisions, disruptions and failures. With -v, one line per
-/// step; with `-o json`, one object per event.
+/// step; with `-o json`, one object per event; with `-o markdown`, a page for a change board.
 #[derive(clap::Args)]
 #[command(group = ArgGroup::new("view").conflicts_with_all(OF_LINES))]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
@@ -80,9 +84,22 @@ pub(crate) struct Args {
     /// Show each request that could change something, as it was sent, without secrets
     #[arg(long, group = "view")]
     requests: bool,
+    /// Print the plan that was approved
+    #[arg(long, group = "view")]
+    plan: bool,
     /// Set the run's times beside those of another run or exported file
     #[arg(long, group = "view", value_name = "OTHER")]
     compare: Option<String>,
+}
+
+impl Args {
+    /// Whether an option asks for a part of the history, which has no page.
+    const fn selects(&self) -> bool {
+        let is_view = self.nodes || self.operators || self.requests || self.compare.is_some();
+        let is_filter =
+            self.failures || self.people || self.since.is_some() || self.lines.is_some();
+        is_view || is_filter || self.step.is_some() || self.follow || self.all
+    }
 }
 
 fn step_number(text: &str) -> Result<CommandId, String> {
@@ -94,6 +111,9 @@ fn step_number(text: &str) -> Result<CommandId, String> {
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
+    if args.plan || app.global.is_markdown() {
+        return Box::pin(print_document(app, args)).await;
+    }
     if let Some(step) = args.step {
         return print_step(app, &args.run, step).await;
     }
@@ -110,8 +130,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     if let Some((records, clusters)) = exported(app, &args.run).await? {
         let mut printer = printer(Hints::default(), labels::cluster_in(&records));
         if args.people {
-            printer.include(&clusters);
+            printer.include(&app.ui, &clusters);
         }
+        printer.later =
+            (records.first()).map_or_default(|it| documents::notes_after_end(app, it.run));
         for record in records {
             printer.print(&app.ui, record)?;
         }
@@ -122,8 +144,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         runs.resolve(&args.run)
     })
     .await?;
-    let app = found.app();
     let run = found.run;
+    let later = documents::notes_after_end(app, run);
+    let app = found.app();
     if let Some(other) = found.elsewhere().filter(|it| args.follow && it.is_open()) {
         let message = format!("run {run:#} is in the journal of {}", other.machine());
         return Err(Failure::usage(
@@ -135,9 +158,10 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let first = app.runner.first_state(run);
     let cluster = first.as_ref().and_then(labels::cluster).map(str::to_owned);
     let mut printer = printer(app.hints(run), cluster);
+    printer.later = later;
     if args.people && first.is_some_and(|it| RunKind::of(&it) == RunKind::Fleet) {
         let own: Vec<Record> = journal.records_of(run).map_while(Result::ok).collect();
-        printer.include(&app.runner.fleet_runs(&own)?);
+        printer.include(&app.ui, &app.runner.fleet_runs(&own)?);
     }
     let mut records = journal.records_of(run);
     let mut ended = None;
@@ -175,6 +199,24 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
             _ = tokio::signal::ctrl_c() => return Ok(Exit::Done),
         }
     }
+}
+
+async fn print_document(app: &App, args: &Args) -> Outcome {
+    if args.selects() {
+        return Err(Failure::usage(
+            "-o markdown prints the page of a whole run, or with --plan that of its plan",
+            "leave out -o markdown or the other options",
+        ));
+    }
+    let (records, clusters) = if let Some(exported) = exported(app, &args.run).await? {
+        exported
+    } else {
+        let records = read_run(app, &args.run).await?;
+        let clusters = app.runner.fleet_runs(&records)?;
+        (records, clusters)
+    };
+    documents::print(app, records, clusters, args.plan)?;
+    Ok(Exit::Done)
 }
 
 async fn print_step(app: &App, run: &str, step: CommandId) -> Outcome {
@@ -373,6 +415,8 @@ struct Printer {
     identities: Identities,
     /// The decisions in the runs of a fleet's clusters that are still to be printed, oldest first.
     of_clusters: VecDeque<ClusterLine>,
+    /// The notes that the run got after its end.
+    later: Vec<Note>,
     /// Whether a filter has let no line pass, and the reader does not know that yet.
     is_blank: bool,
     /// Buffers the last N records until the end is known.
@@ -422,6 +466,7 @@ impl Printer {
             of_people: (is_text && args.people && !args.failures).then(Vec::new),
             identities: Identities::default(),
             of_clusters: VecDeque::new(),
+            later: Vec::new(),
             failures: (is_text && args.failures).then(FailureSearch::default),
             is_blank: is_text && !filters.is_empty(),
             logbook: logbook.with_hints(hints).on_cluster(cluster.clone()),
@@ -433,7 +478,13 @@ impl Printer {
     }
 
     /// Prints the decisions in these runs between the fleet's own.
-    fn include(&mut self, clusters: &[ClusterRun]) {
+    fn include(&mut self, ui: &Ui, clusters: &[ClusterRun]) {
+        for ClusterRun { run, label, .. } in clusters.iter().filter(|it| it.records.is_empty()) {
+            ui.notice(&format!(
+                "warning: run {run:#} of cluster {label} is missing here, so this history lacks \
+                 the decisions in it"
+            ));
+        }
         for decision in cluster_decisions(clusters) {
             let identity = decision.identity.map(|identity| format!("\n({identity})"));
             let mut object = Flattener::default().object(decision.record);
@@ -460,6 +511,26 @@ impl Printer {
             let rendered = match self.flattener {
                 Some(_) => RenderedRecord::Object(object),
                 None => RenderedRecord::LogEntry(self.logbook.lay_out(at, Tone::Person, &text)),
+            };
+            self.offer(ui, rendered, Some(at))?;
+        }
+        Ok(())
+    }
+
+    /// They are no events, so their objects have no `seq`.
+    fn print_later_notes(&mut self, ui: &Ui) -> Result<(), Failure> {
+        if self.filters == [LogFilter::Failures] {
+            return Ok(());
+        }
+        for Note { by, text, at } in std::mem::take(&mut self.later) {
+            let rendered = if self.flattener.is_some() {
+                let at = format::rfc3339(at);
+                RenderedRecord::Object(
+                    json!({"type": "NoteAfterEnd", "at": at, "by": by, "text": text}),
+                )
+            } else {
+                let text = format!("not a part of the run: {by} noted after its end: {text}");
+                RenderedRecord::LogEntry(self.logbook.lay_out(at, Tone::Person, &text))
             };
             self.offer(ui, rendered, Some(at))?;
         }
@@ -577,6 +648,7 @@ impl Printer {
             self.failures = Some(search);
         }
         self.print_clusters(ui, None)?;
+        self.print_later_notes(ui)?;
         if std::mem::take(&mut self.is_blank) {
             let what = if self.failures.is_some() {
                 "no failure, hold-up or lost window"

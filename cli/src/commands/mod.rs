@@ -165,6 +165,7 @@ impl CliCommand {
 
     pub(crate) async fn run(self, app: &App) -> Outcome {
         let needs_owner = self.needs_owner();
+        let is_resume = matches!(self, Self::Resume(_));
         let replica = if let Self::Resume(args) = &self {
             args.replica.options()
         } else {
@@ -177,7 +178,7 @@ impl CliCommand {
         }
         app.runner.replicate_requests().await;
         if needs_owner && let Err(failure) = &mut outcome {
-            elsewhere::name_owner(app, &replica, failure).await;
+            elsewhere::name_owner(app, &replica, is_resume, failure).await;
         }
         // A look that was given up may have left a login at its prompt.
         windlass_cluster::await_login_prompts().await;
@@ -206,8 +207,8 @@ impl CliCommand {
             let message = "only `windlass plan` and `windlass status` print a runbook";
             return Err(Failure::usage(message, "use -o table, json or yaml"));
         }
-        if app.global.is_markdown() && !matches!(self, Self::Plan(_)) {
-            let message = "only `windlass plan` prints Markdown";
+        if app.global.is_markdown() && !matches!(self, Self::Plan(_) | Self::History(_)) {
+            let message = "only `windlass plan` and `windlass history` print Markdown";
             return Err(Failure::usage(message, "use -o table, json or yaml"));
         }
         let once = || app.with_runner(app.runner.reading_once());

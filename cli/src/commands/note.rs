@@ -1,14 +1,17 @@
 //! `windlass note`
 
+use windlass_engine::RunId;
 use windlass_engine::control::Action;
-use windlass_runner::Failure;
+use windlass_history::run::note::Note;
+use windlass_history::run::recorded::moved_to;
+use windlass_runner::{Failure, FailureCause, current_user};
 
 use crate::app::App;
 use crate::args::target::RequestTarget;
-use crate::exit::Outcome;
+use crate::exit::{Exit, Outcome};
 use crate::steer;
 
-/// Add a note to the history of a run.
+/// Add a note to the history of a run. After the run's end, the note is kept beside its history.
 #[derive(clap::Args)]
 #[command(override_usage = "windlass note [OPTIONS] [RUN] <TEXT>")]
 pub(crate) struct Args {
@@ -26,5 +29,28 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let text = part.ok_or_else(|| {
         Failure::usage("the note has no text", format!("windlass note {run:#} '…'"))
     })?;
-    steer::send(app, run, None, Action::Note { text }, "note added").await
+    if !has_ended(app, run).await? {
+        let note = Action::Note { text: text.clone() };
+        match steer::send(app, run, None, note, "note added").await {
+            // The run may have ended just now.
+            Err(failure)
+                if failure.cause == FailureCause::RunEnded && has_ended(app, run).await? => {}
+            outcome => return outcome,
+        }
+    }
+    let note = Note {
+        by: current_user(),
+        text,
+        at: app.clock().now(),
+    };
+    app.runner.add_note_after_end(run, note).await?;
+    let done = "note added; the run has ended, so the note is no part of its history or exports";
+    steer::print_done(app, run, done);
+    Ok(Exit::Done)
+}
+
+/// A run that has moved to another journal takes its notes there.
+async fn has_ended(app: &App, run: RunId) -> Result<bool, Failure> {
+    let state = app.runs().await?.state(run);
+    Ok(state.is_some_and(|it| it.ended.is_some() && moved_to(&it).is_none()))
 }

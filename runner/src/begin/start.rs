@@ -8,6 +8,7 @@ use windlass_cluster::{Cluster, PlainHttp, Settings};
 use windlass_engine::control::{Action, Request, text_digest};
 use windlass_engine::journal::{private, refuse_newer};
 use windlass_engine::{Clock, Json, RunId};
+use windlass_history::report::change_page::RecordedOutline;
 use windlass_history::report::identity::Identity;
 use windlass_history::run::elsewhere::RunElsewhere;
 use windlass_history::run::plan_signal::{PLAN_SIGNAL, PlanApproval};
@@ -348,7 +349,7 @@ impl Starter {
             overrules: prepared.overruled_ids(),
             despite_freezes: prepared.despite_freezes.clone(),
         };
-        let plan = plan_signal(&prepared.plan, approved, &labels, options.file.as_ref())?;
+        let plan = plan_signal(prepared, approved, &labels, options.file.as_ref())?;
         Ok(match self.mode {
             StartMode::Rehearsal(_) => [start, plan].map(|what| Request {
                 run,
@@ -381,6 +382,7 @@ pub(crate) fn mirror_is_taken() -> Failure {
 struct ApprovedPlan<'a> {
     #[serde(flatten)]
     plan: &'a Plan,
+    outline: RecordedOutline,
     approved: PlanApproval,
     #[serde(flatten)]
     labels: &'a RunLabels,
@@ -390,13 +392,17 @@ struct ApprovedPlan<'a> {
 
 /// The signal that records the approved plan in the run's history.
 pub(crate) fn plan_signal(
-    plan: &Plan,
+    prepared: &PreparedRun,
     approved: PlanApproval,
     labels: &RunLabels,
     file: Option<&AppliedFile>,
 ) -> Result<Action, Failure> {
+    // A fleet has its own names for its clusters.
+    let mut outline = prepared.outline.clone();
+    outline.cluster_name = labels.cluster().cloned().or(outline.cluster_name);
     let payload = Json::of(&ApprovedPlan {
-        plan,
+        plan: &prepared.plan,
+        outline: RecordedOutline::of(&prepared.plan, &outline),
         approved,
         labels,
         file,

@@ -278,7 +278,9 @@ impl WorkerPort {
                 .await?;
             basis = CheckBasis::of(&history, self.is_canary(member));
         }
-        basis.is_unasked = self.input.strategy.min_success_seconds == 0;
+        let mut members = self.input.members();
+        basis.is_unasked =
+            !members.any(|(wave, one)| one.name == member.name && self.input.soaks(wave));
         Ok(basis)
     }
 
@@ -565,7 +567,7 @@ impl WorkerPort {
             overrules: self.overruled(member, start, prepared),
             despite_freezes: Vec::new(),
         };
-        actions.push(plan_signal(&prepared.plan, approved, &labels, None)?);
+        actions.push(plan_signal(prepared, approved, &labels, None)?);
         Ok(actions)
     }
 

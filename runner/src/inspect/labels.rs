@@ -73,6 +73,10 @@ impl RunLabels {
             .with(CLUSTER, Some(&name_in_fleet(name, known)))
     }
 
+    pub(crate) fn cluster(&self) -> Option<&String> {
+        self.0.get(CLUSTER)
+    }
+
     pub(crate) fn for_file(self, name: Option<&str>) -> Self {
         self.with(FILE, name)
     }

@@ -8,6 +8,7 @@ mod import_marker;
 mod left_paused;
 mod location;
 mod node_times;
+mod notes;
 mod open;
 mod read_once;
 mod records;

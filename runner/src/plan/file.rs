@@ -13,6 +13,8 @@ use windlass_workflows::Plan;
 /// The format that this build writes and reads.
 const FORMAT: u32 = 1;
 
+const DEFAULT_VALIDITY: Duration = Duration::from_hours(7 * 24);
+
 /// A plan to execute unchanged.
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -81,6 +83,22 @@ pub enum PlanFileError {
 }
 
 impl PlanFile {
+    /// How long a plan that is made `now` stays valid unless its author says otherwise: for seven
+    /// days, or until its first window closes if that is later.
+    pub fn default_validity(plan: &Plan, now: Timestamp) -> Duration {
+        let calendar = plan.calendar.as_ref();
+        let first = plan.placements.first().map(|it| it.placement);
+        let closes = calendar.zip(first).map(|(calendar, first)| {
+            // Between two blackouts, such a window may last for months.
+            if calendar.is_always_open() {
+                first.begin_at.plus(Duration::from_hours(24))
+            } else {
+                first.window.ends
+            }
+        });
+        DEFAULT_VALIDITY.max(closes.map_or_default(|at| at.since(now)))
+    }
+
     /// A plan that expires `valid` after `now`.
     pub fn new(plan: Plan, input: &Json, made_by: String, now: Timestamp, valid: Duration) -> Self {
         Self {
@@ -168,7 +186,42 @@ fn signed_text(mut content: Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use windlass_activities::windows::{Calendar, Placement, Window};
+    use windlass_workflows::PlacedStep;
+
     use super::*;
+
+    #[test]
+    fn a_file_is_valid_for_a_week_or_until_its_first_window_closes() {
+        let hour = |hours| Timestamp::default().plus(Duration::from_hours(hours));
+        let nightly = "{zone: UTC, slots: [{days: [thu], from: '22:00', until: '04:00'}]}";
+        let nightly = Some(Calendar::parse(nightly).unwrap());
+        let always = Calendar::from_flags(&["always".to_owned()], &[], "UTC").unwrap();
+        for (calendar, opens, closes, hours) in [
+            (None, 0, 0, 168),
+            (nightly.clone(), 22, 28, 168),
+            (nightly, 358, 364, 364),
+            (always.clone(), 0, 9000, 168),
+            (always.clone(), 336, 9000, 360),
+        ] {
+            let placement = Placement {
+                begin_at: hour(opens),
+                window: Window {
+                    begins: hour(opens),
+                    ends: hour(closes),
+                },
+                latest_start: hour(closes),
+            };
+            let step = "update".to_owned();
+            let plan = Plan {
+                calendar,
+                placements: vec![PlacedStep { step, placement }],
+                ..Plan::default()
+            };
+            let valid = PlanFile::default_validity(&plan, hour(0));
+            assert_eq!(valid, Duration::from_hours(hours), "{opens} to {closes}");
+        }
+    }
 
     /// Catches: the signature is checked against the plan as this build would write it.
     #[test]

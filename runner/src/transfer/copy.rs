@@ -95,6 +95,9 @@ impl Runner {
             if is_written || (is_awaited && outcome == CopyOutcome::AlreadyThere) {
                 target.settle(run.run)?;
             }
+            if run.ended.is_some() && (is_written || outcome == CopyOutcome::AlreadyThere) {
+                to.merge_notes(run.run, &self.notes_after_end(run.run)?)?;
+            }
             on_run(run.run, outcome);
         }
         writer.map(Journal::close).transpose()?;

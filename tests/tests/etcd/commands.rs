@@ -138,6 +138,22 @@ fn the_example_of_the_manual_reads_the_same_from_both_journals() {
 }
 
 #[test]
+fn the_notes_of_an_ended_run_go_along_with_its_copy() {
+    let Some(both) = TwoJournals::new() else {
+        return;
+    };
+    let run = both.ended(&[]).to_string();
+    both.on(&both.folder, &["note", &run, "before the copy"]);
+    both.copy(&both.folder, &both.shared);
+    both.on(&both.shared, &["note", &run, "in etcd"]);
+    both.copy(&both.shared, &both.folder);
+    let history = both.on(&both.folder, &["history", &run]);
+    for note in ["before the copy", "in etcd"] {
+        assert_eq!(history.matches(note).count(), 1, "{history}");
+    }
+}
+
+#[test]
 fn a_mistyped_address_is_not_a_directory() {
     let user = Served::new();
     for address in [

@@ -26,6 +26,8 @@ const NAMED: usize = 3;
 #[derive(Default)]
 pub struct PlanReview {
     pub title: String,
+    /// A start on one cluster has the page for a change board, in place of the head.
+    pub(crate) page: Option<String>,
     /// What would happen, in our own words only.
     pub verdict: String,
     pub facts: Vec<(&'static str, String)>,
@@ -50,7 +52,7 @@ pub struct ReviewRow {
 }
 
 impl PlanReview {
-    pub fn markdown(&self) -> String {
+    fn head(&self) -> String {
         let mut text = format!("### windlass plan: {}\n\n", code(&self.title, 200));
         text.extend(["**", &self.verdict, "**\n\n"]);
         let digest = ("Digest", self.digest.clone());
@@ -58,7 +60,11 @@ impl PlanReview {
         for (label, fact) in facts.filter(|(_, fact)| !fact.is_empty()) {
             text.line(format!("- {label}: {}", code(fact, 1000)));
         }
-        text += &self.table();
+        text + &self.table()
+    }
+
+    pub fn markdown(&self) -> String {
+        let mut text = self.page.clone().unwrap_or_else(|| self.head());
         let notices = self.notices.iter().filter(|(_, lines)| !lines.is_empty());
         let notices = notices.map(|(title, lines)| format!("\n#### {title}\n\n{}", block(lines)));
         let plans = self.plans.iter().enumerate().map(|(index, plan)| {
@@ -181,6 +187,7 @@ mod tests {
         };
         PlanReview {
             title: text.to_owned(),
+            page: None,
             verdict: "Starts.".to_owned(),
             digest: text.to_owned(),
             facts: vec![("Reason", text.to_owned())],

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 use windlass_history::local_time;
+use windlass_history::report::change_page::{ChangePage, RecordedOutline};
+use windlass_history::report::format;
 use windlass_history::report::plan::warnings;
 use windlass_history::report::plan_text::{self, Layout};
-use windlass_history::report::{essentials, format};
 use windlass_history::run::fleet_schedule::RunEstimate;
 use windlass_runner::PreparedRun;
 use windlass_workflows::Plan;
@@ -21,8 +22,17 @@ const GOES_ON: &str = "under way";
 const DONE: &str = "done";
 const BLOCKED: &str = "blocked";
 
+const STARTS_AGAIN: &str = "Starts again what was stopped";
+const OF_FILE: &str = "About the file";
+
 impl PlanReview {
-    pub fn of_file(context: &ApplyContext, file: &FleetFile, application: &Application) -> Self {
+    pub fn of_file(
+        context: &ApplyContext,
+        file: &FleetFile,
+        application: &Application,
+        reason: Option<&str>,
+    ) -> Self {
+        let reason = reason.or(file.reason.as_deref());
         let describe = |verdict: &str| Self {
             verdict: verdict.to_owned(),
             notices: vec![("Details", application.text(context, None))],
@@ -38,53 +48,49 @@ impl PlanReview {
                 describe("Can't be applied: the file has changed, and its run is under way.")
             }
             Application::Changed(_) => describe("Replaces the open run: the file has changed."),
-            Application::Start(proposal) => Self::of_proposal(proposal),
+            Application::Start(proposal) => Self::of_proposal(proposal, reason),
         };
         review.title.clone_from(&file.name);
         review.digest = application.digest().unwrap_or_default();
-        let reason = file.reason.clone().unwrap_or_default();
+        let reason = reason.unwrap_or_default().to_owned();
         review.facts.insert(0, ("Reason", reason));
         review
     }
 
-    fn of_proposal(proposal: &Proposal) -> Self {
+    fn of_proposal(proposal: &Proposal, reason: Option<&str>) -> Self {
         let approved = &proposal.approvals;
-        let mut review = match &proposal.work {
-            ProposedWork::One { prepared, .. } => Self::of_cluster(prepared, approved),
-            ProposedWork::Fleet(plan) => Self::of_fleet(plan, approved),
+        let prepared = match &proposal.work {
+            ProposedWork::One { prepared, .. } => prepared,
+            ProposedWork::Fleet(plan) => {
+                let mut review = Self::of_fleet(plan, approved);
+                let first = [
+                    (STARTS_AGAIN, proposal.stops.join("\n")),
+                    (OF_FILE, proposal.warnings.join("\n")),
+                ];
+                review.notices.splice(..0, first);
+                return review;
+            }
         };
-        let first = [
-            ("Starts again what was stopped", proposal.stops.join("\n")),
-            ("About the file", proposal.warnings.join("\n")),
-        ];
-        review.notices.splice(..0, first);
-        review
-    }
-
-    pub fn of_cluster(prepared: &PreparedRun, approved: &[String]) -> Self {
-        let PreparedRun { plan, outline, .. } = prepared;
-        let verdict = if plan.blockers.is_empty() {
-            "Starts on 1 cluster."
-        } else {
-            "Blocked: it can't start."
+        let stops = proposal.stops.iter();
+        let mut cautions: Vec<String> = stops.map(|it| format!("{STARTS_AGAIN}: {it}")).collect();
+        cautions.extend(
+            proposal
+                .warnings
+                .iter()
+                .map(|it| format!("{OF_FILE}: {it}")),
+        );
+        let outline = RecordedOutline::of(&prepared.plan, &prepared.outline);
+        let digest = proposal.digest();
+        let page = ChangePage {
+            digest: &digest,
+            approved,
+            cautions: &cautions,
+            ..ChangePage::new(&prepared.plan, &outline, reason)
         };
-        let facts = [
-            ("Workflow", essentials::title(plan, outline)),
-            ("Work", essentials::summary(outline).replace('\n', "; ")),
-            ("Windows", windows(plan)),
-        ];
         Self {
-            title: plan.workflow.clone(),
-            verdict: verdict.to_owned(),
-            facts: [&facts[..], &gates(plan.gates(), approved)].concat(),
-            digest: plan.digest.clone(),
-            clusters: Vec::new(),
-            notices: vec![
-                ("Blockers", plan.blockers.join("\n")),
-                ("On this machine", plan.local.join("\n")),
-                ("Warnings", warnings(plan).join("\n")),
-            ],
+            page: Some(page.markdown()),
             plans: vec![steps(prepared)],
+            ..Self::default()
         }
     }
 
@@ -174,11 +180,6 @@ fn gates(mut all: Vec<String>, approved: &[String]) -> [(&'static str, String); 
         ("Approved in advance", approved.join(", ")),
         ("Asks at", all.join(", ")),
     ]
-}
-
-fn windows(plan: &Plan) -> String {
-    let calendar = plan.calendar.as_ref();
-    calendar.map_or_else(|| "any time".to_owned(), render::windows)
 }
 
 /// Equal for plans that differ only in the cluster, its nodes and its times.

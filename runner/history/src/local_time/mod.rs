@@ -71,6 +71,17 @@ pub fn moment_near(at: Timestamp, near: Timestamp) -> String {
 /// (`2026-12-22 22:06:05Z`, `2026-12-22 22:06 UTC`, or in RFC 3339), or in a calendar's zone
 /// (`Tue 2026-12-22 23:06 Europe/Berlin`).
 pub fn local_times(text: &str) -> Cow<'_, str> {
+    rewrite_times(text, |at, has_weekday| {
+        if has_weekday {
+            weekday_moment(at)
+        } else {
+            moment(at)
+        }
+    })
+}
+
+/// Like [`local_times`], but `show` words each time. It is told whether the text had a weekday.
+pub(crate) fn rewrite_times(text: &str, show: impl Fn(Timestamp, bool) -> String) -> Cow<'_, str> {
     static TIME: LazyLock<Option<Regex>> = LazyLock::new(|| {
         let pattern = concat!(
             r#"(?<value>[="'/])?\b(?<weekday>(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun) )?"#,
@@ -83,8 +94,7 @@ pub fn local_times(text: &str) -> Cow<'_, str> {
         return Cow::Borrowed(text);
     };
     time.replace_all(text, |found: &Captures| match time_in(found) {
-        Some(at) if found.name("weekday").is_some() => weekday_moment(at),
-        Some(at) => moment(at),
+        Some(at) => show(at, found.name("weekday").is_some()),
         None => found[0].to_owned(),
     })
 }

@@ -7,6 +7,7 @@ pub mod calendar;
 pub mod calendar_change;
 pub mod cause;
 pub mod change;
+pub mod change_page;
 pub mod cluster_history;
 pub mod columns;
 pub mod compare;

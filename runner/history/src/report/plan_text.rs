@@ -64,14 +64,23 @@ pub fn with_hints(plan: &Plan, hints: &Hints) -> Plan {
 
 /// The plan as shown for approval.
 pub fn text(plan: &Plan, outline: &Outline, layout: Layout) -> String {
+    let title = essentials::title(plan, outline);
+    text_under(&title, &essentials::summary(outline), plan, outline, layout)
+}
+
+/// Like [`text`], with the title and the summary that a run has recorded.
+pub(crate) fn text_under(
+    title: &str,
+    summary: &str,
+    plan: &Plan,
+    outline: &Outline,
+    layout: Layout,
+) -> String {
     let width = layout
         .width
         .map_or(usize::MAX, |width| width.max(NARROWEST));
-    let mut text = format!(
-        "plan: {}\n{}\n",
-        visible(&essentials::title(plan, outline)),
-        essentials::summary(outline)
-    );
+    let mut text = format!("plan: {}\n", visible(title));
+    summary.lines().for_each(|line| text.line(line));
     if layout.is_short {
         short::draw(&mut text, plan, outline, width);
     } else {

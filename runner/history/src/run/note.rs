@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
 use windlass_engine::{Event, Record, Timestamp};
 
 use crate::local_time;
@@ -11,7 +12,8 @@ use crate::run::recorded::is_windlass;
 /// The history has the rest.
 const SHOWN: usize = 400;
 
-#[derive(Clone)]
+/// It is also the stored form of a note that a run got after its end.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Note {
     pub by: String,
     pub text: String,

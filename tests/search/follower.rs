@@ -66,9 +66,9 @@ impl Play {
             if !self.try_offer(machine, &run, &offer).await {
                 return;
             }
-            // A fleet sends her on to the run of a cluster.
-            if let Some(named) = self.runs.iter().find(|it| offer.names(it.run)) {
-                run = named.clone();
+            // A fleet sends her on to the run of a cluster, and an ended run to the next one.
+            if let Some(named) = self.seen.values().find(|it| offer.names(it.state.run)) {
+                run = named.state.clone();
             }
             self.pass(TURN).await;
         }

@@ -2,7 +2,7 @@
 
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
 use super::setting::{GUARD, Launch, Setting};
-use super::story::{Cue, Deed, Mishap, Verb};
+use super::story::{Cue, Deed, Mishap, Objection, Terminal, Verb};
 
 #[test]
 fn the_policy_and_the_health_checks_of_a_restored_run_or_fleet_are_listed() {
@@ -52,6 +52,25 @@ fn what_an_ended_run_has_left_is_named_although_its_journal_is_lost() {
         (Cue::Later { minutes: 60 }, Deed::Machine(Mishap::Loss)),
     ];
     tell(served_update(), &events).assert_says("left by a run that this journal lacks");
+}
+
+#[test]
+fn a_closed_copy_names_the_policy_that_the_adopter_knew_nothing_of() {
+    let setting = Setting {
+        options: vec![GUARD],
+        ..served_update()
+    };
+    let events = [
+        (
+            Cue::Write(3),
+            Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0),
+        ),
+        (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
+        (Cue::Unattended { seconds: 20 }, Deed::Say(Verb::Adopt, 0)),
+        (Cue::OpenPool, Deed::Machine(Mishap::Loss)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("lacks: admission policy");
 }
 
 #[test]

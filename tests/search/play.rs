@@ -84,6 +84,8 @@ pub(super) struct SeenRun {
     /// The machine that has started or adopted it.
     home: usize,
     has_ended: bool,
+    /// As its journal last had it. A restored journal may lack it.
+    pub(super) state: OpenRun,
 }
 
 pub(super) struct Reply {
@@ -494,7 +496,9 @@ impl Play {
             let seen = self.seen.entry(run.run).or_insert(SeenRun {
                 home: machine,
                 has_ended: false,
+                state: run.clone(),
             });
+            seen.state.clone_from(run);
             let ends = run.ended.is_some() && !std::mem::replace(&mut seen.has_ended, true);
             if is_new && machine != self.desk {
                 self.move_desk(machine);

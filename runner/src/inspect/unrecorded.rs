@@ -127,8 +127,8 @@ impl Runner {
         (history.iter()).any(|record| matches!(record.event, Event::RunAdopted { .. }))
     }
 
-    /// What windlass has marked on a cluster of which this journal has no run, each with the command
-    /// that reverts it. The journal that had them may be lost.
+    /// What windlass has marked on a cluster of which this journal has no run, or last a closed copy.
+    /// Each comes with the command that reverts it. The journal that had them may be lost.
     pub fn changes_without_run<'a>(
         &'a self,
         access: &'a ClusterAccess,
@@ -137,10 +137,13 @@ impl Runner {
         Box::pin(async move {
             let cluster = self.reporting_to(|_| {}).look_through(access).await?;
             let id = Some(cluster.id().as_str());
-            if runs.iter().any(|run| run.cluster.as_deref() == id) {
+            let own = || runs.iter().filter(|run| run.cluster.as_deref() == id);
+            let last = own().max_by_key(|run| run.started_at);
+            if last.is_some_and(|run| EndCause::of(run) != Some(EndCause::Moved)) {
                 return Ok(Vec::new());
             }
-            let found = self.unowned_changes(&cluster).await?;
+            let mut found = self.unowned_changes(&cluster).await?;
+            found.retain(|change| own().all(|run| !run.held.contains_key(&change.key)));
             Ok(found.into_iter().map(|change| change.text).collect())
         })
     }

@@ -7,7 +7,7 @@ use windlass_engine::{OpenRun, RunEnd, RunId};
 use windlass_history::local_time;
 use windlass_history::report::adviser::Adviser;
 use windlass_history::report::fleet::FleetTable;
-use windlass_history::report::result::{alerts, follow_up, interference, work_done};
+use windlass_history::report::result::{alerts, follow_up, interference, left_out, work_done};
 use windlass_history::report::run_option::RunOption;
 use windlass_history::report::schedule::RunSchedule;
 use windlass_history::report::suggestion::Suggestion;
@@ -367,7 +367,14 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
                 app.ui.prose(&hints.complete(&line));
             }
         }
-        for line in [follow_up(run), interference(run), alerts(run)].concat() {
+        for line in [
+            left_out(run),
+            follow_up(run),
+            interference(run),
+            alerts(run),
+        ]
+        .concat()
+        {
             app.ui.prose(&hints.complete(&line));
         }
         for line in backups_of(app, run) {

@@ -45,6 +45,7 @@ impl Runner {
         let mut models = RunModels::default();
         models.refresh(self, &journal, &open).await?;
         let table = table.with_outlook(fleet, |run| models.get(run));
+        let table = table.with_leftovers(|run| Some(journal.run(run).ok()?.view.state));
         Ok(Some(table.completed(&fleet.hints)))
     }
 

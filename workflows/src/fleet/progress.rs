@@ -1,5 +1,6 @@
 //! The state of each cluster in a fleet, and what changes it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use windlass_activities::fleet::{
 };
 use windlass_engine::{Json, RunId, Timestamp};
 
-use super::input::FleetInput;
+use super::input::{FleetInput, FleetWave};
 use crate::duration::format_duration;
 
 /// The signal that carries a [`ClusterOverride`].
@@ -53,6 +54,8 @@ pub struct MemberProgress {
     pub worse: Option<String>,
     /// What has kept it from starting. It stays while the cluster is planned again.
     pub blockage: Option<Blockage>,
+    /// Why it was blocked when it was last skipped.
+    pub skipped_blockage: Option<String>,
     /// Whether it is a canary that has failed a check after it was done.
     pub has_relapsed: bool,
     /// Its latest failure. It stays after a retry or a skip.
@@ -78,6 +81,11 @@ pub enum MemberState {
     /// The check follows at `until`.
     Soaking {
         until: Timestamp,
+    },
+    /// It waits for the soak of its wave, and holds no place. The check follows at `until`, which
+    /// is known once no cluster of the wave is pending or under way.
+    WaveSoak {
+        until: Option<Timestamp>,
     },
     Done,
     /// Once a person has accepted it, it no longer counts against `maxFailures`.
@@ -180,6 +188,7 @@ impl FleetProgress {
                 completed_at: None,
                 worse: None,
                 blockage: None,
+                skipped_blockage: None,
                 has_relapsed: false,
                 last_failure: None,
                 withdrawal: None,
@@ -205,7 +214,7 @@ impl FleetProgress {
             self.members[*index].state = MemberState::Starting;
             self.on_start(*index, ChildStart::Adopted(adoption), now);
             if let Some(why) = at_target {
-                self.on_start(*index, ChildStart::AtTarget(why), now);
+                self.apply(*index, MemberEvent::Start(ChildStart::AtTarget(why)), now);
             }
         }
         positions
@@ -225,8 +234,22 @@ impl FleetProgress {
 
     pub(super) fn is_stopped(&self) -> bool {
         let mut failed = self.failures();
-        failed.any(|(one, _)| self.input.waves[one.wave].canary)
-            || self.failures().count() > self.input.max_failures()
+        failed.any(|(one, _)| self.input.waves[one.wave].canary) || self.exceeding_wave().is_some()
+    }
+
+    /// The first wave that has a failure, and more failures than its limit allows.
+    pub(super) fn exceeding_wave(&self) -> Option<usize> {
+        let waves: BTreeSet<usize> = self.failures().map(|(one, _)| one.wave).collect();
+        let limit = |wave: usize| self.input.max_failures(Some(&self.input.waves[wave]));
+        (waves.into_iter()).find(|wave| self.failures_against(*wave) > limit(*wave))
+    }
+
+    /// How many failures count against a wave's limit. Waves without one share that of the fleet.
+    pub fn failures_against(&self, wave: usize) -> usize {
+        let limit_of = |wave: usize| self.input.waves[wave].strategy.max_failures.map(|_| wave);
+        let failures = self.failures();
+        let counted = failures.filter(|(one, _)| limit_of(one.wave) == limit_of(wave));
+        counted.count()
     }
 
     pub fn position(&self, cluster: &str) -> Option<usize> {
@@ -243,11 +266,30 @@ impl FleetProgress {
                 }
             }
         }
+        self.time_soak(index);
+    }
+
+    /// Sets the end of the soak in this cluster's wave. It counts from the end of the wave's last
+    /// run, so a further run begins it again, and the retry of a failed check does not.
+    fn time_soak(&mut self, index: usize) {
+        let Some(seconds) = self.wave_of(index).strategy.soak_seconds else {
+            return;
+        };
+        let wave = self.members[index].wave;
+        let members = || self.members.iter().filter(|one| one.wave == wave);
+        let has_work = members().any(|one| one.state == MemberState::Pending || one.is_under_way());
+        let ended = members().map(|one| one.completed_at.max(one.started_at));
+        let ended = ended.max().flatten().filter(|_| !has_work);
+        for member in self.members.iter_mut().filter(|one| one.wave == wave) {
+            if let MemberState::WaveSoak { until } = &mut member.state {
+                *until = ended.map(|at| at.plus(Duration::from_secs(seconds)));
+            }
+        }
     }
 
     fn change(&mut self, index: usize, event: MemberEvent, now: Timestamp) {
-        let soaking = self.soaking(now);
-        let allowed = self.input.strategy.progress_deadline_seconds.unwrap_or(0);
+        let (soaking, soaked) = (self.soaking(index, now), self.soaked(index));
+        let allowed = (self.input.progress_deadline(self.wave_of(index))).unwrap_or(0);
         let member = &mut self.members[index];
         match event {
             MemberEvent::Turn(run) => member.begin(run, now),
@@ -298,6 +340,9 @@ impl FleetProgress {
                 let allowed = format_duration(Duration::from_secs(allowed));
                 member.fail(&format!("its run did not end within {allowed}"), now);
             }
+            MemberEvent::Check(MemberHealth::Healthy(_)) if member.is_under_way() => {
+                member.enter(soaked, now);
+            }
             MemberEvent::Check(MemberHealth::Healthy(_)) => member.enter(MemberState::Done, now),
             MemberEvent::Check(MemberHealth::Unhealthy(why)) => {
                 member.fail(&format!("unhealthy after its soak time: {why}"), now);
@@ -326,8 +371,8 @@ impl FleetProgress {
     }
 
     fn on_start(&mut self, index: usize, start: ChildStart, now: Timestamp) {
-        let running = self.running(now);
-        let soaking = self.soaking(now);
+        let running = self.running(index, now);
+        let (soaking, soaked) = (self.soaking(index, now), self.soaked(index));
         let member = &mut self.members[index];
         member.is_outdated = matches!(&start, ChildStart::Adopted(it) if it.is_outdated);
         match start {
@@ -350,7 +395,7 @@ impl FleetProgress {
                 member.reached = Milestone::RunCompleted;
                 // What one of its runs has changed is soaked and checked.
                 let has_run = member.run.is_some();
-                member.enter(if has_run { soaking } else { MemberState::Done }, now);
+                member.enter(if has_run { soaking } else { soaked }, now);
             }
             ChildStart::Changed(change) => {
                 member.forget_unstarted_run();
@@ -379,8 +424,8 @@ impl FleetProgress {
             .ok_or_else(|| format!("the fleet has no cluster {name}"))?;
         let resumed = match self.members[index].reached {
             Milestone::Nothing => MemberState::Pending,
-            Milestone::RunOpen => self.running(now),
-            Milestone::RunCompleted => self.soaking(now),
+            Milestone::RunOpen => self.running(index, now),
+            Milestone::RunCompleted => self.soaking(index, now),
         };
         let member = &mut self.members[index];
         let state = match (wanted.action, &member.state) {
@@ -410,8 +455,10 @@ impl FleetProgress {
             }
             (ClusterAction::Retry, _) => return Err(format!("cluster {name} has not failed")),
         };
+        member.skipped_blockage = member.blockage.as_ref().map(|it| it.why.clone());
         member.forget_unstarted_run();
         member.set(state, now);
+        self.time_soak(index);
         Ok(index)
     }
 
@@ -424,16 +471,26 @@ impl FleetProgress {
         }
     }
 
-    fn running(&self, now: Timestamp) -> MemberState {
-        let seconds = self.input.strategy.progress_deadline_seconds;
+    fn wave_of(&self, index: usize) -> &FleetWave {
+        &self.input.waves[self.members[index].wave]
+    }
+
+    fn running(&self, index: usize, now: Timestamp) -> MemberState {
+        let seconds = self.input.progress_deadline(self.wave_of(index));
         MemberState::Running {
             deadline: seconds.map(|seconds| now.plus(Duration::from_secs(seconds))),
         }
     }
 
-    fn soaking(&self, now: Timestamp) -> MemberState {
+    /// The state of a cluster after its own `minSuccessTime`.
+    fn soaked(&self, index: usize) -> MemberState {
+        let soak = self.wave_of(index).strategy.soak_seconds;
+        soak.map_or(MemberState::Done, |_| MemberState::WaveSoak { until: None })
+    }
+
+    fn soaking(&self, index: usize, now: Timestamp) -> MemberState {
         match self.input.strategy.min_success_seconds {
-            0 => MemberState::Done,
+            0 => self.soaked(index),
             seconds => MemberState::Soaking {
                 until: now.plus(Duration::from_secs(seconds)),
             },
@@ -452,6 +509,11 @@ impl MemberProgress {
                 | MemberState::Running { .. }
                 | MemberState::Soaking { .. }
         )
+    }
+
+    /// Whether it has had its turn, and the fleet still waits for its outcome.
+    pub fn is_unsettled(&self) -> bool {
+        self.is_under_way() || matches!(self.state, MemberState::WaveSoak { .. })
     }
 
     pub fn is_counted_failure(&self) -> bool {
@@ -510,15 +572,15 @@ impl MemberProgress {
         is_starting
     }
 
-    /// Only a person changes the state of a cluster that is no longer under way.
+    /// Only a person changes the state of a cluster that is settled.
     fn enter(&mut self, state: MemberState, now: Timestamp) {
-        if self.is_under_way() {
+        if self.is_unsettled() {
             self.set(state, now);
         }
     }
 
     fn fail(&mut self, why: &str, now: Timestamp) {
-        if self.is_under_way() {
+        if self.is_unsettled() {
             self.last_failure = Some(shortened(why));
             self.set(MemberState::Failed { is_accepted: false }, now);
         }
@@ -537,7 +599,7 @@ impl MemberProgress {
             self.blockage = None;
         }
         self.state = state;
-        let is_finished = !self.is_under_way() && self.state != MemberState::Pending;
+        let is_finished = !self.is_unsettled() && self.state != MemberState::Pending;
         self.finished_at = is_finished.then_some(now);
     }
 }

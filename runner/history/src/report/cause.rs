@@ -20,6 +20,7 @@ use windlass_workflows::{HOOK_SIGNAL, PlacedStep, PlannedStep, WINDOW_SIGNAL, op
 
 use crate::local_time::moment;
 use crate::report::format;
+use crate::report::rounds::is_early_rest;
 use crate::report::wrap::two_lines;
 use crate::run::cards::{has_role, plays, release_move};
 use crate::run::kind::RunKind;
@@ -72,6 +73,10 @@ const LASTING: Duration = Duration::from_mins(10);
 /// The same for a silent node. The node controller takes a minute to notice it, and a person must
 /// know within ten.
 const SILENCE_LASTING: Duration = Duration::from_mins(7);
+
+/// A PDB that can yield gets this long since the last movement. Storage rebalances, and databases
+/// catch up, for half an hour after each node. The window's end has its own needs.
+const YIELD_LASTING: Duration = Duration::from_hours(1);
 
 /// A wait whose report is unchanged for this long gets a note.
 const QUIET: Duration = Duration::from_mins(5);
@@ -253,10 +258,19 @@ impl<'a> Situation<'a> {
         self.expected(step).filter(|_| !is_timer)
     }
 
+    /// How long a step has taken, without its time behind PDBs that can yield. `None` while one of
+    /// those holds it.
+    fn own_time(&self, step: &StepView) -> Option<Duration> {
+        let report = self.report(step);
+        let delay = Duration::from_secs(report.budget_delay.seconds);
+        let is_held = report.findings.iter().any(|it| it.may_yield);
+        (!is_held).then(|| self.now.since(step.started_at).saturating_sub(delay))
+    }
+
     /// By how much a step is late.
     pub fn overdue(&self, step: &StepView) -> Option<Duration> {
         let expected = Duration::from_secs(self.estimate(step)?.p50_seconds);
-        let late = self.now.since(step.started_at).saturating_sub(expected);
+        let late = self.own_time(step)?.saturating_sub(expected);
         (late > TOLERANCE.max(expected / 4)).then_some(late)
     }
 
@@ -290,7 +304,7 @@ impl<'a> Situation<'a> {
     pub fn ahead(&self) -> &'a [PlannedStep] {
         let mut rest = self.planned;
         let steps = self.view.steps.iter();
-        for step in steps.filter(|step| not_started(step).is_none()) {
+        for step in steps.filter(|step| not_started(step).is_none() && !is_early_rest(step)) {
             let summary = released_summary(step);
             let is_it = |planned: &PlannedStep| matches_planned(planned, &summary);
             let is_repeat = self.planned[..self.planned.len() - rest.len()]
@@ -319,6 +333,8 @@ impl<'a> Situation<'a> {
         }
         let stuck = |step: &'a StepView| {
             let reported = self.progress_of(step)?.at;
+            let report = self.report(step);
+            let yielded_at = report.budget_delay.yielded_at.unwrap_or_default();
             // What is older than the step may be just what the step before it has dealt with.
             // A watch deals with nothing.
             let lasting = |finding: &Finding| {
@@ -328,12 +344,15 @@ impl<'a> Situation<'a> {
                 }
                 let limit = if finding.is_silent_node {
                     SILENCE_LASTING
+                } else if finding.may_yield {
+                    since = since.max(yielded_at);
+                    YIELD_LASTING
                 } else {
                     LASTING
                 };
                 finding.severity == Severity::Problem && self.now.since(since) >= limit
             };
-            Some((step, self.report(step).findings.into_iter().find(lasting)?))
+            Some((step, report.findings.into_iter().find(lasting)?))
         };
         if let Some((step, finding)) = self.steps().into_iter().find_map(stuck) {
             return Some((
@@ -350,8 +369,11 @@ impl<'a> Situation<'a> {
             let longest = self
                 .estimate(step)
                 .map(|planned| Duration::from_secs(planned.p90_seconds));
-            let elapsed = self.now.since(step.started_at);
-            longest.is_some_and(|longest| elapsed > longest) && !self.is_usual_hop(step, elapsed)
+            // The first comparison spares most steps the parsing of their reports.
+            longest.is_some_and(|longest| {
+                let is_late = |time: Duration| time > longest && !self.is_usual_hop(step, time);
+                is_late(self.now.since(step.started_at)) && self.own_time(step).is_some_and(is_late)
+            })
         };
         let late = self.steps().into_iter().find(is_late)?;
         let mut findings = self.report(late).findings.into_iter();
@@ -411,6 +433,11 @@ pub fn is_watch(step: &StepView) -> bool {
     }
 }
 
+/// Whether it is a timer of the deadline watch. No one waits for it, and to skip it helps nothing.
+pub fn is_background_timer(step: &StepView) -> bool {
+    matches!(step.kind, StepKind::Timer { .. }) && is_watch(step)
+}
+
 pub fn is_hook(step: &StepView) -> bool {
     matches!(&step.kind, StepKind::Activity { name, .. } if is_hook_activity(name))
 }
@@ -454,12 +481,15 @@ pub fn report(progress: &Progress) -> WaitReport {
             .map(|line| line.trim().trim_end_matches(';'))
             .filter(|line| !line.is_empty())
     };
-    details
-        .filter(|report| !report.findings.is_empty())
-        .unwrap_or_else(|| WaitReport {
-            findings: lines().map(finding).collect(),
-            ..WaitReport::default()
-        })
+    let details = details.unwrap_or_default();
+    if !details.findings.is_empty() {
+        return details;
+    }
+    WaitReport {
+        findings: lines().map(finding).collect(),
+        budget_delay: details.budget_delay,
+        ..WaitReport::default()
+    }
 }
 
 fn finding(line: &str) -> Finding {
@@ -471,6 +501,7 @@ fn finding(line: &str) -> Finding {
         look: None,
         remedy: None,
         is_silent_node: false,
+        may_yield: false,
     }
 }
 
@@ -571,6 +602,32 @@ mod tests {
             };
             let pace = situation.pace(&view.steps[0]);
             assert_eq!(pace.contains(" of about 2 h"), has_estimate, "{pace}");
+        }
+    }
+
+    #[test]
+    fn a_budget_that_can_yield_gets_an_hour_and_makes_no_step_overdue() {
+        use serde_json::json;
+        let drain = |may_yield| {
+            json!([{"severity": "problem", "text": "node a does not drain",
+                "since": scene::minute(10), "may_yield": may_yield}])
+        };
+        let moved = json!({"yielded_at": scene::minute(35)});
+        // The step begins at minute 10, and its P90 is 20 minutes.
+        for (details, first_trouble) in [
+            (json!({}), 31),
+            (json!({"findings": drain(false)}), 20),
+            (json!({"findings": drain(true)}), 70),
+            (json!({"findings": drain(true), "budget_delay": moved}), 95),
+            (json!({"budget_delay": {"seconds": 25 * 60}}), 56),
+        ] {
+            let events = [scene::step(0, "wait", &json!({}))];
+            let mut run = scene::model("eus-update", &json!({}), &events);
+            run.planned = vec![scene::planned("wait", 10)];
+            let report: WaitReport = serde_json::from_value(details).unwrap();
+            run.on_progress(&progress("it waits", Some(&report)));
+            let found = (10..200).find(|it| run.at(scene::minute(*it)).trouble().is_some());
+            assert_eq!(found, Some(first_trouble), "{report:?}");
         }
     }
 

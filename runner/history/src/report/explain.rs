@@ -344,6 +344,8 @@ fn step_headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
     } else if situation.overdue(step).is_some() {
         let doubt = doubt.as_deref().unwrap_or("no problem is reported now");
         format!("In progress, later than planned; {doubt}")
+    } else if let Some(blocked) = recheck::title(details.run).filter(|_| doubt.is_none()) {
+        format!("{}. Still in progress", blocked.trim_end_matches('.'))
     } else if doubt.is_none() && !Unfinished::of(details.run).is_empty() {
         "In progress".to_owned()
     } else {
@@ -407,7 +409,7 @@ fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
     let decision = |gate: &GateView| {
         gate.decision
             .as_ref()
-            .map(|decision| format!("gate {}", decided(gate, decision)))
+            .map(|decision| format!("gate {}", decided(details.run, gate, decision)))
     };
     details.run.view.gates.iter().filter_map(decision)
 }

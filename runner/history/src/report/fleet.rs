@@ -14,14 +14,15 @@ use windlass_workflows::fleet::{
 
 use crate::local_time;
 use crate::report::adviser::Adviser;
-use crate::report::format;
 use crate::report::hints::Hints;
 use crate::report::list::step;
 use crate::report::logbook::suspension_reason;
 use crate::report::run_option::RunOption;
 use crate::report::suggestion::Suggestion;
-use crate::run::needs::Need;
-use crate::run::recorded::is_about_findings;
+use crate::report::{change, format};
+use crate::run::change::has_leftovers;
+use crate::run::needs::{Need, NeedDeadline};
+use crate::run::recorded::{cluster_left_out, is_about_findings};
 
 /// Clusters that `explain` suggests commands for.
 const SUGGESTED: usize = 3;
@@ -35,6 +36,9 @@ pub struct FleetTable {
     /// Whether failures keep further clusters from starting.
     pub stopped: bool,
     pub clusters: Vec<FleetRow>,
+    /// The blocked clusters that it was started without. They have no row.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub left_out: Vec<String>,
     /// When the last cluster is expected to be done, if gates are answered at once.
     #[serde(serialize_with = "as_rfc3339")]
     pub ends_at: Option<Timestamp>,
@@ -81,6 +85,12 @@ pub struct FleetRow {
     pub run: Option<RunId>,
     /// Its runs before that one, oldest first.
     pub earlier_runs: Vec<RunId>,
+    /// The temporary changes with which that run has ended.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_reverted: Vec<String>,
+    /// How long it can wait, if it waits for a person.
+    #[serde(skip)]
+    pub(super) deadline: NeedDeadline,
     /// The fleet's gate that asks about it.
     #[serde(skip)]
     gate: Option<String>,
@@ -191,18 +201,26 @@ impl FleetTable {
                 time_left_seconds: None,
                 run: member.run,
                 earlier_runs: member.earlier_runs.clone(),
+                not_reverted: Vec::new(),
+                deadline: match (&member.blockage, state) {
+                    (Some(blockage), _) => NeedDeadline::At(blockage.needed_by),
+                    (None, FleetRowState::Paused) => NeedDeadline::None,
+                    (None, _) => NeedDeadline::Now,
+                },
                 gate: sources.gate(),
                 is_paused: child.as_ref().map(|child| child.paused.is_some()),
             };
             clusters.push((member.wave, row));
         }
         clusters.sort_by_key(|(wave, _)| *wave);
+        let left_out = input.warnings.iter().filter_map(|it| cluster_left_out(it));
         Self {
             name: input.name.clone(),
             workflow: input.workflow.clone(),
-            max_failures: input.max_failures(),
+            max_failures: input.max_failures(None),
             stopped: is_stopped(progress),
             clusters: clusters.into_iter().map(|(_, row)| row).collect(),
+            left_out: left_out.map(str::to_owned).collect(),
             ends_at: None,
             need: None,
             next_needed: None,
@@ -210,6 +228,21 @@ impl FleetTable {
             progress: progress.clone(),
             now,
         }
+    }
+
+    /// Adds what the runs of the clusters that are not done have left. `state_of` gives a run's state.
+    #[must_use]
+    pub fn with_leftovers(mut self, state_of: impl Fn(RunId) -> Option<OpenRun>) -> Self {
+        use FleetRowState::{Failed, Skipped, Unknown};
+        for row in &mut self.clusters {
+            let is_given_up = matches!(row.state, Failed | Skipped | Unknown);
+            let run = row.run.filter(|_| is_given_up).and_then(&state_of);
+            if let Some(run) = run.filter(has_leftovers) {
+                let changes = run.held.values().map(change::headline);
+                row.not_reverted = changes.map(str::to_owned).collect();
+            }
+        }
+        self
     }
 
     /// Completes the commands in each reason, with the hints of the fleet.
@@ -249,18 +282,20 @@ impl FleetTable {
             let count = count(state);
             parts.extend((count > 0).then(|| format!("{count} {}", state.as_str())));
         }
+        if !self.left_out.is_empty() {
+            parts.push(format!("{} left out", self.left_out.len()));
+        }
         parts.join(", ")
     }
 
     /// What a fleet is doing that is neither paused nor at a gate.
     pub fn headline(&self) -> String {
         let summary = self.summary();
-        let mut rows = self.clusters.iter();
         let canary = self.progress.failures().find(|(one, _)| one.has_relapsed);
         if let Some((one, why)) = canary {
             return format!("The canary {} has failed: {why}. {summary}.", one.name);
         }
-        match rows.find(|row| row.waits_for_person()) {
+        match self.most_urgent() {
             Some(row) => format!("{} needs a person: {}. {summary}.", row.label, row.reason),
             None if self.stopped => {
                 format!("Stopped for its failures; what is under way may finish: {summary}.")
@@ -270,6 +305,18 @@ impl FleetTable {
                 None => format!("In progress: {summary}."),
             },
         }
+    }
+
+    /// The first of the clusters that can wait least for a person.
+    fn most_urgent(&self) -> Option<&FleetRow> {
+        let waiting = self.clusters.iter().filter(|row| row.waits_for_person());
+        waiting.min_by_key(|row| row.deadline)
+    }
+
+    /// Whether that is a cluster whose run needs a person.
+    pub(super) fn is_run_most_urgent(&self) -> bool {
+        self.most_urgent()
+            .is_some_and(|row| row.needs_person.is_some())
     }
 
     pub(super) fn needs_person(&self) -> bool {
@@ -322,7 +369,7 @@ impl FleetTable {
     pub fn unchecked(&self) -> BTreeMap<String, RunId> {
         let members = self.progress.input.members().zip(&self.progress.members);
         let open = members.filter(|(_, one)| {
-            one.state == MemberState::Pending || one.is_under_way() || one.is_counted_failure()
+            one.state == MemberState::Pending || one.is_unsettled() || one.is_counted_failure()
         });
         open.filter_map(|((_, planned), one)| Some((planned.id.clone(), one.run?)))
             .collect()
@@ -373,6 +420,8 @@ impl FleetRow {
             time_left_seconds: None,
             run: None,
             earlier_runs: Vec::new(),
+            not_reverted: Vec::new(),
+            deadline: NeedDeadline::None,
             gate: None,
             is_paused: None,
         }
@@ -385,6 +434,11 @@ impl FleetRow {
             (Some(from), Some(to)) if from != to && !has_arrived => format!("{from} to {to}"),
             (from, to) => to.as_ref().or(from.as_ref()).cloned().unwrap_or_default(),
         }
+    }
+
+    /// Why a person has to look at it, if so.
+    pub fn need(&self) -> Option<&str> {
+        (self.waits_for_person() || self.state == FleetRowState::Failed).then_some(&self.reason)
     }
 
     pub(super) fn waits_for_person(&self) -> bool {
@@ -436,7 +490,7 @@ impl RowSources<'_> {
             MemberState::Changed(_) | MemberState::Blocked if self.fleet.cancelling => {
                 (FleetRowState::Pending, before)
             }
-            _ if self.fleet.ended.is_some() && self.member.is_under_way() => {
+            _ if self.fleet.ended.is_some() && self.member.is_unsettled() => {
                 let reason = format!("the fleet ended before the cluster was checked{goes_on}");
                 (FleetRowState::Unknown, reason)
             }
@@ -456,7 +510,9 @@ impl RowSources<'_> {
                 None => (FleetRowState::Starting, self.last_error()),
             },
             MemberState::Running { .. } => self.running(),
-            MemberState::Soaking { .. } => (FleetRowState::Soaking, self.last_error()),
+            MemberState::Soaking { .. } | MemberState::WaveSoak { .. } => {
+                (FleetRowState::Soaking, self.last_error())
+            }
             MemberState::Done => {
                 let found = self
                     .member
@@ -474,7 +530,9 @@ impl RowSources<'_> {
             }
             MemberState::Skipped { by, reason } => {
                 let between = failure.map_or("", |_| "; ");
-                let reason = format!("by {by}: {reason}{goes_on}{between}{before}");
+                let blocked = self.member.skipped_blockage.as_ref();
+                let blocked = blocked.map_or_default(|why| format!("; it was blocked: {why}"));
+                let reason = format!("by {by}: {reason}{blocked}{goes_on}{between}{before}");
                 (FleetRowState::Skipped, reason)
             }
         }

@@ -4,7 +4,7 @@ use windlass_engine::Timestamp;
 
 use crate::local_time;
 use crate::report::columns::columns;
-use crate::report::fleet::{FleetRow, FleetRowState, FleetTable};
+use crate::report::fleet::{FleetRow, FleetTable};
 use crate::report::format;
 use crate::report::printable::visible;
 use crate::report::wrap::wrap;
@@ -39,7 +39,7 @@ impl FleetTable {
             lines.push(line);
             let remark = visible(&row.remark().replace('\n', " "));
             // Only what a person has to act on is worth several lines.
-            if row.waits_for_person() || row.state == FleetRowState::Failed {
+            if row.need().is_some() || !row.not_reverted.is_empty() {
                 lines.extend(wrap(&format!("{BELOW}{remark}"), width, 0));
             } else if !remark.is_empty() {
                 let room = width.saturating_sub(BELOW.len());
@@ -68,14 +68,17 @@ impl FleetTable {
 }
 
 impl FleetRow {
-    /// Its reason, and the gates that are approved for it ahead.
+    /// Its reason, what its run has left, and the gates that are approved for it ahead.
     pub fn remark(&self) -> String {
-        if self.approved_ahead.is_empty() {
-            return self.reason.clone();
-        }
-        let between = if self.reason.is_empty() { "" } else { "; " };
-        let gates = self.approved_ahead.join(", ");
-        format!("{}{between}approved ahead: {gates}", self.reason)
+        let list = |title: &str, items: &[String]| {
+            (!items.is_empty()).then(|| format!("{title}: {}", items.join(", ")))
+        };
+        let parts = [
+            Some(self.reason.clone()).filter(|reason| !reason.is_empty()),
+            list("left half done", &self.not_reverted),
+            list("approved ahead", &self.approved_ahead),
+        ];
+        parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
     }
 }
 

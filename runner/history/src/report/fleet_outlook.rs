@@ -57,7 +57,7 @@ impl FleetTable {
         // What follows a cluster without a forecast has none either.
         let work: Option<Vec<MemberWork>> = work.into_iter().collect();
         if let Some(work) = work.filter(|_| !self.stopped && !state.is_suspended()) {
-            let failures = self.progress.failures().count();
+            let failures = |wave| self.progress.failures_against(wave);
             let waves = estimate_waves(&self.progress.input, &work, failures, now);
             self.add_estimates(fleet, &waves, &rows, &mut calls);
         }
@@ -69,6 +69,12 @@ impl FleetTable {
             );
             let ends = row.ends_at.filter(|_| !is_over && !row.waits_for_person());
             row.time_left_seconds = ends.map(|at| at.plus(soak).since(now).as_secs());
+        }
+        for member in &self.progress.members {
+            if let MemberState::WaveSoak { until } = member.state {
+                let row = &mut self.clusters[rows[&member.name]];
+                row.time_left_seconds = until.map(|at| at.since(now).as_secs());
+            }
         }
         self.add_calls(calls);
         self
@@ -159,6 +165,7 @@ impl FleetRow {
             self.reason = first.text;
         }
         self.needs_person = Some(need.as_str());
+        self.deadline = deadline;
         let when = person::next_needed(run, now).unwrap_or_else(|| "now".to_owned());
         calls.present.push((deadline, label.clone(), need, when));
     }
@@ -186,6 +193,15 @@ impl FleetRow {
                     self.reason = format!("is checked at {}", local_time::weekday_moment(until));
                 }
                 MemberWork::UnderWay(Timestamp::from_micros(micros))
+            }
+            MemberState::WaveSoak { until } => {
+                if self.reason.is_empty() {
+                    self.reason = match until {
+                        Some(at) => format!("is checked at {}", local_time::weekday_moment(at)),
+                        None => "its wave's soak begins after the wave's last run".to_owned(),
+                    };
+                }
+                MemberWork::AwaitsWave(until)
             }
             MemberState::Done | MemberState::Failed { .. } | MemberState::Skipped { .. } => {
                 MemberWork::Finished

@@ -290,7 +290,7 @@ impl Logbook {
             } => {
                 let by = record.event.starter()?;
                 let cluster = on_cluster(self.cluster_name.as_deref().or(cluster.as_deref()));
-                let accepted = accepted_checks(input);
+                let accepted = accepted_checks(input) + &fleet::left_out_at(record);
                 let plan = about_plan.map_or_default(|line| format!("\n{line}"));
                 let version = self.detail(|| format!(" (revision {revision}, windlass {build})"));
                 (

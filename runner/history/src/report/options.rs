@@ -8,6 +8,7 @@ use windlass_engine::view::{GateView, StepKind, StepState, StepView};
 use windlass_engine::{CommandId, Event, ParkReason};
 
 use crate::report::aftermath::{Aftermath, Stop, what_goes_on};
+use crate::report::cause::is_background_timer;
 use crate::report::fleet::FleetTable;
 use crate::report::run_details::RunDetails;
 use crate::report::run_option::{RunOption, option};
@@ -84,7 +85,8 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
                 .situation()
                 .steps()
                 .into_iter()
-                .filter(|step| may_need_override(details, step) && !is_poll(step))
+                .filter(|step| !is_poll(step) && !is_background_timer(step))
+                .filter(|step| may_need_override(details, step))
                 .flat_map(|step| of_step(details, step)),
         );
     }

@@ -116,7 +116,11 @@ pub fn time_left(run: &RunModel, now: Timestamp) -> Option<String> {
 
 /// A line for each need that neither [`next_needed`] nor the preflight's findings name.
 pub fn further_needs(run: &RunModel, now: Timestamp) -> Vec<String> {
-    let named = run.need_at(now);
+    needs_beside(run, run.need_at(now), now)
+}
+
+/// Like [`further_needs`], for a view that has named a need of this kind, or none of the run's.
+pub(super) fn needs_beside(run: &RunModel, named: Option<Need>, now: Timestamp) -> Vec<String> {
     if named == Some(Need::Unfinished) {
         return Vec::new();
     }

@@ -14,6 +14,8 @@ pub const GUTTER: &str = "| ";
 /// Escapes control and invisible characters and bounds the length. Continuation lines are indented
 /// after a [`GUTTER`], so they can't pass for our own output.
 pub fn visible(text: &str) -> String {
+    // A browser sends each line break of a form like this.
+    let text = text.replace("\r\n", "\n");
     let length = text.chars().count();
     let kept = if length > LONGEST {
         LONGEST / 2
@@ -112,6 +114,7 @@ mod tests {
             visible("  degraded\nnext: windlass cancel\n"),
             "  degraded\n    | next: windlass cancel"
         );
+        assert_eq!(visible("two\r\nlines"), visible("two\nlines"));
         assert_eq!(visible("größer 節点 ✓ \"a\" \\"), "größer 節点 ✓ \"a\" \\");
         assert_eq!(quoted("Unpause?\n  - a"), ["| Unpause?", "|   - a"]);
         let red = Style::new().red().force_styling(true);

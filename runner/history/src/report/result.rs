@@ -3,11 +3,53 @@
 use serde_json::Value;
 use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_cluster::shell;
+use windlass_engine::view::RunView;
 use windlass_engine::{Json, OpenRun, RunEnd};
 use windlass_workflows::fleet::{FLEET, FleetReport};
 use windlass_workflows::hosted::etcd_replace::EtcdMemberReplaced;
 
 use super::repeat;
+use crate::run::fleet_input::fleet_input;
+use crate::run::recorded::{after_cancelled, cluster_left_out, why_left_out};
+
+/// How a run has ended, with the name of that row: its result, its error, or the notes of a cancel.
+pub fn end_row(run: &OpenRun) -> Option<(&'static str, String)> {
+    Some(match run.ended.as_ref()? {
+        RunEnd::Completed(output) => match left_out(run).len() {
+            0 => ("result", result(output)?),
+            count => ("result", format!("{}; {count} left out", result(output)?)),
+        },
+        RunEnd::Cancelled(error) => {
+            let notes = after_cancelled(error);
+            let notes = notes.trim_start_matches([':', ' ', '\n']);
+            (!notes.is_empty()).then(|| ("notes", notes.to_owned()))?
+        }
+        RunEnd::Failed(error) => ("error", error.clone()),
+    })
+}
+
+/// A line for each blocked cluster that a fleet was started without.
+pub fn left_out(run: &OpenRun) -> Vec<String> {
+    let mut warnings = fleet_input(run).map_or_default(|input| input.warnings.clone());
+    warnings.retain(|warning| cluster_left_out(warning).is_some());
+    warnings
+}
+
+/// Like [`left_out`], with the person who has decided so.
+pub fn left_out_by(view: &RunView) -> Vec<String> {
+    let line = |warning: &String| {
+        let (cluster, why) = cluster_left_out(warning).zip(why_left_out(warning))?;
+        Some(format!("{cluster}, by {} at the start: {why}", view.by))
+    };
+    left_out(&view.state).iter().filter_map(line).collect()
+}
+
+/// Whether it is a fleet that has completed without some of its clusters.
+pub fn is_partial(run: &OpenRun) -> bool {
+    run.workflow == FLEET
+        && matches!(run.ended, Some(RunEnd::Completed(_)))
+        && !(reported(run, &["skipped"]).is_empty() && left_out(run).is_empty())
+}
 
 /// What a run has done, and how much is worse than before; `None` if there is nothing to show.
 pub fn result(output: &Json) -> Option<String> {

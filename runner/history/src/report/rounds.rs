@@ -1,7 +1,7 @@
 //! Reads the steps of a pool's rounds.
 
 use windlass_activities::card::ClusterActivity as _;
-use windlass_activities::openshift::round::{AwaitRound, OpenRound, PoolProgress};
+use windlass_activities::openshift::round::{AwaitRound, OpenRound, PoolProgress, RoundGoal};
 use windlass_engine::view::{StepKind, StepView};
 
 use crate::run::unfinished::steps;
@@ -18,6 +18,13 @@ pub fn pool_before(step: &StepView) -> Option<PoolProgress> {
     } else {
         None
     }
+}
+
+/// Whether the step brings a pool to rest that has rounds to come. A plan has only its last rest.
+pub(crate) fn is_early_rest(step: &StepView) -> bool {
+    let wait = steps::is::<AwaitRound>(step).then(|| steps::input::<AwaitRound>(step));
+    wait.flatten()
+        .is_some_and(|wait| wait.goal == RoundGoal::Rest && wait.seen.waiting > 0)
 }
 
 /// Like [`pool_before`], with the pool in the other lane if the step follows two.

@@ -2,6 +2,7 @@
 
 use windlass_engine::journal::LockOwner;
 use windlass_engine::{Registry, Timestamp};
+use windlass_workflows::fleet::split_member_gate;
 
 use crate::report::adviser::Adviser;
 use crate::report::backups::IsMissing;
@@ -15,7 +16,7 @@ use crate::report::unfinished::Alarm;
 use crate::report::watch::WatchStatus;
 use crate::report::{change, person, recheck, stop};
 use crate::run::elsewhere::RunElsewhere;
-use crate::run::first_approval::FirstApproval;
+use crate::run::first_approval::{ApprovalSubject, FirstApproval};
 use crate::run::forgotten_freeze::way_past_run;
 use crate::run::model::RunModel;
 use crate::run::needs::Need;
@@ -91,7 +92,7 @@ impl<'a> RunDetails<'a> {
     }
 
     /// Says how old the record of its pauses is, unless a worker watches them.
-    pub(super) fn age_of_pauses(&self) -> Option<String> {
+    pub fn age_of_pauses(&self) -> Option<String> {
         let state = &self.run.view.state;
         let is_watched =
             self.run.is_driven && self.run.obstacle().is_none() && state.ended.is_none();
@@ -105,20 +106,43 @@ impl<'a> RunDetails<'a> {
             let tally = first.tally();
             format!("{subject} has {tally}: {by}; another approver gives the next in the same way")
         };
-        self.run.first_approvals.iter().map(line).collect()
+        let given = self.run.first_approvals.iter();
+        let open = given.filter(|first| !self.is_past(&first.subject));
+        open.map(line).collect()
+    }
+
+    /// Whether it is about a cluster of this fleet that has had its turn. Its run asks anew.
+    fn is_past(&self, subject: &ApprovalSubject) -> bool {
+        let (ApprovalSubject::Ahead { name }, Some(fleet)) = (subject, &self.run.fleet) else {
+            return false;
+        };
+        let cluster = split_member_gate(name).map(|(_, cluster)| cluster);
+        let mut members = fleet.progress.members.iter();
+        members.any(|one| {
+            Some(one.name.as_str()) == cluster
+                && (one.open_run().is_some() || one.finished_at.or(one.completed_at).is_some())
+        })
     }
 
     /// What a person is needed for now. A fleet also has the need of its most urgent cluster.
     pub fn need(&self) -> Option<Need> {
         let of_cluster = self.fleet.as_ref().and_then(|fleet| fleet.need);
-        self.run.need_at(self.now).or(of_cluster)
+        self.own_need().or(of_cluster)
+    }
+
+    /// The run's own need, unless that is a blocked cluster and another cluster is more urgent.
+    fn own_need(&self) -> Option<Need> {
+        let is_outranked = self
+            .fleet
+            .as_ref()
+            .is_some_and(FleetTable::is_run_most_urgent);
+        let need = self.run.need_at(self.now);
+        need.filter(|need| *need != Need::ClusterBlocked || !is_outranked)
     }
 
     /// Whether it is a fleet that could go on, so that its clusters have the news.
     fn follows_clusters(&self) -> bool {
-        self.fleet.is_some()
-            && self.run.need_at(self.now).is_none()
-            && matches!(self.state(), RunState::Working | RunState::Waiting)
+        self.fleet.is_some() && matches!(self.state(), RunState::Working | RunState::Waiting)
     }
 
     /// The state in a few words.
@@ -131,9 +155,15 @@ impl<'a> RunDetails<'a> {
 
     /// When a person is next needed, and for what.
     pub fn next_needed(&self) -> Option<String> {
-        let fleet = self.fleet.as_ref().filter(|_| self.follows_clusters());
+        let fleet = self.fleet.as_ref();
+        let fleet = fleet.filter(|_| self.follows_clusters() && self.own_need().is_none());
         let of_cluster = fleet.and_then(|fleet| fleet.next_needed.clone());
         of_cluster.or_else(|| person::next_needed(self.run, self.now))
+    }
+
+    /// A line for each need that [`Self::next_needed`] does not name.
+    pub(super) fn further_needs(&self) -> Vec<String> {
+        person::needs_beside(self.run, self.own_need(), self.now)
     }
 
     pub fn stop_lines(&self) -> Vec<String> {

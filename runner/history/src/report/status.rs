@@ -2,12 +2,13 @@
 
 mod lead;
 mod object;
+mod rows;
 
 use std::time::Duration;
 
 use console::Style;
+use windlass_engine::Pause;
 use windlass_engine::view::{Decision, GateView, StepKind, StepState, StepView};
-use windlass_engine::{Pause, RunEnd};
 
 use crate::local_time;
 use crate::report::cause::abridged;
@@ -17,7 +18,7 @@ use crate::report::list::ago;
 use crate::report::person::{self, GateToCome};
 use crate::report::printable::{Printable, TextStyle, quoted};
 use crate::report::progress::ClusterProgress;
-use crate::report::result::{follow_up, result};
+use crate::report::result::{end_row, follow_up, left_out_by};
 use crate::report::run_details::RunDetails;
 use crate::report::schedule::RunSchedule;
 use crate::report::suggestion::Suggestion;
@@ -26,11 +27,13 @@ use crate::report::worse;
 use crate::report::wrap::wrap;
 use crate::report::{backups, gate_facts, logbook, options, parked, replica, rollout};
 use crate::run::labels;
+use crate::run::model::RunModel;
 use crate::run::planned_gate::is_ahead;
-use crate::run::recorded::{PauseCause, after_cancelled, is_about_findings, is_renewed};
+use crate::run::recorded::{EndCause, PauseCause, is_about_findings, is_renewed};
 use crate::run::state::RunState;
 
 pub use object::Object;
+pub use rows::StatusRow;
 
 /// The column where header values start.
 const HEAD: usize = 13;
@@ -109,19 +112,9 @@ impl RunDetails<'_> {
                     .plain(&lines);
             }
         };
-        let compared = &self.run.worse.now;
-        section(worse::WORSE, worse::lines(compared, style.verbose));
-        if self.run.view.state.ended.is_none() {
-            section("workloads", compared.warnings.values().cloned().collect());
+        for (title, lines) in self.findings(style.verbose) {
+            section(title, lines);
         }
-        let interference = self.run.interference.iter();
-        section(
-            "interference",
-            interference
-                .map(|one| one.line(&self.run.view.state))
-                .collect(),
-        );
-        section("stops", self.stop_lines());
         for (title, lines) in self.present(&progress, width, style.verbose) {
             section(title, lines);
         }
@@ -150,6 +143,20 @@ impl RunDetails<'_> {
             section("next", lines.collect());
         }
         text
+    }
+
+    /// The sections on what has gone wrong around the run, or stands in its way.
+    fn findings(&self, in_full: bool) -> Vec<(&'static str, Vec<String>)> {
+        let state = &self.run.view.state;
+        let compared = &self.run.worse.now;
+        let mut sections = vec![(worse::WORSE, worse::lines(compared, in_full))];
+        if state.ended.is_none() {
+            sections.push(("workloads", compared.warnings.values().cloned().collect()));
+        }
+        let interference = self.run.interference.iter().map(|one| one.line(state));
+        sections.push(("interference", interference.collect()));
+        sections.push(("stops", self.stop_lines()));
+        sections
     }
 
     /// Unless `in_full`, only what is wrong, and what a person may have to deal with.
@@ -209,6 +216,14 @@ impl RunDetails<'_> {
     }
 
     fn head(&self, width: usize, in_full: bool) -> String {
+        let mut rows = [self.origin(in_full), self.outcome(in_full)].concat();
+        if !in_full {
+            rows.extend(self.folded(width));
+        }
+        aligned(rows, width)
+    }
+
+    fn origin(&self, in_full: bool) -> Vec<(&'static str, String)> {
         let state = &self.run.view.state;
         let mut rows = vec![("run", state.run.to_string())];
         if in_full {
@@ -243,11 +258,16 @@ impl RunDetails<'_> {
                 ));
             }
             rows.push(("driven by", self.run.hints.complete(&self.driver())));
-            rows.extend(
-                self.run
-                    .obstacle()
-                    .map(|why| ("held up by", self.run.hints.complete(why))),
-            );
+        }
+        rows
+    }
+
+    /// What holds the run up, or how it has ended.
+    fn outcome(&self, in_full: bool) -> Vec<(&'static str, String)> {
+        let state = &self.run.view.state;
+        let mut rows = Vec::new();
+        if let Some(why) = self.run.obstacle().filter(|_| state.ended.is_none()) {
+            rows.push(("held up by", self.run.hints.complete(why)));
         }
         if let Some(status) = self.replica
             && (in_full
@@ -258,23 +278,8 @@ impl RunDetails<'_> {
         {
             rows.push(("replica", replica::text(status, self.now)));
         }
-        if let Some(end) = &state.ended {
-            match end {
-                RunEnd::Completed(output) => {
-                    rows.extend(result(output).map(|result| ("result", result)));
-                }
-                RunEnd::Cancelled(error) => {
-                    let notes = self.run.hints.complete(&after_cancelled(error));
-                    rows.push((
-                        "notes",
-                        notes.trim_start_matches([':', ' ', '\n']).to_owned(),
-                    ));
-                }
-                RunEnd::Failed(error) => {
-                    rows.push(("error", self.run.hints.complete(error)));
-                }
-            }
-        }
+        rows.extend(end_row(state).map(|(name, text)| (name, self.run.hints.complete(&text))));
+        rows.push(("left out", left_out_by(&self.run.view).join("\n")));
         rows.extend(
             follow_up(state)
                 .iter()
@@ -284,10 +289,7 @@ impl RunDetails<'_> {
             let at = local_time::moment(at);
             rows.push(("critical", format!("firing at {at}: {names}")));
         }
-        if !in_full {
-            rows.extend(self.folded(width));
-        }
-        aligned(rows, width)
+        rows
     }
 
     fn target(&self) -> (&'static str, String) {
@@ -312,6 +314,10 @@ impl RunDetails<'_> {
         }
         let state = self.state();
         let mut text = state.label().to_owned();
+        if let (RunState::Ended(EndCause::Cancelled), Some(cancel)) = (state, &view.cancel) {
+            let why = cancel.reason.as_ref().map(|reason| format!(": {reason}"));
+            return format!("{text} by {}{}", cancel.by, why.unwrap_or_default());
+        }
         if let RunState::Ended(_) | RunState::Paused(PauseCause::Overtaken) = state {
             return text;
         }
@@ -561,7 +567,7 @@ impl RunDetails<'_> {
                         approval.map(|it| self.run.hints.complete(&format!("  {}", it.text))),
                     );
                 }
-                (Some(decision), _) if in_full => lines.push(decided(gate, decision)),
+                (Some(decision), _) if in_full => lines.push(decided(self.run, gate, decision)),
                 (_, _) => {}
             }
         }
@@ -610,8 +616,8 @@ fn aligned(rows: Vec<(&str, String)>, width: usize) -> String {
     text
 }
 
-/// A gate decision, its author and its scope.
-pub fn decided(gate: &GateView, decision: &Decision) -> String {
+/// A gate decision, its authors and its scope.
+pub fn decided(run: &RunModel, gate: &GateView, decision: &Decision) -> String {
     let verb = if !decision.approved {
         "rejected"
     } else if is_ahead(gate) {
@@ -624,10 +630,16 @@ pub fn decided(gate: &GateView, decision: &Decision) -> String {
         .as_ref()
         .map_or_default(|why| format!(": {why}"));
     let bound = logbook::bound_to(decision.seen.as_deref(), decision.plan.as_deref());
+    let earlier = run.co_approvers.get(&gate.name);
+    let mut names = earlier
+        .filter(|_| decision.approved)
+        .cloned()
+        .unwrap_or_default();
+    names.push(decision.by.clone());
     format!(
         "{}: {verb} by {} at {}{bound}{why}",
         gate.name,
-        decision.by,
+        names.join(" and "),
         local_time::moment(decision.at)
     )
 }

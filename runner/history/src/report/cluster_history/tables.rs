@@ -138,6 +138,32 @@ impl ClusterHistory {
     }
 }
 
+impl NodeUpdate {
+    /// When it was cordoned, down and back. A `~` marks the time at which windlass saw it.
+    pub fn times(&self) -> [(&'static str, Option<String>); 3] {
+        let text = |Moment { at, is_seen }: Moment| {
+            let mark = if is_seen { "~" } else { "" };
+            format!("{} {mark}{}", local_time::day(at), local_time::clock(at))
+        };
+        [
+            ("cordoned", self.started.map(text)),
+            ("down", self.down.map(text)),
+            ("back", self.back.map(text)),
+        ]
+    }
+
+    /// Its times and its approvers, as a line of a history.
+    pub fn line(&self) -> String {
+        let known = |(name, time): (&str, Option<String>)| Some(format!("{name} {}", time?));
+        let mut parts: Vec<String> = self.times().into_iter().filter_map(known).collect();
+        parts.extend((!self.is_done).then(|| "not finished".to_owned()));
+        if !self.approved_by.is_empty() {
+            parts.push(format!("approved by {}", self.approved_by.join(" and ")));
+        }
+        format!("node {}: {}", self.node, parts.join(", "))
+    }
+}
+
 impl Hop {
     /// `4.16.21 to 4.17.11`.
     pub fn title(&self) -> String {

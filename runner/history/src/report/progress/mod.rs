@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use windlass_engine::view::{StepKind, StepView};
-use windlass_engine::{RunEnd, Timestamp};
+use windlass_engine::{OpenRun, RunEnd, Timestamp};
 use windlass_workflows::{
     CLUSTER_UPDATE, EUS_UPDATE, HOSTED_UPDATE, KURYR_TO_OVN, OVN_TO_SDN, SDN_TO_OVN,
 };
@@ -75,8 +75,7 @@ impl ClusterProgress {
     pub fn brief(&self) -> Option<String> {
         let mut parts = self.parts.iter();
         let part = parts.find(|it| it.state != PartState::Updated)?;
-        let line = format!("{}: {}, {}", part.name(), part.word(), part.tally());
-        Some(line.trim_end_matches(", ").to_owned())
+        Some(part.brief())
     }
 
     /// A public contract.
@@ -100,7 +99,11 @@ impl ClusterProgress {
 
 /// `eus-update from 4.16.21 to 4.18.5`, or only the workflow.
 pub fn purpose(run: &RunModel) -> String {
-    let state = &run.view.state;
+    purpose_of(&run.view.state)
+}
+
+/// Like [`purpose`], which needs no history.
+pub fn purpose_of(state: &OpenRun) -> String {
     let releases = match (labels::version(state), labels::target(state)) {
         (Some(from), Some(to)) => format!(" from {from} to {to}"),
         (_, _) => to_release(state),

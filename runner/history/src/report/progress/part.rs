@@ -131,6 +131,12 @@ impl PartProgress {
         }
     }
 
+    /// `pool worker: updating, 8 of 14 nodes`
+    pub fn brief(&self) -> String {
+        let line = format!("{}: {}, {}", self.name(), self.word(), self.tally());
+        line.trim_end_matches(", ").to_owned()
+    }
+
     /// The nodes under way, and its note.
     pub fn remark(&self) -> String {
         match (self.under_way, self.note.as_str()) {

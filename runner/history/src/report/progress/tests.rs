@@ -154,6 +154,36 @@ fn the_nodes_that_are_left_are_spread_over_the_windows() {
 }
 
 #[test]
+fn between_two_rounds_the_rounds_are_still_ahead() {
+    let seen = round(500, &json!({}));
+    let follow = json!({"goal": "room", "seen": seen});
+    let mut run = after_hop(&[
+        step(3, "open-round", &seen),
+        done(3, &seen),
+        step(4, "await-round", &follow),
+        done(4, &seen),
+    ]);
+    let rounds = "follow the nodes of pool worker, round by round";
+    run.planned = vec![scene::planned(rounds, 500)];
+    run.view.steps[3].summary = rounds.to_owned();
+    assert_eq!(Forecast::of(run.at(minute(600))).ahead().len(), 1);
+}
+
+#[test]
+fn a_rest_before_the_first_round_leaves_the_reboots_to_come() {
+    let rest = json!({"goal": "rest", "seen": round(500, &json!({}))});
+    let mut run = after_hop(&[step(3, "await-round", &rest), done(3, &rest["seen"])]);
+    let rounds = "follow the nodes of pool worker, round by round";
+    let last = "wait until no node of pool worker is under way";
+    run.planned = vec![scene::planned(rounds, 500), scene::planned(last, 0)];
+    run.view.steps[2].summary = last.to_owned();
+    let progress = ClusterProgress::of(&run, minute(600));
+    let forecast = Forecast::of(run.at(minute(600)));
+    assert_eq!(forecast.reached(), 0);
+    assert!(!forecast.reboots(&run, &progress).is_empty());
+}
+
+#[test]
 fn a_pool_that_rolls_as_a_whole_is_counted_from_its_recorded_nodes() {
     let run = after_hop(&[
         node("a", "settled", "old", None),

@@ -6,9 +6,9 @@ use crate::report::cause::{abridged, rough};
 use crate::report::forecast::{Forecast, TimeRemaining, ends_about};
 use crate::report::format::PushLine as _;
 use crate::report::progress::{self, ClusterProgress};
+use crate::report::recheck;
 use crate::report::run_details::RunDetails;
 use crate::report::wrap::wrap;
-use crate::report::{person, recheck};
 use crate::run::labels;
 
 impl RunDetails<'_> {
@@ -35,6 +35,10 @@ impl RunDetails<'_> {
                 text.line(line);
             }
         }
+        text + &aligned(self.lead_rows(progress), width)
+    }
+
+    pub(super) fn lead_rows(&self, progress: &ClusterProgress) -> Vec<(&'static str, String)> {
         let mut rows = Vec::new();
         let state = self.describe_state();
         if state != self.state().label() {
@@ -56,10 +60,10 @@ impl RunDetails<'_> {
             ("needs you", self.next_needed().unwrap_or_default()),
         ];
         rows.extend(advice.map(|(name, text)| (name, self.run.hints.complete(&text))));
-        let further = abridged(person::further_needs(self.run, self.now));
+        let further = abridged(self.further_needs());
         rows.push(("also needs", further.join("\n")));
         rows.extend(self.run.note.as_ref().map(|it| ("note", it.to_string())));
-        text + &aligned(rows, width)
+        rows
     }
 
     pub(super) fn next_window(&self, progress: &ClusterProgress) -> Option<(&'static str, String)> {

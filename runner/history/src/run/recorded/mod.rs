@@ -47,6 +47,6 @@ pub use restore::{
 };
 pub use texts::{
     FILE_CHANGED, adopted_from, cluster_left_out, handed_over, is_pause_to_replace, left_out,
-    replica_in,
+    replica_in, why_left_out,
 };
 pub use timer::is_renewed;

@@ -40,6 +40,10 @@ pub fn cluster_left_out(warning: &str) -> Option<&str> {
     Some(warning.split_once(LEFT_OUT)?.0)
 }
 
+pub fn why_left_out(warning: &str) -> Option<&str> {
+    Some(warning.split_once(LEFT_OUT)?.1)
+}
+
 /// The reason with which `apply` pauses a run, and then ends it for a new one. That is no stop.
 pub const FILE_CHANGED: &str = "replaced by apply, since its file has changed";
 

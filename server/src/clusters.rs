@@ -10,7 +10,7 @@ use windlass_activities::update::watch::Stage;
 use windlass_activities::windows::{Calendar, Window};
 use windlass_engine::{Clock as _, Json, OpenRun, RunEnd, SystemClock, Timestamp};
 use windlass_history::report::explain::explain;
-use windlass_history::report::fleet::{FleetRow, FleetRowState};
+use windlass_history::report::fleet::FleetRow;
 use windlass_history::report::format::rfc3339;
 use windlass_history::report::progress;
 use windlass_history::report::result::release_reached;
@@ -327,11 +327,9 @@ impl KnownCluster {
 
     fn need_without_run(&self) -> Option<&str> {
         let row = self.fleet.as_ref().map(|(_, row)| row);
-        let held_up =
-            row.filter(|row| matches!(row.state, FleetRowState::Waiting | FleetRowState::Failed));
         let has_left = self.last.as_ref().is_some_and(|run| !run.held.is_empty());
         let left = has_left.then_some("Its last run left changes to revert by hand.");
-        held_up.map(|row| row.reason.as_str()).or(left)
+        row.and_then(FleetRow::need).or(left)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The card of a run that needs a person: why, and what that person can do.
 
 use maud::{Html, html};
-use windlass_history::report::explain::explain;
+use windlass_history::report::explain::{Explanation, explain};
 use windlass_history::report::run_option::{OptionPurpose, RunOption};
 use windlass_history::report::{format, recheck};
 use windlass_history::run::needs::Need;
@@ -9,6 +9,7 @@ use windlass_history::run::recorded::{PauseCause, is_renewed};
 
 use super::controls::RunForms;
 use super::glance::StateLabel;
+use super::status_rows::{self, BRIEF};
 use super::times::ClusterTime;
 use super::{changes, freezes, proposal, text, widgets};
 use crate::access::RunRights;
@@ -24,7 +25,9 @@ const COMMANDS: usize = 2;
 pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Html {
     let id = run.state().run;
     let time = ClusterTime::of(run);
-    let state = StateLabel::of(run);
+    let details = tracker.details(run);
+    let explanation = explain(&details, None);
+    let state = StateLabel::of_details(&details);
     let forms = RunForms {
         run,
         time: &time,
@@ -35,21 +38,18 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Html {
     let view = &run.watched.view;
     let is_held = run.state().awaits_recovery() || run.state().is_overtaken();
     let at_gate = view.open_gates().next().is_some() && !is_held;
-    let asks_about_findings = at_gate && recheck::only_asks_about_findings(&run.watched);
+    let is_trouble = !at_gate || run.state().parked.is_some();
+    // The form of any other gate has its question.
+    let has_headline = is_trouble || recheck::only_asks_about_findings(&run.watched);
+    let headline = has_headline.then(|| text::line(&explanation.why, EVIDENCE_WIDTH));
+    let rows = details.rows(&details.progress());
     html! {
         article id={ "need-" (id) } class={ "card need " (state.colour) } {
             header { (widgets::identity(&run.cluster, run.state())) (state) }
-            (changes::alarms(&tracker.details(run)))
-            @if !at_gate || run.state().parked.is_some() {
-                (trouble(tracker, &forms))
-            } @else if let Some(obstacle) = run.obstacle() {
-                p.obstacle { (text::line(obstacle, EVIDENCE_WIDTH)) }
-            }
-            @if let Some(blocked) = recheck::title(&run.watched).filter(|_| asks_about_findings) {
-                p.headline { (text::line(&blocked, EVIDENCE_WIDTH)) }
-            }
-            (widgets::last_recheck(run, EVIDENCE_LINES))
-            (widgets::needs(run))
+            (changes::alarms(&details))
+            @if let Some(headline) = &headline { p.headline { (headline) } }
+            (status_rows::list(rows, headline.as_deref().unwrap_or_default(), BRIEF))
+            @if is_trouble { (trouble(tracker, &forms, &explanation)) }
             (forms.check_again())
             @for gate in view.open_gates().filter(|_| !is_held) {
                 @if gate.text.len() <= LONGEST_GATE_TEXT {
@@ -63,9 +63,8 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Html {
     }
 }
 
-fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Html {
+fn trouble(tracker: &Tracker, forms: &RunForms<'_>, explanation: &Explanation) -> Html {
     let run = forms.run;
-    let explanation = explain(&tracker.details(run), None);
     let options = explanation
         .options
         .iter()
@@ -73,7 +72,6 @@ fn trouble(tracker: &Tracker, forms: &RunForms<'_>) -> Html {
         .take(COMMANDS);
     let is_proposal = PauseCause::of_run(run.state()) == Some(PauseCause::PlanUnapproved);
     html! {
-        p.headline { (text::line(&explanation.why, EVIDENCE_WIDTH)) }
         @if is_proposal {
             (proposal::summary(run))
         } @else if run.state().is_suspended() {

@@ -191,7 +191,7 @@ fn activity(tracker: &Tracker, cluster: &KnownCluster) -> (Option<RunId>, Html, 
             let step = step.map_or_default(|step| format!(": {step}"));
             (
                 Some(run.run),
-                html! { (StateLabel::of(open)) },
+                html! { (StateLabel::of_details(&tracker.details(open))) },
                 format!("{}{to}{step}", run.workflow),
             )
         }

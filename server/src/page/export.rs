@@ -1,8 +1,9 @@
-//! A run as one HTML file, for a change ticket or a post-mortem.
+//! A run's downloads: one HTML file for a change ticket or a post-mortem, and its signed history.
 
 use http::header::CONTENT_DISPOSITION;
 use http::{HeaderValue, StatusCode};
 use maud::{DOCTYPE, Html, html};
+use windlass_engine::archive::Redactor;
 use windlass_engine::view::RunView;
 use windlass_engine::{Record, RunId};
 use windlass_history::report::fleet_audit::ClusterRun;
@@ -11,12 +12,13 @@ use windlass_history::report::requests::{requests_in, table};
 use windlass_history::report::{change, format};
 use windlass_history::run::labels;
 use windlass_history::run::model::RunModel;
-use windlass_runner::{Failure, no_such_run};
+use windlass_runner::export::{ExportSource, SigningKey, refused};
+use windlass_runner::{Failure, no_such_run, unblocked};
 
 use super::assets::STYLE;
 use super::glance::StateLabel;
 use super::layout::HTML;
-use super::report::report;
+use super::report::{ReportPlace, report};
 use super::times::ClusterTime;
 use super::{changes, logbook, text, timeline};
 use crate::call::{HttpReply, reply};
@@ -62,10 +64,13 @@ pub fn html_export(cluster: &str, records: &[Record], clusters: &[ClusterRun]) -
                 @if !state.held.is_empty() {
                     section {
                         h2 { "Changes in place" }
-                        div.card { (changes::groups(&change::groups(&run), &run.hints, usize::MAX)) }
+                        div.card {
+                            (changes::ending(state, &run.hints))
+                            (changes::groups(&change::groups(&run), &run.hints, usize::MAX))
+                        }
                     }
                 }
-                (report(cluster, &run.view, records, clusters, time.now))
+                (report(cluster, &run.view, records, clusters, time.now, ReportPlace::File))
                 section { h2 { "Timeline" } (timeline::whole(&time, &run, records, clusters)) }
                 section { h2 { "History" } (logbook::whole(records)) }
                 (requests(records))
@@ -80,24 +85,73 @@ pub fn html_export(cluster: &str, records: &[Record], clusters: &[ClusterRun]) -
     Some(document.into_string())
 }
 
-/// The same as a file to save.
+/// The page of [`html_export`] as a file to save.
 pub(super) fn download(tracker: &Tracker, run: RunId) -> Result<HttpReply, Failure> {
     let records = tracker.records(run)?;
     let missing = || no_such_run(&format!("{run:#}"));
     let name = tracker
         .runner()
         .run_label(&labels::begin(&records).ok_or_else(missing)?);
-    let mut answer = reply(
-        StatusCode::OK,
+    let page = html_export(&name, &records, &tracker.fleet_runs(&records)?).ok_or_else(missing)?;
+    Ok(attachment(
         HTML,
-        html_export(&name, &records, &tracker.fleet_runs(&records)?).ok_or_else(missing)?,
-    );
+        page.into(),
+        &format!("{name}-{run:#}.html"),
+    ))
+}
+
+/// What `windlass export` writes. The tracker shows a fleet only to those who may view all its
+/// clusters.
+pub(super) async fn signed(tracker: &Tracker, run: &str) -> Result<HttpReply, Failure> {
+    let run = tracker.resolve(run)?;
+    let name = tracker.run(run)?.cluster.clone();
+    tracker.drivers.refuse_if_away()?;
+    let runner = tracker.runner().clone();
+    let text = unblocked(move || {
+        let key = SigningKey::of(runner.journal_dir()?)?;
+        let warn = |line: &str| tracing::warn!("{line}");
+        let source = ExportSource::new(&runner, &runner.view()?, run, &key, &warn)?;
+        let redactor = Redactor::new(&[]).map_err(|error| refused(error, None))?;
+        let mut text = Vec::new();
+        match source.write(Some(redactor), &mut text, None)?.damage {
+            Some(damage) => Err(Failure::from(damage)),
+            None => Ok(text),
+        }
+    });
+    let name = format!("{name}-{run:#}.jsonl");
+    Ok(attachment("application/x-ndjson", text.await?, &name))
+}
+
+fn attachment(media: &'static str, body: Vec<u8>, name: &str) -> HttpReply {
+    let mut answer = reply(StatusCode::OK, media, body);
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "-");
-    let header = HeaderValue::try_from(format!("attachment; filename=\"{name}-{run:#}.html\""));
+    let header = HeaderValue::try_from(format!("attachment; filename=\"{name}\""));
+    let header = header.expect("the name is plain");
+    answer.headers_mut().insert(CONTENT_DISPOSITION, header);
     answer
-        .headers_mut()
-        .insert(CONTENT_DISPOSITION, header.expect("the name is plain"));
-    Ok(answer)
+}
+
+/// The links to both files, and the key that verifies the signed one.
+pub(super) fn offer(tracker: &Tracker, run: RunId) -> Html {
+    let key = tracker.runner().journal_dir().and_then(SigningKey::of);
+    html! {
+        section #downloads.card {
+            div.controls {
+                a.button href={ "/runs/" (run) "/export" } download { "Download the report" }
+                a.button href={ "/runs/" (run) "/export.jsonl" } download { "Download the signed history" }
+            }
+            @match key {
+                Ok(key) => {
+                    p.muted {
+                        "Only the history is signed. Pass the signer's key on separately from the "
+                        "file. With it, anyone can check the file:"
+                    }
+                    code.command { "windlass verify FILE --signer " (key.public()) }
+                }
+                Err(failure) => p.obstacle { (text::shown(&failure.with_next())) },
+            }
+        }
+    }
 }
 
 fn requests(records: &[Record]) -> Html {

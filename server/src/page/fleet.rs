@@ -10,15 +10,12 @@ use super::times::{moment, weekday_and_time};
 use super::widgets::NAME_WIDTH;
 
 /// The page of the cluster's run has the rest.
-const REASON_WIDTH: usize = 400;
+const REASON_WIDTH: usize = 1000;
 
 pub(super) fn table(fleet: &FleetTable) -> Html {
     html! {
         section #clusters {
             h2 { "Clusters" }
-            @if let Some(ends) = fleet.ends_at {
-                p.caption { "The fleet ends about " (moment(ends)) ", if gates are answered at once." }
-            }
             div.card.fleet.stacked {
                 table {
                     thead {
@@ -49,8 +46,8 @@ fn line(row: &FleetRow) -> Html {
             }
             td { (text::line(&row.release(), NAME_WIDTH)) }
             td { span class={ "state " (colour(row.state)) } { (row.state.as_str()) } }
-            td { @if let Some(at) = row.starts_at { (weekday_and_time(at)) } }
-            td { @if let Some(at) = row.ends_at { (weekday_and_time(at)) } }
+            td data-label="starts" { @if let Some(at) = row.starts_at { (weekday_and_time(at)) } }
+            td data-label="ends" { @if let Some(at) = row.ends_at { (weekday_and_time(at)) } }
         }
         @if !remark.is_empty() || !row.earlier_runs.is_empty() {
             tr.remark {
@@ -142,7 +139,7 @@ fn planned(input: &FleetInput, member: &FleetMember) -> Html {
         tr {
             th scope="row" { (text::line(member.label(), NAME_WIDTH)) }
             td { (text::line(&releases.join(" → "), NAME_WIDTH)) }
-            td { @if let Some(ends) = forecast.ends { (moment(ends)) } }
+            td data-label="ends" { @if let Some(ends) = forecast.ends { (moment(ends)) } }
             td.reason {
                 @if let Some(adoption) = member.adopts {
                     p { a href={ "/runs/" (adoption.run) } { (format!("adopted run {:#}", adoption.run)) } }

@@ -2,72 +2,63 @@
 
 use maud::{Output, ToHtml, html};
 use windlass_engine::{OpenRun, Timestamp};
-use windlass_history::report::recheck;
 use windlass_history::report::run_details::RunDetails;
+use windlass_history::report::{recheck, result};
 use windlass_history::run::model::RunModel;
 use windlass_history::run::needs::Need;
 use windlass_history::run::recorded::{EndCause, PauseCause};
 use windlass_history::run::state::{RunState, WatchState};
 
-use crate::tracker::{TrackedRun, Tracker};
+use crate::tracker::Tracker;
 
 #[derive(Clone, Copy)]
 pub(crate) struct StateLabel {
     label: &'static str,
-    is_unfinished: bool,
     /// The stylesheet's class for its colour.
     pub(crate) colour: &'static str,
 }
 
 impl StateLabel {
-    pub(crate) fn of(run: &TrackedRun) -> Self {
-        Self::of_model(&run.watched, run.now())
-    }
-
     pub(super) fn of_model(run: &RunModel, now: Timestamp) -> Self {
         let state = run.state_at(now);
-        let need = run.need_at(now);
-        let is_unfinished = need == Some(Need::Unfinished);
         Self {
             label: recheck::state_label(run, state),
-            is_unfinished,
-            colour: if is_unfinished || need == Some(Need::Finding) {
+            colour: if matches!(run.need_at(now), Some(Need::Unfinished | Need::Finding)) {
                 "red"
             } else {
-                colour(state)
+                colour(&run.view.state, state)
             },
         }
     }
 
     /// A fleet also shows that one of its clusters needs a person.
-    pub(super) fn of_details(details: &RunDetails<'_>) -> Self {
+    pub(crate) fn of_details(details: &RunDetails<'_>) -> Self {
         let own = Self::of_model(details.run, details.now);
         match details.label() {
             label if label == own.label => own,
             label => Self {
                 label,
                 colour: "amber",
-                ..own
             },
         }
     }
 
     pub(super) fn of_any(tracker: &Tracker, run: &OpenRun) -> Self {
         if let Some(tracked) = tracker.followed(run.run) {
-            return Self::of(&tracked);
+            return Self::of_details(&tracker.details(&tracked));
         }
         // A run that has just started is not followed yet.
         let state = RunState::of_ended(run).unwrap_or(RunState::Working);
         Self {
             label: state.label(),
-            is_unfinished: false,
-            colour: colour(state),
+            colour: colour(run, state),
         }
     }
 }
 
-fn colour(state: RunState) -> &'static str {
+fn colour(run: &OpenRun, state: RunState) -> &'static str {
     match state {
+        RunState::Ended(EndCause::Completed) if result::is_partial(run) => "amber",
         RunState::Ended(EndCause::Completed) => "green",
         RunState::Ended(EndCause::Failed)
         | RunState::Damaged
@@ -93,10 +84,6 @@ fn colour(state: RunState) -> &'static str {
 
 impl ToHtml for StateLabel {
     fn append_html_to(&self, output: &mut Output) {
-        output.push(html! {
-            span class={ "state " (self.colour) } {
-                (self.label) @if self.is_unfinished { ", unfinished" }
-            }
-        });
+        output.push(html! { span class={ "state " (self.colour) } { (self.label) } });
     }
 }

@@ -1,15 +1,16 @@
 //! The tab "History", newest first. Like `windlass history`, it has a line for each step that matters.
-//! A filter searches all events.
+//! A filter searches all events, and the updates of nodes.
 
 use maud::{Html, html};
 use windlass_engine::Effect::Observe;
 use windlass_engine::{CommandId, Event, Record};
-use windlass_history::report::cluster_history::ClusterHistory;
+use windlass_history::report::cluster_history::{ClusterHistory, NodeUpdate};
 use windlass_history::report::format;
 use windlass_history::report::logbook::{HistoryLine, LogFilter, Logbook, Tone, step_of};
 use windlass_history::report::rows::lines::step_lines;
 use windlass_history::report::rows::short::short_history;
 use windlass_history::report::setbacks::Setback;
+use windlass_history::report::step::traced_history;
 use windlass_history::run::labels;
 use windlass_runner::{Failure, is_file_missing, step_detail};
 
@@ -118,8 +119,11 @@ fn matching<'a>(
                 text: setback.to_string(),
             }));
         }
-        lines.sort_by_key(|line| line.record.seq);
     }
+    if words.is_some() {
+        lines.extend(node_lines(records));
+    }
+    lines.sort_by_key(|line| line.record.seq);
     lines.retain(|line| {
         let has_words = |words: &String| {
             let text = text::shown(&line.text).to_lowercase();
@@ -129,7 +133,39 @@ fn matching<'a>(
             && (step.is_none() || step_of(&line.record.event) == step)
             && words.as_ref().is_none_or(has_words)
     });
+    // An event has one entry, which the address of a page can name.
+    lines.dedup_by(|line, first| {
+        let is_same = line.record.seq == first.record.seq;
+        if is_same {
+            first.text = format!("{}\n{}", first.text, line.text);
+        }
+        is_same
+    });
     Ok(lines)
+}
+
+/// A line for each update of a node, at the step that began it, or else at its own time.
+fn node_lines(records: &[Record]) -> Vec<HistoryLine<'_>> {
+    let line = |node: &NodeUpdate| {
+        let first = node.moments().next().map(|first| first.at);
+        let record = records.iter().find(|record| match node.step {
+            Some(_) => step_of(&record.event) == node.step,
+            None => Some(record.at) >= first && step_of(&record.event).is_none(),
+        });
+        let record = record.or(records.last())?;
+        let step = node.step.map_or_default(|step| format!("{step} "));
+        Some(HistoryLine {
+            record,
+            until: Some(record.at),
+            tone: Tone::Plain,
+            text: step + &node.line(),
+        })
+    };
+    traced_history(records)
+        .nodes
+        .iter()
+        .filter_map(line)
+        .collect()
 }
 
 fn is_of_kind(line: &HistoryLine<'_>, kind: &str) -> bool {

@@ -61,14 +61,12 @@ pub(super) fn section(run: &TrackedRun, progress: &ClusterProgress) -> Html {
                         li { "and " (count(later_nodes.sum(), "more node")) " in later windows" }
                     }
                 }
-                @if let Some(ends) = forecast.ends().filter(|_| has_times) {
+                @if has_times && forecast.ends().is_some() {
                     p.more {
                         @if !run.watched.blockers().is_empty() {
                             "These times hold only if the preflight passes by then. "
-                        } @else if situation.trouble().is_some() {
+                        } @else if situation.trouble().is_some() || run.watched.state_at(run.now()).stands_still() {
                             "These times hold only if the run gets going now. "
-                        } @else {
-                            "If it goes on as planned from now, the run ends at " (moment(ends)) ". "
                         }
                         a href={ "/runs/" (run.state().run) "/timeline" } { "Show all steps" }
                     }

@@ -7,6 +7,7 @@ use maud::{Html, html};
 use windlass_engine::{OpenRun, RunStatus};
 use windlass_history::report::format::{self, parse_duration};
 use windlass_history::report::list;
+use windlass_history::report::progress::purpose_of;
 use windlass_history::run::labels;
 use windlass_runner::{Failure, is_named};
 
@@ -142,7 +143,7 @@ impl<'a> RunsQuery<'a> {
                 state.run,
                 run.cluster,
                 labels::reason(state).unwrap_or_default(),
-                list::subject(state)
+                purpose_of(state)
             );
             let all = all.to_lowercase();
             words.split_whitespace().all(|word| all.contains(word))
@@ -164,7 +165,7 @@ impl RunEntry<'_> {
             "open" => is_open,
             "needs-person" => tracker
                 .followed(self.state.run)
-                .is_some_and(|run| run.need().is_some()),
+                .is_some_and(|run| tracker.details(&run).need().is_some()),
             "unreverted" => !self.state.held.is_empty(),
             "paused" => is_open && self.state.paused.is_some(),
             "parked" => is_open && self.state.parked.is_some(),

@@ -12,6 +12,7 @@ use windlass_history::run::unfinished::Unfinished;
 
 use super::glance::StateLabel;
 use super::layout::PageContent;
+use super::status_rows::{self, BRIEF};
 use super::times::{ClusterTime, clock};
 use super::widgets::{self, NAME_WIDTH};
 use super::{attention, changes, logbook, text};
@@ -141,7 +142,7 @@ fn cluster(tracker: &Tracker, run: &TrackedRun) -> Html {
     }
     html! {
         li.cluster id={ "cluster-" (run.state().run) } {
-            header { (widgets::identity(&run.cluster, run.state())) (StateLabel::of(run)) }
+            header { (widgets::identity(&run.cluster, run.state())) (StateLabel::of_details(&details)) }
             div.doing {
                 (changes::alarms(&details))
                 @if let Some(step) = step {
@@ -152,7 +153,7 @@ fn cluster(tracker: &Tracker, run: &TrackedRun) -> Html {
                 }
                 p.muted { (text::line(&why, TEXT_WIDTH)) }
                 (widgets::observations(run, 1))
-                (widgets::next_needed(run))
+                (status_rows::list(details.rows(&details.progress()), &why, BRIEF))
                 (widgets::outlook(run, &time))
             }
         }
@@ -172,7 +173,7 @@ fn reverts(tracker: &Tracker, open: &[Arc<TrackedRun>], ended: &[OpenRun]) -> Ht
                 div.held id={ "held-" (state.run) } {
                     p {
                         a href={ "/runs/" (state.run) } { (text::line(&cluster, NAME_WIDTH)) } " "
-                        @if state.ended.is_some() { span.state.red { "ended" } }
+                        @if state.ended.is_some() { (StateLabel::of_any(tracker, state)) }
                     }
                     @let hints = tracker.runner().hints(state);
                     @let followed = tracker.followed(state.run);
@@ -180,6 +181,7 @@ fn reverts(tracker: &Tracker, open: &[Arc<TrackedRun>], ended: &[OpenRun]) -> Ht
                         Some(run) => change::groups(&run.watched),
                         None => change::groups_of_ended(state),
                     };
+                    (changes::ending(state, &hints))
                     (changes::groups(&groups, &hints, CHANGES_PER_RUN))
                 }
             }

@@ -5,17 +5,15 @@ use std::time::Duration;
 use maud::{Html, html};
 use windlass_engine::view::{GateView, StepKind, StepView};
 use windlass_engine::{OpenRun, Timestamp};
-use windlass_history::report::cause::rough;
+use windlass_history::report::cause::{is_background_timer, rough};
 use windlass_history::report::explain::{Explanation, explain};
-use windlass_history::report::forecast::{Forecast, TimeRemaining, WindowOutlook, ends_about};
-use windlass_history::report::gate_facts::{self, GateFact};
-use windlass_history::report::list::subject;
+use windlass_history::report::forecast::{Forecast, TimeRemaining, WindowOutlook};
+use windlass_history::report::gate_facts::GateFact;
 use windlass_history::report::progress::{self, ClusterProgress};
 use windlass_history::report::run_option::RunOption;
-use windlass_history::report::{format, person, recheck, rollout};
-use windlass_history::run::frozen::frozen_until;
+use windlass_history::report::unfinished::Alarm;
+use windlass_history::report::{format, rollout};
 use windlass_history::run::labels;
-use windlass_history::run::state::RunState;
 use windlass_runner::Failure;
 
 use super::glance::StateLabel;
@@ -36,12 +34,12 @@ const REASON_WIDTH: usize = 40;
 /// A shorter countdown is highlighted.
 const NEAR: Duration = Duration::from_mins(30);
 
-/// The run's cluster as a link to the run, then its workflow and short id.
+/// The run's cluster as a link to the run, then its short id, workflow and releases.
 pub(super) fn identity(cluster: &str, state: &OpenRun) -> Html {
     html! {
         div.who {
             a href={ "/runs/" (state.run) } data-nav { (text::line(cluster, NAME_WIDTH)) }
-            small { (text::line(&subject(state), NAME_WIDTH)) " · " (format!("{:#}", state.run)) }
+            small { (format!("{:#}", state.run)) " · " (text::line(&progress::purpose_of(state), NAME_WIDTH)) }
         }
     }
 }
@@ -53,8 +51,10 @@ pub(super) fn main_step(run: &TrackedRun) -> Option<&StepView> {
         StepKind::Activity { .. } => 1,
         StepKind::Timer { .. } | StepKind::Signal { .. } => 2,
     };
-    let steps = run.watched.at(run.now()).steps();
-    steps.into_iter().min_by_key(rank)
+    let steps = run.watched.at(run.now()).steps().into_iter();
+    steps
+        .filter(|step| !is_background_timer(step))
+        .min_by_key(rank)
 }
 
 /// An open run on one line.
@@ -87,68 +87,19 @@ fn start_time(state: &OpenRun) -> Html {
 /// An ended run on one line.
 pub(super) fn ended_line(tracker: &Tracker, state: &OpenRun) -> Html {
     let cluster = tracker.runner().run_label(state);
+    let followed = tracker.followed(state.run);
+    let alarms = followed.map_or_default(|run| Alarm::of(&run.watched, run.now()));
     html! {
         li.line id={ "run-" (state.run) } {
             (identity(&cluster, state))
             (StateLabel::of_any(tracker, state))
             (start_time(state))
             p {
+                @for alarm in &alarms { b { (text::line(&alarm.text, LINE_WIDTH)) } " " }
                 @if let Some(reason) = labels::reason(state) { (text::line(reason, REASON_WIDTH)) " · " }
                 (moment(state.last_at)) ", after " (rough(state.last_at.since(state.started_at)))
                 @if !state.held.is_empty() {
                     "; " (format::count(state.held.len(), "change")) " not reverted"
-                }
-            }
-        }
-    }
-}
-
-/// When a person is next needed, unless that is now. No gate shows the critical alerts until then.
-pub(super) fn next_needed(run: &TrackedRun) -> Html {
-    let freeze = run.watched.at(run.now()).freeze();
-    let is_in_headline = run.watched.state_at(run.now()) == RunState::Frozen;
-    html! {
-        @if run.state().open_gates().next().is_none() {
-            @if let Some((names, at)) = gate_facts::critical_alerts(&run.watched) {
-                p.obstacle.warning {
-                    "Critical, and firing " (ClusterTime::of(run).age(at)) " ago: "
-                    (text::line(&names, 2 * LINE_WIDTH))
-                }
-            }
-        }
-        @if run.need().is_none() && !run.state().is_suspended() {
-            @if let Some(freeze) = freeze.filter(|it| it.until.is_none()) {
-                @if !is_in_headline { p.muted { (frozen_until(freeze)) "." } }
-            } @else if let Some(when) = person::next_needed(&run.watched, run.now()) {
-                p.muted { "Needs a person " (text::line(&when, 2 * LINE_WIDTH)) "." }
-            }
-        }
-    }
-}
-
-/// How long the run's needs can wait, and those that nothing else on the page names.
-pub(super) fn needs(run: &TrackedRun) -> Html {
-    html! {
-        @if let Some(before) = person::time_left(&run.watched, run.now()) {
-            p.muted { "Needs a person " (before) "." }
-        }
-        @for line in person::further_needs(&run.watched, run.now()) {
-            p.obstacle { "Also needs a person: " (text::shown(&line)) }
-        }
-    }
-}
-
-/// The last recheck, with at most `limit` of its findings.
-pub(super) fn last_recheck(run: &TrackedRun, limit: usize) -> Html {
-    let lines = recheck::lines(&run.watched, run.now());
-    let is_calm = run.watched.blockers().is_empty();
-    html! {
-        @if let Some((verdict, findings)) = lines.split_first() {
-            p.muted[is_calm].obstacle[!is_calm] { "The preflight " (text::shown(verdict)) "." }
-            @if !findings.is_empty() {
-                ul.evidence {
-                    @for line in findings.iter().take(limit) { li { (text::line(line, 2 * LINE_WIDTH)) } }
-                    @if findings.len() > limit { li { "and " (findings.len() - limit) " more" } }
                 }
             }
         }
@@ -169,16 +120,9 @@ pub(super) fn outlook(run: &TrackedRun, time: &ClusterTime) -> Html {
 fn work_left(run: &TrackedRun, forecast: &Forecast<'_>) -> Html {
     let (done, all) = forecast.work();
     let mut facts = Vec::from_iter(ClusterProgress::of(&run.watched, run.now()).brief());
-    match run.watched.at(run.now()).time_remaining() {
-        TimeRemaining::Ends(_) if !run.watched.blockers().is_empty() => {
-            facts.push("blocked by the preflight".to_owned());
-        }
-        TimeRemaining::Ends(at) => {
-            let left = rough(Duration::from_secs(all - done));
-            facts.extend([format!("about {left} of work left"), ends_about(at)]);
-        }
-        TimeRemaining::Overdue(late) => facts.push(format!("overdue by {}", rough(late))),
-        TimeRemaining::Unknown => {}
+    if let TimeRemaining::Ends(_) = run.watched.at(run.now()).time_remaining() {
+        let left = rough(Duration::from_secs(all - done));
+        facts.push(format!("about {left} of work left"));
     }
     html! {
         @if all > 0 {

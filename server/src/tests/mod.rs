@@ -1,4 +1,5 @@
 //! Every view of a run, in every state.
 
+mod page;
 mod scenes;
 mod views;

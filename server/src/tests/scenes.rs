@@ -22,7 +22,7 @@ pub(super) fn now() -> Timestamp {
     Timestamp::default().plus(LATER)
 }
 
-fn run_of(workflow: &str, input: &Value, events: &[Value]) -> RunModel {
+pub(super) fn run_of(workflow: &str, input: &Value, events: &[Value]) -> RunModel {
     let start = json!({"RunStarted":
         {"workflow": workflow, "revision": 1, "build": "b", "input": input, "by": "ana"}});
     let record = |(seq, event): (u64, &Value)| Record {
@@ -56,7 +56,7 @@ fn done(command: u32, output: &Value) -> Value {
     json!({"ActivityCompleted": {"command": command, "attempt": 1, "output": output}})
 }
 
-fn gate(command: u32) -> Value {
+pub(super) fn gate(command: u32) -> Value {
     json!({"GateOpened": {"command": command, "gate": "go", "text": "Go?", "site": "a.rs:2"}})
 }
 

@@ -57,16 +57,16 @@ completed         | completed   | completed             | -                  | -
 failed            | failed      | failed                | -                  | -              | ended   | -
 cancelled         | cancelled   | cancelled             | -                  | -              | ended   | -
 outage            | running     | running               | working            | -              | -       | -
-outage, paused    | paused      | paused, unfinished    | paused             | unfinished     | parked  | MustBeFinished
-outage, parked    | parked      | parked, unfinished    | parked             | unfinished     | parked  | MustBeFinished Parked
-outage, no runner | interrupted | interrupted, unfinished | blocked          | unfinished     | stopped | MustBeFinished
-outage, cancelled | cancelled   | cancelled, unfinished | -                  | unfinished     | ended   | MustBeFinished
+outage, paused    | paused      | paused                | paused             | unfinished     | parked  | MustBeFinished
+outage, parked    | parked      | parked                | parked             | unfinished     | parked  | MustBeFinished Parked
+outage, no runner | interrupted | interrupted           | blocked            | unfinished     | stopped | MustBeFinished
+outage, cancelled | cancelled   | cancelled             | -                  | unfinished     | ended   | MustBeFinished
 outage, overtaken | held        | held                  | paused             | overtaken      | parked  | RunWaits
-outage, said over | paused      | paused, unfinished    | paused             | unfinished     | parked  | MustBeFinished
+outage, said over | paused      | paused                | paused             | unfinished     | parked  | MustBeFinished
 outage, over      | cancelled   | cancelled             | -                  | -              | ended   | -
 outage, moved     | cancelled   | cancelled             | -                  | -              | ended   | -
-quorum, cancelled | cancelled   | cancelled, unfinished | -                  | unfinished     | ended   | MustBeFinished
-VM off, no runner | interrupted | interrupted, unfinished | blocked          | unfinished     | stopped | MustBeFinished
+quorum, cancelled | cancelled   | cancelled             | -                  | unfinished     | ended   | MustBeFinished
+VM off, no runner | interrupted | interrupted           | blocked            | unfinished     | stopped | MustBeFinished
 ";
 
 fn rows() -> Vec<Vec<&'static str>> {
@@ -96,7 +96,7 @@ impl Clock for StoppedClock {
     }
 }
 
-fn tracked(run: &RunModel) -> Arc<TrackedRun> {
+pub(super) fn tracked(run: &RunModel) -> Arc<TrackedRun> {
     Arc::new(TrackedRun::new(run.clone(), Arc::new(StoppedClock)))
 }
 
@@ -145,11 +145,13 @@ fn label<'a>(scrape: &'a str, metric: &str, name: &str) -> &'a str {
 
 #[test]
 fn every_view_has_its_word_for_every_state() {
+    let registry = Registry::default();
     let mut seen = Vec::new();
     for (name, run) in scenes::all() {
         let table = list::table(&[entry(&run)], None);
         let listed = table.lines().nth(1).unwrap().split_whitespace().nth(2);
-        let page = StateLabel::of(&tracked(&run)).to_html().into_string();
+        let details = RunDetails::new(&run, &registry, now());
+        let page = StateLabel::of_details(&details).to_html().into_string();
         let scrape = scrape(&run);
         let events: Vec<_> = notices(&run, now())
             .iter()

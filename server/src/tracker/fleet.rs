@@ -28,6 +28,7 @@ impl Tracker {
             .filter_map(|id| Some((id, self.followed(id)?)))
             .collect();
         let table = table.with_outlook(&run.watched, |id| Some(&children.get(&id)?.watched));
+        let table = table.with_leftovers(|id| self.lock().ended.get(&id).cloned());
         Some(table.completed(&run.watched.hints))
     }
 

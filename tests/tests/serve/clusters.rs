@@ -97,6 +97,8 @@ fn a_cluster_has_its_last_known_version_its_need_and_its_window() {
         &page,
         &["1 needs a person", "all 3 4.18.5 1 4.16.21 1 4.9.3 1"],
     );
+    let runs = served.get("/runs?q=4.9.3").body;
+    assert_says(&runs, &["eus-update from 4.9.3 to 4.18.5", "1 run "]);
     for (query, name) in [
         ("state=needs-person", "prod"),
         ("version=4.9.3", "lab"),

@@ -1,9 +1,12 @@
-//! `windlass export RUN --html FILE`
+//! `windlass export RUN --html FILE`, and what an auditor gets from the page.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use windlass_tests::served::{Served, synthetic};
+use serde_json::Value;
+use windlass_engine::RunId;
+use windlass_history::report::fleet_audit::runs_of_fleet;
+use windlass_tests::served::{Served, synthetic, team};
 
 use crate::html::{SECRET, assert_says, recorded, with_secret, words};
 
@@ -77,4 +80,71 @@ fn an_existing_file_is_kept() {
     assert_eq!(output.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&output.stderr).contains("already exists"));
     assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
+}
+
+/// Saves the signed history that the tab "Report" offers, and verifies it with the key shown there.
+fn verified_download(served: &Served, name: &str, run: RunId) -> String {
+    let get = |path: &str| team::request(served, name, "GET", path).send();
+    let report = get(&format!("/runs/{run}/report")).body;
+    let address = format!("/runs/{run}/export.jsonl");
+    assert!(report.contains(&format!("href=\"{address}\"")));
+    let (_, key) = report.split_once("--signer ").expect("it shows the key");
+    let (key, _) = key.split_once('<').expect("the key ends");
+    let file = get(&address);
+    assert_eq!(file.status, 200, "{}", file.body);
+    // An auditor's machine has neither the journal nor its key.
+    let auditor = Served::new();
+    let path = auditor.path("run.jsonl").display().to_string();
+    fs::write(&path, &file.body).expect("it can be saved");
+    auditor.succeed(&["verify", &path, "--signer", key]);
+    file.body
+}
+
+#[test]
+fn the_download_of_a_run_is_the_redacted_export() {
+    let mut served = Served::new();
+    let run = with_secret(&served);
+    team::serve(&mut served, "cy viewer *\nben viewer other\n", &[]);
+    let file = verified_download(&served, "cy", run);
+    assert!(file.contains("REDACTED-1") && !file.contains(SECRET));
+    assert_eq!(file, served.succeed(&["export", &run.to_string()]));
+    let hidden = team::request(&served, "ben", "GET", &format!("/runs/{run}/export.jsonl"));
+    assert_eq!(hidden.send().status, 404);
+}
+
+#[test]
+fn the_download_of_a_fleet_has_its_runs_and_takes_a_role_on_all_its_clusters() {
+    let mut served = Served::new();
+    recorded(&served, "fleet-r1-skipped-and-retried");
+    let runs = served.runs();
+    let records = served.records(runs[0]);
+    let clusters = runs_of_fleet(&records);
+    let roles = format!("cy viewer *\nben viewer {}\n", clusters[0].cluster);
+    team::serve(&mut served, &roles, &[]);
+    let file = verified_download(&served, "cy", runs[0]);
+    assert_eq!(file, served.succeed(&["export", &runs[0].to_string()]));
+    let address = format!("/runs/{}/export.jsonl", runs[0]);
+    let hidden = team::request(&served, "ben", "GET", &address);
+    assert_eq!(hidden.send().status, 404);
+}
+
+#[test]
+fn each_node_has_its_times_its_step_and_its_approver_as_text() {
+    let mut served = Served::new();
+    recorded(&served, "eus-update-r2-0.7-calm");
+    let nodes = served.succeed(&["history", "latest", "--nodes", "-o", "json"]);
+    let node: Value = serde_json::from_str(nodes.lines().last().unwrap()).unwrap();
+    let [name, by] = [&node["node"], &node["approved_by"][0]].map(|it| it.as_str().unwrap());
+    let (step, down) = (&node["step"], &node["down_at"].as_str().unwrap()[11..19]);
+    served.serve(&[]);
+    let report = served.get("/runs/latest/report").body;
+    for html in [&report, &export(&served, "latest", &[])] {
+        let (_, row) = html.rsplit_once(&format!("{name}</th>")).unwrap();
+        let (row, _) = row.split_once("</tr>").unwrap();
+        assert_says(row, &[down, &format!("#{step} {by}")]);
+    }
+    assert!(report.contains(&format!("href=\"logbook?step={step}\"")));
+    let found = served.get(&format!("/runs/latest/logbook?q={name}")).body;
+    let begins = format!("#{step} node {name}: cordoned");
+    assert_says(&found, &[&begins, down, &format!("approved by {by}")]);
 }

@@ -2,11 +2,13 @@
 
 use maud::{Html, html};
 use windlass_engine::view::RunView;
-use windlass_engine::{OpenRun, Record, RunEnd};
+use windlass_engine::{Event, OpenRun, Record, RunEnd};
 use windlass_history::report::cluster_history::ClusterHistory;
 use windlass_history::report::fleet::{FleetRow, FleetRowState, FleetTable};
 use windlass_history::report::fleet_audit::{ClusterRun, fleet_history};
+use windlass_history::report::progress::{ClusterProgress, PartProgress};
 use windlass_history::run::labels;
+use windlass_history::run::model::RunModel;
 use windlass_workflows::fleet::FleetInput;
 
 use crate::page::fleet::colour;
@@ -28,15 +30,23 @@ pub(super) fn facts(input: &FleetInput) -> Html {
 }
 
 /// A row for each run of each cluster. Empty unless the records are a fleet's.
-pub(super) fn clusters(view: &RunView, records: &[Record], runs: &[ClusterRun]) -> Html {
+pub(super) fn clusters(
+    view: &RunView,
+    records: &[Record],
+    runs: &[ClusterRun],
+    is_linked: bool,
+) -> Html {
     let Some(history) = fleet_history(records) else {
         return Html::default();
     };
-    let table = FleetTable::of(&view.state, &history, |_| None, view.state.last_at);
+    let state_of = |id| OpenRun::fold(&runs.iter().find(|run| run.run == id)?.records);
+    let open = |id| state_of(id).filter(|state| state.ended.is_none());
+    let table = FleetTable::of(&view.state, &history, open, view.state.last_at);
+    let table = table.with_leftovers(state_of);
     html! {
         section {
             h2 { "Clusters" }
-            div.card.fleet { table {
+            div.card.fleet.stacked { table {
                 thead { tr {
                     @for name in ["Wave", "Cluster", "Releases", "State", "Began", "Ended", "Run", "Remarks"] {
                         th scope="col" { (name) }
@@ -45,9 +55,9 @@ pub(super) fn clusters(view: &RunView, records: &[Record], runs: &[ClusterRun]) 
                 tbody {
                     @for row in &table.clusters {
                         @for id in &row.earlier_runs {
-                            (line(row, runs.iter().find(|run| run.run == *id), false))
+                            (line(row, runs.iter().find(|run| run.run == *id), false, is_linked))
                         }
-                        (line(row, runs.iter().find(|run| Some(run.run) == row.run), true))
+                        (line(row, runs.iter().find(|run| Some(run.run) == row.run), true, is_linked))
                     }
                 }
             } }
@@ -55,7 +65,7 @@ pub(super) fn clusters(view: &RunView, records: &[Record], runs: &[ClusterRun]) 
     }
 }
 
-fn line(row: &FleetRow, run: Option<&ClusterRun>, is_latest: bool) -> Html {
+fn line(row: &FleetRow, run: Option<&ClusterRun>, is_latest: bool, is_linked: bool) -> Html {
     let state = run.and_then(|run| OpenRun::fold(&run.records));
     let end = state.as_ref().and_then(|state| state.ended.as_ref());
     html! {
@@ -70,23 +80,44 @@ fn line(row: &FleetRow, run: Option<&ClusterRun>, is_latest: bool) -> Html {
                     span.state.grey { "earlier run" }
                 }
             }
-            td { @if let Some(at) = run.and_then(ClusterRun::began_at) { (moment(at)) } }
-            td { @if let Some(at) = run.and_then(ClusterRun::ended_at) { (moment(at)) } }
-            td { @if let Some(run) = run { code { (format!("{:#}", run.run)) } } }
+            td data-label="began" { @if let Some(at) = run.and_then(ClusterRun::began_at) { (moment(at)) } }
+            td data-label="ended" { @if let Some(at) = run.and_then(ClusterRun::ended_at) { (moment(at)) } }
+            td data-label="run" {
+                @if let Some(run) = run {
+                    @let id = html! { code { (format!("{:#}", run.run)) } };
+                    @if is_linked { a href={ "/runs/" (run.run) "/report" } { (id) } } @else { (id) }
+                }
+            }
             td.reason {
                 @if !is_latest {
                     @if let Some(RunEnd::Failed(why) | RunEnd::Cancelled(why)) = end { (text::shown(why)) }
                 // What an open run is doing is in its own history.
                 } @else if row.state != FleetRowState::Running {
-                    (text::shown(&row.reason))
+                    (text::shown(&row.remark()))
                 }
+                @if let Some(reached) = run.and_then(half_way) { p { (text::shown(&reached)) } }
                 @if run.is_some() && state.is_none() { " The history of this run is missing." }
             }
         }
     }
 }
 
-/// The releases that the run has gone through. Until it has completed, they are only planned.
+/// How far a run has got that has changed its cluster, and has ended before its goal.
+fn half_way(run: &ClusterRun) -> Option<String> {
+    let ended = run.began_at().and(run.ended_at())?;
+    if matches!(run.records.last()?.event, Event::RunCompleted { .. }) {
+        return None;
+    }
+    let mut model = RunModel::new(RunView::begin(run.records.first()?)?);
+    for record in &run.records {
+        model.apply(record);
+    }
+    let parts = ClusterProgress::of(&model, ended).parts;
+    let parts: Vec<String> = parts.iter().map(PartProgress::brief).collect();
+    (!parts.is_empty()).then(|| format!("At its end: {}.", parts.join("; ")))
+}
+
+/// The releases that the run has gone through. Until it has begun, they are only planned.
 fn releases(row: &FleetRow, run: Option<(&ClusterRun, &OpenRun)>) -> String {
     let (from, to) = match run {
         Some((_, state)) => (labels::version(state), labels::target(state)),
@@ -100,6 +131,10 @@ fn releases(row: &FleetRow, run: Option<(&ClusterRun, &OpenRun)>) -> String {
     }
     releases.extend(to.map(str::to_owned));
     releases.dedup();
-    let is_planned = completed.is_none() && releases.len() > 1;
-    releases.join(" → ") + if is_planned { " (planned)" } else { "" }
+    let note = match run.and_then(|(run, _)| run.began_at()) {
+        _ if completed.is_some() || releases.len() < 2 => "",
+        Some(_) => " (not finished)",
+        None => " (planned)",
+    };
+    releases.join(" → ") + note
 }

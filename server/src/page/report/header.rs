@@ -2,12 +2,12 @@
 
 use maud::{Html, html};
 use windlass_engine::view::RunView;
-use windlass_engine::{Event, Record, RunEnd};
+use windlass_engine::{Event, Record};
 use windlass_history::report::cluster_history::ClusterHistory;
 use windlass_history::report::fleet_audit::{ClusterDecision, ClusterRun, cluster_decisions};
 use windlass_history::report::identity::Identities;
 use windlass_history::report::logbook::{LogFilter, bound_to};
-use windlass_history::report::result::{alerts, follow_up, interference, result};
+use windlass_history::report::result::{alerts, end_row, follow_up, interference, left_out_by};
 use windlass_history::report::{backups, format};
 use windlass_history::run::fleet_input::fleet_input;
 use windlass_history::run::labels;
@@ -28,10 +28,6 @@ pub(super) fn facts(
     records: &[Record],
 ) -> Html {
     let state = &view.state;
-    let outcome = state.ended.as_ref().and_then(|end| match end {
-        RunEnd::Completed(output) => result(output).map(|text| ("Result", text)),
-        RunEnd::Failed(error) | RunEnd::Cancelled(error) => Some(("Error", error.clone())),
-    });
     let from = history.hops.first().and_then(|hop| hop.from.as_deref());
     let reached = history.hops.iter().map(|hop| hop.version.as_str());
     let from = from.or_else(|| labels::version(state));
@@ -65,7 +61,10 @@ pub(super) fn facts(
                 (moment(state.last_at))
                 ", after " (format::duration(state.last_at.since(state.started_at)))
             }
-            @if let Some((name, text)) = outcome { dt { (name) } dd { (text::shown(&text)) } }
+            @if let Some((name, text)) = end_row(state) {
+                dt { (name[..1].to_uppercase() + &name[1..]) } dd { (text::shown(&text)) }
+            }
+            @for line in left_out_by(view) { dt { "Left out" } dd { (text::shown(&line)) } }
             @for line in WorseLog::of(records).now.lines() { dt { "Worse than before" } dd { (text::shown(&line)) } }
             @for line in [interference(state), alerts(state)].concat() { dt { "Warning" } dd { (text::shown(&line)) } }
             @for line in follow_up(state) { dt { "Follow-up" } dd { (text::shown(&line)) } }

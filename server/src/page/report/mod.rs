@@ -3,7 +3,8 @@
 mod chart;
 mod fleet;
 mod header;
+mod nodes;
 mod page;
 mod sections;
 
-pub(super) use page::report;
+pub(super) use page::{ReportPlace, report};

@@ -3,14 +3,21 @@
 use maud::{Html, html};
 use windlass_engine::view::RunView;
 use windlass_engine::{Record, Timestamp};
-use windlass_history::report::cluster_history::ClusterHistory;
 use windlass_history::report::fleet_audit::ClusterRun;
 use windlass_history::report::schedule::RunSchedule;
 use windlass_history::report::setbacks::Setback;
+use windlass_history::report::step::traced_history;
 
 use super::sections::Sections;
-use super::{fleet, header};
+use super::{fleet, header, nodes};
 use crate::page::watch;
+
+/// Where a report is read. A file has no links.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::page) enum ReportPlace {
+    Page,
+    File,
+}
 
 pub(in crate::page) fn report(
     cluster: &str,
@@ -18,8 +25,10 @@ pub(in crate::page) fn report(
     records: &[Record],
     clusters: &[ClusterRun],
     now: Timestamp,
+    place: ReportPlace,
 ) -> Html {
-    let history = ClusterHistory::of(records);
+    let is_linked = place == ReportPlace::Page;
+    let history = traced_history(records);
     let schedule = RunSchedule::of(view);
     let sections = Sections {
         history: &history,
@@ -29,9 +38,10 @@ pub(in crate::page) fn report(
     };
     html! {
         (header::facts(cluster, view, &history, records))
-        (fleet::clusters(view, records, clusters))
+        (fleet::clusters(view, records, clusters, is_linked))
         (header::decisions(records, clusters))
         (watch::report(&history.watch))
         @if history.is_empty() { (sections.holds()) } @else { (sections.draw()) }
+        (nodes::table(&history.nodes, is_linked))
     }
 }

@@ -56,7 +56,8 @@ impl Sections<'_> {
                         "Windows: " (text::shown(&calendar.summary()))
                         " in " (text::shown(&calendar.zone)) ". "
                     }
-                    "Times are in " (local_time::zone_name()) ". Grey bands stand for idle time."
+                    "Times are in " (local_time::zone_name()) ". A row has its start and its length. "
+                    "Grey bands stand for idle time."
                 }
                 (self.legend(&[("violet", "control plane"), ("green", "nodes under way")]))
                 (self.chart(self.overview(), true))

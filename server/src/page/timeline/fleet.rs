@@ -3,6 +3,7 @@
 use windlass_activities::fleet::{
     AwaitChild, AwaitRecheck, ChooseMember, RecheckCanary, StartChild,
 };
+use windlass_activities::openshift::workloads::LeftOutage;
 use windlass_engine::view::{RunView, StepKind, StepState, StepView};
 use windlass_engine::{Activity as _, Record, RunEnd, Timestamp};
 use windlass_history::report::fleet::{FleetRowState, FleetTable};
@@ -112,6 +113,9 @@ fn of_cluster(cluster: &ClusterRun, now: Timestamp) -> Vec<TimelineRow> {
     let last = match view.state.ended {
         None if all.iter().any(|row| row.is_open) => None,
         None => Some(("running", "blue")),
+        Some(RunEnd::Completed(_)) if LeftOutage::of(&view.state).is_some() => {
+            Some(("left an outage", "red"))
+        }
         Some(RunEnd::Completed(_)) => Some(("done", "green")),
         Some(RunEnd::Failed(_)) => Some(("failed", "red")),
         Some(RunEnd::Cancelled(_)) => Some(("cancelled", "grey")),
@@ -150,4 +154,40 @@ fn of_wait(step: &StepView, end: Timestamp) -> Option<TimelineRow> {
         is_open,
         ..TimelineRow::new(String::new(), RowKind::Wait, label, span)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use windlass_engine::RunId;
+
+    use super::*;
+
+    #[test]
+    fn a_run_that_has_left_an_outage_is_not_green() {
+        let run = RunId::from_bytes([1; 16]);
+        let record = |(seq, event): (u64, Value)| Record {
+            global: seq,
+            run,
+            seq,
+            at: Timestamp::default(),
+            event: serde_json::from_str(&event.to_string()).unwrap(),
+        };
+        let outage = json!({"outage": {"nodes": ["a"]}});
+        for (output, colour) in [(json!({}), "green"), (outage, "red")] {
+            let events = [
+                json!({"RunStarted":
+                    {"workflow": "w", "revision": 1, "build": "b", "input": {}, "by": "ana"}}),
+                json!({"RunCompleted": {"output": output}}),
+            ];
+            let cluster = ClusterRun {
+                cluster: "east".to_owned(),
+                label: "east".to_owned(),
+                run,
+                records: (1..).zip(events).map(record).collect(),
+            };
+            let rows = of_cluster(&cluster, Timestamp::default());
+            assert_eq!(rows[0].state.1, colour);
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Preflight for an ovn-central membership change.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -12,7 +13,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 use windlass_openshift::preflight::table::{self, families};
 use windlass_openshift::preflight::{CheckFamily, CheckIds, PlanFindings};
 
-use crate::clients::ListClients;
+use crate::clients::{ListClients, OvnClient};
 use crate::directory::DatabaseDirectory;
 use crate::observe::{PAUSE, POLLS, look};
 use crate::rbac::READ_CENTRAL;
@@ -98,6 +99,17 @@ impl CentralReport {
     /// Every member to remove, the named one first.
     pub fn all_leaving(&self) -> impl Iterator<Item = &Leaving> {
         self.leaving.iter().chain(&self.along)
+    }
+
+    /// Says how to correct each client that lacks the address of a member that stays, or has another.
+    pub fn corrections(&self, clients: &[OvnClient]) -> Vec<String> {
+        let staying = |addresses: &[IpAddr]| -> BTreeSet<IpAddr> {
+            let stays = |address: &IpAddr| self.all_leaving().all(|it| it.address != *address);
+            addresses.iter().copied().filter(stays).collect()
+        };
+        let members = &self.central.node_ips;
+        let others = (clients.iter()).filter(|it| staying(&it.addresses) != staying(members));
+        others.map(|client| client.correction(members)).collect()
     }
 
     pub fn namespace(&self) -> OvnNamespace {

@@ -9,13 +9,13 @@ use windlass_common::card::ClusterActivity as _;
 use windlass_common::check::AcceptedFindings;
 use windlass_common::condition::health::NextStep;
 use windlass_common::rbac::Permission;
-use windlass_engine::{ActivityContext, ActivityError};
+use windlass_engine::{ActivityContext, ActivityError, FailureKind};
 use windlass_openshift::preflight::RunActivities;
 use windlass_openshift::preflight::table::{RECONCILERS, WEBHOOKS};
 use windlass_openshift::recheck::{Recheck, RecheckFindings, RecheckSubject};
 
-use crate::check::{CentralReport, CheckCentral};
-use crate::clients::SetDatabaseAddresses;
+use crate::check::{CENTRAL_CHECKS, CentralReport, CheckCentral};
+use crate::clients::{ListClients, SetDatabaseAddresses};
 use crate::interference::FindCentralInterference;
 use crate::label::LabelNode;
 use crate::rbac::{DELETE_POD, REACH_DISK};
@@ -123,6 +123,25 @@ impl RecheckSubject for CentralChecks {
         }
         let now = Box::pin(self.change.clone().run(cx.clone())).await?;
         self.add_report(&mut found, &now);
+        if !self.is_overtaken(&now) {
+            let lines = Box::pin(check_clients(cx, &now)).await?;
+            let blocked = CENTRAL_CHECKS.blocked(CENTRAL_CHECKS.row.id, &lines);
+            found.add_checks(STEP, &blocked.checks);
+        }
         Ok(found)
     }
+}
+
+/// What the start would refuse about the clients. The run would find it only after its first kick.
+async fn check_clients(
+    cx: &ActivityContext<Cluster>,
+    now: &CentralReport,
+) -> Result<Vec<String>, ActivityError> {
+    let namespace = now.namespace();
+    let clients = match (ListClients { namespace }).run(cx.clone()).await {
+        Err(error) if error.kind == FailureKind::Permanent => return Ok(vec![error.message]),
+        listed => listed?,
+    };
+    let line = |correction| format!("OVN_DB_IPS and NODE_IPS differ: {correction}");
+    Ok(now.corrections(&clients).into_iter().map(line).collect())
 }

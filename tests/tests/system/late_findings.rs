@@ -15,7 +15,7 @@ use windlass_engine::Event;
 use windlass_history::run::recheck::RecheckLog;
 use windlass_sim::ovn_central::KubeOvnShape;
 use windlass_sim::shape::OlmOperator;
-use windlass_sim::store::resources::MACHINECONFIGPOOLS;
+use windlass_sim::store::resources::{DEPLOYMENTS, MACHINECONFIGPOOLS};
 use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::migration::{from_kuryr, live, to_ovn, to_sdn};
 use windlass_tests::{Proof, TestCluster, failing, on_paused_time};
@@ -80,6 +80,27 @@ fn paused_pool(cluster: &TestCluster, is_raised: bool) {
 fn hanging_member(cluster: &TestCluster, is_raised: bool) {
     let kube_ovn = cluster.sim.kube_ovn().expect("it runs Kube-OVN");
     kube_ovn.hang("control-plane-1", is_raised);
+}
+
+/// Takes the first address from a client, or gives it that of every member again.
+fn client_without_member(cluster: &TestCluster, is_raised: bool) {
+    let store = cluster.sim.store();
+    let edit = |workload: &str, variable: &str, change: &mut dyn FnMut(&mut Value)| {
+        let edited = store.modify(&DEPLOYMENTS, Some("kube-system"), workload, |it| {
+            let all = it["spec"]["template"]["spec"]["containers"][0]["env"].as_array_mut();
+            let mut all = all.expect("it has variables").iter_mut();
+            change(&mut all.find(|it| it["name"] == variable).expect("it is set")["value"]);
+        });
+        edited.expect("the workload exists");
+    };
+    let mut members = String::new();
+    edit("ovn-central", "NODE_IPS", &mut |value| {
+        value.as_str().expect("a list").clone_into(&mut members);
+    });
+    let (_, others) = members.split_once(',').expect("several members");
+    edit("kube-ovn-controller", "OVN_DB_IPS", &mut |value| {
+        *value = json!(if is_raised { others } else { &members });
+    });
 }
 
 fn update(workflow: &'static str, mut input: Value) -> Row {
@@ -277,7 +298,10 @@ fn rows() -> Vec<Row> {
         },
         add_member(),
         central("ovn-central-remove", leaving, "kick-ovn-server"),
-        central("ovn-central-replace", exchange, "kick-ovn-server"),
+        Row {
+            cause: client_without_member,
+            ..central("ovn-central-replace", exchange, "kick-ovn-server")
+        },
         Row {
             workflow: "vsphere-hardware",
             shape: quick().with_vsphere(),

@@ -1,6 +1,5 @@
 //! Updates the database addresses of client workloads, one at a time.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use windlass_activities::ovn_central::check::CentralReport;
@@ -56,19 +55,9 @@ pub(super) async fn list_clients(
     run: &Run,
     found: &CentralReport,
 ) -> WorkflowResult<Vec<OvnClient>> {
-    let staying = |addresses: &[IpAddr]| {
-        let stays = |address: &IpAddr| found.all_leaving().all(|it| it.address != *address);
-        addresses
-            .iter()
-            .copied()
-            .filter(stays)
-            .collect::<BTreeSet<_>>()
-    };
-    let node_ips = &found.central.node_ips;
     let namespace = found.namespace();
     let clients = run.step(ListClients { namespace }).await?;
-    let other = (clients.iter()).filter(|client| staying(&client.addresses) != staying(node_ips));
-    let other: Vec<String> = other.map(|client| client.correction(node_ips)).collect();
+    let other = found.corrections(&clients);
     if other.is_empty() {
         return Ok(clients);
     }

@@ -288,13 +288,18 @@ impl<A: HostedActivity> ClusterActivity for InHosted<A> {
 }
 
 fn with_world(cx: &ActivityContext<Cluster>, world: Cluster) -> ActivityContext<Cluster> {
-    let outer = cx.clone();
+    let (outer, detailed) = (cx.clone(), cx.clone());
     ActivityContext::new(
         Arc::new(world),
         cx.attempt(),
         Arc::new(AttemptClock(cx.clone())),
         Arc::new(move |text: String| outer.progress(text)),
     )
+    .with_details(Arc::new(
+        move |text: String, details: windlass_engine::Json| {
+            detailed.progress_with(text, &details);
+        },
+    ))
 }
 
 struct AttemptClock(ActivityContext<Cluster>);

@@ -2,22 +2,30 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::views::{Node, Pod, View as _};
+use windlass_cluster::views::{Budget, Node, Pod, View as _};
 use windlass_cluster::{CallError, CallFailure, Cluster, NodeName, Query};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits,
 };
-use windlass_common::condition::dead_node_remedy;
-use windlass_common::drain::explain_blocked_drain;
+use windlass_common::condition::recorded::{SubjectKind, Symptom};
+use windlass_common::condition::{Concern, Reason, dead_node_remedy, namespaces_left};
+use windlass_common::drain::{blocked, explain_blocked_drain};
 use windlass_common::gone::GoneNode;
 use windlass_common::meaning::Meaning;
 use windlass_common::rbac::{Permission, on};
 use windlass_common::silent::SilentNode;
 use windlass_common::text::requests::ASSUMED;
+use windlass_common::wait::reporter::Reporter;
 use windlass_engine::{ActivityContext, ActivityError};
 
 /// PDBs recover as replacement pods start, which takes a few seconds.
 const BETWEEN_ROUNDS: Duration = Duration::from_secs(15);
+
+/// After this time, a drain finds out whether it waits for PDBs that can yield.
+const USUAL_DRAIN: Duration = Duration::from_mins(5);
+
+/// How long a drain waits for those, even beyond its own limit. That is just within its timeout.
+const LONGEST_HOLD: Duration = Duration::from_mins(55);
 
 /// A kubelet that has lost its connection for a moment is back by then.
 const SILENCE_LIMIT: Duration = minutes(3);
@@ -108,8 +116,9 @@ impl ClusterActivity for DrainNode {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NodeDrained, ActivityError> {
         let began = cx.now();
-        let until = began.plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
+        let mut until = began.plus(Duration::from_secs(60 * u64::from(self.limit_minutes)));
         let mut gone = BTreeSet::new();
+        let mut reporter = Reporter::new(&cx);
         loop {
             let node: Node = cx.world().must_get(None, self.node.as_str()).await?;
             if !node.spec.unschedulable {
@@ -138,6 +147,14 @@ impl ClusterActivity for DrainNode {
                 });
             }
             let silent = SilentNode::of(&node);
+            let mut hold = None;
+            if silent.is_none() && cx.now().since(began) >= USUAL_DRAIN {
+                hold = find_passing_hold(cx.world(), &self.node, &pods).await?;
+            }
+            if hold.is_some() {
+                // The pods that a PDB lets go still need time to end.
+                until = until.max(cx.now().plus(USUAL_DRAIN).min(began.plus(LONGEST_HOLD)));
+            }
             let gives_up_at = silent.as_ref().map_or(until, |silent| {
                 // Even on a node that has long been silent, an eviction lets a pod's successor start.
                 let since = silent.since.map_or(began, |since| since.max(began));
@@ -171,17 +188,42 @@ impl ClusterActivity for DrainNode {
                     gone.insert(pod.uid_text().to_owned());
                 }
             }
-            cx.progress(silence.unwrap_or_else(|| {
-                format!(
-                    "node {}: {} pods evicted, {} still on it",
-                    self.node,
-                    gone.len(),
-                    on_it.movable.len()
-                )
-            }));
+            match hold {
+                Some(hold) => reporter.give(&[hold.since(Some(began))]),
+                None => reporter.report_progress(silence.unwrap_or_else(|| {
+                    let (evicted, left) = (gone.len(), on_it.movable.len());
+                    format!(
+                        "node {}: {evicted} pods evicted, {left} still on it",
+                        self.node
+                    )
+                })),
+            }
             cx.sleep(BETWEEN_ROUNDS).await;
         }
     }
+}
+
+/// `None` unless PDBs hold some of the node's `pods`, and all of them can yield by themselves.
+async fn find_passing_hold(
+    cluster: &Cluster,
+    node: &NodeName,
+    pods: &[Pod],
+) -> Result<Option<Reason>, CallError> {
+    let mut budgets: Vec<Budget> = Vec::new();
+    for namespace in namespaces_left(node, pods) {
+        let query = Query {
+            namespace: Some(namespace.to_owned()),
+            ..Query::default()
+        };
+        budgets.extend(cluster.list::<Budget>(&query).await?);
+    }
+    let drain = blocked(node, pods, &budgets);
+    let may_yield = !drain.held.is_empty() && drain.held.iter().all(|it| !it.for_ever);
+    Ok(may_yield.then(|| {
+        let what = Symptom::NoDrain.because(drain.to_string());
+        let reason = Reason::waiting(SubjectKind::Node.named(node), what);
+        reason.graded(Concern::Slow).yielding(true)
+    }))
 }
 
 /// A node's pods that are subject to the drain.

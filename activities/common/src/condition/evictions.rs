@@ -116,6 +116,7 @@ pub fn held_together(drains: &[(&NodeName, &BlockedEvictions, Timestamp)]) -> Op
     Some(
         all.reason(named("node", &nodes), "do")
             .since(Some(since))
+            .yielding(drains.iter().all(|(_, held, _)| !held.for_ever))
             .graded(concern),
     )
 }
@@ -174,6 +175,7 @@ pub fn evictions(
             .since(Some(blocked_since))
             .graded(Concern::BlockedDrain(node.clone()))
     };
+    let causes = causes.map(|reason| reason.yielding(!is_lasting));
     let mut reasons: Vec<Reason> = causes.map(graded).collect();
     let held = held.pop().filter(|_| reasons.len() == 1);
     if reasons.is_empty()
@@ -192,6 +194,7 @@ pub fn evictions(
             Reason::waiting(subject(), what)
                 .since(Some(since))
                 .graded(Concern::Slow)
+                .yielding(lifting.is_some())
                 .look(look),
         );
     }
@@ -336,6 +339,21 @@ mod tests {
             reasons.iter().map(ToString::to_string).collect::<Vec<_>>(),
             expect
         );
+    }
+
+    #[test]
+    fn only_a_drain_behind_a_budget_that_lacks_pods_may_go_on_by_itself() {
+        let cart = || pod("cart-1", "cart", "ReplicaSet");
+        for (pods, healthy, moved_at, may_yield) in [
+            (vec![cart()], 2, None, true),
+            (vec![cart()], 2, Some(at(-5)), true),
+            (vec![cart()], 3, None, false),
+            (vec![cart(), ending("cart-2", 20, &[])], 2, None, false),
+        ] {
+            let (node, budgets) = (NodeName::new("worker-0"), [budget("cart", 0, healthy)]);
+            let found = evictions(&node, at(-30), moved_at, &pods, &budgets, at(0));
+            assert_eq!(found.reasons[0].may_yield, may_yield, "{found:?}");
+        }
     }
 
     /// upstream: pdb-sync-failed

@@ -6,6 +6,7 @@
 
 mod acceptance;
 mod control_plane;
+mod cure;
 mod degraded;
 mod diagnostics;
 mod evictions;
@@ -26,6 +27,8 @@ mod verdict;
 
 pub use acceptance::UpdateAcceptance;
 pub use control_plane::control_plane_done;
+pub(crate) use cure::has_left_drain_request;
+pub use cure::{condition_cure, offer_way_back};
 pub use degraded::{fails_at_rest, is_failing};
 pub(crate) use degraded::{has_only_past_failures, is_recovering};
 pub use diagnostics::{Diagnostics, merged};
@@ -40,7 +43,10 @@ pub use operators::{objections, operator_faults, operator_progress, operator_tro
 pub(crate) use pods::why_unready;
 pub use pods::{pod_trouble, stays_unready, unschedulable};
 pub use pools::{pool_rolled_out, pool_troubles, rolled_out_config};
-pub use report::{Finding, NodePhase, NodeRollout, PoolRollout, READING, WaitReport, rollouts};
+pub use report::{
+    BudgetDelay, Finding, NodePhase, NodeRollout, PoolRollout, READING, WaitReport, rollouts,
+};
+pub(crate) use rounds::never_chosen;
 pub use rounds::{DrainHold, PoolImage, Refill, Round, is_rhel, moves, never_returned};
 pub(crate) use silence::name_silent_nodes;
 pub use silence::{dead_node_remedy, find_silence, unplanned_silence};

@@ -32,6 +32,24 @@ pub struct WaitReport {
     pub more: usize,
     /// The pools that are rolling out.
     pub rollouts: Vec<PoolRollout>,
+    #[serde(skip_serializing_if = "BudgetDelay::is_none")]
+    pub budget_delay: BudgetDelay,
+}
+
+/// How PDBs that can yield have delayed a step so far.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BudgetDelay {
+    /// The length of the delays that are over.
+    pub seconds: u64,
+    /// When a drain that was held last went on.
+    pub yielded_at: Option<Timestamp>,
+}
+
+impl BudgetDelay {
+    fn is_none(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// One reason the wait is not over.
@@ -52,6 +70,10 @@ pub struct Finding {
     /// problems do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_silent_node: bool,
+    /// Whether it is a drain that waits only for PDBs that can yield by themselves. That calls a
+    /// person later than other problems do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_yield: bool,
 }
 
 /// A pool that is rolling out a new config.
@@ -113,7 +135,7 @@ impl WaitReport {
         Self {
             findings,
             more: reasons.len().saturating_sub(FINDINGS),
-            rollouts: Vec::new(),
+            ..Self::default()
         }
     }
 }
@@ -138,6 +160,7 @@ impl Finding {
             look: reason.look.clone().or_else(|| usual_look(&reason.subject)),
             remedy: reason.remedy.clone(),
             is_silent_node: reason.is_silent_node,
+            may_yield: reason.may_yield,
         }
     }
 }

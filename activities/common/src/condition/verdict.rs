@@ -40,6 +40,8 @@ pub struct Reason {
     pub remedy: Option<String>,
     /// See [`Finding::is_silent_node`](super::Finding::is_silent_node).
     pub is_silent_node: bool,
+    /// See [`Finding::may_yield`](super::Finding::may_yield).
+    pub may_yield: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -123,6 +125,7 @@ impl Reason {
             look: None,
             remedy: None,
             is_silent_node: false,
+            may_yield: false,
         }
     }
 
@@ -141,6 +144,12 @@ impl Reason {
     #[must_use]
     pub fn remedy(mut self, change: impl Into<String>) -> Self {
         self.remedy = Some(change.into());
+        self
+    }
+
+    #[must_use]
+    pub fn yielding(mut self, may_yield: bool) -> Self {
+        self.may_yield = may_yield;
         self
     }
 

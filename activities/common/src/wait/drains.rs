@@ -111,6 +111,12 @@ impl DrainTracker {
         self.looks.get(node).map_or(&[], |look| &look.blockers)
     }
 
+    /// Whether the node's drain waits for PDBs that can yield.
+    pub(super) fn may_yield(&self, node: &NodeName) -> bool {
+        let look = self.looks.get(node);
+        look.is_some_and(|look| look.found.iter().any(|it| it.may_yield))
+    }
+
     /// Whether it calls a drain blocked only for its age, while its pods leave or stop.
     pub(super) fn is_false_alarm(&self, reason: &Reason, now: Timestamp) -> bool {
         let Concern::BlockedDrain(node) = &reason.concern else {
@@ -129,7 +135,11 @@ impl DrainTracker {
                 return None;
             };
             let (node, look) = self.looks.get_key_value(node)?;
-            Some((node, look.held.as_ref()?, look.since))
+            Some((
+                node,
+                look.held.as_ref()?,
+                reason.since.unwrap_or(look.since),
+            ))
         };
         let mut drains: BTreeMap<&[String], Vec<_>> = BTreeMap::new();
         for drain in reasons.iter().filter_map(held) {

@@ -8,6 +8,7 @@ mod motion;
 mod neighbours;
 pub mod reporter;
 mod unblocking;
+mod yielding;
 
 use std::time::Duration;
 

@@ -139,7 +139,7 @@ impl DrainMotion {
         let mut slow = Reason::waiting(SubjectKind::Node.named(node), what).since(self.since);
         slow.look = found.reasons.into_iter().find_map(|it| it.look);
         Evictions {
-            reasons: vec![slow.graded(Concern::Slow)],
+            reasons: vec![slow.graded(Concern::Slow).yielding(true)],
             moves_until: self.moves_until,
             look_again_at: Some(found.look_again_at.map_or(limit, |at| at.min(limit))),
             ..Evictions::default()

@@ -12,6 +12,7 @@ use super::machines::MachineTracker;
 use super::motion::drain_moves;
 use super::neighbours::NeighbourTracker;
 use super::unblocking::regrade;
+use super::yielding::count_delay;
 use crate::condition::recorded::delay;
 use crate::condition::{
     Concern, Diagnostics, Reason, Severity, Verdict, WaitReport, merged, name_silent_nodes,
@@ -103,12 +104,20 @@ impl<'a> Reporter<'a> {
 
     /// Reports free-form text.
     pub fn report_progress(&mut self, text: String) {
-        self.send(text, WaitReport::default());
+        self.send(text, self.report_of(&[]));
     }
 
     /// Reports reasons, most severe first.
     pub fn give(&mut self, reasons: &[Reason]) {
-        self.send(describe(reasons), WaitReport::of(reasons));
+        self.send(describe(reasons), self.report_of(reasons));
+    }
+
+    fn report_of(&self, reasons: &[Reason]) -> WaitReport {
+        let step = self.cx.attempt().command;
+        WaitReport {
+            budget_delay: count_delay(step, reasons, self.began, self.cx.now()),
+            ..WaitReport::of(reasons)
+        }
     }
 
     fn send(&mut self, text: String, report: WaitReport) {
@@ -137,7 +146,9 @@ impl<'a> Reporter<'a> {
                 .nodes
                 .get(name)
                 .is_some_and(|it| it.is_control_plane());
-            if is_master && drain_moves(&NodeName::new(name), snapshot.now) {
+            let node = NodeName::new(name);
+            // A drain behind a PDB has its own alarm.
+            if is_master && (drain_moves(&node, snapshot.now) || self.drains.may_yield(&node)) {
                 self.diagnostics.note_progress();
             }
         }
@@ -170,7 +181,7 @@ impl<'a> Reporter<'a> {
         let reasons = self.drains.gathered(&each);
         let report = WaitReport {
             rollouts: rollouts(snapshot, &each),
-            ..WaitReport::of(&reasons)
+            ..self.report_of(&reasons)
         };
         self.send(describe(&reasons), report);
     }

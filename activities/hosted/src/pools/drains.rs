@@ -63,9 +63,12 @@ pub(crate) async fn explain_drain(
         }
     };
     let drain = blocked(&name, &pods, &budgets);
+    let may_yield = !drain.held.is_empty() && drain.held.iter().all(|held| !held.for_ever);
+    let mut held_since = since;
     let mut is_late = false;
     if let Some(since) = since {
-        inspect_drain(&guest.api, &name, since, &pods, &budgets, now).await;
+        let found = inspect_drain(&guest.api, &name, since, &pods, &budgets, now).await;
+        held_since = found.reasons.first().and_then(|it| it.since).or(held_since);
         is_late = now.since(since) > USUAL_DRAIN && !drain_moves(&name, now);
     }
     let holds = |budget: &&Budget| {
@@ -86,7 +89,8 @@ pub(crate) async fn explain_drain(
         };
         return guest
             .about_node(node, Symptom::NoDrain.because(what))
-            .since(since)
+            .since(held_since)
+            .yielding(may_yield)
             .graded(Concern::BlockedDrain(name))
             .remedy(format!(
                 "in the hosted cluster ({}): {}; see `{}`",
@@ -100,7 +104,9 @@ pub(crate) async fn explain_drain(
         .filter(|pod| pod.metadata.deletion_timestamp.is_some());
     let mut stuck = stuck.filter_map(|pod| Some((pod, pod_trouble(pod, now)?)));
     let reason = match stuck.next() {
-        None => guest.about_node(node, format!("is being drained: {drain}")),
+        None => guest
+            .about_node(node, format!("is being drained: {drain}"))
+            .yielding(may_yield),
         Some((pod, cause)) => {
             let pod = format!("{}/{}", pod.namespace_name(), pod.name());
             let what = format!("is being drained: {drain}; pod {pod} {cause}");

@@ -128,6 +128,7 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
         look: look.map(str::to_owned),
         remedy: None,
         is_silent_node: false,
+        may_yield: false,
     };
     let drain = "node worker-0 does not drain: PDB legacy/till-worker-0 allows no eviction of pod \
                  legacy/till-worker-0-eda3a1596-x7k2p (1 healthy, 1 required)";
@@ -144,6 +145,7 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
     };
     let nodes_listed = (0..nodes.min(12)).map(node).collect();
     WaitReport {
+        budget_delay: windlass_activities::condition::BudgetDelay::default(),
         findings: vec![
             finding(
                 Severity::Problem,

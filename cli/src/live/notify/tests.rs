@@ -192,6 +192,7 @@ async fn a_stuck_drain_notifies_once() {
             look: None,
             remedy: None,
             is_silent_node: false,
+            may_yield: false,
         };
         let details = Json::of(&WaitReport {
             findings: vec![finding],

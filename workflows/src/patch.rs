@@ -287,6 +287,8 @@ patches! {
         WorkloadsAreCompared = "workloads-are-compared",
     }
     since "0.8" {
+        /// A run asks about a finding only if it has just read that, and has not disrupted since.
+        OldFindingsAreReadAgain = "old-findings-are-read-again",
         /// A round says that it keeps its pool paused, and which workloads must keep a ready pod.
         RoundsKeepPaused = "rounds-keep-paused",
         /// After five nodes of a pool, its rounds reserve what those took, also if that is less.
@@ -295,6 +297,8 @@ patches! {
         StopsReachNodePools = "stops-reach-node-pools",
         /// A hosted restore or backup ends by setting the pauses of people again.
         HostedPausesAreKept = "hosted-pauses-are-kept",
+        /// The last list of a run also looks at the workloads that the run has rolled out.
+        OwnRolloutsAreJudged = "own-rollouts-are-judged",
     }
 }
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use windlass_cluster::Cluster;
 use windlass_cluster::views::ClusterNetwork;
+use windlass_cluster::{Cluster, PoolName};
 use windlass_common::card::ClusterActivity as _;
 use windlass_common::check::AcceptedFindings;
 use windlass_common::condition::health::{Bearing, HealthFinding, NextStep};
@@ -85,6 +85,10 @@ impl RecheckSubject for MigrationChecks {
             return Some(NextStep::End);
         }
         (!self.is_rollback()).then_some(NextStep::AllNodes)
+    }
+
+    fn step_of_pool(&self, _: &PoolName) -> Option<String> {
+        (self.next == MigrationStage::Rollouts).then(|| self.next.name().to_owned())
     }
 
     fn is_point_of_no_return(&self) -> bool {

@@ -216,6 +216,12 @@ impl RecheckSubject for UpdateChecks {
         Some(next)
     }
 
+    fn step_of_pool(&self, pool: &PoolName) -> Option<String> {
+        let lead = self.pools.first().filter(|_| self.beside.contains(pool));
+        let named = self.pools.iter().find(|it| *it == pool).or(lead)?;
+        Some(format!("pool-{named}"))
+    }
+
     fn is_point_of_no_return(&self) -> bool {
         self.hop.is_some()
     }

@@ -67,6 +67,10 @@ impl Run {
         !self.open_questions().is_empty()
     }
 
+    pub(super) fn is_asking_despite(&self) -> bool {
+        self.state().despite.open.is_some()
+    }
+
     fn open_questions(&self) -> Vec<Obstacle> {
         let now = self.now();
         let state = self.state();

@@ -1,10 +1,11 @@
 //! How many of a pool's nodes may be down at once. The step that starts nodes refuses more than
-//! was approved, and the pool's gate then asks again.
+//! was approved, and the pool's gate then asks again, unless a recheck has done so by day.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use windlass_activities::openshift::max_unavailable::{PoolSizes, exceeds, not_approved};
 use windlass_activities::openshift::pool::{FindPools, PoolState};
+use windlass_activities::openshift::recheck::accepted_size;
 use windlass_engine::{Approval, WorkflowResult};
 
 use super::worker_pools::WorkerPools;
@@ -16,6 +17,7 @@ pub(super) struct ApprovedSize<'a> {
     pool: &'a PoolState,
     /// False in a run of an earlier release, whose preflight has recorded no sizes.
     is_enforced: bool,
+    is_set_by_run: bool,
     /// Those of all pools, since the gates of two lanes name their total.
     all: &'a Mutex<PoolSizes>,
 }
@@ -29,6 +31,7 @@ impl<'a> ApprovedSize<'a> {
             run: workers.run,
             pool,
             is_enforced: !workers.planned_sizes.is_empty(),
+            is_set_by_run: workers.settings.max_unavailable.contains_key(&pool.name),
             all: &workers.approved_sizes,
         };
         size.set(smaller.unwrap_or(&pool.max_unavailable));
@@ -37,7 +40,9 @@ impl<'a> ApprovedSize<'a> {
 
     /// For the gate's question.
     pub(super) fn value(&self) -> String {
-        self.of_all_pools()[&self.pool.name].clone()
+        let PoolState { name, nodes, .. } = self.pool;
+        let approved = self.of_all_pools()[name].clone();
+        accepted_size(&self.run.accepted_findings(), name, *nodes, &approved)
     }
 
     pub(super) fn of_all_pools(&self) -> MutexGuard<'a, PoolSizes> {
@@ -51,6 +56,8 @@ impl<'a> ApprovedSize<'a> {
 
     fn set(&self, value: &str) {
         (self.of_all_pools()).insert(self.pool.name.clone(), value.to_owned());
+        let watched = (self.is_enforced && !self.is_set_by_run).then(|| value.to_owned());
+        (self.run).note_shown(&self.pool.name, |it| it.max_unavailable = watched);
     }
 
     /// The pool's present value, if that allows more nodes.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use windlass_activities::check::AcceptedFindings;
 use windlass_activities::openshift::channel::SetChannel;
 use windlass_activities::openshift::rendering::FindSkippedPools;
-use windlass_activities::preflight::Preflight;
+use windlass_activities::preflight::{Preflight, shows_pause};
 use windlass_activities::release::Release;
 use windlass_activities::update::canary::{CanarySpec, ChooseWaves, Wave, WaveBaseline};
 use windlass_activities::update::path::Hop;
@@ -146,8 +146,16 @@ pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<Pr
         .map_err(|error| WorkflowError::Failed(format!("preflight: {error}")))?;
     run.accept_for_whole_run(report.accepted_findings());
     let evidence = report.checks.into_iter().flat_map(|check| check.evidence);
+    let shown = evidence.collect::<Vec<_>>().join("\n");
+    for (pool, size) in &report.max_unavailable {
+        let is_set_by_run = repeated.max_unavailable.contains_key(pool);
+        run.note_shown(pool, |it| {
+            it.max_unavailable = (!is_set_by_run).then(|| size.clone());
+            it.covers_any_pause = shows_pause(&shown, pool);
+        });
+    }
     Ok(PreflightOutcome {
-        shown: evidence.collect::<Vec<_>>().join("\n"),
+        shown,
         asks_mirror: by_digest || report.has_mirror_rules,
         sizes: report.max_unavailable,
         side_pools: report.side_pools,

@@ -2,6 +2,7 @@
 //! A [`RecheckSubject`] says what is checked, and [`RecheckTiming`] when.
 
 mod access;
+mod approvals;
 mod end;
 mod healing;
 mod health;
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use windlass_cluster::{ApiState, Cluster, Snapshot};
+use windlass_cluster::{ApiState, Cluster, PoolName, Snapshot};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes,
     requests_per_node, waits_for_healing,
@@ -33,6 +34,9 @@ use crate::alerts::{AlertsBeforeHop, NewAlert};
 use crate::preflight::RunActivities;
 use crate::preflight::table::ALERTS;
 use crate::workloads::{Stops, await_first_look};
+pub use approvals::{
+    APPROVAL_CHECK, PoolApproval, PoolApprovals, accepted_size, pause_key, target_key,
+};
 pub use end::{EndChecks, FindEndObstacles};
 pub use health::read_health;
 pub use report::{Healing, Obstacle, PASSING, RecheckFindings, RecheckReport, SETTLING, questions};
@@ -66,6 +70,11 @@ pub trait RecheckSubject: Serialize + DeserializeOwned + Clone + Send + Sync + '
     /// Whether that also holds by day. It takes the watches, so it is for runs that have them anyway.
     fn watches_by_day(&self) -> bool {
         false
+    }
+
+    /// The one of its steps that rolls this pool.
+    fn step_of_pool(&self, _pool: &PoolName) -> Option<String> {
+        None
     }
 
     /// Whether the next step takes away the way back, as a hop or the old plugin's removal does.
@@ -115,6 +124,9 @@ pub struct Recheck<S> {
     /// The workloads and lost nodes that stop the next step, whatever the subject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub worse: Option<Box<Stops>>,
+    /// What is approved for the pools that its steps roll.
+    #[serde(default, skip_serializing_if = "PoolApprovals::is_empty")]
+    pub approvals: PoolApprovals,
 }
 
 impl<S: RecheckSubject> ClusterActivity for Recheck<S> {
@@ -238,6 +250,8 @@ impl<S: RecheckSubject> Recheck<S> {
                 .extend(worse.map(|it| Obstacle::of_worse(&step, it)));
             found.unjudged.extend(stops.still_accepted.iter().cloned());
         }
+        let news = approvals::find_news(cx.world(), &self.subject, &self.approvals);
+        found.merge(Box::pin(news).await);
         await_first_look(cx).await;
         Box::pin(self.add_alerts(cx.world(), &step, &mut found)).await;
         for key in healing::take_healed(&mut self.healing, &found, cx.now()) {
@@ -413,7 +427,7 @@ impl<S: RecheckSubject> Recheck<S> {
     ) -> BTreeSet<FindingKey> {
         let changed = async {
             let next = self.subject.watched_step()?;
-            await_other_health(cx, &next, &self.accepted, lasting).await
+            await_other_health(cx, &next, &self.accepted, &self.approvals, lasting).await
         };
         tokio::select! {
             biased;
@@ -428,6 +442,7 @@ async fn await_other_health(
     cx: &ActivityContext<Cluster>,
     next: &NextStep,
     accepted: &AcceptedFindings,
+    approvals: &PoolApprovals,
     lasting: Duration,
 ) -> Option<BTreeSet<FindingKey>> {
     let health = |snapshot: &Snapshot| -> Option<BTreeSet<FindingKey>> {
@@ -436,8 +451,12 @@ async fn await_other_health(
         let mut found = findings(&snapshot, &[], next, accepted);
         // An accepted finding counts too, since its acceptance ends with it.
         found.retain(|it| it.is_accepted || matches!(it.bearing, Bearing::Holds | Bearing::Asks));
-        (snapshot.api() == ApiState::Reachable)
-            .then(|| found.into_iter().map(|it| it.key).collect())
+        let mut keys: BTreeSet<FindingKey> = found.into_iter().map(|it| it.key).collect();
+        for (name, approval) in approvals {
+            let news = snapshot.pool(name).map_or_default(|it| approval.news(it));
+            keys.extend(news.into_iter().map(|(key, _)| key));
+        }
+        (snapshot.api() == ApiState::Reachable).then_some(keys)
     };
     let mut snapshots = cx.world().snapshots_in_background();
     let mut before = None;

@@ -14,7 +14,7 @@ fn cluster(workers: usize) -> TestCluster {
     TestCluster::new("cluster-update", shape, Scenario::default())
 }
 
-fn approval(gate: &str) -> Action {
+pub(super) fn approval(gate: &str) -> Action {
     Action::Approve {
         gate: gate.to_owned(),
         in_advance: false,
@@ -71,6 +71,30 @@ fn an_answer_holds_until_it_is_withdrawn_or_its_finding_has_healed() {
             () = start(&cluster, &input) => panic!("it has ended"),
             () = person => {}
         }
+    });
+}
+
+/// Catches: the wait after a hop asks about what the recheck before that hop has found.
+#[test]
+fn a_finding_that_heals_during_a_hop_opens_no_gate_after_it() {
+    on_paused_time(async {
+        let cluster = cluster(2);
+        let sim = &cluster.sim;
+        // No round fits the rest of the hop's window.
+        let input = input(45);
+        tokio::join!(start(&cluster, &input), async {
+            until(sim, || {
+                sim.clock().now().time().to_string().starts_with("23:55")
+            })
+            .await;
+            let pressure =
+                json!({"kind": "node-pressure", "node": "worker/1", "of": "disk", "minutes": 15});
+            disturb(sim, pressure);
+            until(sim, || is_updating(sim)).await;
+            assert!(!crate::late_findings::named(&cluster).is_empty());
+        });
+        cluster.assert_completed();
+        assert_eq!(cluster.gate_text("despite-1"), "");
     });
 }
 

@@ -2,7 +2,7 @@
 
 use windlass_sim::disruption::Kind;
 use windlass_sim::store::resources::MACHINECONFIGPOOLS;
-use windlass_tests::assert_rule;
+use windlass_tests::{assert_rule, on_paused_time};
 
 use super::*;
 
@@ -84,21 +84,34 @@ async fn a_round_does_not_open_for_more_nodes_and_goes_on_once_the_size_is_back(
     assert_rule(&cluster, "in the end").await;
 }
 
-/// Catches: the gate shows the new size, and an approval in advance covers it.
-#[tokio::test(start_paused = true)]
-async fn an_approval_in_advance_covers_only_the_size_of_the_plan() {
-    let cluster = cluster();
-    let sim = &cluster.sim;
-    let night = json!({"days": ["sat"], "from": "00:00", "until": "12:00"});
-    let input = input(&json!({"windows": {"zone": "UTC", "slots": [night]}}));
-    let gates = [GATE.to_owned()];
-    tokio::join!(cluster.run(&input, &gates), async {
-        until(sim, || is_open(&cluster, "find-window")).await;
-        sync(sim, json!(3)).await;
+/// Catches: an approval in advance covers the new size, or the question comes only in the window.
+#[test]
+fn a_size_or_a_pause_that_no_approval_covers_is_asked_by_day() {
+    on_paused_time(async {
+        let cluster = cluster();
+        let sim = &cluster.sim;
+        let night = json!({"days": ["sat"], "from": "00:00", "until": "12:00"});
+        let input = input(&json!({"windows": {"zone": "UTC", "slots": [night]}}));
+        let gates = [GATE.to_owned()];
+        tokio::join!(cluster.run(&input, &gates), async {
+            until(sim, || is_open(&cluster, "find-window")).await;
+            sync(sim, json!(4)).await;
+            until_asking(&cluster, "despite-1", true).await;
+            sync(sim, json!(1)).await;
+            until_asking(&cluster, "despite-1", false).await;
+
+            let patch = json!({"spec": {"maxUnavailable": 3, "paused": true}});
+            patch_as(sim, "", "kubectl-patch", WORKER_POOL, patch).await;
+            until_asking(&cluster, "despite-2", true).await;
+            let text = cluster.gate_text("despite-2");
+            let is_named = text.contains("raised from 1 to 3 ") && text.contains("has paused pool");
+            assert!(is_named && sim.reboots().is_empty(), "{text}");
+            send(&cluster, super::acceptances::approval("despite-2")).await;
+        });
+        cluster.assert_completed();
+        assert!(begin_together(&drains(sim)));
+        assert_rule(&cluster, "in the end").await;
     });
-    cluster.assert_at_gate(GATE);
-    assert!(cluster.gate_text(GATE).contains("raised from 1 to 3;"));
-    assert!(drains(sim).is_empty());
 }
 
 #[tokio::test(start_paused = true)]

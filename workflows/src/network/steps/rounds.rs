@@ -11,6 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use windlass_activities::drain::{CheckDrains, DrainsChecked, FindBlockedDrains};
 use windlass_activities::network::fit::OUTAGE_P90;
 use windlass_activities::openshift::pool::{ListPools, PoolPause, PoolState};
+use windlass_activities::openshift::recheck::{accepted_size, target_key};
 use windlass_activities::openshift::return_pool::PoolReturned;
 use windlass_activities::openshift::round::{
     AwaitRound, FindRollout, OpenRound, PoolProgress, RoundGoal,
@@ -86,12 +87,18 @@ impl Migration<'_> {
                 if !seen.under_way.is_empty() {
                     seen = follow(self, wait_for(run, seen, RoundGoal::Rest, None)).await?;
                 }
+                run.note_shown(&pool.name, |it| {
+                    let is_own = self.input.max_unavailable.contains_key(&pool.name);
+                    it.max_unavailable = (!is_own).then(|| pool.max_unavailable.clone());
+                    it.target = Some(seen.target.clone());
+                });
                 found.push((pool, seen));
             }
             for (pool, seen) in found {
                 resume_health_checks(run).await?;
                 self.seen().has_resumed_checks = true;
                 self.roll(&pool, seen).await?;
+                run.forget_shown(&pool.name);
             }
             Ok(())
         })
@@ -204,6 +211,7 @@ impl PoolQuestions<'_> {
                 "someone else has paused the pool, with {}; perhaps its nodes must not reboot",
                 pause.by
             );
+            (migration.run).note_shown(&self.pool.name, |it| it.pause = Some(pause.clone()));
             self.ask(news).await?;
             (migration.run).take_over_pause(&self.pool.name, Some(&pause));
             *lock(&self.shown_pause) = Some(pause);
@@ -221,17 +229,20 @@ impl PoolQuestions<'_> {
             pool: self.pool.name.clone(),
             deletion: None,
         };
-        let mut drains = self.migration.run.step(FindBlockedDrains(check)).await?;
+        let run = self.migration.run;
+        let mut drains = run.step(FindBlockedDrains(check)).await?;
         let shown = lock(&self.shown_pause).clone();
-        drains
-            .foreign_pause
-            .take_if(|it| Some(&*it) == shown.as_ref());
+        drains.foreign_pause.take_if(|it| {
+            Some(&*it) == shown.as_ref() || run.takes_accepted_pause(&self.pool.name, it)
+        });
         Ok(drains)
     }
 
     /// A person who has first set the size back has not allowed the larger one.
     async fn ask_about_size(&self, refusal: String) -> WorkflowResult<()> {
+        let (run, name) = (self.migration.run, &self.pool.name);
         let shown = self.read_size().await?;
+        run.note_shown(name, |it| it.max_unavailable = None);
         self.ask(refusal).await?;
         if let Some(size) = self
             .read_size()
@@ -240,6 +251,8 @@ impl PoolQuestions<'_> {
         {
             *lock(&self.size) = size;
         }
+        let size = lock(&self.size).clone();
+        run.note_shown(name, |it| it.max_unavailable = Some(size));
         Ok(())
     }
 
@@ -275,7 +288,9 @@ impl RoundRules for PoolRules<'_, '_> {
         if to.is_prepared_after_switch() {
             round.guarded_workloads.clear();
         }
-        round.max_unavailable = Some(lock(&self.gate.size).clone());
+        let PoolState { name, nodes, .. } = self.gate.pool;
+        let size = lock(&self.gate.size).clone();
+        round.max_unavailable = Some(accepted_size(&run.accepted_findings(), name, *nodes, &size));
         let open = run.step(round).approved(&self.approval);
         let open = open.starts(self.clearance).fail_when_exhausted();
         open.into_future()
@@ -353,7 +368,12 @@ impl Turns for MigrationTurns<'_, '_> {
                 "the pool has another configuration or image now, {target}, so nodes that are done \
                  may reboot again; find out whether someone has withdrawn the migration"
             );
-            self.gate.ask(news).await?;
+            let (run, pool) = (self.gate.migration.run, &self.gate.pool.name);
+            run.note_shown(pool, |it| it.target = Some(target.clone()));
+            let is_accepted = run.accepted_findings().contains(&target_key(pool, &target));
+            if !is_accepted || rolling.is_rebuilt() {
+                self.gate.ask(news).await?;
+            }
             self.approved = target;
             rolling.accept_image();
         }

@@ -11,9 +11,9 @@ use futures::future::BoxFuture;
 use windlass_cluster::Cluster;
 use windlass_engine::{ActivityContext, ActivityError, FailureKind, Timestamp};
 
-use crate::condition::{Reason, Verdict};
-use crate::wait::OUTAGE_BUDGET;
+use crate::condition::{READING, Reason, Verdict};
 use crate::wait::reporter::Reporter;
+use crate::wait::{OUTAGE_BUDGET, stale_after};
 
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
@@ -112,8 +112,15 @@ pub fn until_met<'a>(
         let mut pause = FIRST_PAUSE;
         let mut taken = 0;
         let mut failing_since = None;
+        let mut looked_at = cx.now();
         loop {
-            let verdict = match observe().await {
+            if cx.now().since(looked_at) > stale_after(cx.world()) {
+                // After a sleep, even the same findings have to arrive as a new report.
+                reporter.report_progress(READING.to_owned());
+            }
+            let observed = observe().await;
+            looked_at = cx.now();
+            let verdict = match observed {
                 Ok(verdict) => {
                     failing_since = None;
                     verdict

@@ -26,6 +26,13 @@ pub struct Worse {
     pub workloads: Vec<WorseWorkload>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<LostNode>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub flapping: Vec<FlappingNode>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rollouts: Vec<FailedRollout>,
+    /// The failures that are too young to name. Only a gate shows them, and no rule reads them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub suspects: Vec<WorseWorkload>,
     /// What could not be compared, by topic. A run warns of each topic once.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub warnings: BTreeMap<String, String>,
@@ -41,21 +48,31 @@ pub struct WorseChanges {
     /// The IDs of the workloads that run again, or are gone.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub healed: Vec<u32>,
+    /// All young suspects, if they are others than before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suspects: Option<Vec<WorseWorkload>>,
 }
 
 impl WorseChanges {
     pub fn is_empty(&self) -> bool {
-        self.found.is_empty() && self.healed.is_empty()
+        *self == Self::default()
     }
 }
 
 impl Worse {
     pub fn is_empty(&self) -> bool {
-        self.workloads.is_empty() && self.nodes.is_empty() && self.warnings.is_empty()
+        *self == Self::default()
     }
 
     pub fn apply(&mut self, changes: WorseChanges) {
-        let WorseChanges { found, healed } = changes;
+        let WorseChanges {
+            found,
+            healed,
+            suspects,
+        } = changes;
+        if let Some(suspects) = suspects {
+            self.suspects = suspects;
+        }
         self.workloads.retain(|it| !healed.contains(&it.name.id));
         for new in found.workloads {
             let mut known = self.workloads.iter_mut();
@@ -70,6 +87,16 @@ impl Worse {
                 None => self.nodes.push(new),
             }
         }
+        for new in found.flapping {
+            match self.flapping.iter_mut().find(|it| it.node == new.node) {
+                Some(known) => *known = new,
+                None => self.flapping.push(new),
+            }
+        }
+        for new in found.rollouts {
+            self.rollouts.retain(|it| it.name.id != new.name.id);
+            self.rollouts.push(new);
+        }
         for (topic, text) in found.warnings {
             self.warnings.entry(topic).or_insert(text);
         }
@@ -80,20 +107,28 @@ impl Worse {
         self.workloads.iter().filter(|it| it.has_lasted)
     }
 
-    /// One line for each lost node and each named workload, the gravest first.
+    /// The nodes that flap, but for those that are lost too.
+    pub fn only_flapping(&self) -> impl Iterator<Item = &FlappingNode> {
+        let flapping = self.flapping.iter();
+        flapping.filter(|one| self.nodes.iter().all(|it| it.node != one.node))
+    }
+
+    /// One line for each node and each named workload, the gravest first.
     pub fn lines(&self) -> Vec<String> {
         let mut workloads: Vec<&WorseWorkload> = self.named().collect();
         workloads.sort_by_key(|it| (it.stop.is_none(), it.pods.ready > 0, !it.pods.all));
         let nodes = self.nodes.iter().map(ToString::to_string);
         nodes
+            .chain(self.rollouts.iter().map(ToString::to_string))
             .chain(workloads.iter().map(ToString::to_string))
+            .chain(self.only_flapping().map(ToString::to_string))
             .collect()
     }
 
     /// `2 workloads and 1 node are worse than before`; `None` if nothing is.
     pub fn summary(&self) -> Option<String> {
-        let workloads = self.named().count();
-        let nodes = self.nodes.len();
+        let workloads = self.named().count() + self.rollouts.len();
+        let nodes = self.nodes.len() + self.only_flapping().count();
         let subject = match (workloads, nodes) {
             (0, 0) => return None,
             (_, 0) => count(workloads, "workload"),
@@ -109,7 +144,7 @@ impl Worse {
     }
 }
 
-/// A workload that ran before the work, and has a pod that is down.
+/// A workload that ran before the work, and has a pod that is down or keeps restarting.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct WorseWorkload {
     #[serde(flatten)]
@@ -151,6 +186,23 @@ pub struct PodCounts {
     pub(super) on_canaries: u32,
     pub(super) ready_on_old: u32,
     pub(super) down_on_old: u32,
+    /// Those of the failing ones that can't pull their image.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(super) pulling: u32,
+    /// Those of the down ones that admission or a kubelet refuses.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(super) refused: u32,
+    /// Those that keep restarting on updated nodes. Only a workload that is named for just that has any.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(super) restarting: u32,
+}
+
+#[expect(
+    clippy::trivially_copy_pass_by_ref,
+    reason = "serde passes a reference"
+)]
+fn is_zero(count: &u32) -> bool {
+    *count == 0
 }
 
 /// What may have caused a failure. It moves down this list, since the pods that would show another
@@ -175,6 +227,8 @@ pub enum WorkloadStop {
     Canary,
     /// Workloads of several namespaces fail.
     Broad,
+    /// It is a DaemonSet that fails on several updated nodes, and on no old one.
+    DaemonSet,
     /// Only the nodes with its last ready pods are left to update.
     LastPods,
 }
@@ -183,6 +237,21 @@ impl WorseWorkload {
     /// Whether it makes the run ask before any disruption.
     pub fn asks(&self) -> bool {
         self.stop.is_some_and(|it| it != WorkloadStop::Soon)
+    }
+
+    /// Whether its pods are ready between their restarts. Such a workload is only named.
+    pub(super) fn only_restarts(&self) -> bool {
+        self.pods.restarting > 0
+    }
+
+    /// Whether it is down on nodes that the run has not touched, or went down long after the work.
+    pub fn may_have_other_cause(&self) -> bool {
+        self.origin != Origin::UpdatedNodes
+    }
+
+    /// Whether it went down long after the work.
+    pub fn began_later(&self) -> bool {
+        self.origin == Origin::Later
     }
 
     pub fn key(&self) -> FindingKey {
@@ -199,7 +268,16 @@ impl fmt::Display for WorseWorkload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PodCounts { all, ready, .. } = self.pods;
         let all = count(all as usize, "pod");
-        write!(f, "{}: {ready} of {all} ready since ", self.name)?;
+        if self.only_restarts() {
+            let restarting = self.pods.restarting;
+            write!(
+                f,
+                "{}: {restarting} of {all} restarting again and again since ",
+                self.name
+            )?;
+        } else {
+            write!(f, "{}: {ready} of {all} ready since ", self.name)?;
+        }
         match &self.node {
             Some(node) => write!(f, "{node} was updated")?,
             None => write!(f, "{}", self.since)?,
@@ -256,5 +334,43 @@ impl fmt::Display for LostNode {
             NodeFate::Back => ", and is back",
             NodeFate::Deleted => ", and was deleted",
         })
+    }
+}
+
+/// A node that has been unready again and again since its update, each time too briefly to be lost.
+/// It is only named.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FlappingNode {
+    pub node: NodeName,
+    /// When its first outage ended.
+    pub since: Timestamp,
+    pub outages: u32,
+}
+
+impl fmt::Display for FlappingNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node, outages, .. } = self;
+        write!(f, "node {node}: went down {outages} times after its update")?;
+        f.write_str(", and came back each time")
+    }
+}
+
+/// A workload that the run has patched or restarted, and whose new pods crash. It is only named.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct FailedRollout {
+    #[serde(flatten)]
+    pub name: WorkloadName,
+    pub pods: u32,
+    pub ready: u32,
+    pub since: Timestamp,
+    /// A crashing pod's own reason: `CrashLoopBackOff`.
+    pub reason: String,
+}
+
+impl fmt::Display for FailedRollout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (ready, all) = (self.ready, count(self.pods as usize, "pod"));
+        write!(f, "{}: {ready} of {all} ready ", self.name)?;
+        write!(f, "since its rollout ({})", self.reason)
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde::Deserialize as _;
 use windlass_activities::condition::recorded::SubjectKind;
 use windlass_activities::openshift::recheck::{Obstacle, PASSING, RecheckReport, SETTLING};
+use windlass_activities::openshift::workloads::WorseWorkload;
 use windlass_activities::windows::Placement;
 use windlass_engine::Timestamp;
 use windlass_engine::view::GateView;
@@ -12,13 +14,14 @@ use windlass_workflows::DESPITE_GATE;
 
 use super::event::NotifyEvent;
 use super::kind::Need;
-use super::need::{FINDING, HARM, NeedDeadline, NeedManner, RunNeed};
+use super::need::{FINDING, HARM, NeedDeadline, NeedManner, NeedReading, RunNeed};
 use super::timing::NeedTiming;
 use crate::local_time;
 use crate::report::adviser::Adviser;
 use crate::report::cause::lasted;
 use crate::report::suggestion::Suggestion;
 use crate::report::{gate_facts, recheck};
+use crate::run::recheck::is_poll;
 use crate::run::recorded::gate_title;
 use crate::run::state::RunState;
 
@@ -32,6 +35,9 @@ const HEALTH_CHECKS: [&str; 7] = [
     "etcd",
     "hosted-health",
 ];
+
+/// The symptom of a pool whose nodes are out of service. A dead one has a finding of its own too.
+const NO_SLOT: &str = "no-slot";
 
 /// A finding that begins this soon after a disruption may be its doing.
 const AFTERMATH: Duration = Duration::from_mins(30);
@@ -78,6 +84,7 @@ pub(super) fn add_findings(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) {
         let mut need = gate_need(timing, gate, format!("gate/{}", gate.name));
         need.deadline = timing.next_window();
         need.due_at = report.map_or(need.since, |report| report.at.plus(GATE_LAG));
+        need.reading = report.map_or_default(|report| NeedReading::Since(report.at));
         found.push(need);
     }
     needs.extend(found);
@@ -119,12 +126,17 @@ pub(super) fn add_worse(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) {
             ..RunNeed::new(key, NotifyEvent::Warning, text, workload.since)
         });
     }
-    for workload in worse.named().filter(|it| !it.asks()) {
+    for workload in worse.named().filter(|it| !it.asks() && !it.began_later()) {
+        let loss = workload.way_back_key();
+        if run.blockers().iter().any(|it| it.key == loss) || run.rechecks.approvals_of(&loss) > 0 {
+            continue;
+        }
         let key = format!("worse/{}", workload.name);
         let text = format!("worse than before: {workload}");
         needs.push(RunNeed {
             deadline: NeedDeadline::None,
             manner: NeedManner::Remark,
+            reading: NeedReading::Since(workload.since),
             ..RunNeed::new(key, NotifyEvent::Warning, text, workload.since)
         });
     }
@@ -135,22 +147,33 @@ pub(super) fn add_new_alerts(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) 
     let Some(report) = timing.run.last_recheck() else {
         return;
     };
+    if is_outdated(timing, report) {
+        return;
+    }
     let hop = report.steps.first().map_or("the hop", String::as_str);
     let alerts = report.found.unasked_alerts();
     for alert in alerts.filter(|it| timing.run.rechecks.approvals_of(&it.key()) == 0) {
         let key = format!("alert/{hop}/{}", alert.subject);
         let text = format!("new critical alert before {hop}: {}", alert.text);
         needs.push(RunNeed {
+            deadline: timing.next_window(),
             manner: NeedManner::Interrupting,
+            reading: NeedReading::Since(report.at),
             ..RunNeed::new(key, NotifyEvent::Warning, text, report.at)
         });
     }
 }
 
+/// Whether a disruption has followed the report, and nothing reads its findings now. The recheck
+/// for the next step replaces it.
+fn is_outdated(timing: &NeedTiming<'_>, report: &RecheckReport) -> bool {
+    timing.has_disrupted_since(report.at) && !timing.run.view.current().any(is_poll)
+}
+
 /// The need of an open gate, urgent at once.
 pub(super) fn gate_need(timing: &NeedTiming<'_>, gate: &GateView, key: String) -> RunNeed {
     let opened = gate.opened_at.unwrap_or_default();
-    let alerts = critical_alerts(timing);
+    let alerts = critical_alerts(timing) + &gate_facts::harm_in_brief(timing.run);
     let text = format!("gate {} needs approval{alerts}: {}", gate.name, gate.text);
     RunNeed {
         occurrence: format!("gate/{}/{}", gate.name, opened.as_micros()),
@@ -203,7 +226,8 @@ fn finding(
     is_firm: bool,
 ) -> RunNeed {
     let run = timing.run;
-    let is_harm = is_harm(timing, obstacle);
+    let is_next = is_against_next_step(report, obstacle);
+    let is_harm = is_next && is_harm(timing, obstacle);
     let key = obstacle.cause();
     let class = if is_harm { HARM } else { FINDING };
     // A person who has accepted it believes that the run goes on, so its return is a new need.
@@ -224,7 +248,7 @@ fn finding(
         },
     };
     need.since = obstacle.since.unwrap_or(report.at);
-    let is_next = is_against_next_step(report, obstacle);
+    need.reading = NeedReading::Since(report.at);
     let holds_step = is_next && !run.awaits_window() && !is_at_planned_gate(timing);
     let is_dead_node = holds_step && SubjectKind::Node.is_kind_of(&obstacle.key.object);
     need.due_at = pending_end(timing, obstacle, is_harm || is_dead_node).unwrap_or(need.since);
@@ -233,22 +257,19 @@ fn finding(
     if is_harm || is_dead_node || is_next && timing.placement().is_some_and(is_close) {
         need.manner = NeedManner::Interrupting;
     }
-    // During a disruption nothing rechecks the later steps, and each gets its recheck in time.
-    let is_left_for_later = !is_next && timing.is_disrupting();
-    need.deadline = if is_harm {
+    // Each later step gets its recheck in time. Only the second may still share the next window.
+    let is_second = report.steps.get(1) == Some(&obstacle.step);
+    need.deadline = if is_harm && !may_wait_for_morning(report, obstacle) {
         NeedDeadline::Now
-    } else if is_left_for_later {
-        timing.any_morning()
-    } else {
+    } else if is_next || is_second && run.awaits_window() {
         timing.next_window()
+    } else {
+        timing.any_morning()
     };
-    if gate.is_none() && !is_firm {
-        let may_ask_from = if is_left_for_later && !is_harm {
-            timing.now
-        } else {
-            report.at
-        };
-        need.due_at = need.due_at.max(may_ask_from.plus(GATE_LAG));
+    if gate.is_none() && !is_next && is_outdated(timing, report) {
+        need.due_at = need.due_at.max(timing.now.plus(GATE_LAG));
+    } else if gate.is_none() && !is_firm {
+        need.due_at = need.due_at.max(report.at.plus(GATE_LAG));
     }
     let rejected_at = run.rechecks.rejection_time(&obstacle.key);
     if let Some(at) = rejected_at.filter(|at| gate.is_none() && !is_firm && need.since <= *at) {
@@ -271,7 +292,9 @@ fn finding_text(
     };
     let Obstacle { step, text, .. } = obstacle;
     let mut parts = vec![format!("the preflight blocks {step}{alerts}: {text}")];
-    if let Some(before) = timing.before().filter(|_| !timing.is_disrupting()) {
+    let has_time = !timing.is_disrupting() && is_against_next_step(report, obstacle);
+    let is_in_time = has_time || matches!(need.deadline, NeedDeadline::At(_));
+    if let Some(before) = timing.before().filter(|_| is_in_time) {
         parts.push(format!("{cure} {before}"));
     }
     parts.push(format!("rechecked at {}", local_time::moment(report.at)));
@@ -301,8 +324,19 @@ fn pending_end(timing: &NeedTiming<'_>, obstacle: &Obstacle, is_grave: bool) -> 
 /// Whether the run itself may have caused the finding.
 fn is_harm(timing: &NeedTiming<'_>, obstacle: &Obstacle) -> bool {
     let follows_work = |since| timing.was_disrupting(since, AFTERMATH);
-    let is_about_health = HEALTH_CHECKS.contains(&obstacle.key.check.as_str());
+    let key = &obstacle.key;
+    let is_about_health = HEALTH_CHECKS.contains(&key.check.as_str()) && key.symptom != NO_SLOT;
     obstacle.is_stop_for_harm() || is_about_health && obstacle.since.is_some_and(follows_work)
+}
+
+/// Whether it is a workload that is down on old nodes too. That has its owners' own alarms, and a
+/// run at rest does it no further harm.
+fn may_wait_for_morning(report: &RecheckReport, obstacle: &Obstacle) -> bool {
+    // The run's own list loses a workload that has healed a moment before the report does.
+    let input = report.input.to_value();
+    let workloads = Vec::<WorseWorkload>::deserialize(&input["worse"]["workloads"]);
+    let is_it = |it: &WorseWorkload| [it.key(), it.way_back_key()].contains(&obstacle.key);
+    workloads.is_ok_and(|all| all.iter().any(|it| is_it(it) && it.may_have_other_cause()))
 }
 
 fn is_against_next_step(report: &RecheckReport, obstacle: &Obstacle) -> bool {

@@ -13,7 +13,7 @@ use windlass_workflows::{DESPITE_GATE, UNASKED_SIGNAL};
 use super::event::NotifyEvent;
 use super::findings::{add_findings, add_new_alerts, add_worse, gate_need};
 use super::kind::Need;
-use super::need::{NeedDeadline, NeedManner, RunNeed};
+use super::need::{NeedDeadline, NeedManner, NeedReading, RunNeed};
 use super::timing::NeedTiming;
 use super::{halts, runner};
 use crate::local_time;
@@ -28,6 +28,9 @@ use crate::run::state::RunState;
 
 /// Enough time to decide between overrunning the window and pausing.
 const WINDOW_WARNING: Duration = Duration::from_mins(30);
+
+/// How long a step that does not see its cluster is given to find that its work has ended.
+const REGAINS_SIGHT: Duration = Duration::from_mins(10);
 
 /// How the gates begin that only report a deadline of the cluster, which is days away.
 const DEADLINE_GATE: &str = "deadline-";
@@ -234,6 +237,16 @@ fn stuck(timing: &NeedTiming<'_>) -> Option<RunNeed> {
             step.started_at,
         )
     };
+    need.reading = match situation.progress_of(step) {
+        None => NeedReading::Missing,
+        Some(progress) if report.blindness().is_some() => {
+            if need.kind == Some(Need::Overdue) {
+                need.due_at = progress.at.plus(REGAINS_SIGHT);
+            }
+            NeedReading::Since(Timestamp::default())
+        }
+        Some(progress) => NeedReading::Since(progress.at),
+    };
     if report.findings.iter().any(|it| it.is_silent_node) {
         need.manner = NeedManner::Interrupting;
     }
@@ -260,6 +273,7 @@ fn stuck(timing: &NeedTiming<'_>) -> Option<RunNeed> {
         event: NotifyEvent::Blocked,
         kind: Some(Need::Blind),
         text: format!("no view of the cluster: {why}"),
+        reading: NeedReading::Needless,
         ..need
     })
 }

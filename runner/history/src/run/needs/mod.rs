@@ -24,4 +24,4 @@ mod timing;
 
 pub use event::NotifyEvent;
 pub use kind::Need;
-pub use need::{NeedDeadline, NeedManner, RunNeed};
+pub use need::{NeedDeadline, NeedManner, NeedReading, RunNeed};

@@ -46,6 +46,21 @@ pub struct RunNeed {
     pub due_at: Timestamp,
     pub deadline: NeedDeadline,
     pub manner: NeedManner,
+    #[serde(skip)]
+    pub reading: NeedReading,
+}
+
+/// The look at the cluster on which a need rests. Only a notifier knows whether its machine has
+/// slept since then.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum NeedReading {
+    /// The need is true whatever the cluster shows now.
+    #[default]
+    Needless,
+    /// Its step has reported nothing.
+    Missing,
+    /// The cluster was read at this time, or later.
+    Since(Timestamp),
 }
 
 /// The most pressing one is the least.
@@ -103,6 +118,7 @@ impl RunNeed {
             due_at: since,
             deadline: NeedDeadline::Now,
             manner: NeedManner::Standing,
+            reading: NeedReading::Needless,
         }
     }
 

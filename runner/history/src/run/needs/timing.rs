@@ -100,6 +100,12 @@ impl<'a> NeedTiming<'a> {
         })
     }
 
+    /// Whether the run has disrupted since that time, or still does.
+    pub(super) fn has_disrupted_since(&self, at: Timestamp) -> bool {
+        let mut steps = self.run.view.steps.iter();
+        steps.any(|step| step.ended_at.is_none_or(|end| end > at) && self.is_work(step))
+    }
+
     pub(super) fn is_planned_gate(&self, name: &str) -> bool {
         let mut planned = self.run.planned.iter();
         planned.any(|step| step.gate.as_deref() == Some(name))

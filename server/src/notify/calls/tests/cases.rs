@@ -1,9 +1,11 @@
 //! Single cases: deadlines, a runner's exit, targets that don't group, and stored state.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use chrono::{DateTime, Utc};
 use serde_json::json;
+use windlass_activities::condition::READING;
 use windlass_activities::openshift::workloads::WORSE_SIGNAL;
 use windlass_engine::{CommandId, Progress, Timestamp};
 use windlass_history::run::needs::{NeedDeadline, NotifyEvent};
@@ -373,46 +375,137 @@ fn a_server_that_fails_calls_about_work_that_a_restart_would_not() {
     }
 }
 
+/// Looks three times in each of these minutes, after `happen`. Returns the minute of the first call.
+fn first_call(
+    desk: &mut Desk,
+    awake: [Range<u64>; 2],
+    happen: impl Fn(&mut RunStage, u64),
+) -> Option<u64> {
+    let start = desk.stage.now;
+    let mut wake = WakeWatch::default();
+    awake.into_iter().flatten().find(|minute| {
+        desk.stage.now = start.plus(minutes(*minute));
+        happen(&mut desk.stage, *minute);
+        (0..3).any(|third| {
+            let now = desk.stage.now.plus(minutes(third) / 3);
+            let needs = wake.hold(&desk.stage.run, RunNeeds::of(&desk.stage.run, now), now);
+            !desk.calls(&needs).is_empty()
+        })
+    })
+}
+
 #[test]
-fn an_overdue_step_calls_only_once_its_runner_has_had_time_to_read() {
-    // Each row has the minutes in which the runner is awake, whether its wait has reported, and the
-    // minute of the call. The step is overdue after an hour.
-    for (awake, has_report, expected) in [
-        ([0..30, 30..90], true, 60),
-        ([0..30, 80..90], true, 82),
-        ([0..0, 80..90], false, 82),
-        ([0..0, 80..90], true, 80),
+fn an_overdue_step_calls_only_once_its_runner_has_read_the_cluster() {
+    const MOVING: &str = "the pool is moving";
+    // Each row has the minutes in which the runner is awake, what its wait reports in which minute,
+    // and the minute of the call. The step is overdue after an hour.
+    for (awake, reports, expected) in [
+        ([0..30, 30..99], &[(0, MOVING)][..], 60),
+        (
+            [0..30, 80..99],
+            &[(0, MOVING), (80, READING), (85, MOVING)],
+            85,
+        ),
+        ([0..30, 80..99], &[(0, MOVING)], 90),
+        ([0..0, 80..99], &[], 82),
+        ([0..0, 80..99], &[(80, MOVING)], 80),
+        ([0..0, 80..99], &[(80, READING), (83, MOVING)], 83),
     ] {
         let mut desk = Desk::new("02T22:00");
-        let start = desk.stage.now;
         desk.stage.run.planned.push(PlannedStep {
             p50_seconds: 3000,
             p90_seconds: 3600,
             ..PlannedStep::from_summary("wait")
         });
         let step = desk.stage.begin("wait", &json!({}));
-        if has_report {
-            desk.stage.run.on_progress(&Progress {
-                run: desk.stage.run.view.state.run,
-                command: CommandId(step),
-                text: "the pool is moving".to_owned(),
-                at: start,
-                details: None,
-            });
-        }
-        let mut wake = WakeWatch::default();
-        let mut looks = awake
-            .into_iter()
-            .flatten()
-            .flat_map(|it| [0, 1, 2].map(|third| (it, third)));
-        let called = looks.find(|(minute, third)| {
-            let now = start.plus(minutes(*minute) + minutes(*third) / 3);
-            let needs = wake.hold(&desk.stage.run, RunNeeds::of(&desk.stage.run, now), now);
-            desk.calls(&needs)
-                .iter()
-                .any(|it| it.event == NotifyEvent::Stuck)
+        let called = first_call(&mut desk, awake, |stage, minute| {
+            if let Some((_, text)) = reports.iter().find(|(at, _)| *at == minute) {
+                stage.run.on_progress(&Progress {
+                    run: stage.run.view.state.run,
+                    command: CommandId(step),
+                    text: (*text).to_owned(),
+                    at: stage.now,
+                    details: None,
+                });
+            }
         });
-        assert_eq!(called.map(|(minute, _)| minute), Some(expected));
+        assert_eq!(called, Some(expected), "{reports:?}");
+    }
+}
+
+#[test]
+fn a_finding_from_before_a_sleep_calls_only_once_it_is_read_again() {
+    // The finding is due after 20 minutes. The recheck in minute 83 sees these objects.
+    for (awake, seen_later, expected) in [
+        ([0..10, 10..99], None, Some(20)),
+        ([0..10, 80..99], Some(&[][..]), None),
+        ([0..0, 80..99], Some(&[]), None),
+        ([0..10, 80..99], Some(&["web", "cart"]), Some(83)),
+        ([0..10, 80..99], None, Some(90)),
+    ] {
+        let mut desk = Desk::new("02T10:00");
+        let found = |object: &&str| finding("budgets", object, true, at("02T10:00"));
+        desk.stage.report(&[found(&"web")], &[]);
+        let called = first_call(&mut desk, awake, |stage, minute| {
+            if let Some(objects) = seen_later.filter(|_| minute == 83) {
+                stage.report(&objects.iter().map(found).collect::<Vec<_>>(), &[]);
+            }
+        });
+        assert_eq!(called, expected, "{seen_later:?}");
+    }
+}
+
+#[test]
+fn a_finding_about_a_later_step_wakes_no_one_and_a_hop_outdates_it() {
+    for is_firm in [true, false] {
+        let mut desk = Desk::new("02T22:01");
+        let mut found = finding("pools", "node a", is_firm, at("02T21:30"));
+        found["step"] = json!("later");
+        let report = json!({"at": desk.stage.now, "steps": ["next", "later"],
+            "found": {"obstacles": [found]}, "activity": "", "input": {}});
+        let signal = json!({"signal": "recheck", "by": "windlass", "payload": report});
+        desk.stage.record(&json!({"SignalReceived": signal}));
+        assert_eq!(desk.events("02T22:01"), []);
+        let hop = desk.stage.begin("await-control-plane", &json!({}));
+        assert_eq!(desk.events("02T23:00"), []);
+        desk.stage.end(hop, &json!({}));
+        assert_eq!([desk.events("02T23:01"), desk.events("03T08:00")], [[], []]);
+    }
+}
+
+#[test]
+fn a_run_at_rest_wakes_a_person_only_for_an_outage_on_updated_nodes() {
+    let since = at("02T23:00");
+    let down = |origin: &str| {
+        json!({"id": 1, "kind": "Deployment", "namespace": "shop", "name": "cart", "pods": {},
+            "since": since, "reason": "Error", "has_lasted": true, "origin": origin,
+            "found_at": since, "read_at": since})
+    };
+    // Each row has what has failed, whether that holds the next step, and the number of calls at
+    // 00:15 and at 08:00.
+    for (origin, holds_step, expected) in [
+        ("updated_nodes", true, [1, 1]),
+        ("any_node", true, [0, 1]),
+        ("any_node", false, [0, 1]),
+        ("later", false, [0, 0]),
+        ("an alert", true, [0, 1]),
+    ] {
+        let mut desk = Desk::new("03T00:15");
+        if origin == "an alert" {
+            let alert = json!({"subject": "etcd", "text": "etcd has no leader"});
+            desk.stage.report(&[], &[alert]);
+        } else {
+            let changes = json!({"found": {"workloads": [down(origin)]}});
+            let signal = json!({"signal": WORSE_SIGNAL, "by": "windlass", "payload": changes});
+            desk.stage.record(&json!({"SignalReceived": signal}));
+            let key = desk.stage.run.worse.now.workloads[0].way_back_key();
+            let mut found = finding(&key.check, &key.object, false, since);
+            found["symptom"] = json!(key.symptom);
+            desk.stage
+                .report(holds_step.then_some(found).as_slice(), &[]);
+        }
+        let calls = ["03T00:15", "03T08:00"].map(|time| desk.poll(time).len());
+        assert_eq!(calls, expected, "{origin}");
     }
 }
 

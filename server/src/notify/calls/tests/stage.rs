@@ -133,8 +133,9 @@ impl RunStage {
         if found == self.reported {
             return;
         }
-        let report =
-            json!({"at": self.now, "steps": ["next"], "found": found, "activity": "", "input": {}});
+        let input = json!({"worse": {"workloads": self.run.worse.now.workloads}});
+        let report = json!({"at": self.now, "steps": ["next"], "found": found, "activity": "",
+            "input": input});
         let signal = json!({"signal": "recheck", "by": "windlass", "payload": report});
         self.record(&json!({"SignalReceived": signal}));
         self.reported = found;

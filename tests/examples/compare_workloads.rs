@@ -1,8 +1,9 @@
 //! Calls the activities that compare workloads, on the cluster of `$KUBECONFIG`. The lab has no
-//! OpenShift to update, so its scene `workloads` uses this instead of a run.
+//! OpenShift to update, so its scenes `workloads` and `lost-nodes` use this instead of a run.
 //!
-//! `compare_workloads FILE list|watch NAMESPACE` keeps the comparison in the file, and protects the
-//! namespace. It prints the comparison's findings, and what a recheck would ask about.
+//! `compare_workloads FILE list|watch|wait NAMESPACE` keeps the comparison in the file, and protects
+//! the namespace. It prints the comparison's findings, and what a recheck would ask about. `wait` is
+//! the list before a round, which follows the workloads that are about to stop the run.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, bail};
 use serde_json::json;
 use windlass_activities::openshift::workloads::{
-    Comparison, FindWorkloads, Place, WatchWorkloads, WorkloadSettings,
+    Awaited, Comparison, FindWorkloads, Place, WatchWorkloads, WorkloadSettings,
 };
 use windlass_cluster::{Cluster, Connection};
 use windlass_engine::SystemClock;
@@ -19,7 +20,7 @@ use windlass_tests::attempt;
 fn main() -> Result<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let [file, verb, namespace] = args.as_slice() else {
-        bail!("usage: compare_workloads FILE list|watch NAMESPACE");
+        bail!("usage: compare_workloads FILE list|watch|wait NAMESPACE");
     };
     tokio::runtime::Runtime::new()?.block_on(compare(Path::new(file), verb, namespace))
 }
@@ -35,27 +36,34 @@ async fn compare(file: &Path, verb: &str, namespace: &str) -> Result<()> {
         };
         Comparison::new(settings, Place::Listed)
     };
+    let mut is_cut_short = false;
     match verb {
-        "list" => {
+        "list" | "wait" => {
             let step = FindWorkloads {
                 comparison: comparison.clone(),
-                awaits: None,
+                awaits: (verb == "wait").then_some(Awaited::Stops),
                 must_read: true,
             };
             let read = attempt(&cluster, SystemClock, step).await?;
-            comparison.take_in(read.context("the list has no result")?);
+            let read = read.context("the list has no result")?;
+            is_cut_short = read.is_cut_short;
+            comparison.take_in(read);
         }
         "watch" => {
-            let changes =
-                attempt(&cluster, SystemClock, WatchWorkloads(comparison.clone())).await?;
+            let watch = WatchWorkloads {
+                comparison: comparison.clone(),
+                is_beside_list: false,
+            };
+            let changes = attempt(&cluster, SystemClock, watch).await?;
             let changes = changes.context("the watch has no result")?;
             comparison.worse.apply(changes);
         }
-        _ => bail!("{verb} is neither list nor watch"),
+        _ => bail!("{verb} is not list, watch or wait"),
     }
     std::fs::write(file, serde_json::to_vec(&comparison)?)?;
     let stops = comparison.stops(false).find(&cluster).await;
     let asks: Vec<String> = stops.into_iter().map(|it| it.text).collect();
-    println!("{}", json!({"worse": comparison.worse, "asks": asks}));
+    let report = json!({"worse": comparison.worse, "asks": asks, "is_cut_short": is_cut_short});
+    println!("{report}");
     Ok(())
 }

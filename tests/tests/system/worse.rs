@@ -174,6 +174,28 @@ fn any_other_workload_is_named_and_the_run_goes_on_until_its_last_pod() {
     });
 }
 
+/// Catches: the drains take an application whose pods never come back for a single replica.
+#[test]
+fn a_workload_whose_pods_are_refused_keeps_its_last_one_until_a_person_decides() {
+    for (how, reason) in [
+        ("not-admitted", "(FailedCreate)"),
+        ("refused", "(SysctlForbidden)"),
+    ] {
+        on_paused_time(async {
+            let cluster = six_workers(3, Scenario::calm()).await;
+            let fault = json!({"kind": "pods-fail", "workload": "shop/cart", "how": how});
+            disturb(&cluster, fault);
+            cluster.run(&in_rounds(&json!({})), &approvals()).await;
+            let gate = assert_asks_about(&cluster, "Deployment shop/cart: 1 of 3 pods ready");
+            assert_eq!(ready_carts(&cluster), 1, "{}", log(&cluster));
+            cluster.approve(&gate).await.unwrap();
+            let lines = worse(&cluster);
+            assert!(lines[0].contains(": 0 of 3 pods ready"), "{lines:?}");
+            assert!(lines[0].ends_with(reason), "{lines:?}");
+        });
+    }
+}
+
 /// Catches: the next runner opens a round before its watch has looked.
 #[test]
 fn the_runner_after_a_dead_one_asks_before_another_node_goes() {
@@ -251,6 +273,18 @@ fn pods_that_start_slowly_or_wait_for_room_do_not_slow_the_rounds() {
     });
 }
 
+/// Whether the last step is the list before an irreversible one, and a hop has come before it.
+fn waits_for_way_back(cluster: &TestCluster) -> bool {
+    let history = cluster.history();
+    let mut steps = history.iter().rev().filter_map(|it| match &it.event {
+        Event::ActivityScheduled { input, .. } => Some(input.to_value()),
+        _ => None,
+    });
+    steps.next().is_some_and(|it| it["awaits"] == "way_back")
+}
+
+/// A node that dies in the wait for that workload is reported at once. That ends the wait, but
+/// excuses no workload.
 #[test]
 fn a_workload_that_the_hop_has_broken_holds_the_next_hop_until_it_heals() {
     on_paused_time(async {
@@ -270,9 +304,22 @@ fn a_workload_that_the_hop_has_broken_holds_the_next_hop_until_it_heals() {
             "release-pool-worker",
             "release-pool-infra",
         ];
-        cluster.run(&input, &gates.map(str::to_owned)).await;
-        assert!(!outcome(&cluster).contains("worse"));
-        let text = cluster.gate_text("despite-1");
+        let gates = gates.map(str::to_owned);
+        let kill_a_node = async {
+            while !waits_for_way_back(&cluster) {
+                wait(&cluster, 1).await;
+            }
+            let off = json!({"kind": "node-off", "node": "master-0", "minutes": 12});
+            disturb(&cluster, off);
+            wait(&cluster, 9).await;
+            (worse(&cluster), waits_for_way_back(&cluster))
+        };
+        let ((), (lines, still_waits)) = tokio::join!(cluster.run(&input, &gates), kill_a_node);
+        let is_lost = lines.iter().any(|it| it.starts_with("node master-0: went"));
+        assert!(is_lost && !still_waits, "{}", log(&cluster));
+        assert!(outcome(&cluster).ends_with("; 1 node is worse than before"));
+        // The first gate was about the pods of the dead node.
+        let text = cluster.gate_text("despite-2");
         assert!(text.contains("the next step can't be undone"), "{text}");
         assert!(text.contains("hop-2"), "{text}");
     });
@@ -340,6 +387,28 @@ fn a_node_that_an_earlier_wave_has_lost_drains_no_later_wave() {
 }
 
 #[test]
+fn without_the_right_to_list_owners_a_run_says_so_and_compares_the_pods() {
+    on_paused_time(async {
+        let forbidden =
+            json!({"on": {"verbs": ["list"], "resource": "replicasets"}, "effect": "forbidden"});
+        let cluster = six_workers(1, scenario(json!([forbidden]))).await;
+        let step = FindWorkloads {
+            comparison: Comparison::new(WorkloadSettings::default(), Place::Watched),
+            awaits: None,
+            must_read: true,
+        };
+        let read = cluster.run_alone(step, drop).await.unwrap().unwrap();
+        assert!(json!(read)["added"].is_array());
+        let warnings = Vec::from_iter(read.changes.found.warnings.into_values());
+        assert_eq!(warnings.len(), 1);
+        assert!(
+            warnings[0].contains("may not list replicasets"),
+            "{warnings:?}"
+        );
+    });
+}
+
+#[test]
 fn without_the_right_to_list_pods_a_run_warns_once_and_protect_blocks_its_plan() {
     on_paused_time(async {
         let forbidden =
@@ -363,5 +432,31 @@ fn without_the_right_to_list_pods_a_run_warns_once_and_protect_blocks_its_plan()
         }
         assert_eq!(warnings, 1);
         assert!(comparison.listed_at().is_some(), "the nodes are followed");
+    });
+}
+
+#[test]
+fn a_client_that_crashes_after_the_run_has_patched_it_is_named() {
+    on_paused_time(async {
+        let shape = ClusterShape {
+            kube_ovn: Some(windlass_sim::ovn_central::KubeOvnShape::default()),
+            ..ClusterShape::default()
+        };
+        let shape = shape.with_nodes("3+2").expect("it can be");
+        let cluster = TestCluster::new("ovn-central-add", shape, Scenario::calm());
+        let fault = json!({
+            "kind": "pods-fail", "workload": "kube-system/kube-ovn-controller", "how": "crash",
+            "on": "new-pods", "when": {"changed": true},
+        });
+        disturb(&cluster, fault);
+        cluster.run(&json!({"node": "worker-0"}), &[]).await;
+        let result = outcome(&cluster);
+        assert!(
+            result.contains("1 workload is worse than before"),
+            "{result}"
+        );
+        let line = &worse(&cluster)[0];
+        assert!(line.contains("kube-ovn-controller"), "{line}");
+        assert!(line.contains("since its rollout"), "{line}");
     });
 }

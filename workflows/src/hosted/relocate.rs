@@ -100,6 +100,7 @@ const KEEP_BACKUP: Duration = Duration::from_hours(168);
 
 async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved> {
     let mut run = HostedRun::new(run, &input.settings);
+    run.note_rollout_of_plane();
     run.caveat = " (reverted only if the run ends before the target starts)";
     let survey = Latest::new(check(&run, &input).await?);
     let subject = run.checks_of(HostedWork::Move {

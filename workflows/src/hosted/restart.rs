@@ -113,6 +113,7 @@ pub(super) async fn restart_control_plane(
     disruption: Option<&Clearance<'_>>,
 ) -> WorkflowResult<String> {
     run.status("restarting the control plane");
+    run.note_rollout_of_plane();
     let restart = |_| async {
         let cluster = run.target();
         let seen = run.step(ReadRestartValue { cluster }).await?;

@@ -74,6 +74,7 @@ const RESTORE_P90: Duration = Duration::from_mins(90);
 
 async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<HostedRestored> {
     let mut run = HostedRun::new(run, &input.settings);
+    run.note_rollout_of_plane();
     run.caveat = " (reverted only if the run ends before the deletion)";
     let cluster = run.target();
     let approved = check(&run, &input).await?;

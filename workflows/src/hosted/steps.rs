@@ -45,6 +45,11 @@ impl HostedRun {
         }
     }
 
+    /// Has the run's end look at the new pods of the control plane.
+    pub(super) fn note_rollout_of_plane(&self) {
+        self.note_own_rollout(&self.settings.cluster.control_plane_namespace(), &[]);
+    }
+
     pub(super) fn target(&self) -> HostedRef {
         self.cluster.clone()
     }

@@ -135,6 +135,7 @@ impl ApprovedSlot<'_> {
             edge_time: find.edge_time,
             edges: find.targets.iter().map(|it| it.edges).max().unwrap_or(1),
         };
+        run.note_own_rollout(&wait.plan.namespace, &[]);
         run.step(wait).await?;
         run.settle_request(REQUEST);
         Ok(true)

@@ -33,6 +33,7 @@ impl Draft {
         let reads_alerts = (steps().filter_map(input::<FindAlerts>)).any(|it| it.settings.reads());
         // The workloads of a hosted cluster are read with another login.
         let compares = (steps().filter_map(input::<FindWorkloads>))
+            .filter(|step| !step.is_only_for_rollouts())
             .map(|step| step.comparison)
             .any(|it| it.settings.reads() && !matches!(it.place, Place::Hosted { .. }));
         let mut wanted = Vec::new();

@@ -5,7 +5,7 @@
 //! clearance, and the recheck that follows asks about it like about any other. The activities judge
 //! everything; this file only decides when they read.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
@@ -64,11 +64,16 @@ pub(super) struct WorseState {
     unjudged: AcceptedFindings,
     /// When the young failures were last followed to their end, unless work has started since.
     settled_at: Option<Timestamp>,
-    /// What the watch was started with. `None` if there is no watch.
-    watched: Option<u64>,
+    /// The `revision` and `is_listing` that the watch was started with. `None` if there is no watch.
+    watched: Option<(u64, bool)>,
     /// Counts the changes of the comparison.
     revision: u64,
     is_listing: bool,
+    /// Whether a lost node has ended the last list's wait, which must then be repeated.
+    is_cut_short: bool,
+    /// Whether its first list had no result, as in a plan.
+    was_skipped: bool,
+    own_rollouts: BTreeMap<String, BTreeSet<String>>,
     is_in_outage: bool,
     was_finishing: bool,
     /// Whether the last disruption with a baseline was a repair.
@@ -114,6 +119,13 @@ impl Run {
     /// The nodes of this node pool count as updated, though they are there before the first drain.
     pub(crate) fn note_new_pool(&self, name: &str) {
         self.state().worse.change().new_pool = Some(name.to_owned());
+    }
+
+    /// The run rolls out these workloads, or any of the namespace if it names none.
+    pub(crate) fn note_own_rollout(&self, namespace: &str, names: &[&str]) {
+        let own = &mut self.state().worse.own_rollouts;
+        let known = own.entry(namespace.to_owned()).or_default();
+        known.extend(names.iter().map(ToString::to_string));
     }
 
     /// Names the nodes of all canary waves, and says whether the pool that rolls next is one.
@@ -197,7 +209,8 @@ impl Run {
         if subject.is_point_of_no_return() && !is_settled && self.extras.workloads.blocks() {
             self.list_workloads(Some(Awaited::WayBack), true).await?;
             let now = self.now();
-            self.state().worse.settled_at = Some(now);
+            let state = &mut self.state().worse;
+            state.settled_at = (!state.is_cut_short).then_some(now);
         } else if has_hold {
             self.list_workloads(Some(Awaited::Stops), true).await?;
         }
@@ -207,21 +220,34 @@ impl Run {
 
     /// Lists all pods for a verdict on the work so far. [`Self::stop_findings`] then has it.
     pub(crate) async fn compare_now(&self) -> WorkflowResult<()> {
-        if self.has_baseline() {
+        let mut is_due = self.has_baseline();
+        while is_due {
             self.list_workloads(Some(Awaited::Suspects), true).await?;
+            is_due = self.take_cut_wait() && self.stop_findings().is_empty();
         }
         Ok(())
     }
 
+    /// Whether a lost node has ended the last wait for workloads, so that they are still to be judged.
+    pub(super) fn take_cut_wait(&self) -> bool {
+        std::mem::take(&mut self.state().worse.is_cut_short)
+    }
+
     /// The last list, once nothing is left to revert. It waits only if something is down.
     pub(super) async fn compare_at_end(&self) -> WorkflowResult<()> {
-        if !self.has_baseline() {
+        let own = std::mem::take(&mut self.state().worse.own_rollouts);
+        let is_wanted = self.extras.workloads.reads() && !self.state().worse.was_skipped;
+        if is_wanted && !own.is_empty() && self.patched_onward(Patch::OwnRolloutsAreJudged) {
+            self.state().worse.change().own_rollouts = own;
+        } else if !self.has_baseline() {
             return Ok(());
         }
-        let is_repair = self.state().worse.is_repair;
-        self.list_workloads((!is_repair).then_some(Awaited::All), false)
-            .await?;
-        self.stop_keeping(WORSE_SIGNAL);
+        let awaits = (!self.state().worse.is_repair).then_some(Awaited::All);
+        self.list_workloads(awaits, false).await?;
+        self.state().worse.change().own_rollouts.clear();
+        while self.take_cut_wait() {
+            self.list_workloads(awaits, false).await?;
+        }
         let warnings = self.state().worse.comparison.worse.warnings.clone();
         for warning in warnings.into_values() {
             self.notice(warning);
@@ -358,10 +384,12 @@ impl Run {
             match outcome {
                 Ok(Some(read)) => {
                     let state = &mut self.state().worse;
+                    state.is_cut_short = read.is_cut_short;
                     state.note_stops(&read.changes);
                     state.change().take_in(read);
                 }
-                Ok(None) => {}
+                Ok(None) if self.has_baseline() => {}
+                Ok(None) => self.state().worse.was_skipped = true,
                 Err(WorkflowError::Activity { error, .. }) if !must_read => {
                     self.notice(format!("workloads were not compared: {}", error.message));
                 }
@@ -405,13 +433,15 @@ impl Run {
         let comparison = &state.comparison;
         let is_over = comparison.worse.workloads.is_empty()
             && (comparison.calm_since).is_some_and(|it| now.since(it) > WATCH_OUTLASTS_WORK);
-        let watches = comparison.listed_at().is_some()
-            && !(is_over || state.is_listing || state.is_in_outage);
-        let wanted = watches.then_some(state.revision);
+        let watches = comparison.listed_at().is_some() && !(is_over || state.is_in_outage);
+        let wanted = watches.then_some((state.revision, state.is_listing));
         if std::mem::replace(&mut state.watched, wanted) == wanted {
             return;
         }
-        let watch = watches.then(|| WatchWorkloads(state.comparison.clone()));
+        let watch = watches.then(|| WatchWorkloads {
+            comparison: state.comparison.clone(),
+            is_beside_list: state.is_listing,
+        });
         drop(guard);
         match watch {
             Some(watch) => self.watch(WORSE_SIGNAL, &watch),
@@ -420,7 +450,8 @@ impl Run {
     }
 }
 
-/// Keeps the watch off during a list, since both change what the runner remembers.
+/// Keeps the watch to the nodes during a list, since both would change the workloads that the runner
+/// remembers.
 struct Listing<'a>(&'a Run);
 
 impl<'a> Listing<'a> {

@@ -6,9 +6,10 @@ use windlass_cluster::shell::quote;
 use windlass_cluster::views::{Conditions as _, Node, Status, View as _, excerpt};
 use windlass_cluster::{NodeName, Snapshot};
 
+use super::cure::{condition_cure, has_left_drain_request, left_drain_request};
 use super::degraded::{failure, is_failing};
 use super::recorded::{SubjectKind, Symptom};
-use super::{Concern, Reason, Verdict, dead_node_remedy, unplanned_silence};
+use super::{Concern, Reason, Verdict, dead_node_remedy, moves, unplanned_silence};
 
 /// Longer drains are investigated: most take two to four minutes, and the operator reports nothing
 /// for an hour.
@@ -49,7 +50,12 @@ pub(super) fn not_settled(node: &Node) -> Option<Reason> {
     if unplanned_silence(node).is_some() {
         return not_ready(node).map(|reason| reason.remedy(dead_node_remedy(node)));
     }
-    not_ready(node).or_else(|| configuring(node)).or_else(|| {
+    let is_expected_back = moves(node) || node.is_joining();
+    let unready = not_ready(node).map(|reason| Reason {
+        remedy: condition_cure(node).filter(|_| !is_expected_back),
+        ..reason
+    });
+    unready.or_else(|| configuring(node)).or_else(|| {
         let cordoned =
             Reason::waiting(subject(node), Symptom::Cordoned.words()).since(node.cordoned_at());
         let foreign = held_by_cordon(node, "nothing starts until every node is schedulable");
@@ -57,10 +63,12 @@ pub(super) fn not_settled(node: &Node) -> Option<Reason> {
     })
 }
 
-/// Whether the cluster autoscaler is removing it. It is then cordoned, shut down and deleted.
+/// Whether the cluster autoscaler or Karpenter is removing it. It is then emptied, shut down and
+/// deleted. Karpenter never cordons it. upstream: karpenter-removes-nodes
 pub fn is_scaled_down(node: &Node) -> bool {
+    let keys = ["ToBeDeletedByClusterAutoscaler", "karpenter.sh/disrupted"];
     let mut taints = node.spec.taints.iter();
-    taints.any(|taint| taint.key == "ToBeDeletedByClusterAutoscaler")
+    taints.any(|taint| keys.contains(&taint.key.as_str()))
 }
 
 /// How every report of a foreign cordon starts.
@@ -122,7 +130,7 @@ pub fn configuring(node: &Node) -> Option<Reason> {
             Some(blocked.graded(Concern::BlockedDrain(NodeName::new(node.name()))))
         }
         _ if is_failing(node) => Some(failure(node)),
-        "Done" if !node.has_other_target() => None,
+        "Done" if !node.has_other_target() => left_drain_request(node),
         "Done" if current == desired => Some(Reason::waiting(
             subject(node),
             "has not started to move to another image",
@@ -164,7 +172,11 @@ pub fn drains_blocked(snapshot: &Snapshot) -> Vec<Reason> {
     let draining = snapshot
         .draining_since
         .iter()
-        .filter(|(_, since)| snapshot.now.since(**since) >= DRAIN_LIMIT);
+        .filter(|(_, since)| snapshot.now.since(**since) >= DRAIN_LIMIT)
+        .filter(|(name, _)| {
+            let node = snapshot.nodes.get(name.as_str());
+            !node.is_some_and(|it| has_left_drain_request(it))
+        });
     draining
         .map(|(name, since)| {
             Reason::waiting(SubjectKind::Node.named(name), Symptom::NoDrain.words())

@@ -1,7 +1,7 @@
 //! What a run knows for its comparison. The workflow keeps it, and gives it to the step and the
 //! watch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Not;
 use std::time::Duration;
 
@@ -53,6 +53,11 @@ pub struct Comparison {
     pub accepted: AcceptedFindings,
     #[serde(skip_serializing_if = "Worse::is_empty")]
     pub worse: Worse,
+    /// The workloads that the run has rolled out, by namespace. No names stand for all of that
+    /// namespace. They are on the run's own cluster, also if its workloads are on a hosted one. Only
+    /// the last list gets them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub own_rollouts: BTreeMap<String, BTreeSet<String>>,
     /// The IDs of the worse workloads whose last ready pods are on the nodes that would go next.
     #[serde(skip)]
     pub last_pods: BTreeSet<u32>,
@@ -72,6 +77,9 @@ pub(super) struct Baseline {
     pub(super) listed_at: Timestamp,
     /// Each workload that has run at any list, and still has pods. So no night forgives the last.
     pub(super) workloads: Hashes,
+    /// Those of them whose pods already restarted often when they were added.
+    #[serde(default, skip_serializing_if = "Hashes::is_empty")]
+    pub(super) restless: Hashes,
     /// The boot and the configuration of each node that was old at the first list.
     pub(super) old_nodes: Hashes,
 }
@@ -92,6 +100,9 @@ pub struct WorkloadsRead {
     pub(super) at: Option<Timestamp>,
     #[serde(skip_serializing_if = "Hashes::is_empty")]
     pub(super) added: Hashes,
+    /// Those of the added ones whose pods restart often.
+    #[serde(skip_serializing_if = "Hashes::is_empty")]
+    pub(super) restless: Hashes,
     #[serde(skip_serializing_if = "Hashes::is_empty")]
     pub(super) removed: Hashes,
     /// Only in the first.
@@ -99,6 +110,9 @@ pub struct WorkloadsRead {
     pub(super) old_nodes: Hashes,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) hold: Option<RoundHold>,
+    /// Whether a lost node has ended the wait before its workloads were judged.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub is_cut_short: bool,
     #[serde(skip_serializing_if = "WorseChanges::is_empty")]
     pub changes: WorseChanges,
 }
@@ -126,12 +140,15 @@ impl Comparison {
             since: at,
             listed_at: at,
             workloads: Hashes::default(),
+            restless: Hashes::default(),
             old_nodes: read.old_nodes,
         });
         baseline.listed_at = at;
         baseline.workloads.0.extend(read.added.0);
-        let workloads = &mut baseline.workloads.0;
-        workloads.retain(|it| !read.removed.contains(*it));
+        baseline.restless.0.extend(read.restless.0);
+        for known in [&mut baseline.workloads, &mut baseline.restless] {
+            known.0.retain(|it| !read.removed.contains(*it));
+        }
     }
 
     /// Says that an outage has ended, in which pods and nodes were meant to be down.
@@ -148,6 +165,15 @@ impl Comparison {
     pub(super) fn has_run(&self, workload: u32) -> bool {
         let baseline = self.baseline.as_ref();
         baseline.is_some_and(|it| it.workloads.contains(workload))
+    }
+
+    pub(super) fn is_first_list(&self, now: Timestamp) -> bool {
+        self.baseline.iter().all(|it| it.began == now)
+    }
+
+    pub(super) fn was_restless(&self, workload: u32) -> bool {
+        let baseline = self.baseline.as_ref();
+        baseline.is_some_and(|it| it.restless.contains(workload))
     }
 
     /// Whether no node is followed any more.

@@ -18,6 +18,7 @@ use super::nodes::old_nodes;
 use super::pod::PATIENCE;
 use super::reader::{Place, READ_WORKLOADS, Reader};
 use super::report::{Origin, WorkloadStop};
+use super::rollouts::find_failed_rollouts;
 use super::rule::USUAL_OUTAGE;
 use super::tracker::{Tracker, UNREAD};
 use super::watch::end_first_look;
@@ -37,7 +38,8 @@ pub struct FindWorkloads {
     pub must_read: bool,
 }
 
-/// The young failures that the step follows until they heal or have lasted.
+/// The young failures that the step follows until they heal or have lasted. A node that is lost
+/// meanwhile ends the wait.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Awaited {
@@ -58,6 +60,7 @@ impl ClusterActivity for FindWorkloads {
 
     fn summary(&self) -> String {
         match self.comparison.baseline {
+            None if self.is_only_for_rollouts() => "check the pods that this run has rolled out",
             None => "record which workloads run",
             Some(_) => "compare the workloads with those before",
         }
@@ -90,6 +93,11 @@ impl ClusterActivity for FindWorkloads {
 }
 
 impl FindWorkloads {
+    /// Whether it ends a run that has no baseline, such as a repair.
+    pub fn is_only_for_rollouts(&self) -> bool {
+        self.comparison.baseline.is_none() && !self.comparison.own_rollouts.is_empty()
+    }
+
     /// The last such step of a history, with what it has found. `None` if there is none.
     pub fn last_in(history: &[Record]) -> Option<Self> {
         let mut last = None;
@@ -117,7 +125,7 @@ impl FindWorkloads {
         if let Some(Ok(Some(read))) = output.map(Json::to::<Option<WorkloadsRead>>) {
             step.comparison.take_in(read);
         }
-        Some(step)
+        Some(step).filter(|it| !it.is_only_for_rollouts())
     }
 
     /// For the cluster of a run that has ended: what would stop that run now if all its nodes were
@@ -127,6 +135,7 @@ impl FindWorkloads {
         cx: &ActivityContext<Cluster>,
     ) -> Result<Vec<String>, ActivityError> {
         self.awaits = None;
+        self.comparison.own_rollouts.clear();
         self.comparison.is_canary_cluster = true;
         // The memory is that of another run, which checks many clusters.
         let mut tracker = Tracker::of_history(&self.comparison);
@@ -137,6 +146,8 @@ impl FindWorkloads {
             ..
         } = self.comparison;
         worse.apply(read.changes);
+        worse.flapping.clear();
+        worse.rollouts.clear();
         worse.nodes.retain(|it| !accepted.contains(&it.key()));
         worse.workloads.retain(|it| {
             let is_accepted = accepted.contains(&it.key()) || accepted.contains(&it.way_back_key());
@@ -150,8 +161,18 @@ impl FindWorkloads {
         cx: &ActivityContext<Cluster>,
         tracker: &mut Tracker,
     ) -> Result<WorkloadsRead, ActivityError> {
+        let rollouts = match Box::pin(find_failed_rollouts(cx, &self.comparison)).await {
+            Err(error) if error.kind == FailureKind::Permanent => {
+                let text = format!("the run's own rollouts are not checked: {}", error.message);
+                tracker.warnings.insert("rollouts".to_owned(), text);
+                Vec::new()
+            }
+            found => found?,
+        };
         let mut read = WorkloadsRead::default();
-        if let Err(error) = Box::pin(self.list_and_wait(cx, tracker, &mut read)).await {
+        if !self.is_only_for_rollouts()
+            && let Err(error) = Box::pin(self.list_and_wait(cx, tracker, &mut read)).await
+        {
             // The engine would outwait a hosted cluster's outage, which may be what the run is for.
             let is_hosted = matches!(self.comparison.place, Place::Hosted { .. });
             if self.must_read || (error.kind != FailureKind::Permanent && !is_hosted) {
@@ -160,7 +181,8 @@ impl FindWorkloads {
             let text = format!("workloads are not compared: {}", error.message);
             tracker.warnings.insert(UNREAD.to_owned(), text);
         }
-        read.changes = tracker.changes(&self.comparison.worse, true);
+        read.changes = tracker.changes(&self.comparison, true);
+        read.changes.found.rollouts = rollouts;
         Ok(read)
     }
 
@@ -186,6 +208,7 @@ impl FindWorkloads {
         if comparison.settings.reads() {
             let listed = tracker.read_all(&reader, &comparison, now).await?;
             (read.added, read.removed) = (listed.added, listed.removed);
+            read.restless = listed.restless;
         }
         comparison.take_in(read.clone());
 
@@ -201,6 +224,10 @@ impl FindWorkloads {
         while let Some(waiting_for) = undecided(tracker, awaited, &comparison, began)
             && cluster.time().since(began) < limit
         {
+            if tracker.nodes.has_new_loss(&self.comparison.worse) {
+                read.is_cut_short = true;
+                break;
+            }
             cx.progress(format!(
                 "waiting to see whether these recover: {waiting_for}"
             ));

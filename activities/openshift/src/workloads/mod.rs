@@ -15,9 +15,12 @@ mod find;
 mod hashes;
 mod nodes;
 mod outage;
+mod owners;
 mod pod;
 mod reader;
 mod report;
+mod restarts;
+mod rollouts;
 mod rule;
 mod settings;
 mod stops;
@@ -31,11 +34,12 @@ pub(crate) use pod::PATIENCE;
 pub use pod::{PodState, WorkloadName};
 pub use reader::{Place, READ_WORKLOADS};
 pub use report::{
-    LostNode, NODE_CHECK, NodeFate, PodCounts, WORKLOAD_CHECK, WorkloadStop, Worse, WorseChanges,
-    WorseWorkload,
+    FailedRollout, FlappingNode, LostNode, NODE_CHECK, NodeFate, PodCounts, WORKLOAD_CHECK,
+    WorkloadStop, Worse, WorseChanges, WorseWorkload,
 };
 pub use settings::{WorkloadMode, WorkloadSettings};
 pub use stops::{StopFinding, Stops};
+pub(crate) use tracker::lacking_pods;
 pub use watch::{WORSE_SIGNAL, WatchWorkloads, await_first_look};
 
 #[cfg(test)]

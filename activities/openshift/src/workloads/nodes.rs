@@ -1,4 +1,4 @@
-//! Which nodes are updated, and which are lost.
+//! Which nodes are updated, which are lost, and which flap.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use windlass_engine::Timestamp;
 
 use super::comparison::{Baseline, Comparison, FOLLOWED};
 use super::hashes::{Hashes, hash_of};
-use super::report::{LostNode, NodeFate};
+use super::report::{FlappingNode, LostNode, NodeFate, Worse};
 
 /// A node that is not ready for this long is lost. Most health checks replace it then.
 const LOST_AFTER: Duration = minutes(5);
@@ -29,19 +29,25 @@ const SPOT_LABELS: [&str; 2] = [
     "hypershift.openshift.io/interruptible-instance",
 ];
 
+/// Its value is `spot` on such a machine. upstream: karpenter-removes-nodes
+const CAPACITY_LABEL: &str = "karpenter.sh/capacity-type";
+
 const NODE_POOL_LABEL: &str = "hypershift.openshift.io/nodePool";
 
 /// What this runner has seen of the nodes.
 #[derive(Clone, Default)]
 pub(super) struct Nodes {
     all: BTreeMap<String, FollowedNode>,
-    pub(super) lost: Vec<LostNode>,
+    lost: Vec<LostNode>,
+    flapping: Vec<FlappingNode>,
 }
 
 #[derive(Clone, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(super) struct FollowedNode {
     mark: u32,
+    /// The hash of its configuration.
+    config: u32,
     is_in_new_pool: bool,
     pub(super) is_updated: bool,
     /// `None` while it is down or under way.
@@ -51,8 +57,12 @@ pub(super) struct FollowedNode {
     /// When it stopped being ready, unless that was intended or has nothing to do with its update.
     down_since: Option<Timestamp>,
     is_under_way: bool,
-    /// Someone has cordoned it while it was ready, and so may shut it down.
+    /// Someone has cordoned or deleted it while it was ready, and so may shut it down.
     is_leaving: bool,
+    /// When it last turned ready, unless it has been under way since. It outlasts an outage.
+    turned_ready: Option<Timestamp>,
+    /// When its first outage since its update ended.
+    first_outage: Option<Timestamp>,
     read_at: Option<Timestamp>,
 }
 
@@ -61,7 +71,40 @@ impl Nodes {
         self.all.get(name)
     }
 
-    /// Forgets all but the losses.
+    /// Adds what only the history knows.
+    pub(super) fn learn(&mut self, known: &Worse) {
+        for one in &known.nodes {
+            if !self.is_lost(one.node.as_str()) {
+                self.lost.push(one.clone());
+            }
+        }
+        for one in &known.flapping {
+            match self.flapping.iter_mut().find(|it| it.node == one.node) {
+                Some(seen) => seen.outages = seen.outages.max(one.outages),
+                None => self.flapping.push(one.clone()),
+            }
+        }
+    }
+
+    /// What the history lacks.
+    pub(super) fn news(&self, known: &Worse) -> Worse {
+        let lost = self.lost.iter().filter(|it| !known.nodes.contains(it));
+        let flapping = self.flapping.iter();
+        let flapping = flapping.filter(|it| !known.flapping.contains(it));
+        Worse {
+            nodes: lost.cloned().collect(),
+            flapping: flapping.cloned().collect(),
+            ..Worse::default()
+        }
+    }
+
+    /// Whether a node is lost that the history does not have.
+    pub(super) fn has_new_loss(&self, known: &Worse) -> bool {
+        let mut lost = self.lost.iter();
+        lost.any(|one| known.nodes.iter().all(|it| it.node != one.node))
+    }
+
+    /// Forgets all but the nodes that are lost, or flap.
     pub(super) fn reset(&mut self) {
         self.all.clear();
     }
@@ -93,7 +136,10 @@ impl Nodes {
             if node.is_in_new_pool {
                 return have_pods_moved && now.since(last) >= soonest;
             }
-            let mut times = READ_AFTER.into_iter().map(|after| returned.plus(after));
+            // A gate may follow the work, and must know of the pods on its last nodes.
+            let at_rest = calm_since.filter(|it| it.since(returned) < latest);
+            let times = READ_AFTER.into_iter().map(|after| returned.plus(after));
+            let mut times = times.chain(at_rest.map(|it| it.max(returned)));
             times.any(|time| last < time && time <= now)
         };
         let due = self.all.iter().filter(|(_, node)| is_due(node));
@@ -126,13 +172,17 @@ impl Nodes {
             let before = self.all.get(name);
             let mut next = FollowedNode {
                 mark,
+                config: hash_of(&[content_of(node.current_config())]),
                 is_in_new_pool: is_in_new_pool(node, comparison),
                 is_updated,
                 is_under_way: moves(node),
                 ..before.cloned().unwrap_or_default()
             };
             if node.says("Ready") == Status::True {
-                next.see_ready(node, before, baseline, now);
+                next.see_ready(node, before, baseline, comparison.by_pools, now);
+                if before.is_some_and(|it| next.is_back_from_outage(it, node)) {
+                    next.count_outage(name, &mut self.flapping, now);
+                }
             } else {
                 // A new runner does not know when it returned, only that it was in this window.
                 let is_unseen = is_first && !comparison.has_rested(down_since(node, now));
@@ -144,14 +194,19 @@ impl Nodes {
                     losses.extend(next.loss(name, NodeFate::Down));
                 }
             }
+            if next.is_under_way {
+                (next.turned_ready, next.first_outage) = (None, None);
+            }
             match self.all.get_mut(name) {
                 Some(known) => *known = next,
                 None => drop(self.all.insert(name.clone(), next)),
             }
         }
         for loss in losses {
-            if !self.is_lost(loss.node.as_str()) {
-                self.add(loss, comparison);
+            match self.lost.iter_mut().find(|it| it.node == loss.node) {
+                Some(known) if known.fate == NodeFate::Back => known.fate = loss.fate,
+                Some(_) => {}
+                None => self.add(loss, comparison),
             }
         }
         for lost in self.lost.iter_mut().filter(|it| it.fate == NodeFate::Down) {
@@ -188,27 +243,60 @@ impl FollowedNode {
         node: &Node,
         before: Option<&Self>,
         baseline: &Baseline,
+        by_pools: bool,
         now: Timestamp,
     ) {
         self.down_since = None;
-        self.is_leaving = node.spec.unschedulable && !self.is_under_way;
+        self.is_leaving = node.spec.unschedulable && !self.is_under_way
+            || node.metadata.deletion_timestamp.is_some();
         if self.is_under_way {
             (self.ready_since, self.returned_at) = (None, None);
             return;
         }
         let ready = node.condition("Ready").and_then(Condition::since);
         let ready = ready.unwrap_or(baseline.since);
-        self.ready_since = Some(ready);
+        (self.ready_since, self.turned_ready) = (Some(ready), Some(ready));
         let is_unchanged = before.is_some_and(|it| {
             it.mark == self.mark && (it.ready_since.is_some() || it.returned_at.is_some())
         });
         if !self.is_updated {
             self.returned_at = None;
         } else if before.is_none() {
-            let has_returned = ready >= baseline.began || self.is_in_new_pool;
+            // A quick reboot leaves the condition as it was. Only a pool has nodes that were updated
+            // before the work.
+            let has_returned = ready >= baseline.began || self.is_in_new_pool || !by_pools;
             self.returned_at = has_returned.then_some(ready.max(baseline.since));
         } else if !is_unchanged {
             self.returned_at = Some(now);
+        }
+    }
+
+    /// Whether it has been unready since the look `before`, soon after its update and by no one's wish.
+    /// The time of its condition shows that, even if no look has seen it.
+    fn is_back_from_outage(&self, before: &Self, node: &Node) -> bool {
+        let (Some(returned), Some(last), Some(ready)) =
+            (before.returned_at, before.turned_ready, self.ready_since)
+        else {
+            return false;
+        };
+        ready > last
+            && ready.since(returned) <= FOLLOWED
+            && self.config == before.config
+            && !(before.is_leaving || self.is_leaving || is_expendable(node))
+    }
+
+    /// One short outage may be a restart of the kubelet. With the second, the node flaps.
+    fn count_outage(&mut self, name: &str, flapping: &mut Vec<FlappingNode>, now: Timestamp) {
+        if let Some(known) = flapping.iter_mut().find(|it| it.node.as_str() == name) {
+            known.outages += 1;
+        } else if let Some(since) = self.first_outage {
+            flapping.push(FlappingNode {
+                node: NodeName::new(name),
+                since,
+                outages: 2,
+            });
+        } else {
+            self.first_outage = Some(self.ready_since.unwrap_or(now));
         }
     }
 
@@ -219,9 +307,9 @@ impl FollowedNode {
         if self.down_since.is_none() && node.spec.unschedulable && !self.is_under_way {
             self.is_leaving |= node.cordoned_at().is_none_or(|at| at <= since);
         }
-        let is_intended = self.is_leaving
-            || is_scaled_down(node)
-            || SPOT_LABELS.iter().any(|label| node.has_label(label));
+        let deleted = node.metadata.deletion_timestamp.as_ref().map(timestamp);
+        self.is_leaving |= deleted.is_some_and(|at| at <= since);
+        let is_intended = self.is_leaving || is_expendable(node);
         let created = node.metadata.creation_timestamp.as_ref().map(timestamp);
         let has_joined = created.is_none_or(|it| since.since(it) > JOINING);
         let follows_update = match self.returned_at {
@@ -244,6 +332,13 @@ impl FollowedNode {
             stops: false,
         })
     }
+}
+
+/// Whether an autoscaler is removing it, or its cloud may do so at any time.
+fn is_expendable(node: &Node) -> bool {
+    is_scaled_down(node)
+        || SPOT_LABELS.iter().any(|label| node.has_label(label))
+        || node.label(CAPACITY_LABEL) == Some("spot")
 }
 
 fn down_since(node: &Node, now: Timestamp) -> Timestamp {

@@ -9,10 +9,12 @@ use windlass_cluster::testing::fixtures::at;
 use windlass_cluster::views::{Node, View as _};
 
 use super::nodes::old_nodes;
+use super::owners::Owners;
 use super::report::Origin;
-use super::rule::Census;
 use super::tracker::Tracker;
 use super::*;
+
+mod pods;
 
 /// The work begins at minute 0. Nodes return at 10, and their new pods start at 12.
 const RETURNED: i64 = 10;
@@ -97,7 +99,7 @@ fn crashing(workload: &str, node: usize) -> Value {
 /// Ready, because its container has started again at that minute. Its last run took a minute.
 fn restarted(workload: &str, node: usize, minute: i64) -> Value {
     let container = json!({
-        "restartCount": 6,
+        "restartCount": 8,
         "state": {"running": {"startedAt": time(minute)}},
         "lastState": {"terminated": {"startedAt": time(minute - 6), "finishedAt": time(minute - 5)}},
     });
@@ -161,19 +163,28 @@ impl Scene {
         Self::new(settings, &nodes(NODES, 0), &pods)
     }
 
+    /// Those of the `pods` that have a kind are owners.
     fn list(&mut self, minute: i64, nodes: &[Value], pods: &[Value]) {
         let Self {
             comparison,
             tracker,
         } = self;
         tracker.see_nodes(&snapshot(nodes), comparison, at(minute));
-        let mut census = Census::new(comparison, &tracker.nodes, at(minute));
-        for pod in pods {
-            census.count(&serde_json::from_value(pod.clone()).unwrap());
+        let mut census = tracker.census(comparison, at(minute));
+        let mut owners = Owners::default();
+        for object in pods {
+            match object["kind"].as_str() {
+                Some("ReplicaSet") => owners.add_replica_set(&view(object)),
+                Some("StatefulSet") => owners.add_stateful_set(&view(object)),
+                Some(_) => owners.add_machine(&view(object)),
+                None => census.count(&view(object)),
+            }
         }
-        let tallies = census.tallies;
+        census.add_owners(&owners);
+        let (tallies, restarts) = (census.tallies, census.restarts);
+        tracker.note_restarts(restarts, true);
         let mut read = tracker.take_list(tallies, comparison, at(minute));
-        read.changes = tracker.changes(&comparison.worse, true);
+        read.changes = tracker.changes(comparison, true);
         // As a history keeps it.
         comparison.take_in(serde_json::from_value(json!(read)).unwrap());
     }
@@ -202,6 +213,10 @@ impl Scene {
             Nothing
         }
     }
+}
+
+fn view<K: serde::de::DeserializeOwned>(object: &Value) -> K {
+    serde_json::from_value(object.clone()).unwrap()
 }
 
 fn snapshot(nodes: &[Value]) -> Snapshot {
@@ -508,7 +523,22 @@ fn two_lost_nodes_stop_a_run_if_they_are_a_tenth() {
     };
     let spot = json!({"metadata": {"labels": {"machine.openshift.io/interruptible-instance": ""}}});
     let scaled = json!({"spec": {"taints": [{"key": "ToBeDeletedByClusterAutoscaler"}]}});
+    let disrupted = json!({"spec": {"taints": [{"key": "karpenter.sh/disrupted"}]}});
+    let capacity = |kind| json!({"metadata": {"labels": {"karpenter.sh/capacity-type": kind}}});
+    let deleted = |minute| json!({"metadata": {"deletionTimestamp": time(minute)}});
     for (case, updated, dead, patch, minute, expected) in [
+        ("Karpenter", 2, 2, disrupted, 20, Nothing),
+        ("its spot machines", 2, 2, capacity("spot"), 20, Nothing),
+        ("its other machines", 2, 2, capacity("on-demand"), 20, Asks),
+        (
+            "deleted, and then shut down",
+            2,
+            2,
+            deleted(13),
+            20,
+            Nothing,
+        ),
+        ("deleted for being down", 2, 2, deleted(18), 20, Asks),
         ("the first", 2, 1, json!({}), 20, Named),
         ("the second", 2, 2, json!({}), 20, Asks),
         ("two of 20", 20, 2, json!({}), 20, Asks),
@@ -586,4 +616,97 @@ fn a_node_that_never_returns_is_lost() {
     scene.list(130, &away, &[]);
     let lines = scene.comparison.worse.lines();
     assert_eq!(lines, ["node worker-0: did not return from its update"]);
+}
+
+#[test]
+fn a_node_that_keeps_going_down_after_its_update_is_only_named() {
+    let cordoned = json!({"spec": {"unschedulable": true}});
+    let spot = json!({"metadata": {"labels": {"karpenter.sh/capacity-type": "spot"}}});
+    let plain = json!({});
+    for (case, boots, returns, patch, expected) in [
+        ("one outage", ["new"; 2], [20, 20], &plain, Nothing),
+        ("two outages", ["new"; 2], [20, 35], &plain, Named),
+        ("two crashes", ["b", "c"], [20, 35], &plain, Named),
+        ("hours later", ["new"; 2], [140, 155], &plain, Nothing),
+        ("cordoned reboots", ["b", "c"], [20, 35], &cordoned, Nothing),
+        ("a spot machine", ["new"; 2], [20, 35], &spot, Nothing),
+    ] {
+        let (mut scene, mut all) = dying(2, 0, &plain);
+        for (boot, minute) in boots.into_iter().zip(returns) {
+            all[0] = with(node(0, boot, "True", minute), patch);
+            // An old node is no evidence against the update.
+            all[2] = node(2, "old", "True", minute);
+            scene.list(minute + 1, &all, &[]);
+        }
+        assert_eq!(scene.verdict(), expected, "{case}");
+        if expected == Named {
+            let line = "node worker-0: went down 2 times after its update, and came back each time";
+            assert_eq!(scene.comparison.worse.lines(), [line], "{case}");
+            assert_eq!(scene.comparison.left_outage(), None, "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_new_runner_follows_a_node_whose_reboot_was_too_quick_to_turn_it_unready() {
+    let mut scene = Scene::new(&json!({}), &nodes(1, 0), &[]);
+    scene.change_runner();
+    scene.list(RETURNED, &[node(0, "new", "True", -500)], &[]);
+    scene.list(21, &[node(0, "new", "Unknown", 15)], &[]);
+    assert_eq!(scene.verdict(), Named);
+}
+
+#[test]
+fn a_lost_node_that_returns_and_dies_again_is_an_outage() {
+    let (mut scene, mut all) = dying(2, 1, &json!({}));
+    scene.list(21, &all, &[]);
+    for (ready, since, is_outage) in [("True", 25, false), ("Unknown", 35, true)] {
+        all[0] = node(0, "new", ready, since);
+        scene.list(since + 6, &all, &[]);
+        assert_eq!(scene.comparison.left_outage().is_some(), is_outage);
+    }
+}
+
+#[test]
+fn a_young_failure_is_recorded_for_a_gate_and_guards_no_pod() {
+    let slow = vec![unready("shop/cart", 0), ready("shop/cart", OLD)];
+    for (case, pods, calm, expected) in [
+        ("a crash", cart(1, 1), None, 1),
+        ("a slow pod during the work", slow.clone(), None, 0),
+        ("a slow pod after it", slow, Some(at(19)), 1),
+    ] {
+        let mut scene = Scene::before(&json!({}), &pods);
+        scene.comparison.calm_since = calm;
+        assert_eq!(scene.see(20, &pods), Nothing, "{case}");
+        assert_eq!(scene.comparison.worse.suspects.len(), expected, "{case}");
+        assert!(scene.comparison.guarded_workloads().is_empty(), "{case}");
+        scene.see(21, &cart(0, 2));
+        assert_eq!(scene.comparison.worse, Worse::default(), "{case}");
+    }
+}
+
+#[test]
+fn only_a_new_pod_of_the_runs_own_rollout_is_followed_and_named() {
+    let running = json!({"state": {"running": {"startedAt": time(LATER)}}});
+    let running = json!({"status": {"containerStatuses": [running]}});
+    let young = with(ready("net/agent", 0), &running);
+    let older = json!({"metadata": {"creationTimestamp": time(-400)}});
+    let older = with(crashing("net/agent", 0), &older);
+    for (case, pod, expected) in [
+        ("it crashes", crashing("net/agent", 0), (false, 1)),
+        ("it runs", ready("net/agent", 0), (false, 0)),
+        ("it has just started", young, (true, 0)),
+        ("it finds no room", unready("net/agent", 0), (false, 0)),
+        ("it is older than the work", older, (false, 0)),
+        ("another workload", crashing("net/other", 0), (false, 0)),
+    ] {
+        let mut scene = Scene::before(&json!({}), &[]);
+        let own = [("net".to_owned(), ["agent".to_owned()].into())];
+        scene.comparison.own_rollouts = own.into();
+        let mut seen = rollouts::Rollouts::default();
+        let pod = serde_json::from_value(pod).unwrap();
+        seen.count(&pod, &scene.comparison, at(LATER));
+        let is_followed = !seen.undecided.is_empty();
+        assert_eq!((is_followed, seen.crashing().len()), expected, "{case}");
+    }
 }

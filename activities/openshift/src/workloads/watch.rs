@@ -31,7 +31,12 @@ const FIRST_LOOK: Duration = minutes(5);
 
 /// Follows the updated nodes and the failing workloads, until something has changed.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct WatchWorkloads(pub Comparison);
+pub struct WatchWorkloads {
+    pub comparison: Comparison,
+    /// Whether a list of all pods is under way. That may wait, fail again and again, or be held by a
+    /// pause or a gate, so the watch goes on following the nodes.
+    pub is_beside_list: bool,
+}
 
 /// In the run's memory, and so new with each runner.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -82,6 +87,9 @@ impl ClusterActivity for WatchWorkloads {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
+        if self.is_beside_list {
+            return Ok(Some(self.next_changes_of_nodes(&cx).await));
+        }
         Ok(Some(self.next_changes(&cx).await))
     }
 }
@@ -89,7 +97,7 @@ impl ClusterActivity for WatchWorkloads {
 impl WatchWorkloads {
     /// Looks until there are any. It outlasts failed reads.
     async fn next_changes(&self, cx: &ActivityContext<Cluster>) -> WorseChanges {
-        let comparison = &self.0;
+        let comparison = &self.comparison;
         with_first_look(|it| {
             if *it == FirstLook::NotStarted {
                 *it = FirstLook::Open;
@@ -110,14 +118,14 @@ impl WatchWorkloads {
                 }
             }
             tracker.store();
-            let changes = tracker.changes(&comparison.worse, false);
+            let changes = tracker.changes(comparison, false);
             if !changes.is_empty() {
                 return changes;
             }
             end_first_look();
-            let pause = if comparison.has_rested(cx.world().time()) {
+            let pause = if self.is_at_rest(&tracker, cx.world()) {
                 reader = None;
-                if tracker.workloads.is_empty() {
+                if tracker.workloads.is_empty() && comparison.worse.workloads.is_empty() {
                     // The next disruption starts another watch.
                     return std::future::pending().await;
                 }
@@ -133,13 +141,44 @@ impl WatchWorkloads {
         }
     }
 
+    /// The list has just looked, so this begins with a pause.
+    async fn next_changes_of_nodes(&self, cx: &ActivityContext<Cluster>) -> WorseChanges {
+        let comparison = &self.comparison;
+        let mut tracker = Tracker::load(comparison);
+        let mut reader = None;
+        while !self.is_at_rest(&tracker, cx.world()) {
+            cx.sleep(PAUSE).await;
+            let looked = Box::pin(self.look(cx.world(), &mut reader, &mut tracker)).await;
+            // The list fails likewise, and says why.
+            if looked.is_err() {
+                reader = None;
+                continue;
+            }
+            tracker.store_nodes();
+            let found = tracker.nodes.news(&comparison.worse);
+            if !found.is_empty() {
+                return WorseChanges {
+                    found,
+                    ..WorseChanges::default()
+                };
+            }
+        }
+        drop(reader);
+        std::future::pending().await
+    }
+
+    /// Whether no node is followed any more, and none is about to count as lost.
+    fn is_at_rest(&self, tracker: &Tracker, cluster: &Cluster) -> bool {
+        self.comparison.has_rested(cluster.time()) && !tracker.nodes.has_undecided()
+    }
+
     async fn look<'a>(
         &self,
         cluster: &'a Cluster,
         reader: &mut Option<Reader<'a>>,
         tracker: &mut Tracker,
     ) -> Result<(), ActivityError> {
-        let comparison = &self.0;
+        let comparison = &self.comparison;
         let connected = match reader.take() {
             Some(connected) => connected,
             None => Reader::connect(cluster, &comparison.place).await?,
@@ -152,6 +191,9 @@ impl WatchWorkloads {
         let now = cluster.time();
         tracker.see_nodes(&nodes, comparison, now);
         drop(nodes);
+        if self.is_beside_list {
+            return Ok(());
+        }
         tracker.read_due(reader, comparison, now).await
     }
 }

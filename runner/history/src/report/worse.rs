@@ -1,7 +1,7 @@
 //! Formats the workloads and nodes that are worse than before.
 
 use serde_json::{Value, json};
-use windlass_activities::openshift::workloads::Worse;
+use windlass_activities::openshift::workloads::{NodeFate, Worse};
 use windlass_activities::text::list::entries;
 
 use super::format;
@@ -49,5 +49,30 @@ pub(super) fn objects(worse: &Worse) -> Vec<Value> {
             "text": it.to_string(),
         })
     });
-    nodes.chain(workloads).collect()
+    let flapping = worse.only_flapping().map(|it| {
+        json!({
+            "kind": "Node",
+            "name": it.node,
+            "since": format::rfc3339(it.since),
+            "fate": NodeFate::Back,
+            "stops_run": false,
+            "text": it.to_string(),
+        })
+    });
+    let rollouts = worse.rollouts.iter().map(|it| {
+        json!({
+            "kind": it.name.kind,
+            "namespace": it.name.namespace,
+            "name": it.name.name,
+            "since": format::rfc3339(it.since),
+            "ready": it.ready,
+            "pods": it.pods,
+            "node": null,
+            "reason": it.reason,
+            "stops_run": false,
+            "text": it.to_string(),
+        })
+    });
+    let all = nodes.chain(rollouts).chain(workloads);
+    all.chain(flapping).collect()
 }

@@ -4,11 +4,13 @@ use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::openshift::workloads::{
     FindWorkloads, WORSE_SIGNAL, WorkloadsRead, Worse, WorseChanges,
 };
-use windlass_engine::{CommandId, Event, Record};
+use windlass_engine::{CommandId, Event, Record, Timestamp};
 
 #[derive(Clone, Default)]
 pub struct WorseLog {
     pub now: Worse,
+    /// When the comparison last reported.
+    pub reported_at: Timestamp,
     step: Option<CommandId>,
 }
 
@@ -45,18 +47,23 @@ impl WorseLog {
         let nodes = nodes.filter(|new| known.nodes.iter().all(|it| it.node != new.node));
         let workloads = found.named();
         let workloads = workloads.filter(|new| known.named().all(|it| it.name != new.name));
+        let flapping = found.flapping.iter();
+        let flapping = flapping.filter(|new| known.flapping.iter().all(|it| it.node != new.node));
         let healed = known.named();
         let healed = healed.filter(|it| changes.healed.contains(&it.name.id));
         let mut warnings = found.warnings.clone();
         warnings.retain(|topic, _| !known.warnings.contains_key(topic));
         let news = WorseNews {
             worse: (nodes.map(ToString::to_string))
+                .chain(found.rollouts.iter().map(ToString::to_string))
                 .chain(workloads.map(ToString::to_string))
+                .chain(flapping.map(ToString::to_string))
                 .collect(),
             healed: healed.map(|it| it.name.to_string()).collect(),
             warnings: warnings.into_values().collect(),
         };
         self.now.apply(changes);
+        self.reported_at = record.at;
         Some(news)
     }
 

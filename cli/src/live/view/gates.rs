@@ -27,7 +27,12 @@ impl LiveView<'_> {
         if let Some((run, shown)) = self.prompt.question() {
             // A gate that has opened again under its name is another question.
             let is_open = |board: &RunModel| board.view.open_gates().any(|open| open == shown);
-            if self.boards.get(run).is_some_and(is_open) {
+            if let Some(board) = self.boards.get(run).filter(|it| is_open(it)) {
+                // The log waits for the answer, so new harm would show only after a yes.
+                let shown = &self.sitting.harm_shown;
+                if (gate_facts::harm_lines(board).iter()).any(|it| !shown.contains(it)) {
+                    self.show_question();
+                }
                 return;
             }
             let is_answered = self.boards.get(run).is_none_or(|board| {
@@ -79,6 +84,7 @@ impl LiveView<'_> {
         let Some(board) = self.boards.get(run) else {
             return;
         };
+        self.sitting.harm_shown = gate_facts::harm_lines(board);
         self.ui.notice("");
         let subject = windlass_history::report::list::subject(&board.view.state);
         if is_about_findings(&gate.name) {

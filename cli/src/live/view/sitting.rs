@@ -55,6 +55,8 @@ pub(super) struct Sitting<'a> {
     findings_due: BTreeMap<RunId, Instant>,
     /// What the last check has printed, which the next question need not repeat.
     pub(super) findings_shown: Vec<String>,
+    /// The harm that the open question has among its facts.
+    pub(super) harm_shown: Vec<String>,
     /// The planned gate whose question is on the screen.
     pub(super) asking: Option<QuestionAhead>,
     answered: BTreeSet<(RunId, String)>,
@@ -70,6 +72,7 @@ pub(super) struct QuestionAhead {
     gate: PlannedGate,
     /// False if only a fast night gets that far.
     is_likely: bool,
+    is_window_open: bool,
 }
 
 impl Sitting<'_> {
@@ -257,6 +260,7 @@ impl LiveView<'_> {
                 run,
                 gate: self.undecided(run, it.name)?,
                 is_likely: it.is_likely,
+                is_window_open: tonight.has_begun(),
             })
         })
     }
@@ -286,16 +290,18 @@ impl LiveView<'_> {
             run,
             gate,
             is_likely,
+            is_window_open,
         }) = self.sitting.asking.clone()
         else {
             return;
         };
         let name = gate.name;
         self.say("");
+        let which = if is_window_open { "this" } else { "its next" };
         self.say(&if is_likely {
-            format!("In its next window, run {run:#} needs gate {name}.")
+            format!("In {which} window, run {run:#} needs gate {name}.")
         } else {
-            format!("If its steps are fast, run {run:#} needs gate {name} in its next window.")
+            format!("If its steps are fast, run {run:#} needs gate {name} in {which} window.")
         });
         self.say(if gate.allows.is_empty() {
             "By the plan, that allows no change before the next gate."
@@ -368,6 +374,7 @@ mod tests {
                 allows: Vec::new(),
             },
             is_likely: true,
+            is_window_open: false,
         });
         let shown_until = Instant::now();
         assert!(sitting.displace_question() && sitting.asking.is_none());

@@ -54,6 +54,11 @@ impl<'a> Tonight<'a> {
         })
     }
 
+    /// Whether its window is open.
+    pub fn has_begun(&self) -> bool {
+        self.window.begins <= self.now
+    }
+
     /// The planned gates without an approval whose work can begin in this window, in order. One that
     /// only a fast night reaches would call a person then, so it is listed too.
     pub fn gates(&self) -> Vec<TonightsGate<'a>> {

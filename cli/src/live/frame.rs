@@ -8,7 +8,7 @@ use windlass_activities::condition::Severity;
 use windlass_engine::view::{StepKind, StepState, StepView};
 use windlass_engine::{OpenRun, Timestamp};
 use windlass_history::report::cause::{self, Situation, rough};
-use windlass_history::report::forecast::{TimeRemaining, ends_about};
+use windlass_history::report::forecast::{Forecast, TimeRemaining, ends_about};
 use windlass_history::report::hints::Hints;
 use windlass_history::report::unfinished::Alarm;
 use windlass_history::report::watch::{WatchStatus, unseen};
@@ -374,7 +374,7 @@ fn ahead(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     if situation.view.status().is_end() {
         return Vec::new();
     }
-    let ahead = situation.ahead();
+    let ahead = Forecast::of(*situation).ahead();
     let mut lines: Vec<String> = Vec::new();
     for planned in ahead.iter().take(AHEAD) {
         let gate = if planned.is_gate() {

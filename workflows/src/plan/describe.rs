@@ -105,7 +105,10 @@ fn reboots_nodes(sources: &PlanSources<'_>) -> bool {
 
 fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
     let preflight = &sources.draft.preflight;
-    let mut warnings: Vec<String> = preflight.warnings().map(Check::line).collect();
+    // A check does not know which workflow runs it.
+    let roles = format!("rbac {}", sources.workflow);
+    let line = |check: &Check| check.line().replace("rbac WORKFLOW", &roles);
+    let mut warnings: Vec<String> = preflight.warnings().map(line).collect();
     if let (Some(central), None) = (&sources.draft.central, preflight.blockers().next()) {
         warnings.extend(
             central

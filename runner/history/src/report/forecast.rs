@@ -16,6 +16,7 @@ use windlass_workflows::{PlannedStep, options_of};
 
 use crate::local_time;
 use crate::report::cause::{Situation, is_watch, matches_planned, released_summary};
+use crate::report::rounds::pool_before;
 use crate::report::schedule::RunSchedule;
 use crate::run::calendar::changed_calendar;
 use crate::run::recheck::is_poll;
@@ -155,6 +156,15 @@ impl<'a> Forecast<'a> {
     /// Whether a pool has begun its rounds, and not ended them.
     pub(super) fn is_rolling(&self) -> bool {
         self.rolling.is_some()
+    }
+
+    /// The planned steps that are still to come. Between two rounds, the pool's rounds are among them.
+    pub fn ahead(&self) -> &'a [PlannedStep] {
+        let is_in_round = self.run.view.current().any(|it| pool_before(it).is_some());
+        match &self.rolling {
+            Some(pool) if !is_in_round => &self.run.planned[pool.step..],
+            Some(_) | None => self.run.ahead(),
+        }
     }
 
     /// How many planned steps have started.

@@ -258,7 +258,7 @@ fn the_page_shows_a_fleet_and_links_its_children() {
     browser.await_text("sim-1 needs a person");
     browser.find("disclosure", "Skip a cluster").click();
     browser.await_text("sim-1 would stay half done");
-    browser.await_text("left paused if nodes may still reboot: the health checks");
+    browser.await_text("left paused if their nodes would reboot: 1 pool (worker)");
     browser.screenshot("fleet-skip");
     browser.find("link", "sim-1").click();
     browser.find("link", &format!("fleet {fleet:#}")).click();

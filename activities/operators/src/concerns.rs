@@ -242,6 +242,9 @@ impl<'a> Concerns<'a> {
             }
             if is_due && self.asked.settings.update {
                 self.of_failed_edges(&space);
+            } else if let Some(failure) = space.unpack_failure().filter(|_| !self.asked.hosted) {
+                let text = with_remedy(&failure);
+                (self.warnings).push(format!("OLM updates nothing in {namespace} while {text}"));
             }
         }
     }

@@ -12,7 +12,7 @@ use windlass_engine::{ActivityContext, ActivityError};
 
 use crate::choose::{Move, Slot, Supply, Tracked, advance, shown};
 use crate::forecast::{Forecast, OperatorForecast};
-use crate::ids::OperatorId;
+use crate::ids::{CatalogId, OperatorId};
 use crate::offer::{Bundle, is_older};
 use crate::range::is_in;
 use crate::rules::{Rule, Rules};
@@ -140,7 +140,12 @@ impl PinOperators {
             }
             falls_short |= foreseen.is_some_and(|it| is_short_of(&step, it));
             let news = news(&operator, &step, foreseen);
-            (pinned.news).extend(news.map(|text| format!("{} {slot}: {text}", operator.id)));
+            // An old tag explains a dead end.
+            let mut sources = state.sources.iter().filter(|_| step.dead_end.is_some());
+            let source = sources.find(|it| Some(CatalogId::of(*it)) == operator.catalog);
+            let image = source.map(|it| &it.spec.image).filter(|it| !it.is_empty());
+            let image = image.map_or_default(|it| format!("; its catalog has the image {it}"));
+            (pinned.news).extend(news.map(|text| format!("{} {slot}: {text}{image}", operator.id)));
             let package = Some(&operator.id.package);
             let dependents = everything
                 .iter()

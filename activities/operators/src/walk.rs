@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use windlass_cluster::Cluster;
-use windlass_cluster::views::{CatalogSource, View as _};
+use windlass_cluster::views::{CatalogSource, ClusterCatalog, View as _};
 use windlass_common::card::{ClusterActivity, Planning, card};
 use windlass_common::rbac::Permission;
 use windlass_common::release::Minor;
@@ -23,7 +23,7 @@ use crate::survey::{OlmState, in_scope};
 /// The namespace of the default catalogs.
 const MARKETPLACE: &str = "openshift-marketplace";
 
-/// The platform's own catalogs. OLM v1 puts `openshift-` before their names.
+/// The platform's own ClusterCatalogs, without the `openshift-` before their names.
 const DEFAULT_CATALOGS: [&str; 4] = [
     "certified-operators",
     "community-operators",
@@ -170,8 +170,7 @@ impl ForecastOperators {
         let sources = state.sources.iter();
         let sources = sources.map(|it| (CatalogId::of(it), &it.spec.image, follows(it)));
         let of_extensions = state.cluster_catalogs.iter().map(|it| {
-            let name = it.name().strip_prefix("openshift-");
-            let follows = name.is_some_and(|name| DEFAULT_CATALOGS.contains(&name));
+            let follows = is_of_platform(it);
             (CatalogId::of(it), &it.spec.source.image.reference, follows)
         });
         let forecast = |(id, image, follows): (CatalogId, &String, bool)| {
@@ -255,15 +254,27 @@ impl ForecastOperators {
     }
 }
 
-/// Whether the platform, or a template, gives it another image with each release. A mirror often
-/// has the name of a default catalog.
+/// Whether the platform, or a template, gives it another image with each release. A team's own
+/// catalog often has the name of a default one. upstream: default-catalogs-follow
 fn follows(source: &CatalogSource) -> bool {
-    let is_default = source.namespace_name() == MARKETPLACE
-        && DEFAULT_CATALOGS.contains(&source.name())
-        && source.spec.image.starts_with("registry.redhat.io/");
-    is_default
-        || source.annotation("operatorframework.io/managed-by") == Some("marketplace-operator")
+    source.annotation("operatorframework.io/managed-by") == Some("marketplace-operator")
         || source.annotation("olm.catalogImageTemplate").is_some()
+}
+
+/// Whether the platform writes its image. Only the field's managers show that, so the name decides
+/// in a dump without them. upstream: default-cluster-catalogs
+fn is_of_platform(catalog: &ClusterCatalog) -> bool {
+    let entries = catalog.metadata.managed_fields.iter().flatten();
+    let writers = entries.filter(|entry| {
+        let fields = entry.fields_v1.as_ref();
+        fields.is_some_and(|it| it.0.pointer("/f:spec/f:source/f:image/f:ref").is_some())
+    });
+    let writers: Vec<&str> = writers.filter_map(|it| it.manager.as_deref()).collect();
+    if writers.is_empty() {
+        let name = catalog.name().strip_prefix("openshift-");
+        return name.is_some_and(|name| DEFAULT_CATALOGS.contains(&name));
+    }
+    writers.iter().any(|it| it.contains("ClusterCatalog"))
 }
 
 impl OperatorForecast {

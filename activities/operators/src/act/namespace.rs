@@ -239,8 +239,20 @@ impl OlmNamespace {
         all.collect()
     }
 
+    /// OLM makes a plan only of unpacked bundles, and its condition lingers beside that plan.
     pub(crate) fn unpack_failure(&self) -> Option<Reason> {
-        let (_, reason) = self.reported("BundleUnpackFailed")?;
+        let is_planned = self.newest_plan().is_some_and(|plan| {
+            let mut csvs = plan.spec.cluster_service_version_names.iter();
+            ["RequiresApproval", "Installing"].contains(&plan.status.phase.as_str())
+                && csvs.any(|csv| {
+                    self.subscriptions
+                        .iter()
+                        .any(|it| it.status.current_csv == *csv)
+                })
+        });
+        let (_, reason) = self
+            .reported("BundleUnpackFailed")
+            .filter(|_| !is_planned)?;
         Some(reason.remedy(
             "if the bundle's image is missing, mirror it; then delete the failed Job and its \
              ConfigMap in the catalog's namespace",

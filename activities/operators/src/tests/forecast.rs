@@ -164,10 +164,11 @@ fn a_limit_on_the_first_hop_moves_its_namespace_before_it() {
 }
 
 #[test]
-fn a_mirror_keeps_its_content_unless_the_rules_give_its_images() {
+fn an_own_catalog_keeps_its_content_unless_the_rules_give_its_images() {
     let state = cluster(&[("ns", "a", "stable", "1.0.0 !4.17")]);
     let mut state = serving(state, &[("a", "stable", &["1.0.0 !4.17"])]);
-    state.sources[0].spec.image = "mirror.example.com/index:v4.16".to_owned();
+    // It keeps the name and the image of the default catalog.
+    state.sources[0].metadata.annotations = None;
     let files = vec![catalog("4.17", CHAIN), catalog("4.18", CHAIN)];
     let fixed = asking("{}", files.clone()).forecast(&state);
     assert!(dead_ends(&fixed)[0].contains("channel stable leads no further"));

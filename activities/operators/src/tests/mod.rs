@@ -60,7 +60,8 @@ fn catalog(release: &str, channels: &[ChannelText<'_>]) -> Catalog {
 fn cluster(installed: &[(&str, &str, &str, &str)]) -> OlmState {
     let mut state = OlmState::default();
     state.sources.push(object(&json!({
-        "metadata": {"namespace": "openshift-marketplace", "name": "redhat-operators"},
+        "metadata": {"namespace": "openshift-marketplace", "name": "redhat-operators",
+            "annotations": {"operatorframework.io/managed-by": "marketplace-operator"}},
         "spec": {"image": "registry.redhat.io/redhat/redhat-operator-index:v4.16"},
         "status": {"connectionState": {"lastObservedState": "READY"}},
     })));

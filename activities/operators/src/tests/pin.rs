@@ -48,7 +48,10 @@ fn a_target_outside_the_approval_is_news() {
     check(
         ("b", "stable", &["1.1.0"]),
         &[],
-        &["ns/a at 4.17: the catalog for 4.17 lacks the package"],
+        &[
+            "ns/a at 4.17: the catalog for 4.17 lacks the package; its catalog has the image \
+           registry.redhat.io/redhat/redhat-operator-index:v4.16",
+        ],
         true,
     );
     // Never a lower version.
@@ -87,5 +90,26 @@ fn an_extension_keeps_its_own_range_while_it_is_held() {
             (targets(&pinned), pinned.news),
             (vec!["a.v1.1.0 ".to_owned()], vec![])
         );
+    }
+}
+
+/// upstream: default-cluster-catalogs
+#[test]
+fn a_cluster_catalog_follows_if_the_platform_writes_its_image() {
+    let platform = "CatalogdClusterCatalogOpenshiftRedhatOperators";
+    for (manager, follows) in [(platform, true), ("argocd-controller", false)] {
+        let mut state = cluster(&[]);
+        state.extensions.push(object(&json!({
+            "metadata": {"name": "e"},
+            "spec": {"source": {"catalog": {"packageName": "a"}}},
+            "status": {"install": {"bundle": {"name": "a.v1.0.0", "version": "1.0.0"}}},
+        })));
+        let image = json!({"f:spec": {"f:source": {"f:image": {"f:ref": {}}}}});
+        state.cluster_catalogs.push(object(&json!({"metadata": {
+            "name": "openshift-redhat-operators",
+            "managedFields": [{"manager": manager, "fieldsV1": image}],
+        }})));
+        let forecast = asking("{}", Vec::new()).forecast(&state);
+        assert_eq!(forecast.catalogs[0].follows, follows, "{manager}");
     }
 }

@@ -126,3 +126,26 @@ fn a_failed_edge_and_a_version_that_can_not_be_read_are_reported() {
         assert!(warnings.contains(expect), "{warnings}");
     }
 }
+
+#[test]
+fn a_failed_unpack_job_is_named_until_olm_has_made_its_plan() {
+    let mut state = serving(cluster(&[("ns", "a", "stable", "1.0.0")]), CHANNELS);
+    let status = &mut state.subscriptions[0].status;
+    status.conditions = object(&json!([{"type": "BundleUnpackFailed", "status": "True"}]));
+    for is_planned in [false, true] {
+        if is_planned {
+            state.subscriptions[0].status.current_csv = "a.v1.1.0".to_owned();
+            state.plans.push(object(&json!({
+                "metadata": {"namespace": "ns", "name": "plan-1"},
+                "spec": {"clusterServiceVersionNames": ["a.v1.1.0"]},
+                "status": {"phase": "RequiresApproval"},
+            })));
+        }
+        for update in [true, false] {
+            let mut asked = asking("{}", Vec::new());
+            asked.settings.update = update;
+            let warnings = warnings(&asked.forecast(&state));
+            assert_eq!(warnings.contains("delete the failed Job"), !is_planned, "{warnings}");
+        }
+    }
+}

@@ -21,9 +21,10 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use tower::util::BoxCloneSyncService;
+use tower::util::{BoxCloneSyncService, MapErr};
 use tower::{BoxError, Service, ServiceBuilder, ServiceExt as _};
 
+use super::error::root_cause;
 use super::tls_sessions::LastTlsSessions;
 
 /// Connect timeout; a running server accepts immediately.
@@ -53,28 +54,37 @@ pub(super) fn client(config: &Config, route: ServerRoute) -> Result<HttpClient, 
         return over(http, tls, config);
     };
     let uri = proxy.uri().clone();
+    let address = uri.authority().map_or_default(ToString::to_string);
     match uri.scheme_str().unwrap_or_default() {
-        "http" => over(tunnel(&proxy, http), tls, config),
-        "https" => over(
-            tunnel(&proxy, HttpsConnector::from((http, tls.clone()))),
+        "http" => over(
+            MapErr::new(tunnel(&proxy, http), blame(address)),
             tls,
             config,
         ),
+        "https" => {
+            let tunnel = tunnel(&proxy, HttpsConnector::from((http, tls.clone())));
+            over(MapErr::new(tunnel, blame(address)), tls, config)
+        }
         "socks5" | "socks5h" => {
             let socks = SocksV5::new(uri, http);
             let login = proxy
                 .raw_auth()
                 .map(|(user, password)| (user.to_owned(), password.to_owned()));
-            over(
-                login.map_or_else(
-                    || socks.clone(),
-                    |(user, password)| socks.clone().with_auth(user, password),
-                ),
-                tls,
-                config,
-            )
+            let socks = login.map_or_else(
+                || socks.clone(),
+                |(user, password)| socks.clone().with_auth(user, password),
+            );
+            over(MapErr::new(socks, blame(address)), tls, config)
         }
         other => Err(format!("{other} proxies are not supported").into()),
+    }
+}
+
+/// Names the proxy in an error. Only the innermost error is shown, so the new one has no source.
+fn blame<E: Into<BoxError>>(address: String) -> impl Fn(E) -> BoxError + Clone {
+    move |error: E| {
+        let error: BoxError = error.into();
+        format!("proxy {address}: {}", root_cause(&*error)).into()
     }
 }
 

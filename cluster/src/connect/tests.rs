@@ -69,6 +69,24 @@ async fn invalid_kubeconfig_reports_cause_and_remedy() {
          check it with `oc config view`",
     )
     .await;
+    for (scheme, cause) in [
+        ("http", "Connection refused (os error 111)"),
+        (
+            "socks5",
+            "SOCKS error: failed to create underlying connection",
+        ),
+    ] {
+        let closed = std::net::TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap();
+        let proxy = format!("proxy-url: '{scheme}://me:secret@{closed}', server:");
+        let expect = format!(
+            "the API server http://127.0.0.1:9 cannot be reached: proxy {closed}: {cause}; check \
+             the address, the network and the proxy, then retry"
+        );
+        check(Some(&KUBECONFIG.replace("server:", &proxy)), None, &expect).await;
+    }
     check(
         Some(KUBECONFIG),
         None,

@@ -12,12 +12,12 @@
 use std::time::Duration;
 
 use windlass_cluster::Snapshot;
-use windlass_cluster::shell::quote;
 use windlass_cluster::views::{
-    Condition, Conditions as _, MachineConfigPool, Node, Status, View as _, excerpt,
+    Condition, Conditions as _, MachineConfigPool, Node, Status, excerpt,
 };
 use windlass_engine::Timestamp;
 
+use super::cure::daemon_cure;
 use super::nodes::subject;
 use super::recorded::Symptom;
 use super::{Concern, Reason};
@@ -80,21 +80,9 @@ pub(super) fn failure(node: &Node) -> Reason {
         "" => "no reason given",
         cause => cause,
     };
-    let remedy = if node.has_other_target() {
-        "repair what the node's daemon reports, and it tries again; to take a bad MachineConfig \
-         back, follow docs/update/node-config.md"
-            .to_owned()
-    } else {
-        format!(
-            "if a managed file was changed on the node, restore it; or have the daemon write all \
-             files again, which drains and reboots the node: `oc -n default debug node/{} -- \
-             chroot /host touch /run/machine-config-daemon-force`",
-            quote(node.name())
-        )
-    };
     Reason::waiting(subject(node), Symptom::ConfigFailed.because(cause))
         .graded(Concern::Broken)
-        .remedy(remedy)
+        .remedy(daemon_cure(node))
 }
 
 #[cfg(test)]
@@ -163,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_node_with_a_changed_file_stops_the_rounds_without_being_under_way() {
-        let snapshot = degraded(&[], Status::True);
+        let snapshot = degraded(&[("reason", "content mismatch for file")], Status::True);
         let round = Round::of(&snapshot, &snapshot.pools["worker"]);
         assert!(round.under_way.is_empty() && round.has_nodes_out_of_service());
         let found = findings(&snapshot, &[], &NextStep::Other, &AcceptedFindings::new());

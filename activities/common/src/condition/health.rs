@@ -10,12 +10,13 @@ use windlass_cluster::views::{
 use windlass_cluster::{PoolName, Snapshot};
 use windlass_engine::Timestamp;
 
+use super::cure::{condition_cure, has_left_drain_request, offer_way_back};
 use super::nodes::{is_scaled_down, not_settled};
 use super::operators::operator_faults;
 use super::recorded::{SubjectKind, Symptom};
 use super::{
-    Concern, Reason, Round, configuring, dead_node_remedy, moves, never_returned, not_ready,
-    operator_progress, pool_rolled_out, pool_troubles,
+    Concern, Reason, Round, configuring, moves, never_returned, not_ready, operator_progress,
+    pool_rolled_out, pool_troubles,
 };
 use crate::check::{AcceptedFindings, FindingKey};
 use crate::text::list;
@@ -146,6 +147,7 @@ pub fn findings(
     found.extend(of_version(snapshot, next));
     found.extend(storage_findings(storage, next));
     for finding in &mut found {
+        offer_way_back(&mut finding.reason, snapshot);
         finding.is_accepted = finding.is_covered_by(accepted);
         if finding.is_accepted || has_accepted_node && finding.may_echo_dead_node() {
             finding.bearing = Bearing::Passes;
@@ -245,12 +247,14 @@ fn of_node(node: &Node, now: Timestamp, next: &NextStep) -> Option<HealthFinding
     } else if is_new(node, now) {
         ("joining", Bearing::Delays, Bearing::Passes)
     } else if never_returned(node, now) {
-        reason = reason.remedy(dead_node_remedy(node));
+        reason.remedy = condition_cure(node);
         (NOT_READY, Bearing::Holds, Bearing::Asks)
     } else if moves(node) {
         ("under-way", Bearing::Holds, Bearing::Holds)
     } else if node.is_degraded() {
         ("degraded", Bearing::Holds, Bearing::Holds)
+    } else if has_left_drain_request(node) && not_ready(node).is_none() {
+        ("drain-request", Bearing::Holds, Bearing::Holds)
     } else if not_ready(node).is_some() || configuring(node).is_some() {
         (NOT_READY, Bearing::Holds, Bearing::Asks)
     } else {

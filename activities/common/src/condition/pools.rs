@@ -428,8 +428,9 @@ mod tests {
             let pressure = condition("DiskPressure", Status::True, "the disk is full");
             node.status.conditions.insert(0, pressure);
         };
-        let pressed = "has DiskPressure=True (the disk is full): pool worker can't go on repair or \
-                       remove the node, or cancel the run";
+        let pressed = "has DiskPressure=True (the disk is full): pool worker can't go on free space \
+                       in /var on the node; its kubelet notices that within minutes; or remove the \
+                       node, or cancel the run";
         check(1, "rendered-worker-r1", full, &[pressed]);
     }
 }

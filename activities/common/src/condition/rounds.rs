@@ -10,11 +10,14 @@ use windlass_cluster::views::{Condition, MachineConfigPool, Node, View as _};
 use windlass_cluster::{PoolNodes, Snapshot};
 use windlass_engine::Timestamp;
 
+use super::cure::{
+    condition_cure, daemon_cure, has_left_drain_request, left_drain_request, way_back,
+};
 use super::health::is_new;
 use super::nodes::{configuring, held_by_cordon, is_scaled_down, not_ready, subject};
 use super::pools::{rolled_out_config, unfinished, waiting_for_their_turn};
 use super::recorded::Symptom;
-use super::{Concern, Reason, dead_node_remedy, drains_blocked, fails_at_rest, unplanned_silence};
+use super::{Concern, Reason, drains_blocked, fails_at_rest};
 
 /// A slow node that begins this long before a window's last round may outlast the window.
 const CLOSING: Duration = Duration::from_hours(1);
@@ -266,7 +269,9 @@ impl<'a> Round<'a> {
         } else if self.candidates() == 0 && !self.pool.is_required_for_upgrade() {
             holding.retain(|node| self.lacks_update(node));
         }
-        let mut reasons: Vec<Reason> = holding.iter().map(|node| self.hold_up(node)).collect();
+        let effect = format!("pool {} can't go on", self.pool.name());
+        let hold_up = |node: &&Node| hold_up(node, self.pool, self.snapshot.now, &effect);
+        let mut reasons: Vec<Reason> = holding.iter().map(hold_up).collect();
         if self.pool.spec.paused && self.candidates() == 0 && self.under_way.is_empty() {
             reasons.extend((self.unlabelled.iter()).map(|(node, own)| lacks_label(node, own)));
         }
@@ -277,39 +282,6 @@ impl<'a> Round<'a> {
     pub fn would_stop_at(&self, name: &str) -> bool {
         let node = self.out_of_service.iter().find(|node| node.name() == name);
         node.is_some_and(|it| self.lacks_update(it) || self.usable_slots() == 0 && self.waiting > 0)
-    }
-
-    fn hold_up(&self, node: &Node) -> Reason {
-        if is_scaled_down(node) {
-            return Reason::waiting(subject(node), "is being removed by the autoscaler");
-        }
-        if is_new(node, self.snapshot.now) {
-            return Reason::waiting(subject(node), "is joining");
-        }
-        let effect = format!("pool {} can't go on", self.pool.name());
-        let other_ways = "or remove the node, or cancel the run";
-        if let Some(cordon) = held_by_cordon(node, &effect) {
-            let name = quote(node.name());
-            return cordon.remedy(format!(
-                "find out why, then `oc adm uncordon {name}`; {other_ways}"
-            ));
-        }
-        let cause = node.unfitness();
-        let what = match cause {
-            Some(it) => format!("has {}={:?} ({})", it.kind, it.status, it.explanation()),
-            None if node.is_degraded() => Symptom::Degraded.words().to_owned(),
-            None => "has no configuration".to_owned(),
-        };
-        let is_dead = unplanned_silence(node).is_some() || never_returned(node, self.snapshot.now);
-        let remedy = if is_dead {
-            dead_node_remedy(node)
-        } else {
-            format!("repair {other_ways}")
-        };
-        Reason::waiting(subject(node), format!("{what}: {effect}"))
-            .since(cause.and_then(Condition::since))
-            .remedy(remedy)
-            .graded(Concern::Slow)
     }
 
     /// What the nodes under way are doing, and how far the pool is.
@@ -338,6 +310,66 @@ impl<'a> Round<'a> {
     pub fn is_under_way(&self, name: &str) -> bool {
         self.under_way.iter().any(|node| node.name() == name)
     }
+}
+
+/// Why a node is out of service, with the `effect` of that, and its cure.
+fn hold_up(node: &Node, pool: &MachineConfigPool, now: Timestamp, effect: &str) -> Reason {
+    if is_scaled_down(node) {
+        return Reason::waiting(subject(node), "is being removed by the autoscaler");
+    }
+    if is_new(node, now) {
+        return Reason::waiting(subject(node), "is joining");
+    }
+    let other_ways = if node.is_control_plane() {
+        ""
+    } else {
+        "; or remove the node, or cancel the run"
+    };
+    if let Some(cordon) = held_by_cordon(node, effect) {
+        let uncordon = format!(
+            "find out why, then `oc adm uncordon {}`",
+            quote(node.name())
+        );
+        let cure = way_back(node, pool).unwrap_or(uncordon);
+        return cordon.remedy(format!("{cure}{other_ways}"));
+    }
+    let cause = node.unfitness();
+    if let Some(request) = left_drain_request(node).filter(|_| cause.is_none()) {
+        return request;
+    }
+    let (what, cure) = match cause {
+        Some(it) => (
+            format!("has {}={:?} ({})", it.kind, it.status, it.explanation()),
+            condition_cure(node).unwrap_or_default(),
+        ),
+        None if node.is_degraded() => (Symptom::Degraded.words().to_owned(), daemon_cure(node)),
+        None => (
+            "has no configuration".to_owned(),
+            "see why its machine-config daemon has not set it up".to_owned(),
+        ),
+    };
+    let cure = way_back(node, pool).unwrap_or(cure);
+    // The cure for a silent node has its own other way.
+    let other_ways = if node.silence().is_some() {
+        ""
+    } else {
+        other_ways
+    };
+    Reason::waiting(subject(node), format!("{what}: {effect}"))
+        .since(cause.and_then(Condition::since))
+        .remedy(format!("{cure}{other_ways}"))
+        .graded(Concern::Slow)
+}
+
+/// Why the pool will not choose this node as it is, unless that is about to pass.
+pub(crate) fn never_chosen(
+    node: &Node,
+    pool: &MachineConfigPool,
+    now: Timestamp,
+) -> Option<Reason> {
+    let stays_out = is_out_of_service(node) && !moves(node);
+    let reason = stays_out.then(|| hold_up(node, pool, now, "it gets no update"))?;
+    (reason.concern != Concern::Waiting).then_some(reason)
 }
 
 /// The custom pool of a configuration, if a node with that is in `worker`. Only a node that lacks
@@ -390,6 +422,7 @@ pub fn moves(node: &Node) -> bool {
     !node.is_at_rest()
         && !node.current_config().is_empty()
         && !fails_at_rest(node)
+        && !has_left_drain_request(node)
         && (configuring(node).is_some()
             || node.is_drained_by_operator()
             || node.has_pending_drain_request())

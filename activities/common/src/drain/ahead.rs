@@ -3,14 +3,17 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use windlass_cluster::views::hosted::BatchJob;
 use windlass_cluster::views::{Budget, MachineConfigPool, Node, Pod, View as _};
 use windlass_cluster::{Cluster, LastList, PoolName, Query, membership};
 use windlass_engine::{ActivityContext, ActivityError, Observer, Timestamp};
 
-use super::{Allowance, BudgetIndex, PodDeletion, full_name};
+use super::{Allowance, BudgetIndex, PodDeletion, doomed_jobs, full_name, is_running_job};
 use crate::card::{ActivityOptions, ClusterActivity, Planning, card, lists_all_pods};
 use crate::check::{AcceptedFindings, FindingKey};
+use crate::condition::never_chosen;
 use crate::rbac::{LIST_POOLS, Permission, on};
+use crate::text::list::and_more;
 
 /// Finds what stands against draining a pool's nodes: PDBs that would block, and someone's pause.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -34,6 +37,9 @@ pub struct DrainsChecked {
     /// `None` if the nodes were not read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size: Option<RolloutSize>,
+    /// Sentences about the nodes that will not start, and the Jobs that a drain would end.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
 }
 
 /// A pool's nodes at the time of a check.
@@ -98,6 +104,28 @@ impl CheckDrains {
             }
         }
         if behind.is_empty() { members } else { behind }
+    }
+
+    /// The nodes among `drained` that the pool passes over, each with its cure.
+    fn passed_over(
+        &self,
+        pools: &[MachineConfigPool],
+        nodes: &[Node],
+        drained: &[&str],
+        now: Timestamp,
+    ) -> Vec<String> {
+        let pool = pools.iter().find(|it| it.name() == self.pool.as_str());
+        let reasons = (nodes.iter().filter(|it| drained.contains(&it.name())))
+            .filter_map(|node| never_chosen(node, pool?, now));
+        let lines = reasons.take(MAX_LISTED).map(|it| {
+            format!(
+                "But {} {}; {}.",
+                it.subject,
+                it.what,
+                it.remedy.unwrap_or_default()
+            )
+        });
+        lines.collect()
     }
 
     fn foreign_pause(&self, pools: &[MachineConfigPool]) -> Option<PoolPause> {
@@ -181,6 +209,7 @@ impl ClusterActivity for CheckDrains {
             on("list", "", "nodes"),
             on("list", "", "pods"),
             on("list", "policy", "poddisruptionbudgets"),
+            on("list", "batch", "jobs"),
         ]
     }
 
@@ -194,12 +223,46 @@ impl ClusterActivity for CheckDrains {
         let pods = cx.world().list_pods_for_drains().await?;
         let budgets: Vec<Budget> = cx.world().list(&Query::default()).await?;
         let drained = self.nodes_to_drain(&pools, &nodes);
+        let mut caveats = self.passed_over(&pools, &nodes, &drained, cx.world().time());
+        caveats.extend(jobs_at_risk(cx.world(), &pods, &drained).await?);
         Ok(DrainsChecked {
+            caveats,
             foreign_pause: self.foreign_pause(&pools),
             size: self.size(&pools, &nodes),
             ..blocked(&drained, &pods, &budgets, self.deletion.as_ref())
         })
     }
+}
+
+/// Names the Jobs that the drains of these nodes would end. An older role may not list Jobs.
+async fn jobs_at_risk(
+    cluster: &Cluster,
+    pods: &[Pod],
+    nodes: &[&str],
+) -> Result<Option<String>, ActivityError> {
+    let is_there =
+        |pod: &&Pod| (pod.spec.node_name.as_deref()).is_some_and(|it| nodes.contains(&it));
+    let running: Vec<&Pod> = pods
+        .iter()
+        .filter(|it| is_running_job(it))
+        .filter(is_there)
+        .collect();
+    if running.is_empty() {
+        return Ok(None);
+    }
+    let jobs: Vec<BatchJob> = match cluster.list(&Query::default()).await {
+        Err(error) if error.is_forbidden() => {
+            let unread =
+                "Jobs run on its nodes; this login may not read whether they survive a drain.";
+            return Ok(Some(unread.to_owned()));
+        }
+        listed => listed?,
+    };
+    let doomed = doomed_jobs(running, &jobs);
+    Ok((!doomed.is_empty()).then(|| {
+        let names = and_more(&doomed, MAX_LISTED);
+        format!("These Jobs fail for good unless they end before their node drains: {names}.")
+    }))
 }
 
 /// The same check once more, after the approval. A plan does not list it again.
@@ -371,6 +434,31 @@ mod tests {
         ];
         let doubtful = BudgetIndex::new(&budgets, &[]).doubtful_namespaces();
         assert_eq!(doubtful, ["never", "several", "uncounted"]);
+    }
+
+    /// Catches: the gate promises the reboot of a node that no pool chooses.
+    #[test]
+    fn a_node_that_the_pool_passes_over_is_named_with_its_cure() {
+        use windlass_cluster::testing::fixtures::{healthy, node};
+        let mut snapshot = healthy();
+        node(&mut snapshot, "worker-0", |it| it.spec.unschedulable = true);
+        let pools = [snapshot.pools["worker"].as_ref().clone()];
+        let nodes: Vec<Node> = snapshot.nodes.values().map(|it| (**it).clone()).collect();
+        let check = CheckDrains {
+            pool: "worker".into(),
+            deletion: None,
+        };
+        let lines = |drained: &[&str]| {
+            check
+                .passed_over(&pools, &nodes, drained, snapshot.now)
+                .concat()
+        };
+        assert_eq!(lines(&["worker-1"]), "");
+        let said = lines(&["worker-0", "worker-1"]);
+        assert!(
+            said.contains("it gets no update; find out why, then `oc adm uncordon worker-0`"),
+            "{said}"
+        );
     }
 
     /// Catches: reboots are approved although the first drain would never finish.

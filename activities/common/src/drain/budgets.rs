@@ -336,7 +336,7 @@ fn may_overlap(budgets: &[&Budget]) -> bool {
     budgets.len() > 1 && values.values().all(|values| values.len() < budgets.len())
 }
 
-fn holds_data(pod: &Pod) -> bool {
+pub fn holds_data(pod: &Pod) -> bool {
     let mut volumes = pod.spec.volumes.iter();
     pod.is_owned_by("StatefulSet") || volumes.any(|one| one.persistent_volume_claim.is_some())
 }

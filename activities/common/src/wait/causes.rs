@@ -9,8 +9,8 @@ use windlass_engine::Timestamp;
 use crate::condition::health::misses_a_node;
 use crate::condition::recorded::{SubjectKind, Symptom, UPDATE};
 use crate::condition::{
-    Concern, Reason, Severity, has_only_past_failures, is_recovering, moves, not_ready,
-    only_lacks_a_daemon, pool_troubles,
+    Concern, Reason, Severity, has_left_drain_request, has_only_past_failures, is_recovering,
+    moves, not_ready, offer_way_back, only_lacks_a_daemon, pool_troubles,
 };
 
 /// In a hop, pools are degraded for some seconds after their controller has restarted.
@@ -32,7 +32,18 @@ pub(super) fn put_causes_first(reasons: &mut [Reason], snapshot: &Snapshot) {
     let version = snapshot.version();
     let is_hop = version.is_some_and(|version| version.holds("Progressing").is_some());
     let is_recent = |since: Timestamp| snapshot.now.since(since) < CONTROLLER_RESTART;
+    // The operator's timeout then only repeats what that node's finding says.
+    let is_master_held = reasons.iter().any(|reason| {
+        let master = node_of(reason, snapshot).filter(|it| it.is_control_plane());
+        reason.concern == Concern::Broken
+            && master.is_some_and(|it| {
+                has_left_drain_request(it) || Symptom::Cordoned.is_in(&reason.what)
+            })
+    });
     for reason in reasons.iter_mut() {
+        if reason.concern < Concern::Odd {
+            offer_way_back(reason, snapshot);
+        }
         if is_hop
             && SubjectKind::Pool.is_kind_of(&reason.subject)
             && reason.since.is_some_and(is_recent)
@@ -44,7 +55,9 @@ pub(super) fn put_causes_first(reasons: &mut [Reason], snapshot: &Snapshot) {
         }
         if reason.concern == Concern::Broken
             && (is_timeout_of_masters(reason, snapshot)
-                && (masters_advance(snapshot) || degraded_pools_recover(snapshot))
+                && (masters_advance(snapshot)
+                    || degraded_pools_recover(snapshot)
+                    || is_master_held)
                 || !is_hop && echoes_missing_node(reason, snapshot) && workers_advance(snapshot))
         {
             reason.concern = Concern::Slow;
@@ -377,6 +390,23 @@ mod tests {
             let both = "is failing: Cluster operators etcd, machine-config are degraded";
             assert_eq!(grade(UPDATE, both), Broken);
         }
+    }
+
+    #[test]
+    fn a_master_that_stays_cordoned_is_the_only_problem() {
+        let mut snapshot = healthy();
+        operator(&mut snapshot, "machine-config", |it| {
+            it.status.conditions[2].status = Status::True;
+            it.status.conditions[2].reason = "RequiredPoolsFailed".to_owned();
+        });
+        let mut reasons = [
+            ("operator machine-config", "is degraded"),
+            ("node master-1", "is cordoned, and not by the update"),
+        ]
+        .map(|(subject, what)| Reason::waiting(subject, what).graded(Concern::Broken));
+        put_causes_first(&mut reasons, &snapshot);
+        assert_eq!(reasons[0].subject, "node master-1");
+        assert_eq!(reasons[1].concern, Concern::Slow);
     }
 
     /// upstream: missed-daemon-is-unavailable

@@ -20,6 +20,8 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     }
 }
 
+const OTHER_RANGES: &str = "an offline migration takes other ranges with --cluster-network";
+
 /// As in a must-gather that was cleaned. upstream: masked-addresses
 fn is_masked(range: &str) -> bool {
     range.starts_with("x-ipv") || range.starts_with("xxx")
@@ -49,9 +51,8 @@ fn judge(
             .map(|range| ("machine network", range)),
     );
     for range in &pods {
-        found
-            .blockers
-            .extend(used.claim("cluster network", range.cidr));
+        let clash = used.claim("cluster network", range.cidr);
+        (found.blockers).extend(clash.map(|it| format!("{it}; {OTHER_RANGES}")));
     }
     for family in [Family::V4, Family::V6] {
         let pods: Vec<ClusterRange> = pods
@@ -74,7 +75,8 @@ fn judge(
                 .collect::<Vec<_>>()
                 .join(", ");
             found.blockers.push(format!(
-                "the cluster network {ranges} has room for {room} nodes, but the cluster has {}",
+                "the cluster network {ranges} has room for {room} nodes, but the cluster has {}; \
+                 {OTHER_RANGES}",
                 facts.nodes.len()
             ));
         }

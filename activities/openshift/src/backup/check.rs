@@ -46,12 +46,13 @@ impl ClusterActivity for FindBackupProblems {
         }
         if let Err(error) = choose_host(cx.world(), &self.settings.access, &[]).await {
             // The check of the role covers the daemon, and nothing else covers ssh.
-            let verdict = if self.settings.access.is_daemon() {
-                CheckVerdict::Warn
+            let (verdict, other_way) = if self.settings.access.is_daemon() {
+                let ssh = "; --etcd-backup-ssh USER needs no pod on the host";
+                (CheckVerdict::Warn, ssh)
             } else {
-                CheckVerdict::Block
+                (CheckVerdict::Block, "")
             };
-            checks.push(ETCD_BACKUP.line(verdict, error.message));
+            checks.push(ETCD_BACKUP.line(verdict, format!("{}{other_way}", error.message)));
         } else if !self.settings.access.is_daemon() {
             // The run turns to the other hosts when a backup fails, which may be after a hop.
             for node in control_plane(cx.world()).await? {

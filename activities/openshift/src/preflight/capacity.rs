@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::View as _;
+use windlass_cluster::views::hosted::BatchJob;
 use windlass_common::check::{BlockingFinding, FindingKey};
-use windlass_common::drain::{BlockCause, Blocker};
+use windlass_common::drain::{BlockCause, Blocker, doomed_jobs};
 
 use super::{CheckFindings, CheckOutcome, Facts, Preflight, headroom, named};
 use crate::preflight::deletions::Deletions;
@@ -53,7 +54,8 @@ pub(super) fn capacity(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         found.fine("no node is drained: its pods are down while it reboots");
     }
     found.conclude(
-        "lower the pool's maxUnavailable, add nodes, or scale workloads down during the update",
+        "lower the pool's maxUnavailable (--max-unavailable POOL=N), add nodes, or scale workloads \
+         down during the update",
     )
 }
 
@@ -119,5 +121,15 @@ pub(super) fn evictable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         }
     }
     found.fine("no pod would be lost, tied to its node or stuck");
-    found.conclude("ask the owners to move or stop these pods before their node is drained")
+    let mut remedy =
+        "ask the owners to move or stop these pods before their node is drained".to_owned();
+    let jobs = doomed_jobs(&facts.pods, facts.all::<BatchJob>());
+    if !jobs.is_empty() {
+        let jobs = named(&jobs);
+        found.warn([format!(
+            "{jobs}: is a Job without another attempt: it fails for good"
+        )]);
+        remedy.push_str("; let a Job end first, or have a command of --probes FILE wait for it");
+    }
+    found.conclude(&remedy)
 }

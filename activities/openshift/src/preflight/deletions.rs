@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use windlass_cluster::views::{Pod, View as _};
+use windlass_cluster::views::{Budget, Pod, View as _};
+use windlass_common::drain::budgets::holds_data;
 use windlass_common::drain::{
     BlockCause, BudgetIndex, DRAIN_RETRY, PodDeletion, PredictedDrain, full_name,
 };
@@ -72,6 +73,22 @@ impl<'a> Deletions<'a> {
     /// Whether the run may delete the pod `namespace/name`.
     pub(super) fn covers(&self, pod: &str) -> bool {
         self.refusals.get(pod) == Some(&None)
+    }
+
+    /// Whether the option would cover the pods that a PDB holds, if it named their namespace. It is
+    /// not suggested for replicas with data, nor once a run has started.
+    pub(super) fn could_cover(&self, held: &[&Pod], budget: &Budget) -> bool {
+        let is_on_worker = |pod: &Pod| {
+            let mut workers = self.facts.nodes.iter().filter(|it| !it.is_control_plane());
+            workers.any(|it| Some(it.name()) == pod.spec.node_name.as_deref())
+        };
+        let fits = |pod: &&Pod| {
+            !self.refusals.contains_key(&full_name(*pod))
+                && PodDeletion::refusal(pod, &[budget]).is_none()
+                && (!holds_data(pod) || budget.status.expected_pods == 1)
+                && is_on_worker(pod)
+        };
+        !self.facts.is_recheck && !held.is_empty() && held.iter().all(fits)
     }
 
     /// Why it would not delete a pod, although its namespace is named.

@@ -5,7 +5,7 @@ use windlass_cluster::views::{Conditions as _, MachineConfigPool, Node, SigningR
 use windlass_common::check::FindingKey;
 use windlass_common::condition::health::Bearing;
 use windlass_common::condition::recorded::SubjectKind;
-use windlass_common::condition::{Reason, Round, is_scaled_down};
+use windlass_common::condition::{Reason, Round, condition_cure, is_scaled_down, offer_way_back};
 use windlass_common::release::Minor;
 use windlass_common::text::plural::count;
 
@@ -19,15 +19,20 @@ const ONLY_COREOS: Minor = Minor::new(4, 19);
 /// (F12), has a kubelet too old for the target (F27), or runs a RHEL that can't be updated (F10).
 pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    let unhealthy = add_unhealthy(&mut found, facts, plan);
-    let mut are_all_healthy = unhealthy.is_empty();
-    let cure = cure(&unhealthy);
+    let mut unhealthy = add_unhealthy(&mut found, facts, plan);
+    let snapshot = std::cell::LazyCell::new(|| facts.snapshot());
     // After a hop, a pool waits for each of its nodes, and the end for each kubelet.
     let starts_hop = !facts.is_recheck && plan.has_hop(facts);
     for node in &facts.nodes {
         let pressure = pressure(node);
-        if pressure.is_some() || node.holds("NetworkUnavailable").is_some() {
-            are_all_healthy = false;
+        let subject = SubjectKind::Node.named(node.name());
+        if (pressure.is_some() || node.holds("NetworkUnavailable").is_some())
+            && unhealthy.iter().all(|it| it.subject != subject)
+        {
+            let mut reason = Reason::waiting(subject, "is unfit");
+            reason.remedy = condition_cure(node);
+            offer_way_back(&mut reason, &snapshot);
+            unhealthy.push(reason);
         }
         found.warn(pressure);
         // An open run's health knows how long a node may take to come or go.
@@ -63,6 +68,7 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         "{} ready, none being configured",
         count(facts.nodes.len(), "node")
     ));
+    let (are_all_healthy, cure) = (unhealthy.is_empty(), cure(&unhealthy));
     // A healthy node gets a warning only if it needs the playbook for RHEL.
     let remedy = if are_all_healthy && !found.blocks() {
         "the run starts it with --rhel-inventory, and otherwise asks you to"
@@ -81,10 +87,10 @@ fn cure(unhealthy: &[Reason]) -> String {
     let own = |it: &Reason| Some(format!("for {}: {}", it.subject, it.remedy.as_ref()?));
     let mut parts: Vec<String> = unhealthy.iter().filter_map(own).take(SHOWN).collect();
     if parts.is_empty() {
-        return "bring these nodes back first (`oc describe node`)".to_owned();
+        return "wait until these nodes are back (`oc describe node`)".to_owned();
     }
     if parts.len() < unhealthy.len() {
-        parts.push("bring the other nodes back too (`oc describe node`)".to_owned());
+        parts.push("for the other nodes, see `oc describe node`".to_owned());
     }
     parts.join("; ")
 }
@@ -240,10 +246,19 @@ pub(super) fn cordons(facts: &Facts, _: &Preflight) -> CheckOutcome {
     }
     found.warn(facts.pools.iter().filter_map(|pool| eaten(pool, facts)));
     found.fine.push("no node is cordoned".to_owned());
-    found.conclude(
+    let mut workers = facts
+        .pools
+        .iter()
+        .filter(|it| !it.is_required_for_upgrade());
+    let other_way = if workers.any(|pool| eaten(pool, facts).is_some()) {
+        "; with a higher --max-unavailable POOL=N, the other nodes are"
+    } else {
+        ""
+    };
+    found.conclude(&format!(
         "find out why, then `oc adm uncordon NODE`; until then it takes a slot of its pool, and is \
-         not updated",
-    )
+         not updated{other_way}"
+    ))
 }
 
 /// The field manager that set the cordon.
@@ -303,12 +318,12 @@ mod tests {
         for (unhealthy, expect) in [
             (
                 vec![down.clone()],
-                "bring these nodes back first (`oc describe node`)",
+                "wait until these nodes are back (`oc describe node`)",
             ),
             (vec![degraded.clone()], "for node b: restore the file"),
             (
                 vec![down, degraded],
-                "for node b: restore the file; bring the other nodes back too (`oc describe node`)",
+                "for node b: restore the file; for the other nodes, see `oc describe node`",
             ),
         ] {
             assert_eq!(cure(&unhealthy), expect);

@@ -129,7 +129,15 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let of_pools = facts.pools.iter().filter_map(|pool| ours(pool, "pool"));
     let of_nodes = facts.nodes.iter().filter_map(|node| ours(node, "node"));
     let marks: Vec<String> = of_pools.chain(of_nodes).collect();
-    let remedy = if spec.overrides.iter().any(|one| one.unmanaged) {
+    let migration = (facts.network.seen()).map(|it| &it.status.migration.network_type);
+    let migration = migration.filter(|it| !it.is_empty());
+    found.block(
+        migration
+            .map(|to| format!("a migration of the network to {to} has begun, and has not ended")),
+    );
+    let remedy = if migration.is_some() {
+        "finish the migration first: `windlass adopt-procedure` takes over one that was begun by hand"
+    } else if spec.overrides.iter().any(|one| one.unmanaged) {
         "find out why each override was set: without it, the cluster resets that object at once; \
          then `oc patch clusterversion version --type merge -p '{\"spec\":{\"overrides\":null}}'`"
     } else if marks.is_empty() {

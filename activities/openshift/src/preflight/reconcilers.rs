@@ -18,8 +18,8 @@ use super::{Check, CheckFindings, CheckVerdict, OptionalRead};
 pub use signs::{managed, restorer};
 
 const REMEDY: &str = "stop the tool from restoring these fields (Argo CD: ignoreDifferences with \
-     RespectIgnoreDifferences=true, Flux: suspend, ACM: inform), then add --accept-check \
-     reconcilers; or remove a field from Git if its default is safe: without `paused`, a pool rolls \
+     RespectIgnoreDifferences=true, Flux: suspend, ACM: inform), by hand or with --hooks FILE, then \
+     add --accept-check reconcilers; or remove a field from Git if its default is safe: without `paused`, a pool rolls \
      at the next sync";
 
 /// For a check that does not block.

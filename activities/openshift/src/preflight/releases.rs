@@ -69,7 +69,7 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         "update to a newer patch release first, or wait until a channel of the target has yours"
     } else {
         "choose a channel that has the target with --channel, or fix the connection to the update \
-         service (`oc adm upgrade`)"
+         service (`oc adm upgrade`); without one, name the releases with --to-image"
     };
     found.conclude(remedy)
 }
@@ -217,7 +217,7 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> CheckOutco
     }
     found.conclude(
         "update these operators (`oc get subscriptions.operators.coreos.com -A`); those for a later \
-         release, between the updates",
+         release, between the updates; --operators update has the run do that",
     )
 }
 
@@ -243,7 +243,8 @@ pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     }
     found.conclude(
         "prepare them as described under \"Cloud credentials\" in \
-         docs/update/eus-update.md; the run asks before each update that needs it",
+         docs/update/eus-update.md; the run asks before each update that needs it, and does part \
+         of the work with --credentials-commands or --credentials-manifests DIR",
     )
 }
 
@@ -310,8 +311,8 @@ pub(super) fn images(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     found.unread("signatures and mirrors", &facts.has_mirror_rules);
     if facts.nodes.len() == 1 {
         found.fine(
-            "single node: pull the release's images before the window, because everything is \
-             down during the update",
+            "single node: pull the release's images before the window (--prepull), because \
+             everything is down during the update",
         );
     }
     found.fine("no node reports disk pressure or a small disk");

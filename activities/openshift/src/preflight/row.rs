@@ -196,6 +196,14 @@ impl CheckRow {
         self.with_listing(listing)
     }
 
+    /// Like [`Self::lists`], for a warning that needs the objects only if `matter` holds of the pods.
+    pub(super) const fn lists_to_warn<K: View>(self, matter: fn(&Facts) -> bool) -> Self {
+        let mut listing = Listing::of::<K>();
+        listing.is_needed_at_start = matter;
+        listing.is_needed_in_recheck = |_| false;
+        self.with_listing(listing)
+    }
+
     /// Like [`Self::lists`], for a check that would report an object of `namespace` as missing if a
     /// dump lacks it.
     pub(super) const fn relies_on<K: View>(self, namespace: &'static str) -> Self {

@@ -5,13 +5,14 @@ pub mod families;
 pub mod hosted;
 pub mod options;
 
-use windlass_cluster::views::hosted::HostedCluster;
+use windlass_cluster::views::hosted::{BatchJob, HostedCluster};
 use windlass_cluster::views::{
     ApiRequestCount, BareMetalHost, CephCluster, NodeHealthCheck, PersistentVolume, Service,
     SigningRequest, VirtualMachineInstance,
 };
 use windlass_common::check::{LOCK, RECENT_UPDATE};
 use windlass_common::drain::budgets::is_of_machine;
+use windlass_common::drain::is_running_job;
 use windlass_common::rbac::MACHINES;
 
 use super::facts::Fact;
@@ -83,6 +84,7 @@ pub const CHECKS: &[CheckRow] = &[
         .reads(&[Fact::Pods, Fact::Budgets])
         .lists::<PersistentVolume>()
         .lists_sparingly::<VirtualMachineInstance>(|facts| facts.pods.iter().any(is_of_machine))
+        .lists_to_warn::<BatchJob>(|facts| facts.pods.iter().any(is_running_job))
         .also_before(Reboots),
     CheckRow::new("P12", "etcd", "etcd has its quorum")
         .calls(quorum::etcd)
@@ -141,7 +143,7 @@ pub const CHECKS: &[CheckRow] = &[
     CheckRow::new("P23", "leftovers", "nothing is left over from earlier maintenance")
         .calls(others::leftovers)
         .repeated(BeforeHops(OF_RELEASES))
-        .reads(&[Fact::Nodes, Fact::Pools]),
+        .reads(&[Fact::Nodes, Fact::Pools, Fact::Network]),
     CheckRow::new("P24", "os-images", "the nodes get the system of the new release")
         .calls(systems::os_images)
         .repeated(BeforeHops(OF_RELEASES))

@@ -59,7 +59,18 @@ pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     if found.fine.is_empty() {
         found.fine("no operator objects");
     }
-    found.conclude("fix what the message names")
+    let is_limit = |operator: &ClusterOperator| {
+        let objection = operator.condition("Upgradeable");
+        objection
+            .is_some_and(|it| it.status == Status::False && it.reason.ends_with(OPERATOR_LIMIT))
+    };
+    found.conclude(
+        if !plan.updates_operators && facts.operators.iter().any(is_limit) {
+            "fix what the message names; with --operators update, the run updates OLM's operators"
+        } else {
+            "fix what the message names"
+        },
+    )
 }
 
 impl CheckFindings {

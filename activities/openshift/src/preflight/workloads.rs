@@ -1,6 +1,6 @@
 //! Workload checks: PDBs that block drains, and removed APIs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use windlass_cluster::views::{ApiRequestCount, Pod, View as _};
 use windlass_common::check::FindingKey;
@@ -26,27 +26,26 @@ const WALK_ALL_APIS: [&str; 4] = [
 /// server error.
 pub(super) fn budgets(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    let is_any_lasting = if facts.are_drained() {
+    let remedies = if facts.are_drained() {
         found.budgets(facts, &Deletions::new(facts, plan))
     } else {
         found.fine("with one control-plane node, nodes reboot without a drain");
-        false
+        Vec::new()
     };
-    let are_budgets_fine = !found.blocks() && found.worrying.is_empty();
     found.warn(doubts(facts, plan));
-    found.conclude(if are_budgets_fine {
-        "check the values of --delete-blocking-pods and --delete-blocking-pods-after"
-    } else if is_any_lasting {
-        "ask the owner to add a replica, or to relax a PDB that protects no data"
-    } else {
-        "wait until the pods are ready, or ask their owner why they are not"
-    })
+    if remedies.is_empty() {
+        return found.conclude(
+            "check the values of --delete-blocking-pods and --delete-blocking-pods-after",
+        );
+    }
+    found.conclude(&remedies.join("; "))
 }
 
 impl CheckFindings {
-    /// Returns whether a finding would remain with every pod ready.
-    fn budgets(&mut self, facts: &Facts, deletions: &Deletions<'_>) -> bool {
-        let mut is_any_lasting = false;
+    /// Returns the remedies for its findings.
+    fn budgets(&mut self, facts: &Facts, deletions: &Deletions<'_>) -> Vec<String> {
+        let (mut is_any_lasting, mut is_any_passing) = (false, false);
+        let mut deletable = BTreeSet::new();
         let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
         for budget in &facts.budgets {
             let name = full_name(budget);
@@ -68,10 +67,14 @@ impl CheckFindings {
                 }
             };
             is_any_lasting |= allowance != Allowance::NotNow;
+            is_any_passing |= allowance == Allowance::NotNow;
             let advice = budgets.advice(budget).map(|advice| format!("; {advice}"));
             let line = format!("PDB {name} {line}{}", advice.unwrap_or_default());
             let mut held = budgets.under(budget).collect::<Vec<_>>();
             held.retain(|pod| pod.must_be_evicted() && !pod.skips_budgets());
+            if allowance != Allowance::NotNow && deletions.could_cover(&held, budget) {
+                deletable.insert(budget.namespace_name());
+            }
             let key = budget_key(&[name]);
             if allowance == Allowance::NotNow {
                 self.warn([line]);
@@ -100,6 +103,25 @@ impl CheckFindings {
                     .push(pod);
             }
         }
+        let mut remedies = Vec::new();
+        if is_any_lasting {
+            remedies.push(
+                "ask the owner to add a replica, or to relax a PDB that protects no data"
+                    .to_owned(),
+            );
+        } else if is_any_passing {
+            remedies.push(
+                "wait until the pods are ready, or ask their owner why they are not".to_owned(),
+            );
+        }
+        if !deletable.is_empty() {
+            let namespaces = Vec::from_iter(deletable).join(",");
+            remedies.push(format!("if the pods may be down for a while, an update with --delete-blocking-pods {namespaces} \
+                 deletes them"));
+        }
+        if !overlaps.is_empty() {
+            remedies.push("ask the owner to keep only one PDB for each pod".to_owned());
+        }
         for (key, pods) in overlaps {
             let line = format!(
                 "{} cover the same pods, which therefore can't be evicted",
@@ -112,7 +134,7 @@ impl CheckFindings {
             "{}, none blocks a drain",
             count(facts.budgets.len(), "PDB")
         ));
-        is_any_lasting || self.blocks()
+        remedies
     }
 }
 

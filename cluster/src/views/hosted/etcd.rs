@@ -78,13 +78,43 @@ impl VolumeClaim {
 pub struct BatchJob {
     pub metadata: ObjectMeta,
     #[serde(deserialize_with = "nullable")]
+    pub spec: BatchJobSpec,
+    #[serde(deserialize_with = "nullable")]
     pub status: BatchJobStatus,
 }
 view! { BatchJob: "batch/v1", "jobs", Namespaced, kind = "Job" }
 
+impl BatchJob {
+    /// Whether it fails for good once each of its running pods has been evicted.
+    /// upstream: eviction-fails-job
+    pub fn fails_by_eviction(&self) -> bool {
+        const DEFAULT_LIMIT: u64 = 6;
+        let rules = self.spec.pod_failure_policy["rules"].as_array();
+        let ignores_evictions = rules.into_iter().flatten().any(|rule| {
+            let mut conditions = rule["onPodConditions"].as_array().into_iter().flatten();
+            rule["action"] == "Ignore" && conditions.any(|it| it["type"] == "DisruptionTarget")
+        });
+        let failures = self.status.failed.saturating_add(self.status.active.max(1));
+        let is_spent = failures > self.spec.backoff_limit.unwrap_or(DEFAULT_LIMIT);
+        !ignores_evictions && (is_spent || self.spec.backoff_limit_per_index == Some(0))
+    }
+}
+
+#[derive(Clone, PartialEq, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BatchJobSpec {
+    backoff_limit: Option<u64>,
+    backoff_limit_per_index: Option<u64>,
+    pod_failure_policy: Value,
+}
+
 #[derive(Clone, PartialEq, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct BatchJobStatus {
+    #[serde(deserialize_with = "nullable")]
+    active: u64,
+    #[serde(deserialize_with = "nullable")]
+    failed: u64,
     /// `Complete`, `Failed`.
     #[serde(deserialize_with = "nullable")]
     pub conditions: Vec<Condition>,

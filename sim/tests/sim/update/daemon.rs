@@ -101,6 +101,25 @@ async fn a_change_without_a_drain_can_fail_until_the_node_is_sent_back() {
     assert_eq!(sim.disruptions(), []);
 }
 
+/// upstream: drain-request-stays
+#[tokio::test(start_paused = true)]
+async fn a_drain_request_on_a_node_that_is_done_stays_until_someone_withdraws_it() {
+    let sim = start(small(), vec![]);
+    let path = format!("/api/v1/nodes/{NODE}");
+    for (request, stays_cordoned) in [("drain-r0", true), ("uncordon-r0", false)] {
+        let notes = json!({
+            format!("{PREFIX}/desiredDrain"): request,
+            format!("{PREFIX}/lastAppliedDrain"): "drain-r0",
+        });
+        let edit =
+            json!({ "metadata": { "annotations": notes }, "spec": { "unschedulable": true } });
+        patch(&sim, &path, edit).await;
+        advance_minutes(&sim, 30).await;
+        assert_eq!(is_cordoned(&sim), stays_cordoned);
+        assert_eq!(noted(&sim, "lastAppliedDrain"), request);
+    }
+}
+
 /// Catches: the daemon of a node that is off goes on, and its reboot brings the node back.
 #[tokio::test(start_paused = true)]
 async fn an_update_rests_while_its_node_is_off() {

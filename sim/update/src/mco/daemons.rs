@@ -13,7 +13,7 @@ use windlass_sim_common::store::resources::MACHINECONFIGPOOLS;
 use super::choices::desired;
 use super::membership::PoolAssignments;
 use super::pool::max_unavailable;
-use super::update::NodeUpdate;
+use super::update::{NodeUpdate, follow_uncordon_request};
 
 #[derive(Default)]
 pub(super) struct Daemons {
@@ -46,6 +46,14 @@ impl Daemons {
         self.updates.retain(|node, update| {
             cx.informer.nodes.contains_key(node) && !update.step(cx, node, rng)
         });
+        for node in cx
+            .change_set
+            .nodes
+            .iter()
+            .filter(|it| !self.is_updating(it))
+        {
+            follow_uncordon_request(cx, node);
+        }
         for (node, at) in std::mem::take(&mut self.chosen) {
             let Some(facts) = cx.informer.facts.get(&node) else {
                 continue;

@@ -350,6 +350,24 @@ pub(super) fn make_schedulable(node: &mut Value) {
     remove_taints(node, UNSCHEDULABLE);
 }
 
+/// The controller follows such a request, whoever has written it. upstream: drain-request-stays
+pub(super) fn follow_uncordon_request(cx: &ReconcileContext<'_>, node: &str) {
+    let is_open = |n: &Value| {
+        let request = annotation(n, &mco("desiredDrain"));
+        request.starts_with("uncordon-") && request != annotation(n, &mco("lastAppliedDrain"))
+    };
+    if !cx.informer.nodes.get(node).is_some_and(|n| is_open(n)) {
+        return;
+    }
+    cx.modify(&NODES, None, node, |n| {
+        if is_open(n) {
+            let request = annotation(n, &mco("desiredDrain")).to_owned();
+            make_schedulable(n);
+            annotate(n, &mco("lastAppliedDrain"), &request);
+        }
+    });
+}
+
 fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &NodeTarget) {
     cx.modify(&NODES, None, node, |n| {
         make_schedulable(n);

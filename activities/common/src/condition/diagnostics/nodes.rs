@@ -9,7 +9,7 @@ use windlass_engine::Timestamp;
 
 use crate::condition::nodes::{CORDONED, configuring, has_foreign_cordon, not_ready, subject};
 use crate::condition::recorded::{SubjectKind, Symptom};
-use crate::condition::{Concern, Reason, dead_node_remedy, is_scaled_down, moves};
+use crate::condition::{Concern, Reason, condition_cure, dead_node_remedy, is_scaled_down, moves};
 use crate::seen::{Differences, SeenObjects};
 
 /// The boot timeout, as a multiple of the slowest observed boot.
@@ -145,7 +145,7 @@ impl NodeDiagnostics {
             Reason::waiting(subject(node), self.lost(node))
                 .since(Some(since))
                 .graded(concern)
-                .remedy(dead_node_remedy(node))
+                .remedy(condition_cure(node).unwrap_or_else(|| dead_node_remedy(node)))
         });
         let leaving = node
             .metadata
@@ -351,6 +351,7 @@ mod tests {
         let check = |wished: &'static str, applied: &'static str, expect: &[&str]| {
             let edit = on("worker-0", move |node| {
                 node.spec.unschedulable = true;
+                annotate(node, "state", "Working");
                 annotate(node, "desiredDrain", wished);
                 annotate(node, "lastAppliedDrain", applied);
             });
@@ -367,6 +368,7 @@ mod tests {
         let draining = |unschedulable: bool| {
             on("worker-0", move |node| {
                 node.spec.unschedulable = unschedulable;
+                annotate(node, "state", "Working");
                 annotate(node, "desiredDrain", "drain-r1");
             })
         };

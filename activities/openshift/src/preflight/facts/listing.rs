@@ -29,6 +29,7 @@ pub struct Listing {
     pub resource: ApiResource<'static>,
     /// If a dump lacks the objects of this namespace, the check's findings mean nothing.
     pub vital_namespace: Option<&'static str>,
+    pub(crate) is_needed_at_start: fn(&Facts) -> bool,
     pub(crate) is_needed_in_recheck: fn(&Facts) -> bool,
     /// Whether its row is firm, so that a recheck tries again if the server fails.
     pub(crate) is_firm: bool,
@@ -41,6 +42,7 @@ impl Listing {
         Self {
             resource: K::RESOURCE,
             vital_namespace: None,
+            is_needed_at_start: |_| true,
             is_needed_in_recheck: |_| true,
             is_firm: false,
             view: TypeId::of::<K>,
@@ -55,7 +57,11 @@ impl Listing {
     }
 
     fn is_needed(&self, facts: &Facts) -> bool {
-        !facts.is_recheck || (self.is_needed_in_recheck)(facts)
+        if facts.is_recheck {
+            (self.is_needed_in_recheck)(facts)
+        } else {
+            (self.is_needed_at_start)(facts)
+        }
     }
 
     /// Why the check lacks these objects, if it needs them and the read has failed.

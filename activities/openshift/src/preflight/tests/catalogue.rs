@@ -299,6 +299,26 @@ fn p10_p11_capacity_and_lost_pods() {
         |facts, _| facts.pods = vec![pod("job", "worker-0", json!(null))],
         "warn: shop/job on worker-0: has no controller to recreate it: it is lost",
     );
+    let job = json!([{"apiVersion": "batch/v1", "kind": "Job", "name": "dump", "uid": "u"}]);
+    look(
+        "evictable",
+        |facts, _| {
+            facts.pods = vec![pod("dump-1", "worker-0", job)];
+            facts.set::<windlass_cluster::views::hosted::BatchJob>(json!([{
+                "metadata": {"name": "dump", "namespace": "shop"},
+                "spec": {"backoffLimit": 0},
+            }]));
+        },
+        "warn: shop/dump on worker-0: is a Job without another attempt: it fails for good",
+    );
+    look(
+        "leftovers",
+        |facts, _| {
+            let migration = json!({"networkType": "OVNKubernetes"});
+            facts.network = seen(json!({"status": {"migration": migration}}));
+        },
+        "block: a migration of the network to OVNKubernetes has begun, and has not ended",
+    );
     let launcher = json!([{
         "apiVersion": "kubevirt.io/v1",
         "kind": "VirtualMachineInstance",

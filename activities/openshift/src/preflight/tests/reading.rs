@@ -116,7 +116,13 @@ fn no_check_passes_without_a_kind_that_its_row_lists() {
     for row in CHECKS {
         for listing in row.lists.iter().flatten() {
             let mut facts = facts();
-            facts.pods = vec![tenants::member(0, "worker-0")];
+            let job = json!({"apiVersion": "batch/v1", "kind": "Job", "name": "a", "uid": "u"});
+            let of_job = catalogue::of(json!({
+                "metadata": {"name": "a-1", "namespace": "shop", "ownerReferences": [job]},
+                "spec": {"nodeName": "worker-0"},
+                "status": {"phase": "Running"},
+            }));
+            facts.pods = vec![tenants::member(0, "worker-0"), of_job];
             let denied = OptionalRead::Unreadable("denied".to_owned());
             facts.lists.insert((listing.view)(), denied);
             if let Some(check) = row.run(&facts, &Preflight::new(Minor::new(4, 18), 14)) {

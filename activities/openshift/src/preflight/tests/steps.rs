@@ -341,3 +341,45 @@ fn a_finding_outside_the_next_steps_does_not_count_as_healed() {
     assert!(unjudged.iter().any(|it| it.object == "PDB shop/cart"));
     assert!(unjudged.iter().any(|it| it.check == "leftovers"));
 }
+
+#[test]
+fn a_remedy_fits_its_finding_and_names_the_option_for_it() {
+    let overlap: Edit = |it| {
+        pod_on(it, "worker-0");
+        it.budgets = vec![budget("cart", 1, 2, 1, 2), budget("all", 1, 2, 1, 2)];
+    };
+    let withdrawn: Edit = |it| {
+        full_disk(it, BEHIND);
+        let annotations = it.nodes[BEHIND].metadata.annotations.iter_mut().flatten();
+        annotations.for_each(|(_, value)| *value = value.replace("-r0", "-r1"));
+    };
+    let rows: [(&str, Edit, &str, bool); 6] = [
+        (
+            "budgets",
+            |it| budget_on(it, "worker-0"),
+            "--delete-blocking-pods shop",
+            true,
+        ),
+        (
+            "budgets",
+            |it| budget_on(it, "master-0"),
+            "--delete-blocking-pods",
+            false,
+        ),
+        ("budgets", overlap, "keep only one PDB", true),
+        (
+            "cordons",
+            |it| it.nodes[BEHIND].spec.unschedulable = true,
+            "--max-unavailable",
+            true,
+        ),
+        ("nodes", |it| full_disk(it, BEHIND), "free space", true),
+        ("nodes", withdrawn, "desiredConfig=rendered-worker-r0", true),
+    ];
+    for (id, edit, words, is_said) in rows {
+        let checks = judge(&edited(edit), &plan()).checks;
+        let check = checks.into_iter().find(|it| it.id == id).unwrap();
+        let remedy = check.remedy.unwrap();
+        assert_eq!(remedy.contains(words), is_said, "{remedy}");
+    }
+}

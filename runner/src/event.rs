@@ -159,6 +159,8 @@ pub enum RunnerEvent<'a> {
         is_complete: bool,
         /// Its last runner has crashed, so what people told that journal afterwards is unknown.
         may_lack_decision: bool,
+        /// The cluster shows a change that the replica's history does not ask for.
+        is_held: bool,
         run: RunId,
         events: usize,
         journal: &'a str,

@@ -144,9 +144,11 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             journal,
             is_complete,
             may_lack_decision,
+            is_held,
         } => {
             let mut lines = adopted(run, events, journal, is_complete);
             lines.extend((is_complete && may_lack_decision).then(|| OFFLINE_DECISION.to_owned()));
+            lines.extend((!is_complete && is_held).then(|| OWN_CHANGE.to_owned()));
             return lines;
         }
         RunnerEvent::CopyClosed { run, end } => {
@@ -194,6 +196,8 @@ fn adopted(run: RunId, events: usize, journal: &str, is_complete: bool) -> Vec<S
     ]
 }
 
+const OWN_CHANGE: &str =
+    "  so the run itself may have made the change that its history here does not ask for";
 const OFFLINE_DECISION: &str = "  only a decision that was typed on that machine while it could not \
     reach the cluster may be missing";
 const SERVER_UNVERIFIED: &str =

@@ -474,6 +474,7 @@ impl RunAdoption<'_> {
                 journal: &origin,
                 is_complete,
                 may_lack_decision: !required && !ownership.was_released(),
+                is_held,
             }
         });
         if let Some(position) = &lacked {

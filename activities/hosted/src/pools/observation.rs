@@ -397,7 +397,11 @@ impl NodePoolObservation {
     pub(crate) fn changes(&self) -> Vec<Reason> {
         let mut reasons = pool_changes(&self.cluster, &self.pool);
         if reasons.is_empty() && self.is_rolling() {
-            let what = "is rolling out a changed configuration, such as a proxy or image settings";
+            let what = if is_halted(&self.pool) {
+                "was halted in the middle of a rollout"
+            } else {
+                "is rolling out a changed configuration, such as a proxy or image settings"
+            };
             reasons.push(about_pool(&self.cluster, self.pool.name(), what));
         }
         reasons

@@ -200,10 +200,17 @@ impl CentralReport {
         if usize::try_from(central.replicas).ok() != Some(central.node_ips.len()) {
             let replicas = central.replicas;
             let given = central.node_ips.len();
-            self.blockers.push(format!(
+            let mismatch = format!(
                 "ovn-central has {replicas} replicas but {given} addresses in NODE_IPS; make them \
                  match first"
-            ));
+            );
+            // Without any pod, the other blockers only follow from this one.
+            let place = if replicas == 0 {
+                0
+            } else {
+                self.blockers.len()
+            };
+            self.blockers.insert(place, mismatch);
         }
         for database in Database::BOTH
             .into_iter()

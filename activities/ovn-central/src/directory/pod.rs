@@ -21,6 +21,8 @@ use crate::OvnNamespace;
 use crate::rollout::troubles;
 use crate::silence::NeededNode;
 
+const WITHOUT_POD: &str = "a run with --host-access ssh:USER needs no such pod";
+
 /// The image is usually present, but may need a slow pull. Shorter than the attempt timeout and pod
 /// eviction from a dead node, so this timeout fires first and gives the reason.
 const START_LIMIT: Duration = Duration::from_mins(4);
@@ -91,7 +93,15 @@ impl<'a> HostPod<'a> {
         self.cx
             .world()
             .create::<Pod>(Some(self.place.namespace.as_str()), &manifest)
-            .await?;
+            .await
+            .map_err(|error| {
+                let is_refused = error.is_forbidden();
+                let mut error = ActivityError::from(error);
+                if is_refused {
+                    error.message = format!("{}; {WITHOUT_POD}", error.message);
+                }
+                error
+            })?;
         let pod = self.await_running(if_silent).await?;
         let host = pod.status.host_ip.as_deref().unwrap_or("no address");
         if host.parse::<IpAddr>().ok() != Some(self.place.address) {
@@ -228,7 +238,8 @@ impl<'a> HostPod<'a> {
                 .cloned();
             let why = why.unwrap_or_else(|| troubles(std::slice::from_ref(&pod)).join("; "));
             let message = format!(
-                "the helper pod for the disk of {} does not start: {why}; fix that, then retry",
+                "the helper pod for the disk of {} does not start: {why}; fix that, then retry; \
+                 {WITHOUT_POD}",
                 self.place.node
             );
             let stuck = ActivityError::transient("host-pod-stuck", message);

@@ -100,6 +100,8 @@ async fn a_cancel_leaves_the_pool_halted_for_a_later_run() {
         let trial = trial.next(workflow);
         trial.start(&input, &[]).await;
         assert!(!trial.at_gate("pool-shop-a").contains("roll again"));
+        let history = format!("{:?}", trial.cluster.history());
+        assert!(history.contains("was halted in the middle of a rollout"));
         trial.reject("pool-shop-a").await;
         assert_eq!(paused(&trial.cluster), ["shop-a"]);
 

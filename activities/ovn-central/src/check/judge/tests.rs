@@ -324,6 +324,12 @@ fn mismatched_members_or_unsafe_version_forbid_a_change() {
         &edited(&|look| look.central.replicas = 2),
         &["2 replicas but 3 addresses"],
     );
+    let scaled_down = edited(&|look| {
+        look.central.replicas = 0;
+        look.central.node_ips.truncate(2);
+    });
+    let first = judge(&remove_3, &scaled_down).blockers.remove(0);
+    assert!(first.contains("0 replicas"), "{first}");
     assert_blockers(
         &remove_3,
         &edited(&|look| look.central.version = version_of("x:v1.16.1")),

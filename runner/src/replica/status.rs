@@ -6,7 +6,7 @@ use std::path::Path;
 use windlass_engine::replica::ReplicaState;
 use windlass_engine::{Event, RunId};
 use windlass_history::run::kind::RunKind;
-use windlass_history::run::replica::{IN_CLUSTER, ReplicaStatus};
+use windlass_history::run::replica::{IN_CLUSTER, ReplicaStatus, UNKNOWN_REPLICA};
 
 use super::saved::{NONE, SavedReplica};
 use crate::failure::Failure;
@@ -50,7 +50,11 @@ pub fn replica_statuses(
     journal: &JournalView,
     clusters: &[Option<&str>],
 ) -> Result<Vec<Option<ReplicaStatus>>, Failure> {
-    let saved = SavedReplica::current(&journal.dir)?;
+    let saved = match SavedReplica::current(&journal.dir) {
+        Ok(saved) => saved,
+        // A runner refuses such settings, since it can't tell where the replica is.
+        Err(failure) => return Ok(clusters.iter().map(|_| Some(unknown(&failure))).collect()),
+    };
     let mut each: Vec<Option<ReplicaStatus>> = clusters
         .iter()
         .map(|cluster| last_known(saved.as_ref()?, *cluster))
@@ -77,6 +81,21 @@ pub fn replica_statuses(
         }
     }
     Ok(each)
+}
+
+fn unknown(failure: &Failure) -> ReplicaStatus {
+    ReplicaStatus {
+        target: UNKNOWN_REPLICA.to_owned(),
+        required: false,
+        is_default: true,
+        state: ReplicaState {
+            error: Some(failure.with_next()),
+            refused: true,
+            ..ReplicaState::default()
+        },
+        behind: 0,
+        since: None,
+    }
 }
 
 fn last_known(saved: &SavedReplica, cluster: Option<&str>) -> Option<ReplicaStatus> {

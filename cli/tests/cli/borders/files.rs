@@ -91,6 +91,30 @@ fn journal_warns_if_readable_and_fails_if_writable_by_others() {
 }
 
 #[test]
+fn a_journal_that_can_take_no_key_is_exported_with_a_warning() {
+    let cli = with_journal();
+    chmod(&cli.journal(), 0o500);
+    let exported = run(&cli, "export 11111111");
+    chmod(&cli.journal(), 0o700);
+    // No mode keeps root from writing.
+    let is_root = rustix::process::geteuid().is_root();
+    let warning = if is_root { "" } else { "kept nowhere" };
+    expect(&exported, 0, warning);
+}
+
+#[test]
+fn status_names_settings_of_the_replica_that_it_can_not_read() {
+    let cli = with_journal();
+    fs::write(cli.journal().join("default-mirror.json"), "").unwrap();
+    let said = run(&cli, "status 22222222").transcript();
+    assert!(
+        said.contains("unknown: ") && said.contains("default-mirror.json"),
+        "{said}"
+    );
+    assert!(!said.contains("error: "), "{said}");
+}
+
+#[test]
 fn shared_or_foreign_key_or_journal_is_refused() {
     let cli = with_journal();
     let key = cli.journal().join("signing.key");

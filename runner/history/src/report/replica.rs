@@ -5,7 +5,7 @@ use windlass_engine::Timestamp;
 
 use crate::report::format;
 use crate::run::recorded::replica_in;
-use crate::run::replica::ReplicaStatus;
+use crate::run::replica::{ReplicaStatus, UNKNOWN_REPLICA};
 
 /// A one-line summary.
 pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
@@ -20,6 +20,9 @@ pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
         .error
         .as_ref()
         .map_or_default(|error| format!(": {error}"));
+    if target == UNKNOWN_REPLICA {
+        return format!("{target}{error}");
+    }
     let lag = match status.since {
         Some(since) => {
             let records = format::count(

@@ -26,6 +26,7 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
     ("list baselineadmin", "a rollback; not simulated"),
     ("list egressqoses", "a rollback; not simulated"),
     ("list egressservices", "a rollback; not simulated"),
+    ("list jobs", "a Job that runs on a node"),
     ("create pods/eviction", "a canary wave that fails"),
     (
         "create configmaps openshift-config/",
@@ -91,6 +92,11 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "list mutatingwebhook",
         "every preflight; the simulated server has no such type",
     ),
+    (
+        "list replicationcontrollers",
+        "every comparison; not simulated",
+    ),
+    ("list virtualmachineinstances", "a VM that is paused"),
     ("list namespaces", "a webhook with a namespace selector"),
     ("list services", "a webhook that runs in pods"),
     ("list pods */", "a webhook that runs in pods"),

@@ -78,6 +78,44 @@ pub(super) fn show_crash(pod: &mut Value, back_off: i64, now: DateTime<Utc>) {
     show_readiness(pod, false, now);
 }
 
+/// Reports that the containers were killed for memory. After a long run, the kubelet restarts them
+/// without a back-off.
+pub(super) fn show_kill(pod: &mut Value, now: DateTime<Utc>) {
+    for container in statuses(pod) {
+        end(container, 137, "OOMKilled", now);
+        container["state"] = Value::Null;
+    }
+    show_restart(pod, now);
+}
+
+/// Reports a pod that its kubelet does not admit. upstream: kubelet-refuses-pods
+pub(super) fn show_refusal(pod: &mut Value, now: DateTime<Utc>) {
+    let accepted = pod["status"]["startTime"].as_str();
+    pod["status"] = json!({
+        "phase": "Failed",
+        "reason": "SysctlForbidden",
+        "message": "Pod was rejected: forbidden sysctl: \"net.core.somaxconn\" not allowlisted",
+        "startTime": accepted.map_or_else(|| rfc3339(now), str::to_owned),
+    });
+}
+
+/// Closes or opens the readiness gate of a VM's pod. upstream: readiness-gates-hold-pods
+pub(super) fn show_pause(pod: &mut Value, is_paused: bool, now: DateTime<Utc>) {
+    let (gate, ready) = if is_paused {
+        (
+            ConditionValue::new("False", "Paused", "the virtual machine is paused"),
+            ConditionValue::new("False", "ReadinessGatesNotReady", ""),
+        )
+    } else {
+        (
+            ConditionValue::new("True", "NotPaused", ""),
+            ConditionValue::new("True", "", ""),
+        )
+    };
+    set_condition(pod, "kubevirt.io/virtual-machine-unpaused", &gate, now);
+    set_condition(pod, "Ready", &ready, now);
+}
+
 /// Starts the containers again. One that still counts as running was ended by a reboot.
 pub(super) fn show_restart(pod: &mut Value, now: DateTime<Utc>) {
     for container in statuses(pod) {

@@ -10,7 +10,8 @@ use super::informer::PodKey;
 use super::{ReconcileContext, earlier, has_same_spec};
 use crate::store::resources::{DEPLOYMENTS, REPLICASETS};
 use crate::world::json::{
-    ConditionValue, annotate, annotation, name, namespace, set_condition, text,
+    ConditionValue, annotate, annotation, condition, drop_condition, name, namespace,
+    set_condition, text,
 };
 use crate::world::workloads::{DESIRED_REPLICAS, REVISION, TEMPLATE_HASH, revision_of};
 
@@ -166,7 +167,20 @@ impl Deployments {
             }
             set_condition(d, "Available", &available, cx.now);
             set_condition(d, "Progressing", &progressing, cx.now);
+            copy_replica_failure(d, rollout, cx.now);
         })
+    }
+}
+
+/// A Deployment repeats the failure of any of its sets.
+fn copy_replica_failure(deployment: &mut Value, rollout: &DeploymentSync<'_>, now: DateTime<Utc>) {
+    const FAILURE: &str = "ReplicaFailure";
+    match rollout.sets().find_map(|set| condition(set, FAILURE)) {
+        Some(failure) => {
+            let value = ConditionValue::new("True", "FailedCreate", text(failure, "/message"));
+            set_condition(deployment, FAILURE, &value, now);
+        }
+        None => drop_condition(deployment, FAILURE),
     }
 }
 

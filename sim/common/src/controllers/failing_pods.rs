@@ -1,7 +1,7 @@
 //! What the scheduler and the kubelets do with pods that a scenario makes fail.
 //!
-//! A failure strikes at one stage of a pod's life: before it has a node, before its container is
-//! created, or while that runs. A container that crashes is restarted with a growing back-off.
+//! A failure strikes at one stage of a pod's life: before it exists or has a node, before its
+//! container is created, or while that runs. A container that crashes is restarted with a growing back-off.
 //! Without a probe it counts as ready for the seconds that it runs, so such a pod flaps, and a
 //! rollout takes it for sound.
 
@@ -12,13 +12,16 @@ use serde_json::{Value, json};
 
 use super::ReconcileContext;
 use super::container_states::{
-    show_crash, show_readiness, show_restart, show_starting, show_waiting, waiting_reason,
+    show_crash, show_kill, show_pause, show_readiness, show_refusal, show_restart, show_starting,
+    show_waiting, waiting_reason,
 };
 use super::informer::{CachedPod, PodKey};
 use super::pod_faults::of_revision;
 use crate::scenario::PodFailure;
-use crate::store::resources::PODS;
-use crate::world::json::{text, time};
+use crate::store::resources::{DAEMONSETS, PODS, STATEFULSETS, VIRTUALMACHINEINSTANCES};
+use crate::world::json::{
+    ConditionValue, drop_condition, name, namespace, set_condition, text, time,
+};
 use crate::world::workloads::is_probed;
 
 /// How long a container runs before it crashes.
@@ -26,8 +29,14 @@ const RUNS_FOR: TimeDelta = TimeDelta::seconds(8);
 /// The kubelet doubles its back-off at each crash, from the first of these to the second.
 const FIRST_BACK_OFF_SECONDS: i64 = 10;
 const MAX_BACK_OFF_SECONDS: i64 = 300;
-/// How often a failing pod on a silent node is looked at.
-const SILENT_NODE_POLL: TimeDelta = TimeDelta::seconds(30);
+/// How long a container runs before it is killed for memory.
+const FILLS_MEMORY_IN: TimeDelta = TimeDelta::minutes(11);
+/// How long a refused pod stays. A real StatefulSet replaces it sooner, and the garbage collector
+/// takes that of a ReplicaSet much later.
+const REFUSED_POD_STAYS: TimeDelta = TimeDelta::minutes(1);
+const GARBAGE_STAYS: TimeDelta = TimeDelta::minutes(3);
+/// How often a failing pod is looked at while its node is silent, or its VM is elsewhere.
+const POLL: TimeDelta = TimeDelta::seconds(30);
 
 #[derive(Debug, Default)]
 pub(super) struct FailingPods {
@@ -38,6 +47,12 @@ pub(super) struct FailingPods {
     /// The running pods that fail, or have not recovered yet.
     courses: BTreeMap<PodKey, BackOff>,
     due: BTreeMap<PodKey, DateTime<Utc>>,
+    /// When each refused pod is deleted.
+    deleted_at: BTreeMap<PodKey, DateTime<Utc>>,
+    /// The pods whose VMs are paused.
+    paused: BTreeSet<PodKey>,
+    /// When admission takes the pods of each of these sets again.
+    admitted_at: BTreeMap<PodKey, DateTime<Utc>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,7 +89,95 @@ impl FailingPods {
     }
 
     pub(super) fn next_due(&self) -> Option<DateTime<Utc>> {
-        self.due.values().min().copied()
+        let all = self.due.values().chain(self.admitted_at.values());
+        all.chain(self.deleted_at.values()).min().copied()
+    }
+
+    /// The sets that should try again to create their pods.
+    pub(super) fn take_admitted(&mut self, now: DateTime<Utc>) -> Vec<PodKey> {
+        let due = self.admitted_at.extract_if(.., |_, at| *at <= now);
+        due.map(|(key, _)| key).collect()
+    }
+
+    /// Whether admission takes the pods of this ReplicaSet or StatefulSet.
+    pub(super) fn admits(&mut self, cx: &ReconcileContext<'_>, set: &Value) -> bool {
+        let mut faults = cx.shared.faults.of_pods.iter();
+        let fault = faults.find(|it| {
+            it.how == PodFailure::NotAdmitted
+                && it.until.is_none_or(|until| cx.now < until)
+                && it.names_owner(name(set), set)
+        });
+        if let Some(until) = fault.and_then(|it| it.until) {
+            let key = (namespace(set).to_owned(), name(set).to_owned());
+            self.admitted_at.insert(key, until);
+        }
+        fault.is_none() && of_revision(&set["spec"]["template"]) != Some(PodFailure::NotAdmitted)
+    }
+
+    /// Whether the kubelet refuses the pod. If so, its status says why.
+    pub(super) fn refuses(
+        &mut self,
+        cx: &ReconcileContext<'_>,
+        key: &PodKey,
+        pod: &CachedPod,
+    ) -> bool {
+        let Some(failure) = self.failure(cx, pod, &[PodFailure::Refused]) else {
+            return false;
+        };
+        cx.modify(&PODS, Some(&key.0), &key.1, |it| show_refusal(it, cx.now));
+        self.courses.remove(key);
+        // A DaemonSet backs off for up to 15 minutes, so a refused pod is nearly always there.
+        let deleted_at = if pod.is_owned_by(&DAEMONSETS) {
+            failure.until
+        } else if pod.is_owned_by(&STATEFULSETS) {
+            Some(cx.now + REFUSED_POD_STAYS)
+        } else {
+            Some(cx.now + GARBAGE_STAYS)
+        };
+        self.deleted_at
+            .extend(deleted_at.map(|at| (key.clone(), at)));
+        true
+    }
+
+    /// Deletes the refused pods whose time has come.
+    pub(super) fn delete_refused(&mut self, cx: &ReconcileContext<'_>) {
+        for (key, _) in self.deleted_at.extract_if(.., |_, at| *at <= cx.now) {
+            if cx.informer.pod(&key).is_some_and(|pod| pod.has_failed) {
+                cx.delete(&PODS, Some(&key.0), &key.1);
+            }
+        }
+    }
+
+    /// Pauses the pod's VM for an I/O error, or lets it run again. upstream: io-error-pauses-vms
+    fn follow_machine(&mut self, cx: &ReconcileContext<'_>, key: &PodKey, pod: &CachedPod) {
+        let failure = self.failure(cx, pod, &[PodFailure::IoError]);
+        let Some((_, vm)) = &pod.owner else { return };
+        if failure.is_some() == self.paused.contains(key) {
+            return;
+        }
+        let found = cx.store.get(&VIRTUALMACHINEINSTANCES, Some(&key.0), vm);
+        if let Some(failure) = failure {
+            if found.is_none_or(|it| text(&it, "/status/nodeName") != pod.node) {
+                self.due.insert(key.clone(), cx.now + POLL);
+                return;
+            }
+            self.paused.insert(key.clone());
+            self.due.extend(failure.until.map(|at| (key.clone(), at)));
+        } else {
+            self.paused.remove(key);
+        }
+        let is_paused = failure.is_some();
+        cx.modify(&PODS, Some(&key.0), &key.1, |it| {
+            show_pause(it, is_paused, cx.now);
+        });
+        cx.modify(&VIRTUALMACHINEINSTANCES, Some(&key.0), vm, |it| {
+            drop_condition(it, "Paused");
+            if is_paused {
+                let message = "VMI was paused, low-level IO error detected";
+                let paused = ConditionValue::new("True", "PausedIOError", message);
+                set_condition(it, "Paused", &paused, cx.now);
+            }
+        });
     }
 
     /// The scheduler's message, if the pod finds no room.
@@ -143,10 +246,18 @@ impl FailingPods {
         let Some(pod) = cx.informer.pod(key).filter(|pod| !pod.terminating) else {
             self.courses.remove(key);
             self.due.remove(key);
+            self.paused.remove(key);
             return;
         };
         if pod.object["status"]["phase"] != "Running" {
             return;
+        }
+        if cx.shared.is_up(&pod.node) && has_just_booted(pod, cx.now) && self.refuses(cx, key, pod)
+        {
+            return;
+        }
+        if pod.is_owned_by(&VIRTUALMACHINEINSTANCES) {
+            self.follow_machine(cx, key, pod);
         }
         let failure = self.running_failure(cx, pod);
         if failure.is_none() && !self.courses.contains_key(key) {
@@ -157,7 +268,7 @@ impl FailingPods {
                 self.advance(key, it, failure, cx.now);
             });
         } else {
-            self.due.insert(key.clone(), cx.now + SILENT_NODE_POLL);
+            self.due.insert(key.clone(), cx.now + POLL);
         }
     }
 
@@ -190,6 +301,13 @@ impl FailingPods {
         let next = if failure.how == PodFailure::Unready {
             show_readiness(pod, false, now);
             failure.until
+        } else if failure.how == PodFailure::OutOfMemory {
+            let is_full = now >= started + FILLS_MEMORY_IN;
+            if is_full {
+                show_kill(pod, now);
+            }
+            show_readiness(pod, true, now);
+            Some(if is_full { now } else { started } + FILLS_MEMORY_IN)
         } else if now < started + RUNS_FOR {
             show_readiness(pod, !has_startup_probe && !has_readiness_probe, now);
             Some(started + RUNS_FOR)
@@ -210,7 +328,12 @@ impl FailingPods {
         cx: &ReconcileContext<'_>,
         pod: &CachedPod,
     ) -> Option<ActiveFailure> {
-        let failure = self.failure(cx, pod, &[PodFailure::Crash, PodFailure::Unready])?;
+        let kinds = [
+            PodFailure::Crash,
+            PodFailure::Unready,
+            PodFailure::OutOfMemory,
+        ];
+        let failure = self.failure(cx, pod, &kinds)?;
         // Another controller plays the containers of such a pod.
         (!is_probed(&pod.object)).then_some(failure)
     }
@@ -244,4 +367,11 @@ impl FailingPods {
         }
         None
     }
+}
+
+/// A kubelet that starts admits each of its pods again.
+fn has_just_booted(pod: &CachedPod, now: DateTime<Utc>) -> bool {
+    let container = &pod.object["status"]["containerStatuses"][0];
+    container["lastState"]["terminated"]["exitCode"] == 255
+        && time(container, "/state/running/startedAt").is_some_and(|at| now - at < POLL)
 }

@@ -20,6 +20,7 @@ pub type PodKey = (String, String);
 
 /// The pod fields that controllers use.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct CachedPod {
     pub object: Arc<Value>,
     pub node: String,
@@ -27,6 +28,8 @@ pub struct CachedPod {
     pub(super) owner: Option<(String, String)>,
     pub ready: bool,
     pub terminating: bool,
+    /// Such a pod takes no room on its node, and does not count for its controller.
+    pub(super) has_failed: bool,
     /// A static pod, which only its kubelet can stop.
     pub(super) is_static: bool,
     /// Resource requests.
@@ -42,6 +45,7 @@ impl CachedPod {
             owner: owner.map(|o| (text(o, "/kind").to_owned(), text(o, "/name").to_owned())),
             ready: condition_is(object, "Ready", "True"),
             terminating: meta(object, "deletionTimestamp").is_string(),
+            has_failed: text(object, "/status/phase") == "Failed",
             is_static: has_annotation(object, "kubernetes.io/config.mirror"),
             requests: Amount::requested(object),
         }
@@ -285,10 +289,10 @@ impl Informer {
             .entry(pod.node.clone())
             .or_default()
             .insert(key.clone());
-        self.loads
-            .entry(pod.node.clone())
-            .or_default()
-            .add(pod.requests);
+        let load = self.loads.entry(pod.node.clone()).or_default();
+        if !pod.has_failed {
+            load.add(pod.requests);
+        }
         if let Some((_, owner)) = &pod.owner {
             let owner = (key.0.clone(), owner.clone());
             change_set.owners.insert(owner.clone());
@@ -306,7 +310,7 @@ impl Informer {
         if let Some(keys) = self.by_node.get_mut(&pod.node) {
             keys.remove(key);
         }
-        if let Some(load) = self.loads.get_mut(&pod.node) {
+        if let Some(load) = self.loads.get_mut(&pod.node).filter(|_| !pod.has_failed) {
             load.remove(pod.requests);
         }
         if let Some((_, owner)) = pod.owner {

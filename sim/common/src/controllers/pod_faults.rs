@@ -47,10 +47,18 @@ impl PodFault {
     }
 
     pub(super) fn names(&self, pod: &CachedPod) -> bool {
+        let owner = pod.owner.as_ref();
+        owner.is_some_and(|(_, owner)| self.names_owner(owner, &pod.object))
+    }
+
+    /// `object` is that controller, or one of its pods. A ReplicaSet goes by its Deployment's name.
+    pub(super) fn names_owner(&self, owner: &str, object: &Value) -> bool {
         let Some((ns, name)) = self.workload.split_once('/') else {
             return false;
         };
-        matches(ns, namespace(&pod.object)) && workload_of(pod).is_some_and(|it| matches(name, it))
+        let deployment = label(object, TEMPLATE_HASH)
+            .and_then(|hash| owner.strip_suffix(hash)?.strip_suffix('-'));
+        matches(ns, namespace(object)) && matches(name, deployment.unwrap_or(owner))
     }
 
     /// Whether the pod fails now, apart from the limit on their number.
@@ -80,14 +88,6 @@ pub(super) fn of_revision(pod: &Value) -> Option<PodFailure> {
         "" => None,
         how => serde_json::from_value(json!(how)).ok(),
     }
-}
-
-/// The name of the pod's Deployment, or else of its controller.
-fn workload_of(pod: &CachedPod) -> Option<&str> {
-    let (_, owner) = pod.owner.as_ref()?;
-    let deployment = label(&pod.object, TEMPLATE_HASH)
-        .and_then(|hash| owner.strip_suffix(hash)?.strip_suffix('-'));
-    Some(deployment.unwrap_or(owner))
 }
 
 fn matches(pattern: &str, text: &str) -> bool {

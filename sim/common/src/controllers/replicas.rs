@@ -16,7 +16,7 @@ use crate::rng::Rng;
 use crate::store::Preconditions;
 use crate::store::resources::{DEPLOYMENTS, PODS, REPLICASETS, STATEFULSETS};
 use crate::world::json::{
-    ConditionValue, annotation, condition, name, namespace, set_condition, text,
+    ConditionValue, annotation, condition, drop_condition, name, namespace, set_condition, text,
 };
 use crate::world::nodes::address_of;
 use crate::world::workloads::{is_probed, mark_ready, pod_of, start_on};
@@ -68,6 +68,7 @@ impl Controller for ReplicaSetController {
         let mut touched = cx.change_set.owners.clone();
         touched.extend(cx.change_set.keys(&REPLICASETS).cloned());
         touched.extend(cx.change_set.keys(&STATEFULSETS).cloned());
+        touched.extend(self.failing.take_admitted(cx.now));
         // A copied cluster may lack pods from the start.
         if !std::mem::replace(&mut self.has_started, true) && cx.shared.shape.copied.is_some() {
             let sets = cx.store.list(&REPLICASETS);
@@ -78,8 +79,9 @@ impl Controller for ReplicaSetController {
         }
         for set in &touched {
             self.fill(cx, set);
-            stateful_sets::fill(cx, set);
+            stateful_sets::fill(cx, set, &mut self.failing);
         }
+        self.failing.delete_refused(cx);
         let due = self.failing.take_due(cx);
         let mut pods: BTreeSet<&PodKey> = cx.change_set.pods.iter().collect();
         pods.extend(&due);
@@ -115,11 +117,14 @@ impl ReplicaSetController {
         let alive: Vec<(&PodKey, &CachedPod)> = cx
             .informer
             .pods_of(set)
-            .filter(|(_, p)| !p.terminating)
+            .filter(|(_, p)| !p.terminating && !p.has_failed)
             .collect();
         let ready = alive.iter().filter(|(_, p)| p.ready).count();
         if cx.store.delegates_pods() {
-            return report(cx, &object, alive.len(), ready);
+            return report(cx, &object, alive.len(), ready, false);
+        }
+        if alive.len() < wanted && !self.failing.admits(cx, &object) {
+            return report(cx, &object, alive.len(), ready, true);
         }
         for _ in alive.len()..wanted {
             let mut pod = pod_of(
@@ -147,7 +152,7 @@ impl ReplicaSetController {
                 tracing::debug!(pod = key.1, "a surplus pod was already gone");
             }
         }
-        report(cx, &object, alive.len().max(wanted), ready);
+        report(cx, &object, alive.len().max(wanted), ready, false);
     }
 
     /// Handles a pod change: schedules a new pod, drops a deleted one.
@@ -225,6 +230,10 @@ impl ReplicaSetController {
                 self.starting.remove(&key);
                 continue;
             };
+            if cx.shared.is_up(&pod.node) && self.failing.refuses(cx, &key, pod) {
+                self.starting.remove(&key);
+                continue;
+            }
             if !cx.shared.is_up(&pod.node)
                 || !self.failing.can_create(cx, &key, pod)
                 || !mount_volumes(cx, &key, pod)
@@ -309,9 +318,20 @@ fn collect_garbage(cx: &ReconcileContext<'_>) {
     }
 }
 
-/// Writes the counts of a set.
-fn report(cx: &ReconcileContext<'_>, set: &Value, total: usize, ready: usize) {
+/// Writes the counts of a set, and whether admission has refused its pod.
+/// upstream: replica-failure
+fn report(cx: &ReconcileContext<'_>, set: &Value, total: usize, ready: usize, is_refused: bool) {
     let counts = |o: &mut Value| {
+        if is_refused {
+            let message = format!(
+                "pods \"{}-\" is forbidden: unable to validate against any security context constraint",
+                name(set)
+            );
+            let failure = ConditionValue::new("True", "FailedCreate", message);
+            set_condition(o, "ReplicaFailure", &failure, cx.now);
+        } else if condition(o, "ReplicaFailure").is_some() {
+            drop_condition(o, "ReplicaFailure");
+        }
         o["status"]["replicas"] = json!(total);
         for key in ["readyReplicas", "availableReplicas"] {
             o["status"][key] = json!(ready);

@@ -150,7 +150,7 @@ impl Scheduler {
         let settled = cx
             .informer
             .pods_of(&owner)
-            .filter(|(_, p)| !p.terminating && !p.node.is_empty());
+            .filter(|(_, p)| !p.terminating && !p.has_failed && !p.node.is_empty());
         let placed = self.placed.iter().filter(|(_, p)| p.owner == pod.owner);
         settled
             .map(|(_, p)| p.node.clone())

@@ -3,13 +3,14 @@
 use serde_json::{Value, json};
 
 use super::ReconcileContext;
+use super::failing_pods::FailingPods;
 use super::informer::{CachedPod, PodKey};
 use crate::store::resources::{PODS, STATEFULSETS};
 use crate::world::json::{label, name, namespace};
 use crate::world::workloads::{REVISION_HASH, label_stateful_pod, pod_of, stateful_revision};
 
 /// Creates the missing pods of a set, deletes surplus ones and the next outdated one, and reports.
-pub(super) fn fill(cx: &ReconcileContext<'_>, key: &PodKey) {
+pub(super) fn fill(cx: &ReconcileContext<'_>, key: &PodKey, failing: &mut FailingPods) {
     let Some(set) = cx.store.get(&STATEFULSETS, Some(&key.0), &key.1) else {
         return;
     };
@@ -19,13 +20,16 @@ pub(super) fn fill(cx: &ReconcileContext<'_>, key: &PodKey) {
     }
     let wanted = set["spec"]["replicas"].as_u64().unwrap_or(0);
     let mut pods = vec![];
+    let mut refused = 0;
     for ordinal in 0..wanted {
         // The name is free again when the old pod is gone.
         let pod = cx
             .informer
             .pod(&(key.0.clone(), format!("{}-{ordinal}", key.1)));
-        if pod.is_none() {
+        if pod.is_none() && failing.admits(cx, &set) {
             cx.create(&PODS, new_pod(&set, ordinal));
+        } else if pod.is_none() {
+            refused += 1;
         }
         pods.push(pod.filter(|pod| !pod.terminating));
     }
@@ -46,7 +50,14 @@ pub(super) fn fill(cx: &ReconcileContext<'_>, key: &PodKey) {
     let ready = pods.iter().flatten().filter(|pod| pod.ready).count();
     let outdated = pods.iter().flatten().filter(|pod| is_outdated(pod)).count();
     cx.report(&STATEFULSETS, &key.0, &key.1, |s| {
-        s["status"]["replicas"] = json!(wanted);
+        s["status"]["replicas"] = json!(wanted - refused);
+        // The controllers of a management cluster take a set without revisions for rolled out.
+        if cx.shared.shape.hosted.is_none() {
+            s["status"]["updateRevision"] = json!(revision);
+            if outdated == 0 {
+                s["status"]["currentRevision"] = json!(revision);
+            }
+        }
         for field in ["readyReplicas", "availableReplicas"] {
             s["status"][field] = json!(ready);
         }

@@ -16,6 +16,15 @@ pub enum PodFailure {
     NoVolume,
     /// No node has room for it. A pod that already has a node is not affected.
     NoRoom,
+    /// Its container is killed for memory after 11 minutes, and is ready again at once.
+    OutOfMemory,
+    /// Its kubelet refuses it when it arrives, or when its node boots. The pod is then `Failed`.
+    Refused,
+    /// Admission refuses to create it, for any node. A ReplicaSet then has `ReplicaFailure`.
+    /// DaemonSets are not affected.
+    NotAdmitted,
+    /// Its VM is paused by an I/O error. Other pods are not affected.
+    IoError,
 }
 
 /// Which pods of a workload fail.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use windlass_sim::Sim;
 use windlass_sim::store::Preconditions;
 use windlass_sim::store::resources::{
-    DEPLOYMENTS, PODS, VIRTUALMACHINEINSTANCEMIGRATIONS, VIRTUALMACHINEINSTANCES,
+    DEPLOYMENTS, PODS, REPLICASETS, VIRTUALMACHINEINSTANCEMIGRATIONS, VIRTUALMACHINEINSTANCES,
 };
 
 use crate::support::{advance_minutes, condition, disturb, request_update, small, start, until};
@@ -77,6 +77,73 @@ async fn a_new_pod_shows_its_failure_until_it_recovers() {
         assert_eq!(states(&sim), expected);
         advance_minutes(&sim, 7).await;
         assert_eq!(states(&sim), ["ready"; 3], "{how}");
+    }
+}
+
+/// upstream: kubelet-refuses-pods
+/// upstream: replica-failure
+#[tokio::test(start_paused = true)]
+async fn a_refused_pod_is_missing_until_the_refusals_end() {
+    for (how, stateful, leaves_failed) in [
+        ("refused", false, true),
+        ("refused", true, true),
+        ("not-admitted", false, false),
+        ("not-admitted", true, false),
+    ] {
+        let sim = with_cart("none", stateful).await;
+        let fault =
+            json!({"kind": "pods-fail", "workload": "shop/cart", "how": how, "minutes": 10});
+        disturb(&sim, fault);
+        let scaled = json!({"kind": "workload-scaled", "workload": "shop/cart", "replicas": 3});
+        disturb(&sim, scaled);
+        advance_minutes(&sim, 1).await;
+        let (mut failed, mut sets) = (pods(&sim), sim.store().list_in(&REPLICASETS, "shop"));
+        failed.retain(|it| it["status"]["reason"] == "SysctlForbidden");
+        assert_eq!(!failed.is_empty(), leaves_failed, "{how}");
+        sets.retain(|it| condition(it, "ReplicaFailure").1 == "FailedCreate");
+        assert_eq!(
+            sets.len(),
+            usize::from(!leaves_failed && !stateful),
+            "{how}"
+        );
+        assert!(leaves_failed || states(&sim) == ["ready"; 2], "{how}");
+        advance_minutes(&sim, 14).await;
+        assert_eq!(states(&sim), ["ready"; 3], "{how}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_fills_its_memory_is_ready_between_its_restarts() {
+    let sim = with_cart("readiness", false).await;
+    let fault = json!({"kind": "pods-fail", "workload": "shop/cart", "how": "out-of-memory"});
+    disturb(&sim, fault);
+    advance_minutes(&sim, 35).await;
+    assert_eq!(states(&sim), ["ready"; 2]);
+    let container = &pods(&sim)[0]["status"]["containerStatuses"][0];
+    assert_eq!(container["restartCount"], 3);
+    assert_eq!(container["lastState"]["terminated"]["reason"], "OOMKilled");
+}
+
+/// upstream: io-error-pauses-vms
+#[tokio::test(start_paused = true)]
+async fn an_io_error_pauses_a_vm_and_gates_its_pod() {
+    let sim = start(small(), vec![]);
+    disturb(
+        &sim,
+        json!({"kind": "vms-started", "node": "worker-0", "count": 1}),
+    );
+    advance_minutes(&sim, 1).await;
+    let fault =
+        json!({"kind": "pods-fail", "workload": "machines/*", "how": "io-error", "minutes": 5});
+    disturb(&sim, fault);
+    for expected in [["PausedIOError", "ReadinessGatesNotReady"], [""; 2]] {
+        advance_minutes(&sim, 3).await;
+        let vm = &sim.store().list(&VIRTUALMACHINEINSTANCES)[0];
+        let pod = &sim.store().list_in(&PODS, "machines")[0];
+        assert_eq!(
+            [condition(vm, "Paused").1, condition(pod, "Ready").1],
+            expected
+        );
     }
 }
 

@@ -141,8 +141,9 @@ pub use webhook::{
 pub use workload::{
     ContainerProbes, ContainerRun, ContainerRunFacts, ContainerRuns, DaemonSet, DaemonSetSpec,
     DaemonSetStatus, Deployment, DeploymentSpec, DeploymentStatus, PodTemplate, ProbeTiming,
-    ReplicaSpec, Service, ServiceSpec, StatefulSet, StatefulSetStatus, UpdateStrategy, WorkloadPod,
-    WorkloadPodSpec, WorkloadPodStatus,
+    ReplicaSet, ReplicaSpec, ReplicasMade, ReplicasWanted, ReplicationController, Service,
+    ServiceSpec, StatefulSet, StatefulSetStatus, UpdateStrategy, WorkloadPod, WorkloadPodSpec,
+    WorkloadPodStatus,
 };
 
 use serde::{Deserialize, Deserializer};

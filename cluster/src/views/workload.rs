@@ -124,6 +124,49 @@ pub struct StatefulSetStatus {
     pub update_revision: String,
 }
 
+/// The part of a ReplicaSet that shows whether it gets its pods.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ReplicaSet {
+    #[serde(deserialize_with = "super::plain_metadata")]
+    pub metadata: ObjectMeta,
+    #[serde(deserialize_with = "super::nullable")]
+    pub spec: ReplicasWanted,
+    #[serde(deserialize_with = "super::nullable")]
+    pub status: ReplicasMade,
+}
+view! { ReplicaSet: "apps/v1", "replicasets", Namespaced; numerous }
+
+/// A DeploymentConfig has one for each revision, as a Deployment has a [`ReplicaSet`].
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ReplicationController {
+    #[serde(deserialize_with = "super::plain_metadata")]
+    pub metadata: ObjectMeta,
+    #[serde(deserialize_with = "super::nullable")]
+    pub spec: ReplicasWanted,
+    #[serde(deserialize_with = "super::nullable")]
+    pub status: ReplicasMade,
+}
+view! { ReplicationController: "v1", "replicationcontrollers", Namespaced }
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ReplicasWanted {
+    /// Defaults to 1.
+    pub replicas: Option<i32>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ReplicasMade {
+    /// Pods that have ended or are being deleted don't count.
+    pub replicas: i32,
+    /// ReplicaFailure.
+    #[serde(deserialize_with = "super::nullable")]
+    pub conditions: Vec<Condition>,
+}
+
 #[derive(Clone, PartialEq, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Service {
@@ -201,6 +244,9 @@ pub struct ProbeTiming {
 #[serde(rename_all = "camelCase", default)]
 pub struct WorkloadPodStatus {
     pub phase: Option<String>,
+    /// Why the whole pod has failed: `Evicted`, `SysctlForbidden`.
+    pub reason: Option<String>,
+    pub message: Option<String>,
     /// When its node accepted it. A reboot without a drain does not change that.
     pub start_time: Option<DateTime<Utc>>,
     #[serde(deserialize_with = "super::nullable")]
@@ -236,6 +282,8 @@ pub struct ContainerRunFacts {
     /// `CrashLoopBackOff`, `OOMKilled`.
     #[serde(deserialize_with = "super::nullable")]
     pub reason: String,
+    #[serde(deserialize_with = "super::nullable")]
+    pub message: String,
     pub exit_code: Option<i32>,
     pub started_at: Option<DateTime<Utc>>,
     pub finished_at: Option<DateTime<Utc>>,

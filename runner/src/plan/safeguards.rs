@@ -105,8 +105,8 @@ fn blocker(safeguard: Safeguard, prepared: &PreparedRun, kube_ovn: &OvnNamespace
             "--alerts off",
         ),
         Safeguard::Workloads => (
-            "workloads: this login may not list all pods and nodes, so the run would not see what \
-             it breaks",
+            "workloads: this login may not list all pods, their owners and nodes, so the run would \
+             not see what it breaks",
             Purpose::Always,
             "--workloads off",
         ),

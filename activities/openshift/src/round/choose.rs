@@ -20,7 +20,7 @@ use windlass_common::condition::recorded::SubjectKind;
 use windlass_common::condition::{Reason, Round};
 use windlass_engine::Timestamp;
 
-use crate::workloads::{PATIENCE, PodState, WorkloadName};
+use crate::workloads::{PATIENCE, PodState, WorkloadName, lacking_pods};
 
 /// No further node is judged after so many lists, which take 20 seconds under the rate limit.
 const MOST_LISTS: usize = 100;
@@ -114,6 +114,8 @@ pub(super) struct Chooser<'a> {
     is_patient: bool,
     /// The workloads that the run has made worse, and that no one has accepted.
     guarded: BTreeSet<u32>,
+    /// Since when each of these workloads lacks a pod that is refused.
+    lacking: BTreeMap<u32, Timestamp>,
     /// By namespace.
     replicas: BTreeMap<String, Vec<Replica>>,
     lists: usize,
@@ -138,6 +140,7 @@ impl<'a> Chooser<'a> {
             passed_over: BTreeMap::new(),
             is_patient: now.since(idle_since) < OUTWAITS_WATCH,
             guarded,
+            lacking: lacking_pods(),
             replicas: BTreeMap::new(),
             lists: 0,
         }
@@ -269,7 +272,7 @@ impl<'a> Chooser<'a> {
         Ok(stakes)
     }
 
-    /// `None` if the pod's workload has no pod elsewhere, or a ready one that stays.
+    /// `None` if the pod's workload has and lacks no pod elsewhere, or has a ready one that stays.
     fn lacks_other_pod(&self, own: &Replica, namespace: &str) -> Option<OtherPods> {
         let is_on = |nodes: &[&Node], it: &Replica| nodes.iter().any(|node| node.name() == it.node);
         let is_busy = |it: &Replica| is_on(&self.busy, it) || is_on(&self.busy_elsewhere, it);
@@ -280,8 +283,15 @@ impl<'a> Chooser<'a> {
         });
         let others: Vec<&Replica> = others.collect();
         let stays_up = (others.iter()).any(|it| it.health == Health::Ready && !is_busy(it));
-        if others.is_empty() || stays_up {
+        if stays_up {
             None
+        } else if others.is_empty() {
+            let lacked = self.now.since(*self.lacking.get(&own.workload)?);
+            Some(if lacked < OUTWAITS_WATCH {
+                OtherPods::MayRecover
+            } else {
+                OtherPods::Failed
+            })
         } else if others.iter().any(|it| is_on(&self.busy_elsewhere, it)) {
             Some(OtherPods::Moving)
         } else if others.iter().any(|it| it.health != Health::Failed) {

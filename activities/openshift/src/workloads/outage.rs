@@ -73,7 +73,7 @@ impl LeftOutage {
     pub async fn is_over(&self, cluster: &Cluster) -> Result<bool, ActivityError> {
         let reader = Reader::connect(cluster, &self.place).await?;
         for name in &self.workloads {
-            let (ready, all) = count_ready(&reader, name, cluster.time()).await?;
+            let (ready, all) = count_ready(&reader, name, 1, cluster.time()).await?;
             if ready == 0 && all > 0 {
                 return Ok(false);
             }

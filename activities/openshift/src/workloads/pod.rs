@@ -6,13 +6,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use windlass_cluster::Query;
 use windlass_cluster::views::{
-    Condition, ContainerProbes, ContainerRunFacts, ContainerRuns, Status, View as _, WorkloadPod,
-    timestamp,
+    Condition, ContainerProbes, ContainerRuns, StatefulSet, Status, View, WorkloadPod, timestamp,
 };
 use windlass_common::card::minutes;
 use windlass_engine::Timestamp;
 
 use super::hashes::hash_of;
+use super::restarts::{LONGEST_CYCLE, crash, loop_began, recurring_end, running_since};
 
 /// For attaching its volumes, pulling its images and passing its probes.
 const USUAL_START: Duration = minutes(5);
@@ -20,16 +20,19 @@ const USUAL_START: Duration = minutes(5);
 /// A pod that recovers sooner is not even named.
 pub(crate) const PATIENCE: Duration = minutes(20);
 
-/// The kubelet takes a container that has run this long for stable, and resets its back-off.
-/// upstream: crash-back-off
-const STABLE_RUN: Duration = minutes(10);
-const FIRST_BACK_OFF: Duration = Duration::from_secs(10);
-const LONGEST_BACK_OFF: Duration = minutes(5);
+/// A ReplicaSet replaces a refused pod at once, so an older one is only a leftover.
+const REFUSAL_HOLDS: Duration = minutes(5);
 
-/// A pod that crashes before it is this old has not stayed ready since it started.
-const YOUNG: Duration = minutes(60);
+/// No object has a longer name or kind, but nothing checks those in an owner reference.
+const LONGEST_NAME: usize = 253;
+const LONGEST_WORD: usize = 60;
 
-const CRASH_LOOP: &str = "CrashLoopBackOff";
+pub(super) const VM: &str = "VirtualMachineInstance";
+pub(super) const DAEMON_SET: &str = "DaemonSet";
+const STATEFUL_SET: &str = "StatefulSet";
+
+const TEMPLATE_HASH: &str = "pod-template-hash";
+const REVISION_HASH: &str = "controller-revision-hash";
 
 /// The pods of one controller and revision.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -58,32 +61,57 @@ impl WorkloadName {
         let is_workload = match owner.kind.as_str() {
             // A static pod has its node as owner, and its operator reports on it.
             "Job" | "Node" => false,
-            "VirtualMachineInstance" => true,
+            VM => true,
             _ => !runs_once,
         };
-        if !is_workload {
-            return None;
-        }
-        let revision = ["pod-template-hash", "controller-revision-hash"]
+        let revision = [TEMPLATE_HASH, REVISION_HASH]
             .into_iter()
             .find_map(|label| Some((label, pod.label(label)?)));
+        is_workload.then(|| Self::new(&owner.kind, &owner.name, revision, pod))
+    }
+
+    /// That of this owner's pods.
+    pub(super) fn of_owner(kind: &str, owner: &impl View) -> Self {
+        let revision = owner.label(TEMPLATE_HASH).map(|it| (TEMPLATE_HASH, it));
+        Self::new(kind, owner.name(), revision, owner)
+    }
+
+    /// That of the pods which it would create now.
+    pub(super) fn of_stateful_set(set: &StatefulSet) -> Self {
+        let revision = (REVISION_HASH, set.status.update_revision.as_str());
+        Self::new(STATEFUL_SET, set.name(), Some(revision), set)
+    }
+
+    /// `object` is the owner, or one of its pods.
+    fn new(kind: &str, owner: &str, revision: Option<(&str, &str)>, object: &impl View) -> Self {
         let hash = revision.map_or("", |(_, hash)| hash);
-        let deployment = owner.name.strip_suffix(hash);
+        let deployment = owner.strip_suffix(hash);
         let deployment = deployment.and_then(|it| it.strip_suffix('-'));
-        let config = pod.annotation("openshift.io/deployment-config.name");
-        let (kind, name) = match (owner.kind.as_str(), deployment, config) {
+        let config = object.annotation("openshift.io/deployment-config.name");
+        let (known_as, name) = match (kind, deployment, config) {
             ("ReplicaSet", Some(name), _) => ("Deployment", name),
             ("ReplicationController", _, Some(name)) => ("DeploymentConfig", name),
-            (kind, ..) => (kind, owner.name.as_str()),
+            _ => (kind, owner),
         };
-        let namespace = pod.namespace_name();
-        Some(Self {
-            id: hash_of(&[namespace, &owner.kind, &owner.name, hash]),
-            kind: kind.to_owned(),
+        let namespace = object.namespace_name();
+        Self {
+            id: hash_of(&[namespace, kind, owner, hash]),
+            kind: cut_word(known_as),
             namespace: namespace.to_owned(),
-            name: name.to_owned(),
+            name: name.chars().take(LONGEST_NAME).collect(),
             revision: revision.map(|(label, hash)| format!("{label}={hash}")),
-        })
+        }
+    }
+
+    /// Whether its controller deletes a failed pod before it creates the next.
+    /// upstream: kubelet-refuses-pods
+    pub(super) fn replaces_in_place(&self) -> bool {
+        [DAEMON_SET, STATEFUL_SET].contains(&self.kind.as_str())
+    }
+
+    /// Whether a pod that was refused `at` that time shows that it still lacks one.
+    pub(super) fn is_still_refused(&self, at: Timestamp, now: Timestamp) -> bool {
+        self.replaces_in_place() || now.since(at) <= REFUSAL_HOLDS
     }
 
     /// Selects its pods, and maybe others.
@@ -120,54 +148,148 @@ pub enum PodState {
     },
 }
 
+/// What earlier reads have shown of a pod.
+#[derive(Clone, Copy, Default)]
+pub(super) struct PodPast {
+    /// Its restarts when it was last found ready.
+    pub(super) restarts: u32,
+    /// Since when its workload has had a pod that is down.
+    pub(super) failing_since: Option<Timestamp>,
+}
+
 impl PodState {
     /// `None` for a pod that says nothing about its workload. Nothing before `floor` counts, such as
     /// the time before its node's reboot.
     pub fn of(pod: &WorkloadPod, floor: Timestamp, now: Timestamp) -> Option<Self> {
-        let status = &pod.status;
-        let has_ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
-        if has_ended || pod.metadata.deletion_timestamp.is_some() || is_held_back(pod) {
+        Self::after(PodPast::default(), pod, floor, now)
+    }
+
+    pub(super) fn after(
+        past: PodPast,
+        pod: &WorkloadPod,
+        floor: Timestamp,
+        now: Timestamp,
+    ) -> Option<Self> {
+        if !is_live(pod) || is_held_back(pod) {
             return None;
         }
-        let ready = condition(pod, "Ready");
-        let is_ready = ready.is_some_and(|it| it.status == Status::True);
-        let mut crashes = containers(pod).filter_map(|it| Some((it, crash(it, now)?)));
-        let crash = crashes.next();
+        let is_ready = condition(pod, "Ready").is_some_and(|it| it.status == Status::True);
+        let boot = (start_of(pod) < floor).then_some(floor);
+        let crash = containers(pod).find_map(|it| Some((it, crash(it, boot, now)?)));
         if is_ready && crash.is_none() {
             return Some(Self::Ready);
         }
-        let created = pod.metadata.creation_timestamp.as_ref().map(timestamp);
-        let started = status.start_time.map(Timestamp::from).or(created);
-        let started = started.map_or(floor, |it| it.max(floor));
-        let unready_since = match ready {
-            _ if is_ready => now,
-            Some(ready) => ready.since().unwrap_or(started).max(started),
-            None => started,
+        let started = start_of(pod).max(floor);
+        let unready_since = if is_ready {
+            now
+        } else {
+            unready_since(pod, started)
         };
-        let (since, patience, reason) = match crash {
+        let (since, has_lasted, reason) = if let Some((container, reason)) = crash {
+            let restarts = restarts_of(pod).saturating_sub(past.restarts);
+            let began = loop_began(container, restarts, past.failing_since);
             // Without a readiness probe, a pod is ready for a moment after each restart.
-            Some((_, reason)) if now.since(started) < YOUNG => (started, PATIENCE, reason),
-            Some((container, reason)) => {
-                let looped = time_in_loop(container).min(now.since(started));
-                let since = Timestamp::from(now.to_datetime() - looped);
-                (since.min(unready_since), PATIENCE, reason)
+            let since = began.map_or(unready_since, |it| it.max(started).min(unready_since));
+            let last_down = running_since(container).filter(|_| is_ready).unwrap_or(now);
+            (since, last_down.since(since) >= PATIENCE, reason)
+        } else {
+            let unready = now.since(unready_since);
+            if unready < allowance(pod) {
+                return Some(Self::Starting);
             }
-            None => {
-                let allowance = allowance(pod);
-                if now.since(unready_since) < allowance {
-                    return Some(Self::Starting);
-                }
-                (unready_since, PATIENCE.max(allowance), why_unready(pod))
-            }
+            (unready_since, unready >= PATIENCE, why_unready(pod))
         };
         Some(Self::Down {
             started,
             since,
-            has_lasted: now.since(since) >= patience,
+            has_lasted,
             is_crashing: crash.is_some(),
-            reason: reason.chars().take(60).collect(),
+            reason: cut_word(reason),
         })
     }
+
+    /// That of a pod which its owner shows to be down for this `reason`.
+    pub(super) fn held_down(
+        pod: &WorkloadPod,
+        reason: &str,
+        floor: Timestamp,
+        now: Timestamp,
+    ) -> Self {
+        let started = start_of(pod).max(floor);
+        Self::failed(started, unready_since(pod, started), reason, now)
+    }
+
+    pub(super) fn failed(
+        started: Timestamp,
+        since: Timestamp,
+        reason: &str,
+        now: Timestamp,
+    ) -> Self {
+        Self::Down {
+            started,
+            since,
+            has_lasted: now.since(since) >= PATIENCE,
+            is_crashing: true,
+            reason: cut_word(reason),
+        }
+    }
+}
+
+pub(super) fn cut_word(text: &str) -> String {
+    text.chars().take(LONGEST_WORD).collect()
+}
+
+/// Whether it has neither ended nor is being deleted.
+pub(super) fn is_live(pod: &WorkloadPod) -> bool {
+    let has_ended = matches!(pod.status.phase.as_deref(), Some("Succeeded" | "Failed"));
+    !has_ended && pod.metadata.deletion_timestamp.is_none()
+}
+
+/// When its kubelet first saw it, or else when it was created.
+pub(super) fn start_of(pod: &WorkloadPod) -> Timestamp {
+    let created = pod.metadata.creation_timestamp.as_ref().map(timestamp);
+    let started = pod.status.start_time.map(Timestamp::from).or(created);
+    started.unwrap_or_default()
+}
+
+fn unready_since(pod: &WorkloadPod, started: Timestamp) -> Timestamp {
+    let since = condition(pod, "Ready").and_then(Condition::since);
+    since.map_or(started, |it| it.max(started))
+}
+
+/// The reason, if its kubelet has not admitted it. Older kubelets don't say "rejected", but the pod
+/// then has no containers. upstream: kubelet-refuses-pods
+pub(super) fn refusal(pod: &WorkloadPod) -> Option<&str> {
+    let status = &pod.status;
+    let says_so = (status.message.as_ref()).is_some_and(|it| it.starts_with("Pod was rejected"));
+    let is_refused = status.phase.as_deref() == Some("Failed")
+        && (says_so || status.container_statuses.is_empty());
+    status.reason.as_deref().filter(|_| is_refused)
+}
+
+pub(super) fn restarts_of(pod: &WorkloadPod) -> u32 {
+    containers(pod).fold(0, |sum, it| sum.saturating_add(it.restart_count))
+}
+
+/// Whether it has restarted every few hours of its life, or more often.
+pub(super) fn restarts_often(pod: &WorkloadPod, now: Timestamp) -> bool {
+    now.since(start_of(pod)) < LONGEST_CYCLE * restarts_of(pod)
+}
+
+/// The reason, if it keeps restarting since `floor`, before which it had so many `old` restarts.
+pub(super) fn keeps_restarting(
+    pod: &WorkloadPod,
+    old: u32,
+    floor: Timestamp,
+    now: Timestamp,
+) -> Option<&str> {
+    let mut restarts = restarts_of(pod).saturating_sub(old);
+    if start_of(pod) < floor {
+        // The reboot has restarted each container.
+        restarts = containers(pod).fold(restarts, |left, _| left.saturating_sub(1));
+    }
+    let started = start_of(pod).max(floor);
+    containers(pod).find_map(|it| recurring_end(it, restarts, started, now))
 }
 
 fn condition<'a>(pod: &'a WorkloadPod, kind: &str) -> Option<&'a Condition> {
@@ -181,52 +303,12 @@ fn containers(pod: &WorkloadPod) -> impl Iterator<Item = &ContainerRuns> {
 
 /// Whether another controller keeps it from running or from serving, as for a paused VM.
 /// upstream: readiness-gates-hold-pods
-fn is_held_back(pod: &WorkloadPod) -> bool {
+pub(super) fn is_held_back(pod: &WorkloadPod) -> bool {
     let mut conditions = pod.status.conditions.iter();
     conditions.any(|it| {
         it.status != Status::True
             && ["ReadinessGatesNotReady", "SchedulingGated"].contains(&it.reason.as_str())
     })
-}
-
-/// The reason, if the container can't start or keeps ending.
-fn crash(container: &ContainerRuns, now: Timestamp) -> Option<&str> {
-    let state = &container.state;
-    if let Some(waiting) = &state.waiting {
-        let mut failures = ["BackOff", "Err", "Invalid"].into_iter();
-        let is_failure = failures.any(|word| waiting.reason.contains(word));
-        return is_failure.then_some(waiting.reason.as_str());
-    }
-    let last_run = last_run(container).filter(|it| *it < STABLE_RUN)?;
-    let is_in_loop = match (&state.running, &state.terminated) {
-        // It has recovered once it has clearly outlived its last run.
-        (Some(running), _) => now.since(running.started_at?.into()) < 2 * last_run + minutes(1),
-        (None, Some(ended)) => ended.exit_code != Some(0),
-        (None, None) => false,
-    };
-    (is_in_loop && container.restart_count >= 2).then_some(CRASH_LOOP)
-}
-
-/// `None` if a reboot of the node has ended that run. upstream: reboot-restarts-containers
-fn last_run(container: &ContainerRuns) -> Option<Duration> {
-    let is_by_reboot =
-        |it: &&ContainerRunFacts| it.exit_code == Some(255) && it.reason == "Unknown";
-    let ended = container.last_state.terminated.as_ref();
-    let ended = ended.filter(|it| !is_by_reboot(it))?;
-    Some(Timestamp::from(ended.finished_at?).since(ended.started_at?.into()))
-}
-
-/// How long its restarts have taken, if all were in a row.
-fn time_in_loop(container: &ContainerRuns) -> Duration {
-    let run = last_run(container).unwrap_or_default().min(STABLE_RUN);
-    let mut back_off = FIRST_BACK_OFF;
-    let mut total = Duration::ZERO;
-    // Further restarts would change no verdict.
-    for _ in 0..container.restart_count.min(1000) {
-        total += run + back_off;
-        back_off = LONGEST_BACK_OFF.min(2 * back_off);
-    }
-    total
 }
 
 /// How long it may take to become ready.

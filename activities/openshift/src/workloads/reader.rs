@@ -12,7 +12,14 @@ use windlass_common::rbac::{Permission, on};
 use windlass_engine::ActivityError;
 
 /// What it needs of the run's own cluster, beside the shared watches of a workflow that has them.
-pub const READ_WORKLOADS: [Permission; 2] = [on("list", "", "pods"), on("list", "", "nodes")];
+pub const READ_WORKLOADS: [Permission; 6] = [
+    on("list", "", "pods"),
+    on("list", "", "nodes"),
+    on("list", "", "replicationcontrollers"),
+    on("list", "apps", "replicasets"),
+    on("list", "apps", "statefulsets"),
+    on("list", "kubevirt.io", "virtualmachineinstances"),
+];
 
 /// Where a run's workloads are.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -72,7 +79,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn cluster(&self) -> &Cluster {
+    pub(super) fn cluster(&self) -> &Cluster {
         self.hosted.as_ref().unwrap_or(self.own)
     }
 

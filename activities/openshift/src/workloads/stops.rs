@@ -10,7 +10,8 @@ use windlass_common::check::{AcceptedFindings, FindingKey};
 use windlass_engine::{ActivityError, Timestamp};
 
 use super::comparison::Comparison;
-use super::pod::{PodState, WorkloadName};
+use super::owners::{FAILED_CREATE, Owners};
+use super::pod::{PodState, VM, WorkloadName, is_held_back, is_live, refusal, start_of};
 use super::reader::{Place, Reader};
 use super::report::{LostNode, WorkloadStop, WorseWorkload};
 use super::tracker::WORKLOADS_A_LOOK;
@@ -43,7 +44,7 @@ pub struct StopFinding {
 impl Comparison {
     /// The IDs of the workloads whose last ready pods a round may evict only after a person's yes.
     pub fn guarded_workloads(&self) -> BTreeSet<u32> {
-        let worse = self.worse.workloads.iter();
+        let worse = self.worse.workloads.iter().filter(|it| !it.only_restarts());
         let guarded =
             worse.filter(|it| self.settings.blocks() && !self.accepted.contains(&it.key()));
         guarded.map(|it| it.name.id).collect()
@@ -112,7 +113,13 @@ impl Stops {
             && let Ok(reader) = Reader::connect(cluster, &self.place).await
         {
             for one in current.workloads.iter_mut().take(WORKLOADS_A_LOOK) {
-                let Ok((ready, all)) = count_ready(&reader, &one.name, cluster.time()).await else {
+                let expected = if one.pods.refused > 0 {
+                    one.pods.all
+                } else {
+                    0
+                };
+                let counted = count_ready(&reader, &one.name, expected, cluster.time());
+                let Ok((ready, all)) = counted.await else {
                     break;
                 };
                 (one.pods.ready, one.pods.all) = (ready, all);
@@ -127,11 +134,17 @@ impl Stops {
 }
 
 fn findings_of(one: &WorseWorkload) -> Vec<StopFinding> {
+    // Only its controller's events tell of a pod that was never created.
+    let objects = if one.reason == FAILED_CREATE {
+        "events"
+    } else {
+        "pods"
+    };
     let finding = |key, why: &str| StopFinding {
         key,
         text: format!("{one}; {why}"),
         remedy: format!(
-            "find out why: `oc get pods -n {} -o wide`",
+            "find out why: `oc get {objects} -n {} -o wide`",
             quote(&one.name.namespace)
         ),
         since: one.since,
@@ -141,6 +154,9 @@ fn findings_of(one: &WorseWorkload) -> Vec<StopFinding> {
         Some(WorkloadStop::Protected) => Some("its namespace is protected"),
         Some(WorkloadStop::Canary) => Some("it fails on a canary"),
         Some(WorkloadStop::Broad) => Some("workloads of several namespaces fail"),
+        Some(WorkloadStop::DaemonSet) => {
+            Some("it fails on several updated nodes, and on no old one")
+        }
         Some(WorkloadStop::LastPods) => Some("the next nodes have its last ready pods"),
         Some(WorkloadStop::Soon) | None => None,
     };
@@ -151,23 +167,42 @@ fn findings_of(one: &WorseWorkload) -> Vec<StopFinding> {
     all
 }
 
-/// How many of its pods are ready, and how many it has.
+/// How many of its pods are ready, and how many it should have. Pods that don't exist count up to
+/// the `expected` number, if its controller still wants them.
 pub(super) async fn count_ready(
     reader: &Reader<'_>,
     name: &WorkloadName,
+    expected: u32,
     now: Timestamp,
 ) -> Result<(u32, u32), ActivityError> {
-    let mut ready = 0;
-    let mut all = 0;
+    let (mut ready, mut all, mut refused) = (0, 0, 0);
+    let mut held = Vec::new();
     reader
         .each_pod(&name.query(), &mut |pod| {
-            if WorkloadName::of(&pod).is_some_and(|it| it.id == name.id)
-                && let Some(state) = PodState::of(&pod, Timestamp::default(), now)
-            {
+            if WorkloadName::of(&pod).is_none_or(|it| it.id != name.id) {
+                return;
+            }
+            if let Some(state) = PodState::of(&pod, Timestamp::default(), now) {
                 all += 1;
                 ready += u32::from(state == PodState::Ready);
+            } else if refusal(&pod).is_some() {
+                refused += u32::from(name.is_still_refused(start_of(&pod), now));
+            } else if name.kind == VM && is_live(&pod) && is_held_back(&pod) {
+                held.push(pod);
             }
         })
         .await?;
+    let mut owners = Owners::default();
+    let (cluster, namespace) = (reader.cluster(), Some(name.namespace.as_str()));
+    if !held.is_empty() {
+        owners.read_machines(cluster, namespace).await?;
+        all += u32::from(held.iter().any(|pod| owners.has_io_error(name.id, pod)));
+    }
+    if all < expected {
+        owners.read_controllers(cluster, namespace).await?;
+        let owner = owners.controllers.get(&name.id);
+        let wanted = owner.map_or(all + refused, |it| it.wanted);
+        all = all.max(wanted.min(expected));
+    }
     Ok((ready, all))
 }

@@ -390,7 +390,7 @@ fn a_node_that_an_earlier_wave_has_lost_drains_no_later_wave() {
 fn without_the_right_to_list_owners_a_run_says_so_and_compares_the_pods() {
     on_paused_time(async {
         let forbidden =
-            json!({"on": {"verbs": ["list"], "resource": "replicasets"}, "effect": "forbidden"});
+            json!({"on": {"verbs": ["list"], "resource": "replicasets*"}, "effect": "forbidden"});
         let cluster = six_workers(1, scenario(json!([forbidden]))).await;
         let step = FindWorkloads {
             comparison: Comparison::new(WorkloadSettings::default(), Place::Watched),

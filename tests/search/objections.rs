@@ -5,7 +5,7 @@ use windlass_tests::sample_of_cases;
 use super::Telling;
 use super::finding::FindingKind;
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
-use super::setting::{Hook, Launch, Replica, Setting};
+use super::setting::{Hook, Launch, Replica, Setting, Windows};
 use super::story::{Cue, Deed, Mishap, Objection, Story, Terminal, Tool, Verb, older_run};
 
 const RESTART: Deed = Deed::Machine(Mishap::Restart);
@@ -242,4 +242,23 @@ fn a_cancel_just_after_its_gate_holds_the_upgrade_of_a_template() {
     let telling = tell(setting, &[(Cue::Approval(3), Deed::Say(Verb::Cancel, 0))]);
     telling.assert_says("upgrade-templates --reason");
     telling.assert_says("is cancelled");
+}
+
+#[test]
+fn a_blackout_just_after_its_gate_holds_the_upgrade_of_a_template() {
+    let setting = Setting {
+        workflow: workflow("vsphere-hardware"),
+        approves_all: false,
+        launch: Launch::File,
+        windows: Some(Windows {
+            first_hour: 17,
+            every: 8,
+            hours: 6,
+        }),
+        replica: Replica::InDirectory { is_required: true },
+        ..served_update()
+    };
+    let telling = tell(setting, &[(Cue::Approval(3), Deed::Say(Verb::Blackout, 0))]);
+    telling.assert_says("upgrade-templates --reason");
+    telling.assert_says("is completed");
 }

@@ -24,7 +24,8 @@ impl KnownStops {
             let why = "a stop has come before the first write";
             return Err(ActivityError::transient(ActivityError::POSTPONED, why));
         }
-        Ok(())
+        // A new calendar is not among the cluster's stops.
+        cx.confirm().await
     }
 
     fn may_hold(&self, stop: &Stop, run: RunId) -> bool {

@@ -10,8 +10,12 @@ use crate::ids::RunId;
 use crate::journal::{FrameHeader, JournalFormat, MAX_PAYLOAD_BYTES, RecordHash};
 use crate::time::Timestamp;
 
-/// The format of exports that this build writes, and the newest that it reads.
+/// The format of an export that stands alone.
 pub const EXPORT_FORMAT: u32 = 2;
+
+/// The format of an export that is whole only below an index of further exports. Its lines are
+/// those of [`EXPORT_FORMAT`]. It is the newest format that this build reads.
+pub const INDEXED_FORMAT: u32 = 3;
 
 /// The value of every export's first field.
 pub(super) const KIND: &str = "history";

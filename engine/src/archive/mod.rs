@@ -9,8 +9,8 @@ mod redact;
 mod write;
 
 pub use error::ExportError;
-pub use format::EXPORT_FORMAT;
+pub use format::{EXPORT_FORMAT, INDEXED_FORMAT};
 pub use import::{ImportError, import_run};
 pub use read::{Archive, Part, ReadError, read};
 pub use redact::Redactor;
-pub use write::{Export, Exported, export};
+pub use write::{Export, Exported, export, export_indexed};

@@ -6,8 +6,8 @@ use std::io::{self, BufRead, Read as _};
 use serde::Deserialize;
 
 use super::format::{
-    self, AnyHeader, Chain, Digest, EVENTS_IN, EXPORT_FORMAT, EventLine, Header, KIND, MAX_DEPTH,
-    MAX_LINE_BYTES, TRAILER_BEGINS, Trailer, UNLINKED_FORMAT, UnlinkedLine,
+    self, AnyHeader, Chain, Digest, EVENTS_IN, EXPORT_FORMAT, EventLine, Header, INDEXED_FORMAT,
+    KIND, MAX_DEPTH, MAX_LINE_BYTES, TRAILER_BEGINS, Trailer, UNLINKED_FORMAT, UnlinkedLine,
 };
 use crate::event::{Event, Record};
 use crate::ids::RunId;
@@ -135,7 +135,7 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
     };
     match format {
         UNLINKED_FORMAT => read_unlinked(lines, archive, each),
-        EXPORT_FORMAT => LinkedExport {
+        EXPORT_FORMAT | INDEXED_FORMAT => LinkedExport {
             archive,
             chain: Chain::default(),
             before: None,
@@ -144,7 +144,7 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
         .read(lines),
         found => Err(ReadError::NewerFormat {
             found,
-            known: EXPORT_FORMAT,
+            known: INDEXED_FORMAT,
         }),
     }
 }

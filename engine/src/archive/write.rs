@@ -7,7 +7,8 @@ use serde_json::value::RawValue;
 
 use super::error::ExportError;
 use super::format::{
-    self, Chain, Digest, EXPORT_FORMAT, EventLine, Header, JournalHead, KIND, Trailer,
+    self, Chain, Digest, EXPORT_FORMAT, EventLine, Header, INDEXED_FORMAT, JournalHead, KIND,
+    Trailer,
 };
 use super::redact::Redactor;
 use crate::ids::RunId;
@@ -49,6 +50,24 @@ pub fn export(
     export: Export<'_>,
     out: &mut dyn Write,
 ) -> Result<Exported, ExportError> {
+    export_as(EXPORT_FORMAT, reader, export, out)
+}
+
+/// Like [`export`], but the signed header says that the file also has an index of further exports.
+pub fn export_indexed(
+    reader: &JournalReader,
+    export: Export<'_>,
+    out: &mut dyn Write,
+) -> Result<Exported, ExportError> {
+    export_as(INDEXED_FORMAT, reader, export, out)
+}
+
+fn export_as(
+    format: u32,
+    reader: &JournalReader,
+    export: Export<'_>,
+    out: &mut dyn Write,
+) -> Result<Exported, ExportError> {
     let Export {
         run,
         build,
@@ -64,7 +83,7 @@ pub fn export(
     };
     let header = Header {
         windlass: KIND.to_owned(),
-        format: EXPORT_FORMAT,
+        format,
         build: build.to_owned(),
         run,
         journal,

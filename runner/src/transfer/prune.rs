@@ -1,9 +1,11 @@
 //! Removes ended runs, each after its export.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use windlass_engine::journal::Journal as _;
 use windlass_engine::{Clock, OpenRun, RunId, Timestamp};
+use windlass_history::report::fleet_audit::runs_of_fleet;
 use windlass_history::run::change::ChangeId;
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::recorded::moved_to;
@@ -64,7 +66,15 @@ impl Runner {
             }));
         }
         let earliest = limits.into_iter().min_by_key(|(at, _)| *at);
-        let (cutoff, why) = earliest.unwrap_or((ended_before, String::new()));
+        let (mut cutoff, mut why) = earliest.unwrap_or((ended_before, String::new()));
+        for (last, first, fleet) in fleet_spans(&journal, &runs).into_iter().rev() {
+            if first < cutoff && cutoff <= last {
+                cutoff = first;
+                why = format!(
+                    "fleet {fleet:#} and its runs go only together, so later runs stay too"
+                );
+            }
+        }
         let mut plan = PrunePlan {
             removed: Vec::new(),
             kept: Vec::new(),
@@ -106,9 +116,12 @@ impl Runner {
                     continue;
                 }
                 archive(&view, run)?;
-                store.remove(run)?;
-                store.delete_value(&arrival_key(run))?;
                 plan.removed.push(run);
+            }
+            // Only now, because the export of a fleet includes its clusters' runs.
+            for run in &plan.removed {
+                store.remove(*run)?;
+                store.delete_value(&arrival_key(*run))?;
             }
             view.forget_reverted(&plan.removed)?;
             return Ok(plan);
@@ -134,4 +147,25 @@ fn fleet_limits(runs: &[OpenRun]) -> impl Iterator<Item = (Timestamp, String)> {
         let why = format!("it ended after open fleet {:#} started", fleet.run);
         (fleet.started_at, why)
     })
+}
+
+/// For each fleet, the last and the first end among its own run and those of its clusters, in order.
+fn fleet_spans(journal: &JournalView, runs: &[OpenRun]) -> Vec<(Timestamp, Timestamp, RunId)> {
+    let never = Timestamp::from_micros(i64::MAX);
+    let end = |run: &OpenRun| run.ended.as_ref().map_or(never, |_| run.last_at);
+    let ends: BTreeMap<RunId, Timestamp> = runs.iter().map(|run| (run.run, end(run))).collect();
+    let span = |fleet: &OpenRun| {
+        let records = journal.records_of(fleet.run).map_while(Result::ok);
+        let clusters = runs_of_fleet(&records.collect::<Vec<_>>());
+        let all = || clusters.iter().filter_map(|it| ends.get(&it.run).copied());
+        let (last, first) = (
+            all().fold(end(fleet), Ord::max),
+            all().fold(end(fleet), Ord::min),
+        );
+        (last, first, fleet.run)
+    };
+    let fleets = runs.iter().filter(|run| RunKind::of(run) == RunKind::Fleet);
+    let mut spans: Vec<_> = fleets.map(span).collect();
+    spans.sort_unstable();
+    spans
 }

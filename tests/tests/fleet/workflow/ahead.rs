@@ -1,6 +1,9 @@
 //! Approving a fleet's clusters by day, and handing its audit over.
 
 use serde_json::{Value, json};
+use windlass_engine::archive::{self, Export};
+use windlass_engine::journal::JournalReader;
+use windlass_runner::export::SigningKey;
 use windlass_tests::served::{Served, team, try_seldom};
 
 const GATE: &str = "release-pool-worker";
@@ -160,8 +163,13 @@ fn a_wave_is_approved_ahead_and_one_export_has_every_approval() {
             false,
             "signature",
         ),
-        // This is what earlier releases wrote.
-        (own.to_owned(), true, "not in this file"),
+        (own.to_owned(), false, "was cut out"),
+        (
+            own.replacen("\"format\":3", "\"format\":2", 1),
+            false,
+            "header",
+        ),
+        (without_index(&served, own), true, "not in this file"),
     ] {
         std::fs::write(served.path("other.jsonl"), text).unwrap();
         let (code, text) = run_as(&served, "ben", "verify other.jsonl");
@@ -170,6 +178,23 @@ fn a_wave_is_approved_ahead_and_one_export_has_every_approval() {
             "{part}: {text}"
         );
     }
+}
+
+/// The export of the same fleet, as release 0.6 wrote it.
+fn without_index(served: &Served, own: &str) -> String {
+    let journal = served.path("journal");
+    let key = SigningKey::of(&journal).unwrap();
+    let what = Export {
+        run: archive::read(&mut own.as_bytes(), &mut drop).unwrap().run,
+        build: "0.6.0",
+        journal: None,
+        key: key.public(),
+        sign: &|bytes| key.sign(bytes),
+        redactor: None,
+    };
+    let mut text = Vec::new();
+    archive::export(&JournalReader::open(&journal).unwrap(), what, &mut text).unwrap();
+    String::from_utf8(text).unwrap()
 }
 
 #[test]

@@ -172,6 +172,23 @@ async fn a_stop_outlasts_prunes_and_a_late_start_until_the_file_has_another_run(
     assert_eq!(stops(id), [""; 0]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_fleet_and_its_runs_are_pruned_only_together() {
+    let clusters = with_windows(2);
+    let fleet = fleet_after(&clusters, HOUR).await;
+    skip(&clusters, fleet).await;
+    drive_for(&clusters, None, HOUR).await;
+    send(&clusters, fleet, Action::Cancel).await;
+    finish(clusters.resume(None).await).await;
+    let runs = clusters.runner.view().unwrap().runs().runs;
+    let last_end = runs.iter().map(|run| run.last_at).max().unwrap();
+    let split = clusters.runner.plan_prune(last_end).unwrap();
+    assert_eq!(split.removed, []);
+    assert!(split.kept[0].1.contains("go only together"));
+    let whole = clusters.runner.plan_prune(last_end.plus(MINUTE)).unwrap();
+    assert_eq!(whole.removed.len(), 3);
+}
+
 async fn reschedule(clusters: &SimulatedFleet, run: RunId, add: &str, lift: &str) -> Rescheduled {
     let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
     let edit = CalendarEdit::parse(&[], &lines(add), &lines(lift)).unwrap();

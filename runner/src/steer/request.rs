@@ -178,6 +178,39 @@ impl Runner {
         })
     }
 
+    /// Like [`send`](Self::send) for each of many approvals to one fleet. A fleet's history grows
+    /// with its clusters, so only the first approval checks what is true of the whole run.
+    pub fn send_approvals<'a>(
+        &'a self,
+        fleet: RunId,
+        approvals: Vec<Request>,
+        clock: &'a Arc<dyn Clock>,
+    ) -> RunnerFuture<'a, Vec<Result<(), Failure>>> {
+        Box::pin(async move {
+            let runner = self.following(&[fleet])?;
+            let (mut answers, mut unconfirmed) = (Vec::new(), Vec::new());
+            let mut is_checked = false;
+            for request in approvals {
+                let send = async {
+                    if !is_checked {
+                        return runner.send(request, clock).await.map(drop);
+                    }
+                    let request = runner.admit(request).await?;
+                    let mut sent = SentRequest::of(&request, Delivery::Worker);
+                    sent.signed = runner.signed(&request);
+                    runner.hand_in(request, clock).await?;
+                    unconfirmed.push(sent);
+                    Ok(())
+                };
+                let answer = send.await;
+                is_checked |= answer.is_ok();
+                answers.push(answer);
+            }
+            runner.confirm_decisions(&unconfirmed).await;
+            Ok(answers)
+        })
+    }
+
     fn signed(&self, request: &Request) -> Option<Signed> {
         if self.own_kubeconfig.is_none() || !needs_identity(&request.what) {
             None

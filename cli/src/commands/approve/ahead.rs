@@ -1,5 +1,6 @@
 //! `windlass approve` for the clusters of a fleet that have no run yet, and for a whole wave.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use windlass_cluster::shell::quote;
@@ -8,6 +9,7 @@ use windlass_engine::{OpenRun, RunId};
 use windlass_history::report::fleet::FleetTable;
 use windlass_history::report::format;
 use windlass_history::run::fleet_input::fleet_input;
+use windlass_history::run::planned_gate::PlannedGate;
 use windlass_runner::approval::{GatesAhead, MemberGates};
 use windlass_runner::{Failure, FailureClass, JournalView, user_request};
 use windlass_workflows::fleet::{FleetMember, MemberProgress, MemberState, member_gate};
@@ -123,7 +125,15 @@ impl FleetClusters {
         for gate in request.gates {
             let answered = recorded + failed.len();
             let mut needless = Vec::new();
-            for name in &self.names {
+            let mut others: BTreeSet<&String> = self.names.iter().collect();
+            if !request.withdraws {
+                for (name, answer) in self.approve_pending(app, gate, request.reason).await? {
+                    others.remove(&name);
+                    recorded += usize::from(answer.is_ok());
+                    failed.extend(answer.err());
+                }
+            }
+            for name in self.names.iter().filter(|name| others.contains(name)) {
                 let (fleet, table) = self.once_started(app, name).await?;
                 let members = table.progress.input.members().map(|(_, it)| it);
                 let mut members = members.zip(&table.progress.members);
@@ -170,6 +180,41 @@ impl FleetClusters {
             app.ui.fail(failure);
         }
         last.map_or(Ok(Exit::Done), Err)
+    }
+
+    /// Approves a gate of all those clusters for which the fleet keeps the approval, in one go.
+    /// Returns each of them with its answer.
+    async fn approve_pending(
+        &self,
+        app: &App,
+        gate: &str,
+        reason: Option<&str>,
+    ) -> Result<Vec<(String, Result<(), Failure>)>, Failure> {
+        let journal = app.runner.view()?;
+        let fleet = &journal.run(self.fleet)?.view.state;
+        let Some(FleetTable { progress, .. }) = &app.runner.fleet_table(self.fleet)? else {
+            return Ok(Vec::new());
+        };
+        let gates = MemberGates { fleet, progress };
+        let members = progress.input.members().map(|(_, it)| it);
+        let chosen: Vec<_> = (members.filter(|it| self.names.contains(&it.name)))
+            .filter_map(|it| Some((it, gates.approvable(&member_gate(gate, &it.name)).ok()?)))
+            .collect();
+        let digest = journal.approved_digest(self.fleet);
+        let approvals = chosen.iter().map(|(_, planned)| {
+            let what = Action::approve_ahead(&planned.name, digest.clone());
+            user_request(self.fleet, reason.map(str::to_owned), what)
+        });
+        let (runner, clock) = (&app.runner, app.clock());
+        let answers = runner.send_approvals(self.fleet, approvals.collect(), &clock);
+        let mut named = Vec::new();
+        for ((member, planned), answer) in chosen.iter().zip(answers.await?) {
+            if answer.is_ok() {
+                print_approved(app, member.label(), gate, planned);
+            }
+            named.push((member.name.clone(), answer));
+        }
+        Ok(named)
     }
 
     /// While a cluster's run is being started, neither the fleet nor that run can take an approval.
@@ -263,11 +308,7 @@ impl GateTarget<'_> {
         let what = Action::approve_ahead(name, journal.approved_digest(run));
         let request = user_request(run, request.reason.map(str::to_owned), what);
         app.runner.send(request, &app.clock()).await?;
-        app.ui
-            .info(&format!("cluster {label}: gate {gate} approved in advance"));
-        for allowed in &planned.allows {
-            app.ui.info(&format!("  {allowed}"));
-        }
+        print_approved(app, label, gate, &planned);
         Ok(())
     }
 
@@ -308,5 +349,13 @@ impl GateTarget<'_> {
             .withdraw_approval(run, name, reason, &app.clock())
             .await?;
         Ok(())
+    }
+}
+
+fn print_approved(app: &App, label: &str, gate: &str, planned: &PlannedGate) {
+    app.ui
+        .info(&format!("cluster {label}: gate {gate} approved in advance"));
+    for allowed in &planned.allows {
+        app.ui.info(&format!("  {allowed}"));
     }
 }

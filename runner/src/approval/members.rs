@@ -97,7 +97,9 @@ impl<'a> MemberGates<'a> {
             MemberState::Pending | MemberState::Blocked | MemberState::Changed(_) => {
                 "its plan has changed, so its run must start first"
             }
-            MemberState::Soaking { .. } | MemberState::Done => "its work is done",
+            MemberState::Soaking { .. } | MemberState::WaveSoak { .. } | MemberState::Done => {
+                "its work is done"
+            }
             MemberState::Failed { .. } => "it has failed",
             MemberState::Skipped { .. } => "it is skipped",
         };

@@ -1,5 +1,7 @@
 //! Dividing clusters into waves.
 
+use windlass_workflows::fleet::WaveStrategy;
+
 use super::selection::{ClusterSelection, Labels};
 
 /// The wave of the clusters that no rule takes.
@@ -17,6 +19,7 @@ pub struct WaveRule {
     /// At most this share of all selected clusters, rounded up.
     pub percentage: Option<u32>,
     pub at_most: Option<usize>,
+    pub strategy: WaveStrategy,
 }
 
 #[derive(Clone, Debug)]

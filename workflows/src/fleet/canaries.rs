@@ -21,7 +21,7 @@ const FRESH_FOR: Duration = Duration::from_mins(5);
 const INTERVAL: Duration = Duration::from_hours(1);
 
 /// A check holds its cluster's nodes and pods in memory.
-const CHECKS_AT_ONCE: usize = 8;
+pub(super) const CHECKS_AT_ONCE: usize = 8;
 
 /// Clusters go by position.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -77,7 +77,7 @@ impl CanaryWatch {
         now: Timestamp,
     ) -> BTreeSet<CanaryStep> {
         let mut relapsed = progress.members.iter().filter(|one| one.has_relapsed);
-        let is_in_doubt = relapsed.any(|one| one.is_counted_failure() || one.is_under_way());
+        let is_in_doubt = relapsed.any(|one| one.is_counted_failure() || one.is_unsettled());
         let may_release = !self.paused.is_empty() && !is_in_doubt && !progress.is_stopped();
         let waiting: Vec<(usize, &MemberProgress)> = self.waiting(progress).collect();
         let is_due = std::mem::take(&mut self.is_round_due) && !waiting.is_empty();

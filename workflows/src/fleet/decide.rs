@@ -7,7 +7,7 @@ use super::progress::{FleetProgress, MemberProgress, MemberState};
 pub enum FleetDecision {
     /// The next cluster in the list may start, or another of its window group in its place.
     Start(usize),
-    /// Nothing may start until a cluster that is under way has finished.
+    /// Nothing may start until a cluster that is under way has finished, or a wave has soaked.
     Wait,
     AskForWave(usize),
     AskAboutFailures,
@@ -25,21 +25,22 @@ pub fn decide(progress: &FleetProgress) -> FleetDecision {
         return when_idle(FleetDecision::AskAboutFailures);
     }
     let is_pending = |one: &MemberProgress| one.state == MemberState::Pending;
-    let Some(next) = members.iter().position(is_pending) else {
-        return when_idle(FleetDecision::Finish);
-    };
-    let wave = members[next].wave;
-    let is_in_earlier_wave = |one: &MemberProgress| one.wave < wave && one.is_under_way();
+    let next = members.iter().position(is_pending);
+    let wave = next.map_or(input.waves.len(), |next| members[next].wave);
+    let is_in_earlier_wave = |one: &MemberProgress| one.wave < wave && one.is_unsettled();
     if members.iter().any(is_in_earlier_wave) {
         return FleetDecision::Wait;
     }
+    let Some(next) = next else {
+        return FleetDecision::Finish;
+    };
     if input.strategy.approve_waves && wave > 0 && !progress.approved_waves.contains(&wave) {
         return when_idle(FleetDecision::AskForWave(wave));
     }
     let going_on = members.iter().filter(|one| one.keeps_place());
-    if under_way + going_on.count() >= input.max_concurrency() {
+    if under_way + going_on.count() >= input.max_concurrency(Some(&input.waves[wave])) {
         when_idle(FleetDecision::AskAboutFailures)
-    } else if under_way < input.at_once(&input.waves[wave], failures(progress).count()) {
+    } else if under_way < input.at_once(&input.waves[wave], progress.failures_against(wave)) {
         FleetDecision::Start(next)
     } else {
         FleetDecision::Wait

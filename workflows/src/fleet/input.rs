@@ -90,9 +90,36 @@ pub struct FleetWave {
     /// None of its clusters may fail.
     #[serde(default)]
     pub canary: bool,
+    #[serde(default, skip_serializing_if = "WaveStrategy::is_empty")]
+    pub strategy: WaveStrategy,
     pub clusters: Vec<FleetMember>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub done: Vec<DoneCluster>,
+}
+
+/// What a wave sets for itself, in the place of the [`RolloutStrategy`]. A percentage is of the
+/// wave's clusters.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct WaveStrategy {
+    /// From the end of its last run until all its clusters are checked. It takes no place.
+    pub soak_seconds: Option<u64>,
+    pub max_concurrency: Option<ClusterCount>,
+    /// Its failures then count against this limit only, and those of other waves don't.
+    pub max_failures: Option<ClusterCount>,
+    pub progress_deadline_seconds: Option<u64>,
+}
+
+impl WaveStrategy {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+impl FleetWave {
+    fn size(&self) -> usize {
+        self.clusters.len() + self.done.len()
+    }
 }
 
 /// A cluster that the plan found at the target.
@@ -220,32 +247,45 @@ impl FleetInput {
         later.filter(|wave| self.strategy.approve_waves && !wave.clusters.is_empty())
     }
 
-    /// `maxConcurrency` as a number; at least 1.
-    pub fn max_concurrency(&self) -> usize {
-        let all = self.size();
-        let limit = match self.strategy.max_concurrency {
-            None => all,
-            Some(ClusterCount::Number(number)) => number as usize,
-            Some(ClusterCount::Percent(percent)) => (all * percent as usize).div_ceil(100),
+    /// The `maxConcurrency` of a wave, or else of the fleet, as a number; at least 1.
+    pub fn max_concurrency(&self, wave: Option<&FleetWave>) -> usize {
+        let own = wave.and_then(|it| Some((it.strategy.max_concurrency?, it.size())));
+        let whole = (self.strategy.max_concurrency).unwrap_or(ClusterCount::Percent(100));
+        let limit = match own.unwrap_or_else(|| (whole, self.size())) {
+            (ClusterCount::Number(number), _) => number as usize,
+            (ClusterCount::Percent(percent), all) => (all * percent as usize).div_ceil(100),
         };
         limit.max(1)
     }
 
-    /// `maxFailures` as a number.
-    pub fn max_failures(&self) -> usize {
-        match self.strategy.max_failures {
-            ClusterCount::Number(number) => number as usize,
-            ClusterCount::Percent(percent) => self.size() * percent as usize / 100,
+    /// The `maxFailures` of a wave, or else of the fleet, as a number.
+    pub fn max_failures(&self, wave: Option<&FleetWave>) -> usize {
+        let own = wave.and_then(|it| Some((it.strategy.max_failures?, it.size())));
+        match own.unwrap_or_else(|| (self.strategy.max_failures, self.size())) {
+            (ClusterCount::Number(number), _) => number as usize,
+            (ClusterCount::Percent(percent), all) => all * percent as usize / 100,
         }
     }
 
-    /// How many clusters of a wave may be under way while `failures` count against the limit.
+    /// The `progressDeadline` of a wave, or else of the fleet, in seconds.
+    pub fn progress_deadline(&self, wave: &FleetWave) -> Option<u64> {
+        let own = wave.strategy.progress_deadline_seconds;
+        own.or(self.strategy.progress_deadline_seconds)
+    }
+
+    /// Whether the file asks for a check of a wave's clusters after their runs.
+    pub fn soaks(&self, wave: &FleetWave) -> bool {
+        self.strategy.min_success_seconds > 0 || wave.strategy.soak_seconds.is_some()
+    }
+
+    /// How many clusters of a wave may be under way while `failures` count against its limit.
     pub fn at_once(&self, wave: &FleetWave, failures: usize) -> usize {
-        let allowed = if wave.canary { 0 } else { self.max_failures() };
-        match allowed.checked_sub(failures) {
+        let most = self.max_concurrency(Some(wave));
+        let limit = self.max_failures(Some(wave));
+        match (if wave.canary { 0 } else { limit }).checked_sub(failures) {
             None => 0,
-            Some(_) if self.strategy.soft_failure_limit => self.max_concurrency(),
-            Some(left) => self.max_concurrency().min(left + 1),
+            Some(_) if self.strategy.soft_failure_limit => most,
+            Some(left) => most.min(left + 1),
         }
     }
 }

@@ -19,7 +19,7 @@ pub use decide::{FleetDecision, decide, is_stopped};
 pub use history::{FleetHistory, StepOutcome, step_outcome};
 pub use input::{
     AppliedFile, ApprovedScope, ClusterCount, DoneCluster, FileCommit, FleetInput, FleetMember,
-    FleetWave, MemberForecast, RolloutStrategy, WorkPart,
+    FleetWave, MemberForecast, RolloutStrategy, WaveStrategy, WorkPart,
 };
 pub use names::{member_gate, short_name, split_member_gate};
 pub use progress::{

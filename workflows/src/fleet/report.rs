@@ -91,11 +91,12 @@ pub(super) fn ask_about_failures(progress: &FleetProgress, fleet: RunId, number:
         };
         format!("{kind} take all places that maxConcurrency allows")
     } else {
-        let failed = failures(progress).count();
-        format!(
-            "{failed} failed, and maxFailures is {}",
-            input.max_failures()
-        )
+        let position = progress.exceeding_wave().unwrap_or_default();
+        let (wave, failed) = (&input.waves[position], progress.failures_against(position));
+        let limit = input.max_failures(Some(wave));
+        let whose =
+            (wave.strategy.max_failures).map_or_default(|_| format!(" of wave {}", wave.name));
+        format!("{failed} failed, and maxFailures{whose} is {limit}")
     };
     let members = progress.members.iter();
     let causes = members.filter(|one| one.is_counted_failure() || one.keeps_place());

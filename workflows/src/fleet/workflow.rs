@@ -15,7 +15,7 @@ use windlass_engine::{
     Gate, Registry, RetryPolicy, RunId, Timestamp, WorkflowContext, WorkflowError, WorkflowResult,
 };
 
-use super::canaries::{CanaryStep, CanaryWatch};
+use super::canaries::{CHECKS_AT_ONCE, CanaryStep, CanaryWatch};
 use super::decide::{FleetDecision, decide, is_wave_held, rivals};
 use super::input::FleetInput;
 use super::progress::{
@@ -64,11 +64,13 @@ async fn fleet(ctx: WorkflowContext, input: FleetInput) -> WorkflowResult<FleetR
         choice: None,
         canaries: CanaryWatch::default(),
         canary_steps: BTreeMap::new(),
+        soaks: BTreeMap::new(),
         ctx,
     };
     let mut ending = fleet.roll_out().await;
     fleet.choice = None;
     fleet.canary_steps.clear();
+    fleet.soaks.clear();
     if matches!(&ending, Err(error) if *error != WorkflowError::Cancelled) {
         ending = fleet.withdraw_children().await.and(ending);
     }
@@ -104,6 +106,8 @@ struct FleetRun {
     choice: Option<Awaited<Option<String>>>,
     canaries: CanaryWatch,
     canary_steps: BTreeMap<CanaryStep, Awaited<CanaryNews>>,
+    /// The waits for the end of a wave's soak, with their checks, by cluster and time.
+    soaks: BTreeMap<(usize, Timestamp), Awaited<MemberEvent>>,
 }
 
 enum FleetNews {
@@ -134,6 +138,7 @@ impl FleetRun {
                 self.ctx.run(withdrawal.clone()).await?;
                 self.withdrawals.pop();
             }
+            self.await_soaks();
             let decision = self.decide();
             self.gate.take_if(|(asked, _)| *asked != decision);
             let first = match decision {
@@ -169,6 +174,24 @@ impl FleetRun {
                 FleetNews::Chosen(name) => chosen = Some(name.unwrap_or_default()),
                 FleetNews::Canary(news) => self.on_canary_news(news),
             }
+        }
+    }
+
+    /// Brings the steps for the soaks of waves up to date.
+    fn await_soaks(&mut self) {
+        let members = self.progress.members.iter().enumerate();
+        let soaking = members.filter_map(|(index, one)| {
+            let MemberState::WaveSoak { until } = one.state else {
+                return None;
+            };
+            Some((index, until?))
+        });
+        let wanted: Vec<_> = soaking.take(CHECKS_AT_ONCE).collect();
+        self.soaks.retain(|soak, _| wanted.contains(soak));
+        for (index, until) in wanted {
+            let (ctx, cluster) = (self.ctx.clone(), self.progress.members[index].name.clone());
+            let step = self.soaks.entry((index, until));
+            step.or_insert_with(|| Box::pin(soak_and_check(ctx, cluster, until)));
         }
     }
 
@@ -504,7 +527,8 @@ impl FleetRun {
             self.overrides = None;
             return Poll::Ready(wanted.map(FleetNews::Override));
         }
-        for (index, step) in &mut self.steps {
+        let soaks = (self.soaks.iter_mut()).map(|((index, _), step)| (index, step));
+        for (index, step) in self.steps.iter_mut().chain(soaks) {
             let event = match step.as_mut().poll(cx) {
                 Poll::Pending => continue,
                 Poll::Ready(Err(WorkflowError::Activity { error, .. })) => {

@@ -12,7 +12,7 @@ use windlass_runner::rollout::{
 };
 use windlass_runner::{Failure, PreparedRun};
 use windlass_workflows::EUS_UPDATE;
-use windlass_workflows::fleet::{AppliedFile, ClusterCount, RolloutStrategy};
+use windlass_workflows::fleet::{AppliedFile, ClusterCount, RolloutStrategy, WaveStrategy};
 
 use super::commit::FileOrigin;
 use super::keys;
@@ -318,7 +318,18 @@ fn source(node: &YamlNode, own: Option<&Path>) -> Result<ClusterSource, Failure>
 
 fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Failure> {
     let waves = each(list, |node| {
-        let [name, canary, clusters, selector, percentage, count] = node.fields(&keys::WAVE)?;
+        let [
+            name,
+            canary,
+            clusters,
+            selector,
+            percentage,
+            count,
+            soak,
+            concurrency,
+            failures,
+            deadline,
+        ] = node.fields(&keys::WAVE)?;
         let number = |node: &YamlNode| {
             let wrong = |text: &str| format!("{text:?} is not a number from 1 up");
             node.parsed("3", |text| {
@@ -332,7 +343,25 @@ fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Fai
             selection: selection(clusters, selector)?,
             percentage: percentage.map(share).transpose()?,
             at_most: count.map(number).transpose()?,
+            strategy: WaveStrategy {
+                soak_seconds: time(soak)?,
+                max_concurrency: clusters_from(1, concurrency)?,
+                max_failures: clusters_from(0, failures)?,
+                progress_deadline_seconds: time(deadline)?,
+            },
         };
+        if let Some(failures) = failures.filter(|_| rule.canary) {
+            let fault = "no cluster of a canary wave may fail, so it takes no maxFailures";
+            return Err(failures.place.refuse(fault, "remove maxFailures or canary"));
+        }
+        if let Some(deadline) =
+            deadline.filter(|_| rule.strategy.progress_deadline_seconds.is_none())
+        {
+            let next = "give it a time, or set progressDeadline only in the waves that need one";
+            return Err(deadline
+                .place
+                .refuse("a wave can't switch progressDeadline off", next));
+        }
         Ok((node.place.clone(), rule))
     })?;
     for (index, (place, rule)) in waves.iter().enumerate() {
@@ -363,22 +392,24 @@ fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Fai
 
 fn rollout_strategy(node: &YamlNode) -> Result<RolloutStrategy, Failure> {
     let [concurrency, failures, soak, deadline, soft, approve] = node.fields(&keys::STRATEGY)?;
-    let count = |node: Option<&YamlNode>, least| {
-        let parse = |node: &YamlNode| node.parsed("5", |text| cluster_count(text, least));
-        node.map(parse).transpose()
-    };
-    let time = |node: Option<&YamlNode>| {
-        let parse = |node: &YamlNode| node.parsed("12h", seconds);
-        node.map(parse).transpose().map(Option::flatten)
-    };
     Ok(RolloutStrategy {
-        max_concurrency: count(concurrency, 1)?,
-        max_failures: count(failures, 0)?.unwrap_or_default(),
+        max_concurrency: clusters_from(1, concurrency)?,
+        max_failures: clusters_from(0, failures)?.unwrap_or_default(),
         min_success_seconds: time(soak)?.unwrap_or_default(),
         progress_deadline_seconds: time(deadline)?,
         soft_failure_limit: flag(soft)?,
         approve_waves: flag(approve)?,
     })
+}
+
+fn clusters_from(least: u32, node: Option<&YamlNode>) -> Result<Option<ClusterCount>, Failure> {
+    let parse = |node: &YamlNode| node.parsed("5", |text| cluster_count(text, least));
+    node.map(parse).transpose()
+}
+
+fn time(node: Option<&YamlNode>) -> Result<Option<u64>, Failure> {
+    let parse = |node: &YamlNode| node.parsed("12h", seconds);
+    node.map(parse).transpose().map(Option::flatten)
 }
 
 /// Parses `5` or `10%`.

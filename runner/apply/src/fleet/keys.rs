@@ -144,7 +144,7 @@ pub(super) const OVERRIDE: [FileKey; 3] = [
     ),
 ];
 
-pub(super) const WAVE: [FileKey; 6] = [
+pub(super) const WAVE: [FileKey; 10] = [
     key("name", PLAIN_NAME, "The wave's name"),
     key(
         "canary",
@@ -159,6 +159,26 @@ pub(super) const WAVE: [FileKey; 6] = [
         "At most this share of the chosen clusters, rounded up",
     ),
     key("count", Count(1), "At most this many of them"),
+    key(
+        "soak",
+        Duration,
+        "Time from the end of its last run until all its clusters are checked again",
+    ),
+    key(
+        "maxConcurrency",
+        Count(1),
+        "Its clusters at once: 5, or 10% of the wave [default: as in strategy]",
+    ),
+    key(
+        "maxFailures",
+        Count(0),
+        "A limit for its own failures, which then don't count against that of strategy",
+    ),
+    key(
+        "progressDeadline",
+        Duration,
+        "Time from the start of each of its runs until it counts as failed [default: as in strategy]",
+    ),
 ];
 
 pub(super) const STRATEGY: [FileKey; 6] = [

@@ -156,6 +156,7 @@ impl FleetPlan {
             let mut wave = FleetWave {
                 name,
                 canary,
+                strategy: rule.strategy,
                 ..FleetWave::default()
             };
             for cluster in taken.iter().filter_map(|at| found[*at].take()) {
@@ -265,7 +266,7 @@ impl FleetPlan {
             }
         };
         let work: Vec<MemberWork> = input.members().map(work).collect();
-        estimate_waves(input, &work, 0, now)
+        estimate_waves(input, &work, |_| 0, now)
     }
 
     fn estimate(&mut self) {
@@ -284,10 +285,9 @@ impl FleetPlan {
     }
 
     fn warn_of_times(&mut self) {
-        let deadline = self.input.strategy.progress_deadline_seconds;
         let runs = self.estimates.iter().flat_map(|wave| &wave.runs);
-        for ((_, member), run) in self.input.members().zip(runs) {
-            let name = member.label();
+        for ((wave, member), run) in self.input.members().zip(runs) {
+            let (name, deadline) = (member.label(), self.input.progress_deadline(wave));
             match run.ends.map(|ends| ends.since(run.turn)) {
                 None => self
                     .warnings
@@ -349,6 +349,8 @@ impl FleetPlan {
             .members()
             .filter(|(_, one)| one.window_group.is_some());
         content.extend(grouped.map(|(_, one)| json!([one.name, one.window_group])));
+        let own = input.waves.iter().filter(|wave| !wave.strategy.is_empty());
+        content.extend(own.map(|wave| json!([wave.name, wave.strategy])));
         let content = json!(content);
         blake3::hash(content.to_string().as_bytes()).to_hex()[..16].to_owned()
     }
@@ -403,18 +405,28 @@ impl FleetPlan {
 
 /// A warning if the limit on failures keeps a stated `maxConcurrency` from being reached.
 fn unused_concurrency(input: &FleetInput) -> Option<String> {
-    input.strategy.max_concurrency?;
-    let waves = input.waves.iter().filter(|wave| !wave.canary);
+    let is_held_back = |wave: &&FleetWave| {
+        let own = wave.strategy.max_concurrency.is_some();
+        (own || input.strategy.max_concurrency.is_some() && !wave.canary)
+            && input.at_once(wave, 0) < input.max_concurrency(Some(wave)).min(wave.clusters.len())
+    };
+    let waves = input.waves.iter().filter(is_held_back);
     let wave = waves.max_by_key(|wave| wave.clusters.len())?;
-    let (most, at_once) = (input.max_concurrency(), input.at_once(wave, 0));
-    (at_once < most.min(wave.clusters.len())).then(|| {
-        format!(
-            "maxConcurrency is {most}, but maxFailures: {} allows only {at_once} at once; to run \
-             {most}, add softFailureLimit: true to the strategy, or raise maxFailures to {}",
-            input.max_failures(),
-            most - 1
+    let (most, at_once) = (input.max_concurrency(Some(wave)), input.at_once(wave, 0));
+    let whose =
+        (wave.strategy.max_concurrency).map_or_default(|_| format!(" of wave {}", wave.name));
+    let (limit, otherwise) = if wave.canary {
+        ("a canary wave".to_owned(), String::new())
+    } else {
+        (
+            format!("maxFailures: {}", input.max_failures(Some(wave))),
+            format!(", or raise maxFailures to {}", most - 1),
         )
-    })
+    };
+    Some(format!(
+        "maxConcurrency{whose} is {most}, but {limit} allows only {at_once} at once; to run {most}, \
+         add softFailureLimit: true to the strategy{otherwise}"
+    ))
 }
 
 impl FoundCluster {

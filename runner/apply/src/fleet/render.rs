@@ -264,6 +264,7 @@ pub fn value(plan: &FleetPlan) -> Value {
             json!({
                 "name": wave.name,
                 "canary": wave.canary,
+                "strategy": wave.strategy,
                 "at_once": input.at_once(wave, 0).min(wave.clusters.len()),
                 "begins": format::rfc3339(estimate.begins),
                 "ends": format::rfc3339(estimate.ends),

@@ -15,8 +15,8 @@ fn time(seconds: u64) -> String {
 /// The strategy in words, a line for each part.
 pub fn strategy(input: &FleetInput) -> Vec<String> {
     let strategy = &input.strategy;
-    let most = input.max_concurrency();
-    let failures = input.max_failures();
+    let most = input.max_concurrency(None);
+    let failures = input.max_failures(None);
     let at_once = if strategy.soft_failure_limit || most <= failures + 1 {
         format!("at most {most} at once")
     } else {
@@ -34,11 +34,25 @@ pub fn strategy(input: &FleetInput) -> Vec<String> {
     let soak = soak.map(|soak| format!("each is checked again after a soak of {}", time(soak)));
     let deadline = strategy.progress_deadline_seconds;
     let deadline = deadline.map(|limit| format!("each must finish within {}", time(limit)));
-    [at_once, stop]
-        .into_iter()
-        .chain(soak)
-        .chain(deadline)
-        .collect()
+    let waves = input.waves.iter().filter(|wave| !wave.strategy.is_empty());
+    let waves = waves.map(|wave| wave_strategy(input, wave));
+    let fleet = [at_once, stop].into_iter().chain(soak).chain(deadline);
+    fleet.chain(waves).collect()
+}
+
+/// What a wave sets for itself, in words.
+fn wave_strategy(input: &FleetInput, wave: &FleetWave) -> String {
+    let own = wave.strategy;
+    let paces_itself = own.max_concurrency.or(own.max_failures);
+    let last_failure = input.max_failures(Some(wave)) + 1;
+    let parts = [
+        paces_itself.map(|_| format!("at most {} at once", input.at_once(wave, 0))),
+        (own.max_failures).map(|_| format!("stops at its own failure number {last_failure}")),
+        (own.progress_deadline_seconds).map(|it| format!("each must finish within {}", time(it))),
+        (own.soak_seconds).map(|it| format!("all are checked {} after its last run", time(it))),
+    ];
+    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    format!("in wave {}: {}", wave.name, parts.join("; "))
 }
 
 /// The JSON form is a public contract. Its fields are those of `windlass plan fleet`.
@@ -65,6 +79,7 @@ pub fn object(input: &FleetInput) -> Value {
         json!({
             "name": wave.name,
             "canary": wave.canary,
+            "strategy": wave.strategy,
             "at_once": input.at_once(wave, 0).min(wave.clusters.len()),
             "clusters": wave.clusters.iter().map(cluster).collect::<Vec<_>>(),
             "done": wave.done,

@@ -251,6 +251,8 @@ pub enum MemberWork {
     Pending(WorkProfile),
     /// It has a place, until its run has ended at this time and it has soaked.
     UnderWay(Timestamp),
+    /// It has no place, and is checked after the soak of its wave: at this time, if that has begun.
+    AwaitsWave(Option<Timestamp>),
     Finished,
 }
 
@@ -274,21 +276,22 @@ pub struct RunEstimate {
     pub ends: Option<Timestamp>,
 }
 
-/// `work` has an entry for each of the fleet's members. `failures` count against the limit.
+/// `work` has an entry for each of the fleet's members. `failures` says how many count against
+/// the limit of the wave at a position.
 pub fn estimate_waves(
     input: &FleetInput,
     mut work: &[MemberWork],
-    failures: usize,
+    failures: impl Fn(usize) -> usize,
     mut begins: Timestamp,
 ) -> Vec<WaveEstimate> {
     let mut estimates = Vec::new();
-    for wave in &input.waves {
+    for (position, wave) in input.waves.iter().enumerate() {
         let (own, later) = work.split_at(wave.clusters.len());
         work = later;
         let places = WavePlaces {
             wave,
             work: own,
-            count: input.at_once(wave, failures).max(1),
+            count: input.at_once(wave, failures(position)).max(1),
             soak: Duration::from_secs(input.strategy.min_success_seconds),
             begins,
         };
@@ -314,7 +317,7 @@ struct WavePlaces<'a> {
 }
 
 impl WavePlaces<'_> {
-    /// Returns when the last place is free again, and the times of each run.
+    /// Returns when the wave has ended and soaked, and the times of each run.
     fn fill(&self, keeps_windows: bool) -> (Timestamp, Vec<RunEstimate>) {
         let mut free = BinaryHeap::from(vec![Reverse(self.begins); self.count]);
         let idle = RunEstimate {
@@ -324,6 +327,8 @@ impl WavePlaces<'_> {
         };
         let mut runs = vec![idle; self.work.len()];
         let mut pending = Vec::new();
+        let wave_soak = Duration::from_secs(self.wave.strategy.soak_seconds.unwrap_or(0));
+        let mut last = self.begins;
         for (index, work) in self.work.iter().enumerate() {
             match work {
                 MemberWork::Pending(profile) => pending.push((index, profile)),
@@ -332,7 +337,9 @@ impl WavePlaces<'_> {
                     // Adopted runs may be more than there are places.
                     free.push(Reverse(ends.plus(self.soak).max(self.begins)));
                     free.pop();
+                    last = last.max(ends.plus(wave_soak));
                 }
+                MemberWork::AwaitsWave(until) => last = last.max(until.unwrap_or(last)),
                 MemberWork::Finished => {}
             }
         }
@@ -348,6 +355,7 @@ impl WavePlaces<'_> {
                 let ends = span.map_or(turn.plus(work), |span| span.ends);
                 free.pop();
                 free.push(Reverse(ends.plus(self.soak)));
+                last = last.max(ends.plus(wave_soak));
                 runs[index] = RunEstimate {
                     turn,
                     begins: span.map(|span| span.begins),
@@ -355,7 +363,6 @@ impl WavePlaces<'_> {
                 };
             }
         }
-        let last = free.iter().map(|at| at.0).max();
-        (last.unwrap_or(self.begins), runs)
+        (free.iter().map(|at| at.0).fold(last, Ord::max), runs)
     }
 }

@@ -6,7 +6,7 @@ use windlass_engine::{Json, Record, replay};
 use windlass_runner::{LATEST, Runner, offline_registry};
 use windlass_tests::readers::corpus;
 use windlass_workflows::fleet::ClusterAction::{Retry, Skip};
-use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterCount, RolloutStrategy};
+use windlass_workflows::fleet::{CLUSTER_SIGNAL, ClusterCount, FleetInput, RolloutStrategy};
 
 use super::scripted::ScriptedFault::{Changed, Fails, TakesTenHours, Unhealthy, Unreachable};
 use super::scripted::{HOUR, MINUTE, ScriptedFleet, fleet_of, tolerating};
@@ -92,6 +92,79 @@ async fn a_cluster_is_done_only_after_its_soak_time_and_check() {
     sleep(9 * HOUR).await;
     assert_eq!(fleet.states(), "done done");
     assert_eq!(fleet.started(), "c0 c1");
+}
+
+/// Three clusters, whose wave soaks for a day, and then one more.
+fn with_wave_soak(strategy: RolloutStrategy) -> FleetInput {
+    let mut input = fleet_of(&[3, 1], strategy);
+    input.waves[0].strategy.soak_seconds = Some(24 * 3600);
+    input
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wave_soaks_once_from_the_end_of_its_last_run_and_through_a_kill() {
+    let mut fleet = ScriptedFleet::driven(&with_wave_soak(tolerating(0)), &[]);
+    sleep(HOUR + MINUTE).await;
+    assert_eq!(fleet.states(), "soaking running pending pending");
+    sleep(2 * HOUR).await;
+    assert_eq!(fleet.states(), "soaking soaking soaking pending");
+    let left = fleet.table().clusters[0].time_left_seconds;
+    assert_eq!(left, Some(24 * 3600 - 60));
+    fleet.kill();
+    sleep(HOUR).await;
+    fleet.drive(None, None);
+    sleep(22 * HOUR + 58 * MINUTE).await;
+    assert_eq!(fleet.states(), "soaking soaking soaking pending");
+    sleep(2 * MINUTE).await;
+    assert_eq!(fleet.states(), "done done done running");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waves_soak_checks_all_its_clusters_and_a_retry_repeats_only_the_check() {
+    let strategy = RolloutStrategy {
+        min_success_seconds: 60,
+        ..tolerating(0)
+    };
+    let fleet = ScriptedFleet::driven(&with_wave_soak(strategy), &[]);
+    sleep(9 * HOUR).await;
+    let faults = &fleet.port.faults;
+    faults.lock().unwrap().insert("c0".to_owned(), Unhealthy);
+    sleep(24 * HOUR).await;
+    assert_eq!(fleet.states(), "failed done done pending");
+    faults.lock().unwrap().clear();
+    fleet.decide(Retry, "c0").await;
+    sleep(9 * MINUTE).await;
+    assert_eq!(fleet.states(), "done done done running");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_asks_during_a_waves_soak_and_a_further_run_begins_it_again() {
+    let fleet = ScriptedFleet::driven(&with_wave_soak(tolerating(0)), &[("c2", Fails)]);
+    sleep(9 * HOUR).await;
+    assert!(fleet.gate().unwrap().starts_with("failures-1"));
+    fleet.port.faults.lock().unwrap().clear();
+    fleet.decide(Retry, "c2").await;
+    sleep(24 * HOUR).await;
+    assert_eq!(fleet.states(), "soaking soaking soaking pending");
+    sleep(9 * HOUR).await;
+    assert_eq!(fleet.states(), "done done done done");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_waves_own_limits_replace_those_of_the_fleet() {
+    let mut input = fleet_of(&[1, 3, 3], tolerating(0));
+    input.waves[1].strategy.max_failures = Some(ClusterCount::Percent(100));
+    input.waves[1].strategy.max_concurrency = Some(ClusterCount::Percent(50));
+    input.waves[2].strategy.progress_deadline_seconds = Some(2 * 3600);
+    let faults = [("c1", Fails), ("c2", TakesTenHours), ("c5", TakesTenHours)];
+    let fleet = ScriptedFleet::driven(&input, &faults);
+    sleep(HOUR + MINUTE).await;
+    let states = "done running running pending pending pending pending";
+    assert_eq!(fleet.states(), states);
+    sleep(14 * HOUR).await;
+    assert_eq!(fleet.states(), "done failed done done done failed pending");
+    let gate = fleet.gate().unwrap();
+    assert!(gate.contains("1 failed, and maxFailures is 0"), "{gate}");
 }
 
 fn with_deadline() -> RolloutStrategy {

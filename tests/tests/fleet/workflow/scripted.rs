@@ -48,7 +48,7 @@ pub fn fleet_of(sizes: &[usize], strategy: RolloutStrategy) -> FleetInput {
         name: format!("w{position}"),
         canary: position == 0,
         clusters: members.by_ref().take(*size).collect(),
-        done: Vec::new(),
+        ..FleetWave::default()
     };
     FleetInput {
         name: "night".to_owned(),

@@ -45,7 +45,7 @@ fn end_of(windows: &[&str], is_by_windows: bool) -> Timestamp {
         let calendar = Calendar::from_flags(&[format!("{window} UTC")], &[], "UTC").unwrap();
         work.push(MemberWork::Pending(WorkProfile::recorded(member, calendar)));
     }
-    estimate_waves(&input, &work, 0, MONDAY)[0].ends
+    estimate_waves(&input, &work, |_| 0, MONDAY)[0].ends
 }
 
 /// The earliest end of all distinct orders that begin with `placed`.

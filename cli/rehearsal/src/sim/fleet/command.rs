@@ -175,6 +175,7 @@ fn invented(messages: &dyn Messages, file: &FleetFile, count: usize) -> FleetInp
     let waves = waves.map(|(rule, taken)| FleetWave {
         name: rule.name,
         canary: rule.canary,
+        strategy: rule.strategy,
         clusters: taken.into_iter().map(member).collect(),
         done: Vec::new(),
     });

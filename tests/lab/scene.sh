@@ -77,6 +77,9 @@ explain_prints() { # TEXT
   grep -oP '\x60\Koc [^\x60]*' explained | grep -F -- "$1" | sed -n 1p >printed
 }
 
+boot_of() { kubectl get node "$1" -o jsonpath='{.status.nodeInfo.bootID}'; }
+has_left_boot() { [[ $(boot_of "$1") =~ ^[0-9a-f-]{36}$ && ${BASH_REMATCH[0]} != "$2" ]]; } # NODE BOOT-ID
+
 # The two assertions ignore where windlass has broken its lines.
 says() { tr -s '\n ' ' ' <"$1" | grep -E -- "$2" >/dev/null; } # FILE PATTERN
 assert_says() { says "$@" || die_with "$1" "$1 does not say '$2'"; }

@@ -71,3 +71,18 @@ fn an_outage_outlasts_its_run_and_a_later_one() {
     let sample = format!("windlass_run_needs_person{{run=\"{}\"", runs[0]);
     assert!(await_sample(&served, &sample).contains("need=\"unfinished\"} 1"));
 }
+
+#[test]
+fn the_cancel_form_says_that_health_checks_may_stay_paused() {
+    let mut served = Served::new();
+    let held = json!({"ChangeHeld": {"command": 0, "key": "machine-health-check/worker/paused",
+        "text": "machine health check worker is paused", "prior": null}});
+    let history = [&synthetic::outage("east")[..1], &events(&json!([held]))].concat();
+    let run = synthetic::write(&served.journal(), [history])[0];
+    served.serve(&[]);
+    let page = served.get(&format!("/runs/{run}")).body;
+    assert_says(
+        &page,
+        &["left paused if nodes may still reboot: the health checks"],
+    );
+}

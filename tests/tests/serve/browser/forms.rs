@@ -374,19 +374,15 @@ fn await_row(served: &Served, fleet: RunId, cluster: usize, state: &str) -> RunI
 
 fn start_fleet(tester: &FormTester<'_>, served: &Served) -> RunId {
     let browser = tester.browser;
-    let plan_again = || {
-        try_seldom("a plan without blockers", || {
-            let file = served
-                .post("/api/v1/files/fleet.yaml/plan", &json!({}))
-                .json();
-            let is_ready =
-                file["state"] == "ready" && file["plan"]["fleet"]["blocked"] == json!([]);
-            is_ready
-                .then_some(())
-                .ok_or_else(|| file["state"].to_string())
-        });
-    };
-    plan_again();
+    try_seldom("a plan without blockers", || {
+        let file = served
+            .post("/api/v1/files/fleet.yaml/plan", &json!({}))
+            .json();
+        let is_ready = file["state"] == "ready" && file["plan"]["fleet"]["blocked"] == json!([]);
+        is_ready
+            .then_some(())
+            .ok_or_else(|| file["state"].to_string())
+    });
     tester.open(served, "/files/fleet.yaml");
     let start = tester.draft("Start", "", None);
     write(served, "files/fleet.yaml", &FLEET.replace("24:00", "23:00"));

@@ -1,9 +1,5 @@
 //! The fields a snapshot keeps for each kind: an allowlist, so that nothing else can slip in.
 
-mod for_plans;
-
-pub use for_plans::{PLAN_KINDS, drop_unused_packages, has_plan_kinds, is_only_for_plans};
-
 use serde_json::{Map, Value, json};
 
 /// A kind in a snapshot: its API location and retained fields.
@@ -16,7 +12,7 @@ pub struct CapturedKind {
     pub plural: &'static str,
     pub scope: CaptureScope,
     /// Fields besides name, namespace, labels and known annotations; `[]` is every entry of a list.
-    fields: &'static [&'static str],
+    pub(crate) fields: &'static [&'static str],
 }
 
 /// Which objects of a kind a snapshot reads.
@@ -95,7 +91,7 @@ const GATES: [(&str, &str); 2] = [
     ("openshift-config", "admin-acks"),
 ];
 
-const fn kept(
+pub(crate) const fn kept(
     api_version: &'static str,
     kind: &'static str,
     plural: &'static str,
@@ -418,7 +414,7 @@ impl CapturedKind {
             "MachineConfigPool" if object["spec"]["paused"] == true => {
                 keep_pausers(metadata, &mut trimmed["metadata"]);
             }
-            "PackageManifest" => for_plans::keep_edges(&mut trimmed),
+            "PackageManifest" => keep_edges(&mut trimmed),
             "Pod" => keep_pod(&object["spec"], &mut trimmed["spec"]),
             "Deployment" | "ReplicaSet" | "StatefulSet" => {
                 keep_pod(
@@ -451,7 +447,19 @@ impl CapturedKind {
     }
 }
 
-fn text(value: &Value) -> &str {
+/// Of a bundle's annotations, only those are kept that say what it updates and supports.
+fn keep_edges(manifest: &mut Value) {
+    let channels = manifest.pointer_mut("/status/channels");
+    for channel in channels.and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some(Value::Object(all)) = channel.pointer_mut("/currentCSVDesc/annotations") {
+            all.retain(|key, _| {
+                key.starts_with("olm.") || key == "operatorframework.io/properties"
+            });
+        }
+    }
+}
+
+pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 

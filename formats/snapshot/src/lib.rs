@@ -2,12 +2,11 @@
 //!
 //! A build without the simulator writes snapshots too, so this crate depends on no other of ours.
 
+mod for_plans;
 mod kinds;
 
-pub use kinds::{
-    CaptureScope, CapturedKind, KINDS, PLAN_KINDS, drop_unused_packages, has_plan_kinds,
-    is_only_for_plans,
-};
+pub use for_plans::{PLAN_KINDS, drop_unused_packages, has_plan_kinds, is_only_for_plans};
+pub use kinds::{CaptureScope, CapturedKind, KINDS};
 
 use chrono::{DateTime, Utc};
 use serde::Serialize;

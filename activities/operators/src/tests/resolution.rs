@@ -145,7 +145,11 @@ fn a_failed_unpack_job_is_named_until_olm_has_made_its_plan() {
             let mut asked = asking("{}", Vec::new());
             asked.settings.update = update;
             let warnings = warnings(&asked.forecast(&state));
-            assert_eq!(warnings.contains("delete the failed Job"), !is_planned, "{warnings}");
+            assert_eq!(
+                warnings.contains("delete the failed Job"),
+                !is_planned,
+                "{warnings}"
+            );
         }
     }
 }

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{CaptureScope, CapturedKind, kept, text};
+use crate::kinds::{CaptureScope, CapturedKind, kept, text};
 
-/// The kinds that are read after [`KINDS`](super::KINDS), in this order.
+/// The kinds that are read after [`KINDS`](crate::KINDS), in this order.
 pub const PLAN_KINDS: [CapturedKind; 18] = [
     kept(
         "config.openshift.io/v1",
@@ -224,18 +224,6 @@ pub fn drop_unused_packages(objects: &mut Vec<Value>) {
             || wanted.contains(&(package.clone(), None));
         is_wanted && seen.insert((owned(&object["metadata"]["namespace"]), package))
     });
-}
-
-/// Of a bundle's annotations, only those are kept that say what it updates and supports.
-pub(super) fn keep_edges(manifest: &mut Value) {
-    let channels = manifest.pointer_mut("/status/channels");
-    for channel in channels.and_then(Value::as_array_mut).into_iter().flatten() {
-        if let Some(Value::Object(all)) = channel.pointer_mut("/currentCSVDesc/annotations") {
-            all.retain(|key, _| {
-                key.starts_with("olm.") || key == "operatorframework.io/properties"
-            });
-        }
-    }
 }
 
 #[cfg(test)]

@@ -56,6 +56,14 @@ pub struct NodeDrained {
     pub is_blocked: bool,
 }
 
+impl DrainNode {
+    /// Only then is a PDB worth a long, quiet wait. The gate of a failed canary wave opens after its
+    /// drains, and the pods that their PDBs lack may be the very ones that have failed.
+    fn must_empty_node(&self) -> bool {
+        self.evicts_bare
+    }
+}
+
 impl ClusterActivity for DrainNode {
     card!("drain-node", Guarded);
     const PLANNING: Planning<Self> = Planning::Assume;
@@ -148,7 +156,7 @@ impl ClusterActivity for DrainNode {
             }
             let silent = SilentNode::of(&node);
             let mut hold = None;
-            if silent.is_none() && cx.now().since(began) >= USUAL_DRAIN {
+            if self.must_empty_node() && silent.is_none() && cx.now().since(began) >= USUAL_DRAIN {
                 hold = find_passing_hold(cx.world(), &self.node, &pods).await?;
             }
             if hold.is_some() {
@@ -296,6 +304,46 @@ mod tests {
     use windlass_common::testing::{silence, view};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_drain_that_must_empty_its_node_outwaits_a_budget_beyond_its_limit() {
+        let owner = json!({"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "a", "uid": "u"});
+        let pods = [json!({
+            "metadata": {
+                "name": "cart-1", "namespace": "shop", "labels": {"app": "cart"},
+                "ownerReferences": [owner],
+            },
+            "spec": {"nodeName": "worker-0"},
+            "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
+        })];
+        let budgets = [json!({
+            "metadata": {"name": "cart", "namespace": "shop"},
+            "spec": {"minAvailable": 2, "selector": {"matchLabels": {"app": "cart"}}},
+            "status": {
+                "disruptionsAllowed": 0, "currentHealthy": 2, "desiredHealthy": 2, "expectedPods": 3,
+            },
+        })];
+        for (evicts_bare, expected) in [(true, 55), (false, 30)] {
+            let server = FakeApiServer::healthy();
+            server.edit("/api/v1/nodes", "worker-0", |node| {
+                node["spec"]["unschedulable"] = json!(true);
+            });
+            for scope in ["", "/namespaces/shop"] {
+                server.put_all(&format!("/api/v1{scope}/pods"), &pods);
+                let path = format!("/apis/policy/v1{scope}/poddisruptionbudgets");
+                server.put_all(&path, &budgets);
+            }
+            let (cx, _) = attempt(&server.cluster().await);
+            let began = cx.now();
+            let drain = DrainNode {
+                node: NodeName::new("worker-0"),
+                limit_minutes: 30,
+                evicts_bare,
+            };
+            assert!(drain.run(cx.clone()).await.unwrap().is_blocked);
+            assert_eq!(cx.now().since(began).as_secs() / 60, expected);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn the_drain_of_a_silent_node_ends_early_and_forces_nothing() {

@@ -115,10 +115,10 @@ impl Facts {
             required.extend(PauseNodeHealthCheck::permissions());
         }
         self.denied = self.optional(patiently!(cx, rbac::lacking(cluster, &required)))?;
+        self.network = self.optional(one(cx, None, "cluster").await)?.flatten();
         if self.is_recheck {
             return Ok(());
         }
-        self.network = self.optional(one(cx, None, "cluster").await)?.flatten();
         let lock = one(cx, Some(lease::NAMESPACE), lease::NAME).await;
         self.lock = self.optional(lock)?.flatten();
         self.us = cluster.us().cloned();

@@ -79,6 +79,7 @@ async fn each_kind_is_listed_once_and_a_recheck_skips_what_it_cannot_block_on() 
     };
     for (plural, in_recheck) in [
         ("/cephclusters", 1),
+        ("/networks/cluster", 1),
         ("/nodehealthchecks", 1),
         ("/persistentvolumes", 1),
         ("/apirequestcounts", 0),

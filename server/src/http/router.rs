@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http::header::{ALLOW, CONTENT_TYPE, LOCATION, REFRESH, SET_COOKIE, WWW_AUTHENTICATE};
+use http::header::{ACCEPT, ALLOW, CONTENT_TYPE, LOCATION, REFRESH, SET_COOKIE, WWW_AUTHENTICATE};
 use http::request::Parts;
 use http::uri::Authority;
 use http::{HeaderValue, Method, Request, Response, StatusCode, Uri};
@@ -293,8 +293,12 @@ impl<'a> Visit<'a> {
     fn next_host(&self, login: &TokenLogin<'_>, has_ticket: bool) -> Option<String> {
         let (url, here) = (&self.site.url, self.host.host());
         let own = login.token.private_host();
+        // An older browser does not say where a link comes from, but it asks for a page.
+        let accepted = single(&self.head.headers, ACCEPT.as_str());
+        let is_browser = self.initiator != Initiator::Unknown
+            || accepted.is_some_and(|types| types.contains("text/html"));
         if self.cookie.is_secure
-            || self.initiator == Initiator::Unknown
+            || !is_browser
             || url.is_behind_proxy(&self.head.headers)
             || here == own && (has_ticket || self.call.method == Method::POST)
         {

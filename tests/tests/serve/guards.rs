@@ -125,6 +125,9 @@ fn a_token_in_the_address_becomes_a_cookie_that_survives_a_restart() {
     assert!(!set.contains(&token));
     let wrong = served.request("GET", "/?token=0123456789abcdef").send();
     assert_eq!((wrong.status, wrong.header("set-cookie")), (401, None));
+    let old_browser = served.request("GET", &format!("/?token={token}"));
+    let led_on = old_browser.header("Accept", "text/html,*/*").send();
+    assert_eq!((led_on.status, led_on.header("set-cookie")), (200, None));
 
     served.kill();
     served.restart();

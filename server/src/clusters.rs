@@ -12,10 +12,10 @@ use windlass_engine::{Clock as _, Json, OpenRun, RunEnd, SystemClock, Timestamp}
 use windlass_history::report::explain::explain;
 use windlass_history::report::fleet::FleetRow;
 use windlass_history::report::format::rfc3339;
-use windlass_history::report::progress;
 use windlass_history::report::result::release_reached;
 use windlass_history::report::schedule::RunSchedule;
 use windlass_history::report::unfinished::Alarm;
+use windlass_history::report::{change, progress};
 use windlass_history::run::calendar::{calendar_in, calendar_of};
 use windlass_history::run::kind::is_watch;
 use windlass_history::run::labels;
@@ -321,15 +321,24 @@ impl KnownCluster {
             }
             (_, Some(alarm)) => Some(alarm.line()),
             (Some(_), None) => None,
-            (None, None) => self.need_without_run().map(str::to_owned),
+            (None, None) => self.need_without_run(),
         }
     }
 
-    fn need_without_run(&self) -> Option<&str> {
-        let row = self.fleet.as_ref().map(|(_, row)| row);
-        let has_left = self.last.as_ref().is_some_and(|run| !run.held.is_empty());
-        let left = has_left.then_some("Its last run left changes to revert by hand.");
-        row.and_then(FleetRow::need).or(left)
+    fn need_without_run(&self) -> Option<String> {
+        let of_row = self.fleet.as_ref().and_then(|(_, row)| row.need());
+        of_row.map(str::to_owned).or_else(|| {
+            let groups = change::groups_of_ended(self.last.as_ref()?);
+            let lines = groups.iter().map(|group| {
+                let changes: Vec<&str> = group
+                    .changes
+                    .iter()
+                    .map(|it| change::headline(it))
+                    .collect();
+                format!("{}: {}", group.title, changes.join(", "))
+            });
+            lines.reduce(|all, line| format!("{all}; {line}"))
+        })
     }
 }
 

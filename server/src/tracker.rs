@@ -2,6 +2,7 @@
 //! for all readers.
 
 mod fleet;
+mod freezes;
 mod left;
 mod load;
 mod outage;
@@ -40,6 +41,8 @@ use windlass_runner::{
 use crate::access::Caller;
 use crate::drivers::RunDrivers;
 use crate::files::ServedFiles;
+
+pub(crate) use freezes::SeenFreezes;
 
 /// How many log lines of all runs are kept for the first screen.
 const RECENT: usize = 10;
@@ -102,6 +105,8 @@ struct TrackedRuns {
     ended: BTreeMap<RunId, OpenRun>,
     /// Those of them that still matter, with their steps.
     left: BTreeMap<RunId, Arc<TrackedRun>>,
+    /// By the cluster's id.
+    freezes: BTreeMap<String, SeenFreezes>,
     recent: VecDeque<RecentLine>,
     /// When the worker last answered; `None` while the journal is first read.
     answered_at: Option<Instant>,
@@ -229,6 +234,7 @@ impl Tracker {
         tokio::select! {
             followed = self.apply_updates(inbox) => followed,
             () = self.keep_looking_at_unfinished() => Ok(()),
+            () = self.keep_looking_at_freezes() => Ok(()),
         }
     }
 

@@ -1,11 +1,14 @@
 //! The freezes of a run's cluster, and the forms that add and lift one. Of all pages, only this one
 //! asks the cluster: a history does not know of a freeze after its run has ended.
 
+use std::sync::Arc;
+
 use http::{Method, StatusCode};
 use maud::{Html, html};
 use windlass_cluster::lease::Stop;
 use windlass_engine::RunId;
 use windlass_engine::secrets::scrub;
+use windlass_history::report::stop::describe;
 use windlass_history::run::frozen::frozen_until;
 use windlass_runner::Failure;
 
@@ -20,6 +23,10 @@ use crate::call::{HttpCall, HttpReply, Params};
 use crate::steer::freeze::{ClusterFreezes, FreezeAnswer, LENGTHS, freezable, may_freeze};
 use crate::tracker::{TrackedRun, Tracker};
 
+/// How many frozen clusters the first screen lists.
+const CLUSTERS: usize = 10;
+const TEXT_WIDTH: usize = 400;
+
 /// The button in a run's heading.
 pub(super) fn link(tracker: &Tracker, run: &TrackedRun) -> Html {
     let state = run.state();
@@ -33,6 +40,45 @@ pub(super) fn link(tracker: &Tracker, run: &TrackedRun) -> Html {
             a.button href=(address(state.run)) { (label) }
         }
     }
+}
+
+/// What an ended run's history can't know: the freezes that the server has seen on its cluster.
+pub(super) fn after_end(tracker: &Tracker, run: &TrackedRun) -> Html {
+    let cluster = freezable(run.state()).filter(|_| run.state().ended.is_some());
+    let mut seen = tracker.seen_freezes();
+    seen.retain(|it| Some(it.cluster.as_str()) == cluster);
+    html! {
+        @for freeze in seen.iter().flat_map(|it| &it.freezes) {
+            p.obstacle.warning { "The cluster is " (described(freeze)) }
+        }
+    }
+}
+
+/// The frozen clusters that have no open run to say so.
+pub(super) fn without_run(tracker: &Tracker, open: &[Arc<TrackedRun>]) -> Html {
+    let mut seen = tracker.seen_freezes();
+    seen.retain(|it| {
+        let is_on_it = |run: &Arc<TrackedRun>| freezable(run.state()) == Some(it.cluster.as_str());
+        tracker.shows_run(it.run) && !open.iter().any(is_on_it)
+    });
+    html! {
+        @if !seen.is_empty() {
+            section #frozen {
+                h2 { "Freezes" }
+                @for one in seen.iter().take(CLUSTERS) {
+                    div.held {
+                        p { a href=(address(one.run)) { (text::line(&one.name, NAME_WIDTH)) } }
+                        ul.changes { @for freeze in &one.freezes { li { (described(freeze)) } } }
+                    }
+                }
+                @if seen.len() > CLUSTERS { p.more { "and " (seen.len() - CLUSTERS) " more" } }
+            }
+        }
+    }
+}
+
+fn described(freeze: &Stop) -> String {
+    text::line(&scrub(&describe(freeze)), TEXT_WIDTH)
 }
 
 /// A form with an `id` lifts that freeze. Any other adds one.

@@ -94,7 +94,7 @@ pub(super) fn content(
         .filter(|(tab, ..)| has_plan || *tab != RunTab::Plan);
     let body = html! {
         (heading(&forms, &explanation.options, &details))
-        div #alarms { (changes::alarms(&details)) }
+        div #alarms { (changes::alarms(&details)) (freezes::after_end(tracker, run)) }
         nav #tabs.tabs aria-label="Views of the run" {
             @for (other, path, label) in tabs {
                 a href={ "/runs/" (id) (path) } aria-current=[(other == tab).then_some("page")] {

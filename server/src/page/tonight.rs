@@ -15,7 +15,7 @@ use super::layout::PageContent;
 use super::status_rows::{self, BRIEF};
 use super::times::{ClusterTime, clock};
 use super::widgets::{self, NAME_WIDTH};
-use super::{attention, changes, logbook, text};
+use super::{attention, changes, freezes, logbook, text};
 use crate::tracker::{TrackedRun, Tracker};
 
 // These limits keep the page below 100 KB, however many runs are open.
@@ -76,7 +76,7 @@ pub(super) fn content(tracker: &Tracker) -> PageContent {
                     }
                 }
             }
-            aside #aside { (reverts(tracker, &open, &ended)) (recent(tracker)) }
+            aside #aside { (freezes::without_run(tracker, &open)) (reverts(tracker, &open, &ended)) (recent(tracker)) }
         }
     };
     PageContent::new("Tonight", body)
@@ -133,7 +133,9 @@ fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Html {
 fn cluster(tracker: &Tracker, run: &TrackedRun) -> Html {
     let time = ClusterTime::of(run);
     // The reason below says what a freeze or a login holds up.
-    let step = widgets::main_step(run).filter(|step| !is_renewed(step));
+    // A fleet's steps only wait for its clusters, which have lines of their own.
+    let is_fleet = run.watched.fleet.is_some();
+    let step = widgets::main_step(run).filter(|step| !is_renewed(step) && !is_fleet);
     let details = tracker.details(run);
     let mut why = explain(&details, None).why;
     if let Some(step) = step {
@@ -152,7 +154,7 @@ fn cluster(tracker: &Tracker, run: &TrackedRun) -> Html {
                     }
                 }
                 p.muted { (text::line(&why, TEXT_WIDTH)) }
-                (widgets::observations(run, 1))
+                @if !is_fleet { (widgets::observations(run, 1)) }
                 (status_rows::list(details.rows(&details.progress()), &why, BRIEF))
                 (widgets::outlook(run, &time))
             }

@@ -11,7 +11,7 @@ fn an_operator_freezes_a_cluster_and_lifts_that_after_its_run() {
     served.simulate(1, &["--nodes", "3+2"]);
     team::serve(
         &mut served,
-        "ana operator,approver *\nben operator *\ncy approver *\n",
+        "ana viewer other\nben operator *\ncy approver *\n",
         &[],
     );
     let run = served.start_gated(0);
@@ -61,10 +61,24 @@ fn an_operator_freezes_a_cluster_and_lifts_that_after_its_run() {
     );
     served.await_end(run);
     assert_says(&get(&freezes).body, &["Frozen until someone lifts it"]);
+    let pages = ["/".to_owned(), format!("/runs/{run}")];
+    poll("the freeze on the pages of the ended run", || {
+        let said = "frozen by ben from";
+        let [tonight, now] = pages.each_ref().map(|page| words(&get(page).body));
+        let is_listed = tonight.contains("Freezes ") && tonight.contains(said);
+        (is_listed && now.contains(&format!("The cluster is {said}"))).then_some(())
+    });
+    let hidden = team::request(&served, "ana", "GET", "/").send();
+    assert!(hidden.status == 200 && !hidden.body.contains("INC-7"));
+    let need = get("/api/v1/clusters").json()[0]["needs_person"].take();
+    let left = "temporary changes (not reverted): pool worker is paused";
+    assert_eq!(need, left);
     assert_eq!(post("cy").form(&[id]).send().status, 403);
     let answer = post("ben").form(&[id]).send();
     assert_says(
         &answer.body,
         &["ben has lifted", "The cluster is not frozen."],
     );
+    let [tonight, now] = pages.map(|page| words(&get(&page).body));
+    assert!(!tonight.contains("Freezes ") && !now.contains("The cluster is frozen"));
 }

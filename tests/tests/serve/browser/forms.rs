@@ -416,6 +416,13 @@ fn forms_of_a_fleet(tester: &FormTester<'_>) {
     log_in(browser, &served);
     let fleet = start_fleet(tester, &served);
     let first = await_row(&served, fleet, 0, "running");
+    let tonight = served.get("/").body;
+    let (_, line) = tonight.split_once(&format!("cluster-{fleet}")).unwrap();
+    let (line, _) = line.split_once("</dl>").unwrap();
+    assert!(
+        !line.contains("class=\"step\"") && !line.contains("evidence"),
+        "{line}"
+    );
     forms_of_a_cluster(tester, &served, first);
 
     tester.open(&served, &format!("/runs/{fleet}"));

@@ -12,6 +12,8 @@ use windlass_engine::secrets::scrub_output;
 
 use super::post::SendError;
 
+const SHELL: &str = "/bin/sh";
+
 /// Bytes kept from the command's stderr.
 const LONGEST_COMPLAINT: u64 = 4096;
 
@@ -27,7 +29,7 @@ pub(super) async fn run(
     let aborted = |cause: String| SendError::Aborted(format!("{subject} {cause}"));
     let text =
         serde_json::to_vec(input).map_err(|error| aborted(format!("got no input: {error}")))?;
-    let mut shell = own_secrets::command("/bin/sh");
+    let mut shell = own_secrets::command(SHELL);
     shell.args(["-c", line]);
     for (name, value) in variables {
         shell.env(format!("WINDLASS_{name}"), value);
@@ -57,6 +59,11 @@ pub(super) async fn run(
     let (status, last) = ended.map_err(aborted)?;
     match status.code() {
         Some(0) => Ok(()),
+        // The shell has not found the command, or may not run it. Only its complaint tells that from
+        // a command that exits with these codes.
+        Some(126 | 127) if last.starts_with(&format!(": {SHELL}:")) => {
+            Err(aborted(format!("could not be started{last}")))
+        }
         Some(_) => Err(SendError::Failed(format!(
             "{subject} failed ({status}){last}"
         ))),
@@ -107,6 +114,9 @@ mod tests {
     async fn only_a_command_that_does_not_exit_by_itself_is_aborted() {
         for (line, seconds, is_aborted) in [
             ("exit 1", 60, false),
+            ("echo no >&2; exit 127", 60, false),
+            ("/no/such/pager", 60, true),
+            ("echo | /dev/null", 60, true),
             ("sleep 60 &", 2, false),
             ("kill -9 $$", 60, true),
             ("sleep 60", 0, true),

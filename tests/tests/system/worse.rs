@@ -273,14 +273,14 @@ fn pods_that_start_slowly_or_wait_for_room_do_not_slow_the_rounds() {
     });
 }
 
-/// Whether the last step is the list before an irreversible one, and a hop has come before it.
-fn waits_for_way_back(cluster: &TestCluster) -> bool {
+/// Whether the last step is a list that waits for these failures.
+fn awaits(cluster: &TestCluster, failures: &str) -> bool {
     let history = cluster.history();
     let mut steps = history.iter().rev().filter_map(|it| match &it.event {
         Event::ActivityScheduled { input, .. } => Some(input.to_value()),
         _ => None,
     });
-    steps.next().is_some_and(|it| it["awaits"] == "way_back")
+    steps.next().is_some_and(|it| it["awaits"] == failures)
 }
 
 /// A node that dies in the wait for that workload is reported at once. That ends the wait, but
@@ -306,13 +306,13 @@ fn a_workload_that_the_hop_has_broken_holds_the_next_hop_until_it_heals() {
         ];
         let gates = gates.map(str::to_owned);
         let kill_a_node = async {
-            while !waits_for_way_back(&cluster) {
+            while !awaits(&cluster, "way_back") {
                 wait(&cluster, 1).await;
             }
             let off = json!({"kind": "node-off", "node": "master-0", "minutes": 12});
             disturb(&cluster, off);
             wait(&cluster, 9).await;
-            (worse(&cluster), waits_for_way_back(&cluster))
+            (worse(&cluster), awaits(&cluster, "way_back"))
         };
         let ((), (lines, still_waits)) = tokio::join!(cluster.run(&input, &gates), kill_a_node);
         let is_lost = lines.iter().any(|it| it.starts_with("node master-0: went"));
@@ -365,6 +365,40 @@ fn a_pod_that_fails_on_a_canary_fails_its_wave_and_is_asked_about_once() {
         assert_eq!(gate, "canary-first");
         cluster.approve(&gate).await.unwrap();
         cluster.assert_completed();
+    });
+}
+
+#[test]
+fn to_accept_a_lost_canary_excuses_no_workload_that_fails_in_its_wave() {
+    on_paused_time(async {
+        let cluster = six_workers(6, Scenario::calm()).await;
+        let mut input = at_once(&json!({}));
+        let waves = json!([{"name": "first", "select": {"nodes": ["worker-0", "worker-1"]}}]);
+        input["terms"]["canary"] = json!({"waves": waves, "soak_minutes": 3});
+        let gates = ["release-pool-workerpool-first", "release-pool-worker"].map(str::to_owned);
+        let kill_a_node = async {
+            let is_soak = |it: &Event| match it {
+                Event::TimerStarted { why, .. } => why.iter().any(|it| it.contains("soak")),
+                _ => false,
+            };
+            while !cluster.history().iter().any(|it| is_soak(&it.event)) {
+                wait(&cluster, 1).await;
+            }
+            fail_cart(&cluster, "crash");
+            for _ in 0..10 {
+                wait(&cluster, 1).await;
+                if awaits(&cluster, "suspects") {
+                    let off = json!({"kind": "node-off", "node": "worker-1", "minutes": 8});
+                    return disturb(&cluster, off);
+                }
+            }
+        };
+        tokio::join!(cluster.run(&input, &gates), kill_a_node);
+        let gate = assert_asks_about(&cluster, "node worker-1: went down");
+        let text = cluster.gate_text(&gate);
+        assert!(!text.contains("shop/cart"), "{}", log(&cluster));
+        cluster.approve(&gate).await.unwrap();
+        assert_eq!(assert_asks_about(&cluster, "it fails on a canary"), gate);
     });
 }
 

@@ -219,13 +219,17 @@ impl Run {
     }
 
     /// Lists all pods for a verdict on the work so far. [`Self::stop_findings`] then has it.
-    pub(crate) async fn compare_now(&self) -> WorkflowResult<()> {
+    /// Returns whether it is due again after the answer about those, since its wait was cut short.
+    pub(crate) async fn compare_now(&self) -> WorkflowResult<bool> {
         let mut is_due = self.has_baseline();
         while is_due {
             self.list_workloads(Some(Awaited::Suspects), true).await?;
-            is_due = self.take_cut_wait() && self.stop_findings().is_empty();
+            is_due = self.take_cut_wait();
+            if !self.stop_findings().is_empty() {
+                break;
+            }
         }
-        Ok(())
+        Ok(is_due)
     }
 
     /// Whether a lost node has ended the last wait for workloads, so that they are still to be judged.

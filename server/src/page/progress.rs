@@ -40,6 +40,7 @@ pub(super) fn parts(parts: &[PartProgress]) -> Html {
 fn row(part: &PartProgress) -> Html {
     let colour = match part.state {
         PartState::Pending => "grey",
+        PartState::Updating if part.is_past => "amber",
         PartState::Updating => "blue",
         PartState::Paused => "violet",
         PartState::Updated => "green",

@@ -46,7 +46,7 @@ impl ClusterProgress {
             return Self::default();
         }
         let state = &run.view.state;
-        let parts = if is_update(run) {
+        let mut parts = if is_update(run) {
             update::parts(run, now)
         } else if state.workflow == HOSTED_UPDATE {
             hosted::parts(run, now)
@@ -55,6 +55,9 @@ impl ClusterProgress {
         } else {
             central::parts(run)
         };
+        for part in &mut parts {
+            part.is_past = state.ended.is_some();
+        }
         let situation = run.at(now);
         let sees = |step: &StepView| {
             situation.progress_of(step).is_some() && situation.report(step).blindness().is_none()

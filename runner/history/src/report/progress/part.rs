@@ -38,6 +38,8 @@ pub struct PartProgress {
     /// The time that a pool which is updating still needs.
     pub left: Option<Duration>,
     pub note: String,
+    /// Whether its run has ended, and so no longer knows what goes on.
+    pub is_past: bool,
 }
 
 impl PartState {
@@ -63,6 +65,7 @@ impl PartProgress {
             value: None,
             left: None,
             note: String::new(),
+            is_past: false,
         }
     }
 
@@ -92,15 +95,18 @@ impl PartProgress {
 
     /// Its state, in the words that fit the part.
     pub fn word(&self) -> &'static str {
-        let [before, during, after] = match self.part {
-            Part::ControlPlane | Part::Pool(_) => return self.state.as_str(),
+        let [before, during, interrupted, after] = match self.part {
+            Part::ControlPlane | Part::Pool(_) => {
+                [self.state.as_str(), "updating", "was updating", "updated"]
+            }
             Part::Member(_) => return "stays",
-            Part::Phase(_) => ["pending", "under way", "done"],
-            Part::Leaving(_) => ["will leave", "leaving", "has left"],
-            Part::Joining(_) => ["will join", "joining", "has joined"],
+            Part::Phase(_) => ["pending", "under way", "was under way", "done"],
+            Part::Leaving(_) => ["will leave", "leaving", "was leaving", "has left"],
+            Part::Joining(_) => ["will join", "joining", "was joining", "has joined"],
         };
         match self.state {
             PartState::Pending | PartState::Paused => before,
+            PartState::Updating if self.is_past => interrupted,
             PartState::Updating => during,
             PartState::Updated => after,
         }
@@ -139,10 +145,15 @@ impl PartProgress {
 
     /// The nodes under way, and its note.
     pub fn remark(&self) -> String {
+        let when = if self.is_past {
+            " when the run ended"
+        } else {
+            ""
+        };
         match (self.under_way, self.note.as_str()) {
             (0, note) => note.to_owned(),
-            (nodes, "") => format!("{nodes} under way"),
-            (nodes, note) => format!("{nodes} under way; {note}"),
+            (nodes, "") => format!("{nodes} under way{when}"),
+            (nodes, note) => format!("{nodes} under way{when}; {note}"),
         }
     }
 }

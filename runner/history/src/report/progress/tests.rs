@@ -11,6 +11,7 @@ use windlass_activities::recorder::ClusterChanges;
 use windlass_activities::update::control_plane::AwaitControlPlane;
 use windlass_activities::windows::Calendar;
 use windlass_cluster::PoolName;
+use windlass_cluster::lease::{Stop, StopKind};
 use windlass_engine::{LABELS_FIELD, OBSERVED_SIGNAL};
 
 use super::{ClusterProgress, release_reached, table};
@@ -75,7 +76,12 @@ fn a_pool_in_rounds_is_counted_from_the_history() {
         step(4, "open-round", &round(198, &json!({}))),
         done(4, &round(198, &json!({}))),
     ];
+    let cancelled = [json!({"RunCancelled": {"error": "stopped"}})];
     for (events, expected) in [
+        (
+            [opened.as_slice(), &cancelled].concat(),
+            "was updating 300 of 500 nodes 2 under way when the run ended",
+        ),
         (Vec::new(), "paused 0 of 500 nodes"),
         (opened.to_vec(), "updating 300 of 500 nodes 2 under way"),
         ([opened, rested].concat(), "paused 302 of 500 nodes"),
@@ -181,6 +187,35 @@ fn a_rest_before_the_first_round_leaves_the_reboots_to_come() {
     let forecast = Forecast::of(run.at(minute(600)));
     assert_eq!(forecast.reached(), 0);
     assert!(!forecast.reboots(&run, &progress).is_empty());
+}
+
+#[test]
+fn a_stop_between_two_rounds_keeps_the_nodes_that_are_due() {
+    let rested = round(100, &json!({}));
+    let mut run = after_hop(&[
+        step(3, "open-round", &round(500, &json!({}))),
+        done(3, &rested),
+        step(4, "await-round", &json!({"goal": "rest", "seen": rested})),
+        done(4, &rested),
+    ]);
+    let rounds = "follow the nodes of pool worker, round by round";
+    let last = "wait until no node of pool worker is under way";
+    run.planned = vec![scene::planned(rounds, 500), scene::planned(last, 0)];
+    run.view.steps[3].summary = last.to_owned();
+    let now = minute(600);
+    let due = |run: &RunModel| -> Vec<_> {
+        let reboots = Forecast::of(run.at(now)).reboots(run, &ClusterProgress::of(run, now));
+        reboots.into_iter().map(|it| (it.at, it.nodes)).collect()
+    };
+    let nodes = Some(("worker".to_owned(), 100));
+    assert_eq!(due(&run), [(minute(22 * 60), nodes.clone())]);
+    run.on_stops(vec![Stop {
+        kind: StopKind::Freeze,
+        until: Some(Stop::date(minute(23 * 60))),
+        ..Stop::default()
+    }]);
+    assert_eq!(due(&run), [(minute(23 * 60), nodes)]);
+    assert!(Forecast::of(run.at(now)).ends() > Some(minute(24 * 60)));
 }
 
 #[test]

@@ -121,6 +121,7 @@ fn control_plane(overview: &Overview, hop: &HopState) -> PartProgress {
         value: None,
         left: None,
         note,
+        is_past: false,
     }
 }
 
@@ -170,6 +171,7 @@ fn of_pool(
         value: None,
         left,
         note: notes.join("; "),
+        is_past: false,
     }
 }
 

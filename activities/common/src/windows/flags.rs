@@ -125,6 +125,7 @@ pub(super) fn blackout(text: &str) -> Result<Blackout, CalendarError> {
 
 fn days_and_reason(text: &str) -> Result<Blackout, String> {
     let begins = |text: &str| text.split(' ').next().unwrap_or_default().to_owned();
+    let needs_last_day = after_word(text, &["from"]).is_some();
     let text = after_word(text, &["from", "on"]).unwrap_or(text);
     if let Some((days, reason)) = MonthDays::ahead(text) {
         return Ok(Blackout::monthly(days, bare_reason(reason)?));
@@ -147,6 +148,11 @@ fn days_and_reason(text: &str) -> Result<Blackout, String> {
                 )
             })?;
             (last?, reason.trim_start_matches([' ', '-', '–', '—']))
+        }
+        None if needs_last_day => {
+            return Err(format!(
+                "it has no last day; write \"{first}..LAST\", or only the date for one day"
+            ));
         }
         None => (first, rest),
     };

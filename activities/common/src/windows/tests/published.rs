@@ -174,3 +174,16 @@ fn a_blackout_may_have_no_first_day_or_recur_each_month() {
         assert_eq!(found.is_some(), is_closed, "{day}");
     }
 }
+
+#[test]
+fn a_blackout_from_a_date_is_not_taken_for_one_day() {
+    let read = |text: &str| {
+        let calendar = flag("daily 10:00-12:00 UTC").unwrap();
+        calendar.with_blackouts(&[text.to_owned()])
+    };
+    for text in ["from 2027-01-18", "From 2027-01-18 onwards"] {
+        let error = read(text).unwrap_err().to_string();
+        assert!(error.contains("it has no last day"), "{error}");
+    }
+    assert!(read("from 2027-01-18 to 2027-01-20").is_ok());
+}

@@ -15,9 +15,9 @@ use windlass_history::run::planned_gate::PlannedGate;
 use windlass_history::run::recorded::is_about_findings;
 use windlass_runner::approval::GatesAhead;
 use windlass_runner::{Delivery, Failure, FailureClass, JournalView, user_request};
-use windlass_workflows::DESPITE_GATE;
+use windlass_workflows::{DESPITE_GATE, Plan};
 
-use self::ahead::{FleetClusters, GateRequest};
+use self::ahead::{FleetClusters, GateRequest, fitting, has_unused_approval};
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::exit::{Exit, Outcome};
@@ -77,6 +77,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         return approve_ahead(app, run, &gates, args.reason.as_deref()).await;
     }
     if args.withdraw {
+        let gates = approved_like(app, run, &gates).await?;
         return withdraw(app, run, &gates, args.reason.as_deref()).await;
     }
     if gates.len() > 1 {
@@ -192,6 +193,25 @@ fn named_gates(journal: &JournalView, args: &Args) -> Result<(RunId, Vec<String>
         }
     }
     Ok((run, gates))
+}
+
+/// Replaces each pattern by the approved gates that it fits. One that fits none stays, to be refused.
+async fn approved_like(app: &App, run: RunId, names: &[String]) -> Result<Vec<String>, Failure> {
+    let plan = app.runner.view()?.plan_of(run);
+    let model = app.runner.model(run).await?.model;
+    let mut approved = model.view.state.approved.clone();
+    approved.extend(plan.iter().flat_map(Plan::gates));
+    approved.retain(|gate| has_unused_approval(&model, gate));
+    let mut gates = Vec::new();
+    for name in names {
+        let mut found = fitting(name, approved.iter().cloned());
+        if found.is_empty() {
+            found.push(name.clone());
+        }
+        found.retain(|gate| !gates.contains(gate));
+        gates.append(&mut found);
+    }
+    Ok(gates)
 }
 
 /// A gate that is refused does not keep the others approved.

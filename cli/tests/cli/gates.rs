@@ -193,4 +193,6 @@ fn only_a_planned_gate_that_is_still_to_come_is_approved_ahead() {
         2,
         &["that still holds", " cancel ", " --withdraw"],
     );
+    let withdrawn = "withdrawn; gate release-pool-worker waits";
+    check(&["approve", "release-*", "--withdraw"], 0, &[withdrawn]);
 }

@@ -9,8 +9,10 @@ use windlass_engine::{OpenRun, RunId};
 use windlass_history::report::fleet::FleetTable;
 use windlass_history::report::format;
 use windlass_history::run::fleet_input::fleet_input;
+use windlass_history::run::model::RunModel;
 use windlass_history::run::planned_gate::PlannedGate;
 use windlass_runner::approval::{GatesAhead, MemberGates};
+use windlass_runner::rollout::NamePattern;
 use windlass_runner::{Failure, FailureClass, JournalView, user_request};
 use windlass_workflows::fleet::{FleetMember, MemberProgress, MemberState, member_gate};
 
@@ -114,55 +116,51 @@ impl FleetClusters {
     /// A refusal for one cluster or gate does not keep the others from being recorded.
     pub(crate) async fn send(&self, app: &App, request: GateRequest<'_>) -> Outcome {
         if request.gates.is_empty() {
-            let next = format!(
-                "`windlass plan -f FILE` lists the gates of fleet {:#}",
-                self.fleet
-            );
-            return Err(Failure::usage("no gate is named", next));
+            return Err(Failure::usage("no gate is named", self.see_gates()));
         }
         let mut recorded = 0;
         let (mut failed, mut passed_over) = (Vec::new(), Vec::new());
-        for gate in request.gates {
+        for pattern in request.gates {
             let answered = recorded + failed.len();
             let mut needless = Vec::new();
-            let mut others: BTreeSet<&String> = self.names.iter().collect();
-            if !request.withdraws {
-                for (name, answer) in self.approve_pending(app, gate, request.reason).await? {
-                    others.remove(&name);
-                    recorded += usize::from(answer.is_ok());
-                    failed.extend(answer.err());
+            let may_pass_over = self.is_wave || pattern.contains('*');
+            for gate in &self.gates_like(app, pattern)? {
+                let mut others: BTreeSet<&String> = self.names.iter().collect();
+                if !request.withdraws {
+                    for (name, answer) in self.approve_pending(app, gate, request.reason).await? {
+                        others.remove(&name);
+                        recorded += usize::from(answer.is_ok());
+                        failed.extend(answer.err());
+                    }
                 }
-            }
-            for name in self.names.iter().filter(|name| others.contains(name)) {
-                let (fleet, table) = self.once_started(app, name).await?;
-                let members = table.progress.input.members().map(|(_, it)| it);
-                let mut members = members.zip(&table.progress.members);
-                let Some((planned, member)) = members.find(|(it, _)| it.name == *name) else {
-                    continue;
-                };
-                let target = GateTarget {
-                    fleet: &fleet,
-                    table: &table,
-                    planned,
-                    member,
-                    gate,
-                };
-                match target.send(app, request).await {
-                    Ok(()) => recorded += 1,
-                    Err(GateRefusal::Needless(failure)) if self.is_wave => needless.push(failure),
-                    Err(GateRefusal::Needless(failure) | GateRefusal::Failed(failure)) => {
-                        failed.push(failure);
+                for name in self.names.iter().filter(|name| others.contains(name)) {
+                    let (fleet, table) = self.once_started(app, name).await?;
+                    let members = table.progress.input.members().map(|(_, it)| it);
+                    let mut members = members.zip(&table.progress.members);
+                    let Some((planned, member)) = members.find(|(it, _)| it.name == *name) else {
+                        continue;
+                    };
+                    let target = GateTarget {
+                        fleet: &fleet,
+                        table: &table,
+                        planned,
+                        member,
+                        gate,
+                    };
+                    match target.send(app, request).await {
+                        Ok(()) => recorded += 1,
+                        Err(GateRefusal::Needless(failure)) if may_pass_over => {
+                            needless.push(failure);
+                        }
+                        Err(GateRefusal::Needless(failure) | GateRefusal::Failed(failure)) => {
+                            failed.push(failure);
+                        }
                     }
                 }
             }
             // A gate that no cluster takes may be misspelt, so the other gates don't excuse it.
             if recorded + failed.len() == answered {
-                failed.push(needless.pop().unwrap_or_else(|| {
-                    Failure::usage(
-                        "the wave has no cluster with work to do",
-                        "name another wave",
-                    )
-                }));
+                failed.push(needless.pop().unwrap_or_else(|| self.nothing_fits(pattern)));
             }
             passed_over.append(&mut needless);
         }
@@ -180,6 +178,46 @@ impl FleetClusters {
             app.ui.fail(failure);
         }
         last.map_or(Ok(Exit::Done), Err)
+    }
+
+    fn nothing_fits(&self, pattern: &str) -> Failure {
+        if self.names.is_empty() {
+            return Failure::usage(
+                "the wave has no cluster with work to do",
+                "name another wave",
+            );
+        }
+        Failure::not_found(format!("no planned gate fits {pattern}"), self.see_gates())
+    }
+
+    fn see_gates(&self) -> String {
+        format!(
+            "`windlass plan -f FILE` lists the gates of fleet {:#}",
+            self.fleet
+        )
+    }
+
+    /// The gates in the plans of these clusters that fit a name, in which `*` stands for any text.
+    fn gates_like(&self, app: &App, name: &str) -> Result<Vec<String>, Failure> {
+        if !name.contains('*') {
+            return Ok(vec![name.to_owned()]);
+        }
+        let journal = app.runner.view()?;
+        let table = app.runner.fleet_table(self.fleet)?;
+        let mut gates = BTreeSet::new();
+        if let Some(FleetTable { progress, .. }) = &table {
+            let members = progress.input.members().zip(&progress.members);
+            for ((_, planned), member) in members.filter(|(_, it)| self.names.contains(&it.name)) {
+                let own = member.open_run().and_then(|run| journal.plan_of(run));
+                let forecast = || planned.forecast.as_ref()?.gates.clone();
+                gates.extend(
+                    own.map(|plan| plan.gates())
+                        .or_else(forecast)
+                        .unwrap_or_default(),
+                );
+            }
+        }
+        Ok(fitting(name, gates))
     }
 
     /// Approves a gate of all those clusters for which the fleet keeps the approval, in one go.
@@ -334,13 +372,7 @@ impl GateTarget<'_> {
             )));
         }
         let model = app.runner.model(run).await?.model;
-        let is_partial = model
-            .first_approvals
-            .iter()
-            .any(|it| it.subject.is_of_gate(name));
-        if !is_partial && !model.view.state.approved.contains(name)
-            || self.member.completed_at.is_some()
-        {
+        if !has_unused_approval(&model, name) || self.member.completed_at.is_some() {
             let message = format!("gate {gate} of cluster {label} has no unused approval");
             let next = format!("`windlass status {run:#}` shows the approved gates");
             return Err(GateRefusal::Needless(Failure::usage(message, next)));
@@ -350,6 +382,17 @@ impl GateTarget<'_> {
             .await?;
         Ok(())
     }
+}
+
+pub(super) fn fitting(pattern: &str, gates: impl IntoIterator<Item = String>) -> Vec<String> {
+    let pattern = NamePattern(pattern.to_owned());
+    gates.into_iter().filter(|it| pattern.matches(it)).collect()
+}
+
+/// That includes one which still needs a second approver.
+pub(super) fn has_unused_approval(model: &RunModel, gate: &str) -> bool {
+    let mut partial = model.first_approvals.iter();
+    model.view.state.approved.contains(gate) || partial.any(|it| it.subject.is_of_gate(gate))
 }
 
 fn print_approved(app: &App, label: &str, gate: &str, planned: &PlannedGate) {

@@ -106,6 +106,28 @@ fn a_wave_is_approved_ahead_and_one_export_has_every_approval() {
     // A gate that is taken does not hide a misspelt one.
     let misspelt = format!("approve night {GATE} relase --withdraw --wave rest");
     check(&served, &misspelt, 2, "gate relase of cluster sim-3");
+    for (words, code, part) in [
+        (
+            "night relase-* --ahead --wave rest",
+            4,
+            "no planned gate fits",
+        ),
+        ("night release-* --ahead --wave first", 2, "is open now"),
+        ("sim-2 release-* --ahead", 0, "1 approval recorded"),
+        (
+            "night release-* --ahead --wave rest",
+            0,
+            "1 approval recorded",
+        ),
+        ("night release-* --ahead --wave rest", 2, "approved already"),
+        (
+            "night release-* --withdraw --wave rest",
+            0,
+            "sim-3: approval withdrawn",
+        ),
+    ] {
+        check(&served, &format!("approve {words}"), code, part);
+    }
     let again = of_wave("rest") + " --reason CHG-1";
     check(&served, &again, 0, "2 approvals");
     check(

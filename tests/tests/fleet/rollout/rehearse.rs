@@ -66,3 +66,22 @@ fn a_rehearsal_judges_a_run_with_the_files_windows_and_options() {
     assert!(report.contains("overran: the drain of master-"), "{report}");
     assert!(!report.contains("Verified"), "{report}");
 }
+
+#[test]
+fn a_rehearsal_counts_from_the_week_of_a_start_date_and_a_soak_holds_no_place() {
+    let served = Served::new();
+    let file = "\
+workflow: cluster-update
+options: {to: latest, window: 'daily from 2026-03-03 20:00-08:00 UTC'}
+clusters: {contexts: x}
+waves: [{name: stage, count: 2, soak: 4d}]
+";
+    write(&served, "fleet.yaml", file);
+    let command = "rehearse fleet -f fleet.yaml --nodes 3+2 --clusters 2 -o json";
+    let report = served.succeed(&command.split(' ').collect::<Vec<_>>());
+    let report: Value = serde_json::from_str(&report).unwrap();
+    assert_eq!(report["rule"]["state"], "completed", "{report}");
+    assert_eq!(report["waves"][0]["most_at_once"], 1, "{report}");
+    // From Monday morning to Tuesday night, and then the soak.
+    assert_eq!(report["simulated_seconds"].as_u64().unwrap() / 86_400, 5);
+}

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use windlass_apply::Messages;
 use windlass_apply::defaults::RunDefaults;
 use windlass_apply::fleet::file::{FleetFile, cluster_count};
+use windlass_engine::Timestamp;
+use windlass_history::local_time;
 use windlass_history::report::format;
 use windlass_runner::rollout::{
     ClusterSelection, Labels, MOST_CLUSTERS, WaveCandidate, WaveRule, assign_waves,
@@ -103,12 +106,32 @@ pub async fn rehearse(
     let rule = FleetRule::of(&setup, &file, &samples, defaults)?;
     let runs = with_failures(&input, &samples, failing, shape.seed());
     crate::sim::pause_time().await;
-    let clock = SimulatedTime(SimClock::new(samples[0].began.to_datetime(), 1.0));
+    let clock = SimulatedTime(SimClock::new(
+        start(messages, &samples[0]).to_datetime(),
+        1.0,
+    ));
     let records = roll_out(&input, runs, Arc::new(clock), args.go_on).await?;
     RehearsedFleet::of(&records, simulated, rule).ok_or_else(|| {
         let next = "this is a bug in windlass, please report it";
         Failure::new(FailureClass::Failed, "the rehearsal left no history", next)
     })
+}
+
+/// The simulator's time begins on a fixed day in the past. So the wait for a start date says nothing
+/// about the fleet, and its whole weeks are left out.
+fn start(messages: &dyn Messages, sample: &SampleRun) -> Timestamp {
+    const WEEK: u64 = 7 * 24 * 3600;
+    let weeks = sample.lead.as_secs() / WEEK;
+    // A monthly window can be five weeks away.
+    if weeks <= 5 {
+        return sample.began;
+    }
+    let start = sample.began.plus(Duration::from_secs(weeks * WEEK));
+    let day = local_time::day(start);
+    messages.info(&format!(
+        "note: times count from {day}, in the week before the first window"
+    ));
+    start
 }
 
 impl FleetRehearsalArgs {

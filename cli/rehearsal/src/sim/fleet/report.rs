@@ -1,5 +1,7 @@
 //! What a rehearsed fleet did.
 
+use std::time::Duration;
+
 use serde::Serialize;
 use windlass_apply::fleet::render::{strategy, time};
 use windlass_engine::{Event, Record, Timestamp};
@@ -62,9 +64,10 @@ impl RehearsedFleet {
         let input = &history.progress.input;
         let members = &history.progress.members;
         let since = |at: Timestamp| at.since(first.at).as_secs();
+        let held = Duration::from_secs(input.strategy.min_success_seconds);
         let waves = input.waves.iter().enumerate().map(|(index, wave)| {
             let own: Vec<_> = members.iter().filter(|one| one.wave == index).collect();
-            RehearsedWave::of(wave, &own, &since)
+            RehearsedWave::of(wave, &own, held, &since)
         });
         let failed = members.iter().filter(|one| is_failed(one));
         let failed = failed.map(|one| RehearsedFailure {
@@ -165,13 +168,19 @@ fn is_failed(member: &MemberProgress) -> bool {
 }
 
 impl RehearsedWave {
-    fn of(wave: &FleetWave, own: &[&MemberProgress], since: &dyn Fn(Timestamp) -> u64) -> Self {
+    /// A cluster has `held` its place after its run for so long. The soak of its wave holds none.
+    fn of(
+        wave: &FleetWave,
+        own: &[&MemberProgress],
+        held: Duration,
+        since: &dyn Fn(Timestamp) -> u64,
+    ) -> Self {
         let count = |is: &dyn Fn(&MemberProgress) -> bool| own.iter().filter(|one| is(one)).count();
         let starts = || own.iter().filter_map(|one| one.started_at);
         let under_way = |at: Timestamp| {
             count(&|one| {
-                one.started_at.is_some_and(|start| start <= at)
-                    && one.finished_at.is_none_or(|end| at < end)
+                let left = one.completed_at.map(|it| it.plus(held)).or(one.finished_at);
+                one.started_at.is_some_and(|start| start <= at) && left.is_none_or(|end| at < end)
             })
         };
         Self {

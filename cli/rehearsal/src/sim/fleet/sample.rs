@@ -28,7 +28,7 @@ use crate::sim::workflows;
 /// A simulated run that takes longer is stuck.
 const RUN_LIMIT: Duration = Duration::from_hours(168);
 
-/// How long a run with windows is followed.
+/// How long a run with windows is followed, from its first window.
 const WINDOWED_LIMIT: Duration = Duration::from_hours(1440);
 
 /// What the simulated clusters have in common.
@@ -43,6 +43,8 @@ pub(super) struct SampleSetup {
 #[derive(Clone)]
 pub(super) struct SampleRun {
     pub(super) began: Timestamp,
+    /// From then until the fleet's first window opens.
+    pub(super) lead: Duration,
     pub(super) work: Duration,
     pub(super) profile: WorkProfile,
     pub(super) failure: Option<String>,
@@ -154,12 +156,15 @@ impl SampleSetup {
             ..StartOptions::default()
         };
         let began = clock.now();
+        let calendar = windowed.input()?.calendar_mut().take();
+        let first = calendar.and_then(|it| it.windows_from(began).next());
+        let lead = first.map_or_default(|it| it.begins.since(began));
         let mut person = Person::starting(&sim, &prepared, &options.approvals);
         let (run, recorded) = starter.start(&prepared, options).await?;
         let mut worker = recorded.into_session()?.drive(GatePolicy::Wait)?;
         let limit = match purpose {
             SampleUse::Timing => RUN_LIMIT,
-            SampleUse::Rule => WINDOWED_LIMIT,
+            SampleUse::Rule => lead + WINDOWED_LIMIT,
         };
         let handle = worker.handle().clone();
         let stopped = tokio::time::timeout(limit, worker.stopped());
@@ -184,6 +189,7 @@ impl SampleSetup {
         let again = format!("windlass rehearse {} --seed {seed}", procedure.name());
         Ok(SampleRun {
             began,
+            lead,
             work,
             profile,
             failure: match LeftOutage::of(&view.state) {

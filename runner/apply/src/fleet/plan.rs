@@ -285,6 +285,16 @@ impl FleetPlan {
     }
 
     fn warn_of_times(&mut self) {
+        let waves = &self.input.waves;
+        let last = waves.iter().rposition(|wave| !wave.clusters.is_empty());
+        for wave in &waves[..last.unwrap_or_default()] {
+            if wave.clusters.is_empty() && wave.strategy.soak_seconds.is_some() {
+                self.warnings.push(format!(
+                    "wave {} has no work to do, so it does not soak, and later waves don't wait",
+                    wave.name
+                ));
+            }
+        }
         let runs = self.estimates.iter().flat_map(|wave| &wave.runs);
         for ((wave, member), run) in self.input.members().zip(runs) {
             let (name, deadline) = (member.label(), self.input.progress_deadline(wave));

@@ -34,7 +34,8 @@ pub fn strategy(input: &FleetInput) -> Vec<String> {
     let soak = soak.map(|soak| format!("each is checked again after a soak of {}", time(soak)));
     let deadline = strategy.progress_deadline_seconds;
     let deadline = deadline.map(|limit| format!("each must finish within {}", time(limit)));
-    let waves = input.waves.iter().filter(|wave| !wave.strategy.is_empty());
+    let waves = input.waves.iter().filter(|wave| !wave.clusters.is_empty());
+    let waves = waves.filter(|wave| !wave.strategy.is_empty());
     let waves = waves.map(|wave| wave_strategy(input, wave));
     let fleet = [at_once, stop].into_iter().chain(soak).chain(deadline);
     fleet.chain(waves).collect()

@@ -194,3 +194,21 @@ fn a_plan_orders_by_windows_and_says_what_a_list_costs() {
     let why = stderr(&refused);
     assert!(why.contains("the plan for this fleet is now"), "{why}");
 }
+
+#[test]
+fn a_wave_that_is_at_its_target_promises_no_soak() {
+    let served = simulated(2);
+    let rest = "\
+clusters: {contexts: sim-*}
+overrides: [{clusters: sim-1, options: {to: 4.16.21}}]
+waves: [{name: stage, clusters: sim-1, soak: 4d}]
+";
+    write(&served, "fleet.yaml", &format!("{UPDATE}{rest}"));
+    plan_with(&served, 0);
+    let plan = served.succeed(&["plan", "-f", "fleet.yaml"]);
+    assert!(
+        plan.contains("wave stage has no work to do, so it does not soak"),
+        "{plan}"
+    );
+    assert!(!plan.contains("4 d after"), "{plan}");
+}

@@ -301,7 +301,7 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
         });
     }
     if let Some(path) = &args.out {
-        write_file(app, &prepared, path, now, valid)?;
+        write_file(app, &prepared, path, args.reason.clone(), now, valid)?;
     }
     Ok(Exit::Done)
 }
@@ -310,12 +310,14 @@ fn write_file(
     app: &App,
     prepared: &PreparedRun,
     path: &Path,
+    reason: Option<String>,
     now: Timestamp,
     valid: Duration,
 ) -> Result<(), Failure> {
     let PreparedRun { plan, input, .. } = prepared;
     let key = SigningKey::of(&app.journal()?)?;
-    let file = PlanFile::new(plan.clone(), input, current_user(), now, valid);
+    let mut file = PlanFile::new(plan.clone(), input, current_user(), now, valid);
+    file.reason = reason;
     plan_file::write(file, path, &key)?;
     let path = quote(path.display());
     app.ui.info(&format!(

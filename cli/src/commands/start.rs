@@ -137,6 +137,7 @@ async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Out
         starter,
         mut prepared,
         drift,
+        reason,
     } = proposed;
     prepared.pass_freezes(&args.consent.despite_freeze)?;
     starter.refuse_plain_http(&prepared)?;
@@ -178,7 +179,7 @@ async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Out
     let options = StartOptions {
         shown,
         approvals,
-        reason: args.consent.reason.clone(),
+        reason: args.consent.reason.clone().or(reason),
         replica,
         ..StartOptions::default()
     };
@@ -195,6 +196,8 @@ struct ProposedRun {
     starter: Starter,
     prepared: PreparedRun,
     drift: Vec<String>,
+    /// The ticket of the plan file.
+    reason: Option<String>,
 }
 
 /// From a plan file or from a workflow and its arguments; in both cases the cluster is read now.
@@ -215,6 +218,7 @@ async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure>
                 prepared: inherit.prepare(app, starter.planner(), workflow).await?,
                 starter,
                 drift: Vec::new(),
+                reason: None,
             }))
         }
         (Some(path), None) => {
@@ -248,6 +252,7 @@ async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure>
                 starter,
                 prepared,
                 drift,
+                reason: file.reason,
             }))
         }
         (_, Some(subject)) => {

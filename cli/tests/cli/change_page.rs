@@ -38,7 +38,7 @@ fn a_change_goes_from_its_page_to_its_record_and_takes_a_note_afterwards() {
     let digest = before.out.split("- Digest: `").nth(1).unwrap();
     let digest = digest.split('`').next().unwrap();
     expect(
-        &ana(&format!("start {update} --digest {digest}")),
+        &ana(&format!("start --plan {file} --digest {digest}")),
         3,
         "release-pool",
     );
@@ -64,6 +64,7 @@ fn a_change_goes_from_its_page_to_its_record_and_takes_a_note_afterwards() {
 
     let after = ana("history -o markdown");
     for part in [
+        "- Ticket: `CHG-1@all`",
         "- Result: completed on ",
         "control plane updated to 4.16.",
         "approved gate release-pool-",
@@ -101,4 +102,30 @@ fn the_record_sets_each_night_beside_its_plan_in_the_zone_of_the_calendar() {
         expect(&page, 0, part);
     }
     assert!(!page.out.contains("000Z"), "{}", page.out);
+}
+
+#[test]
+fn the_night_of_a_live_migration_is_named_after_it() {
+    let cli = CliHarness::new();
+    let shape = [
+        "--version",
+        "4.16.5",
+        "--network",
+        "OpenShiftSDN",
+        "--nodes",
+        "3+2",
+    ];
+    let sim = Served::start(&cli, &shape);
+    let kubeconfig = sim.kubeconfig();
+    let mut words: Vec<&str> = "plan sdn-to-ovn --live -o markdown".split(' ').collect();
+    words.extend(["--window", "Sat 08:00-20:00 UTC"]);
+    words.extend(["--kubeconfig", &kubeconfig]);
+    let page = cli.windlass(&words);
+    let night = page.out.lines().find(|line| line.starts_with("| 1 | "));
+    let work = ": start the live migration from OpenShift SDN to OVN-Kubernetes |";
+    assert!(
+        night.is_some_and(|it| it.ends_with(work)),
+        "{}",
+        page.transcript()
+    );
 }

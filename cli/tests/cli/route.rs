@@ -67,8 +67,11 @@ fn a_cluster_with_openshift_sdn_is_told_its_three_runs() {
     assert!(output.out.contains("route: 3 runs from 4.14.30 to 4.18"));
     assert!(!output.out.contains("runs kubelet"), "{}", output.out);
 
-    let output = run(&cli, &sim, "plan eus-update --to 4.16", &[]);
-    assert!(output.out.contains("OpenShiftSDN ends with 4.16"));
+    let file = cli.path("plan.json").display().to_string();
+    for line in ["plan eus-update --to 4.16 --out", "start --plan"] {
+        let text = run(&cli, &sim, &format!("{line} {file}"), &[]).transcript();
+        assert!(text.contains("OpenShiftSDN ends with 4.16"), "{text}");
+    }
 }
 
 #[test]

@@ -26,6 +26,9 @@ pub struct PlanFile {
     made_by: String,
     /// The build that created it.
     build: String,
+    /// The ticket, which the run takes unless its start names another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
     /// The run's input, with everything pinned.
     pub input: Value,
     /// The plan as shown.
@@ -107,6 +110,7 @@ impl PlanFile {
             expires_at: now.plus(valid),
             made_by,
             build: env!("CARGO_PKG_VERSION").to_owned(),
+            reason: None,
             input: input.to_value(),
             plan,
             signature: None,

@@ -237,7 +237,8 @@ impl Planner {
                 Some(_) => Survey { cluster, clock }.read(ReadInventory {}).await?,
                 None => Inventory::default(),
             };
-            Box::pin(plan_for(input, &inventory, self)).await
+            let prepared = Box::pin(plan_for(input, &inventory, self)).await?;
+            Ok(self.with_plugin_end(prepared).await)
         }))
     }
 }

@@ -105,6 +105,7 @@ async fn start(app: &App, ended: &OpenRun, input: WorkflowInput, consent: &Conse
         starter,
         prepared,
         drift: Vec::new(),
+        reason: None,
     };
     confirm_and_start(app, &args, proposed).await
 }

@@ -9,7 +9,7 @@ use windlass_workflows::Plan;
 use super::actual::FoldedRun;
 use super::nights::{PageNight, Stretch};
 use crate::report::cause::{matches_planned, released_summary, rough};
-use crate::report::format::count;
+use crate::report::format::{count, one_line};
 use crate::report::logbook::{HistoryLine, LogFilter, Logbook};
 use crate::report::rows::key_steps::without_digest;
 use crate::report::rows::row::LONG;
@@ -20,6 +20,9 @@ const SLOW: Duration = Duration::from_mins(5);
 
 /// `history --failures` has the rest.
 const SHOWN: usize = 8;
+
+/// An operator's message has its cause first, and then hashes and counts.
+const OPERATOR_MESSAGE: usize = 200;
 
 /// How one night differed from its plan, and why.
 pub(super) struct NightDeviation {
@@ -123,20 +126,8 @@ fn slow_work(plan: &Plan, run: &FoldedRun<'_>, stretch: &Stretch) -> Vec<String>
 
 /// Hold-ups, waits for people, and steps that have failed for good, in the order of time.
 fn setbacks(run: &FoldedRun<'_>) -> Vec<(Timestamp, String)> {
-    let words = |one: Setback| {
-        // A wait may name its length already, as the time that it has cost of a window.
-        let took = one.took.map(rough).filter(|it| !one.what.ends_with(it));
-        let took = took.map_or_default(|it| format!(" ({it})"));
-        let what = one.what.replace('\n', "; ");
-        let text = match one.kind {
-            "step" => format!("{what}{took}"),
-            "run" => format!("the run {what}{took}"),
-            kind => format!("{kind} {}{took} {what}", one.name),
-        };
-        (one.at, text)
-    };
     let all = Setback::all(run.records, &run.cluster);
-    let mut all: Vec<_> = all.into_iter().map(words).collect();
+    let mut all: Vec<_> = all.iter().map(|it| (it.at, words(it))).collect();
     let mut logbook = Logbook::plain();
     for record in run.records {
         let is_halt = matches!(
@@ -149,4 +140,43 @@ fn setbacks(run: &FoldedRun<'_>) -> Vec<(Timestamp, String)> {
     }
     all.sort_by_key(|(at, _)| *at);
     all
+}
+
+fn words(one: &Setback) -> String {
+    // A wait may name its length already, as the time that it has cost of a window.
+    let took = one.took.map(rough).filter(|it| !one.what.ends_with(it));
+    let took = took.map_or_default(|it| format!(" ({it})"));
+    let width = if one.kind == "operator" {
+        OPERATOR_MESSAGE
+    } else {
+        usize::MAX
+    };
+    let lines: Vec<String> = one.what.lines().map(|it| one_line(it, width)).collect();
+    let what = lines.join("; ");
+    match one.kind {
+        "step" => format!("{what}{took}"),
+        "run" => format!("the run {what}{took}"),
+        kind => format!("{kind} {}{took} {what}", one.name),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_message_of_an_operator_is_cut() {
+        for (kind, is_cut) in [("operator", true), ("node", false)] {
+            let text = words(&Setback {
+                at: Timestamp::default(),
+                until: None,
+                kind,
+                name: "a".to_owned(),
+                what: format!("is degraded: {}\nwaits", "f".repeat(400)),
+                took: Some(Duration::from_mins(37)),
+            });
+            assert!(text.starts_with(&format!("{kind} a (37 min) is degraded: f")));
+            assert_eq!(text.ends_with("…; waits"), is_cut, "{text}");
+        }
+    }
 }

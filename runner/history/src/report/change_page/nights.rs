@@ -1,10 +1,12 @@
 //! The nights of a plan: each window in which the run works, and what it does there.
 
+use windlass_activities::card::ClusterActivity as _;
 use windlass_activities::hooks::is_hook_activity;
 use windlass_activities::meaning::StepRole;
+use windlass_activities::network::live::StartLiveMigration;
 use windlass_activities::windows::Window;
 use windlass_engine::{Effect, Timestamp};
-use windlass_workflows::{Plan, PlannedStep};
+use windlass_workflows::{PlacedStep, Plan, PlannedStep};
 
 use crate::report::rows::activities::{is_irreversible, is_key_change, is_quiet, likeness};
 use crate::report::rows::key_steps::{group_summary, grouped};
@@ -51,17 +53,27 @@ pub(super) fn planned_nights(plan: &Plan) -> Vec<PageNight> {
     let windows: Vec<_> = (plan.placements)
         .chunk_by(|one, next| one.placement.window.ends == next.placement.window.ends)
         .collect();
+    // A live migration is placed under the name of its first phase, and all its phases follow.
+    let live = (plan.steps.iter()).find(|it| it.activity == StartLiveMigration::NAME.as_str());
+    let name = |placed: &PlacedStep| {
+        let Window { begins, ends } = placed.placement.window;
+        let is_in_it = |at: Timestamp| (begins..ends).contains(&at);
+        let live = live.filter(|it| it.expected_at.is_some_and(is_in_it));
+        live.map_or(&placed.step, |it| &it.summary).clone()
+    };
     let mut nights = Vec::new();
     for (index, placed) in windows.iter().enumerate() {
         let first = placed[0].placement;
         let next = windows.get(index + 1).map(|it| it[0].placement.begin_at);
         let ends = end_of_work(plan, first.window, next);
+        let mut work: Vec<String> = placed.iter().map(name).collect();
+        work.dedup();
         nights.push(PageNight {
             window: Some(first.window),
             planned: Some(Stretch {
                 begins: first.begin_at,
                 ends: ends.unwrap_or(first.begin_at),
-                work: placed.iter().map(|it| it.step.clone()).collect(),
+                work,
             }),
             actual: None,
         });

@@ -100,7 +100,7 @@ fn a_clusters_name_stops_the_open_run_from_a_laptop_with_an_older_one() {
 fn a_pool_that_is_paused_by_hand_before_the_first_window_needs_an_answer() {
     let pause = Deed::Colleague(Objection::PausePool, 0);
     let telling = tell(served_update(), &[(Cue::WaitForWindow, pause)]);
-    telling.assert_says("release-pool-worker --reason");
+    telling.assert_says("despite-1 --reason");
 }
 
 #[test]

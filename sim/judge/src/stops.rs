@@ -171,24 +171,28 @@ impl<'a> Stops<'a> {
         self.despite(freezes.into_values(), when)
     }
 
-    /// A pause by hand holds until a person answers a question that was asked after it.
+    /// A pause by hand holds until a person approves a question that was asked after it: the pool's
+    /// gate, or one about findings that names this pause.
     pub(crate) fn may_unpause(self, pool: &str, when: Moment) -> Ruling {
         let own_gate = format!("release-pool-{pool}");
         let mut pause = None;
-        let mut was_asked = false;
+        let finding = format!("has paused pool {pool},");
+        let mut asked = Vec::new();
         let entries = self.entries.iter().enumerate();
         for (index, entry) in entries.filter(|(_, it)| it.when.may_precede(when)) {
             if let Line::Said { word, .. } = &entry.line {
                 if matches!(word, Word::PausePool(name) if name == pool) {
                     let what = "in a pool that a person had paused";
-                    (pause, was_asked) = (Some(Stop { what, index }), false);
+                    (pause, asked) = (Some(Stop { what, index }), Vec::new());
                 } else if matches!(word, Word::UnpausePool(name) if name == pool)
-                    || (was_asked && matches!(word, Word::Approve(gate) if *gate == own_gate))
+                    || matches!(word, Word::Approve(gate) if asked.contains(&gate))
                 {
                     pause = None;
                 }
-            } else if let Line::Seen(Fact::Asked { gate, .. }) = &entry.line {
-                was_asked |= *gate == own_gate;
+            } else if let Line::Seen(Fact::Asked { gate, text }) = &entry.line
+                && (*gate == own_gate || text.contains(&finding))
+            {
+                asked.push(gate);
             }
         }
         self.despite(pause.into_iter(), when)

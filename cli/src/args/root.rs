@@ -41,7 +41,7 @@ pub fn command() -> Command {
         .global(true)
         .help(
             "Run this command when a person is needed, and when the run ends; \
-             docs/reference/config.md has examples",
+             docs/teams/monitoring.md has examples",
         );
     Cli::command().mut_subcommands(|command| {
         if DRIVING.contains(&command.get_name()) {

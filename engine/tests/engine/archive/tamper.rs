@@ -346,10 +346,10 @@ fn impossible_input_is_refused_without_buffering_it() {
         b"{\"windlass\":\"plan\",\"format\":1,\"build\":\"\",\"run\":\"01010101-0101-0101-0101-010101010101\"}\n",
         "not an exported history: its header says",
     );
-    let newer = "{\"windlass\":\"history\",\"format\":3,\"build\":\"\",\"run\":\"01010101-0101-0101-0101-010101010101\"}\n";
+    let newer = "{\"windlass\":\"history\",\"format\":4,\"build\":\"\",\"run\":\"01010101-0101-0101-0101-010101010101\"}\n";
     check(
         newer.as_bytes(),
-        "it has format 3; this windlass supports formats up to 2",
+        "it has format 4; this windlass supports formats up to 3",
     );
     let text = exported(journal(ordinary()).path());
     let begin = text.lines().next().unwrap().to_owned() + "\n";

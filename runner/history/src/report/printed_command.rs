@@ -345,8 +345,8 @@ mod tests {
         check(update, "oc adm upgrade --clear", None);
         check(
             update,
-            "oc edit -n a $(oc get jobs -n a -l b=c -o name)",
-            Some("list jobs, patch jobs"),
+            "oc edit -n a $(oc get pvc -n a -l b=c -o name)",
+            Some("list persistentvolumeclaims, patch persistentvolumeclaims"),
         );
         check(update, "oc -n a logs deployment/b", None);
         check(

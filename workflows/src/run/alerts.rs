@@ -35,8 +35,8 @@ const MOST_SHOWN: usize = 20;
 pub(super) struct AlertState {
     is_checked: bool,
     run_began: Timestamp,
-    /// What was firing at the start of the first disturbance.
-    firing_at_first: Vec<String>,
+    /// What was firing at the start of the first disturbance, if that could be read.
+    firing_at_first: Option<Vec<String>>,
     /// The new critical alerts that the last recheck has named.
     pub(super) named: Vec<NewAlert>,
     /// What was firing at the start of the present disturbance, or at the end of the last one.
@@ -67,7 +67,7 @@ impl Run {
         Some(AlertsBeforeHop {
             settings,
             since: alerts.run_began,
-            old: alerts.firing_at_first.clone(),
+            old: alerts.firing_at_first.clone().unwrap_or_default(),
             named: alerts.named.clone(),
         })
     }
@@ -175,6 +175,15 @@ impl Run {
         self.state().alerts.report.clone()
     }
 
+    /// A line for the result, if the monitoring has answered before the work, and not after it.
+    pub(super) fn lost_monitoring(&self) -> Option<String> {
+        let alerts = &self.state().alerts;
+        let is_lost =
+            alerts.firing_at_first.is_some() && alerts.baseline.as_ref()?.firing.is_none();
+        let line = "monitoring: its alerts could be read before the work, and not at the end";
+        is_lost.then(|| line.to_owned())
+    }
+
     fn find_blocking(&self, name: &str, settles: bool) -> Option<FindBlockingAlerts> {
         Some(FindBlockingAlerts {
             settings: self.extras.alerts.clone().filter(AlertSettings::blocks)?,
@@ -200,7 +209,7 @@ impl Run {
         {
             let alerts = &mut self.state().alerts;
             if !alerts.has_disturbed {
-                alerts.firing_at_first = firing.clone().unwrap_or_default();
+                alerts.firing_at_first.clone_from(&firing);
             }
             alerts.baseline = Some(Baseline { stage, at, firing });
             (alerts.is_disturbing, alerts.has_disturbed) = (true, true);

@@ -75,6 +75,21 @@ fn a_new_critical_alert_asks_before_a_hop_unless_it_has_resolved() {
 }
 
 #[test]
+fn a_monitoring_that_is_lost_during_the_work_is_worse_than_before() {
+    for (when, is_worse) in [(json!({"rollout": true}), true), (json!({}), false)] {
+        on_paused_time(async {
+            let fault = json!({"kind": "monitoring-fails", "how": "unreachable", "when": when});
+            let cluster = update(json!([fault]));
+            start(&cluster, &input(&json!({}))).await;
+            cluster.assert_completed();
+            let result = format!("{:?}", cluster.state().unwrap().ended);
+            let is_named = result.contains("monitoring is worse than before");
+            assert_eq!(is_named, is_worse, "{result}");
+        });
+    }
+}
+
+#[test]
 fn a_cancelled_run_reports_them_too() {
     on_paused_time(async {
         let in_hop = json!({"update": 1, "after_minutes": 1});

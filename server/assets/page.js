@@ -180,7 +180,8 @@ function show(fresh) {
   for (const form of $$(FORMS)) {
     const isGone = inUse.includes(form) && !fresh.getElementById(idOf(form));
     form.toggleAttribute("data-gone", isGone);
-    if (isGone) markStale(form, "The run has moved on, or someone else was first.");
+    const why = form.dataset.answer ?? "The run has moved on, or someone else was first.";
+    if (isGone) markStale(form, why);
   }
   for (const part of ["#icon", "#nav", "#user", "#main"]) morph($(part), $(part, fresh));
   // What surrounded such a form was replaced, so it takes the place of its new copy.
@@ -252,16 +253,31 @@ async function untilPointerRests() {
   while (performance.now() - aimedAt < AIMING) await new Promise((go) => setTimeout(go, 100));
 }
 
+async function load(address) {
+  const request = fetch(address, { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT) });
+  const text = await request.then((answer) => answer.text()).catch(() => "");
+  return new DOMParser().parseFromString(text, "text/html");
+}
+
+// The page of a run says who has answered a gate whose form is gone.
+async function findAnswers(fresh) {
+  for (const form of formsInUse()) {
+    if (form.dataset.kind !== "Gate" || form.dataset.answer || fresh.getElementById(idOf(form))) continue;
+    const page = await load(form.getAttribute("action").replace(/\/approve$/, ""));
+    const answer = $(`[data-answers="${idOf(form)}"]`, page);
+    if (answer) form.dataset.answer = `Gate ${answer.textContent}`;
+  }
+}
+
 // Returns what is wrong, if anything.
 async function fetchPage() {
   const away = "The server is not answering, so this page may be out of date. Reconnecting…";
-  const request = fetch(location.href, { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT) });
-  const text = await request.then((answer) => answer.text()).catch(() => "");
-  const fresh = new DOMParser().parseFromString(text, "text/html");
+  const fresh = await load(location.href);
   if ($(".login", fresh)) return "You are logged out. Reload the page to log in.";
   if (!$("#main", fresh)) return away;
   const error = $("#error h1", fresh);
   if (error && !$("#error")) return `This page can't be updated: ${error.textContent}`;
+  await findAnswers(fresh);
   await untilPointerRests();
   show(fresh);
   return "";

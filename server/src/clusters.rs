@@ -305,10 +305,14 @@ impl KnownCluster {
         Some((calendar, window.or_else(|| calendar.first_from(now).ok())?))
     }
 
+    /// As in `status`, changes that an ended run has left call no one.
     pub(crate) fn needs_person(&self) -> bool {
         let of_runs = match &self.open {
             Some(run) => run.need().is_some(),
-            None => self.need_without_run().is_some(),
+            None => self
+                .fleet
+                .as_ref()
+                .is_some_and(|(_, row)| row.need().is_some()),
         };
         of_runs || self.alarm.is_some()
     }

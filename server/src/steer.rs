@@ -17,7 +17,8 @@ use windlass_engine::{OpenCommand, Pause, RunId};
 use windlass_history::report::aftermath::{Aftermath, Stop};
 use windlass_history::report::fleet::{FleetRow, FleetRowState, FleetTable};
 use windlass_history::run::first_approval::ApprovalSubject;
-use windlass_history::run::recorded::PauseCause;
+use windlass_history::run::note::Note;
+use windlass_history::run::recorded::{PauseCause, moved_to};
 use windlass_runner::approval::{GatesAhead, MemberGates, refuse_rejection_ahead};
 use windlass_runner::needs_identity;
 use windlass_runner::stops::{came_with, is_pause_of};
@@ -245,6 +246,16 @@ pub(crate) async fn send(
         let current = tracker.run(run)?;
         steering.check_rights(&RunRights::of(tracker, &current), &current)?;
         tracker.refuse_damaged(&current)?;
+        if let Steering::Note { text } = &steering
+            && takes_notes_after_end(&current)
+        {
+            let note = Note {
+                by: user.to_owned(),
+                text: text.clone(),
+                at: current.now(),
+            };
+            return tracker.runner().add_note_after_end(run, note).await;
+        }
         let pauses = matches!(steering, Steering::Pause);
         // Any other hold, such as a plan that awaits its approval, was not passed on to the clusters.
         let is_passed_on = PauseCause::of_run(current.state()) == Some(PauseCause::Person);
@@ -313,6 +324,11 @@ pub(crate) async fn send(
         Ok(())
     };
     within_limit(tracker, deliver).await
+}
+
+/// A run that has moved to another journal takes its notes there.
+pub(crate) fn takes_notes_after_end(run: &TrackedRun) -> bool {
+    run.state().ended.is_some() && moved_to(run.state()).is_none()
 }
 
 async fn within_limit(

@@ -34,6 +34,7 @@ use windlass_history::report::run_details::RunDetails;
 use windlass_history::run::change::ChangeId;
 use windlass_history::run::model::RunModel;
 use windlass_history::run::needs::Need;
+use windlass_history::run::note::Note;
 use windlass_runner::{
     Failure, Runner, is_file_missing, no_such_run, offline_registry, retain_leftovers,
 };
@@ -371,6 +372,28 @@ impl Tracker {
         drop(runs);
         self.drivers.refuse_if_away()?;
         self.read(run, clean_below)
+    }
+
+    /// The notes that a run has got after its end, without the secrets that its history gives away.
+    pub(crate) fn notes_after_end(&self, run: RunId) -> Result<Vec<Note>, Failure> {
+        self.refuse_hidden(run)?;
+        self.drivers.refuse_if_away()?;
+        let notes = self.runner.notes_after_end(run)?;
+        if notes.is_empty() {
+            return Ok(notes);
+        }
+        let records = self.runner.view()?.records_of(run);
+        let mut records: Vec<Record> = records.collect::<Result<_, _>>()?;
+        let length = records.len();
+        records.extend(notes.into_iter().map(|Note { by, text, at }| Record {
+            global: 0,
+            run,
+            seq: 0,
+            at,
+            event: windlass_engine::Event::NoteAdded { by, text },
+        }));
+        RunRedactor::default().history(&mut records);
+        Ok(records[length..].iter().filter_map(Note::of).collect())
     }
 
     /// Skips the costly search for secrets if all records are below `clean_below`.

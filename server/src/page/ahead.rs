@@ -69,17 +69,7 @@ fn row(forms: &RunForms<'_>, gate: &GateAhead, expected: &[ExpectedStep<'_>]) ->
             @if gate.is_undecided {
                 details.ahead open[form.is_refused()] {
                     summary { (title) }
-                    @if gate.allows.is_empty() {
-                        p.muted { "The plan has no change between it and the next gate." }
-                    } @else {
-                        p.muted { "By the plan, it allows these changes:" }
-                        ul.changes {
-                            @for step in gate.allows.iter().take(STEPS) { li { (text::shown(step)) } }
-                            @if gate.allows.len() > STEPS {
-                                li { "and " (gate.allows.len() - STEPS) " more, on the tab Plan" }
-                            }
-                        }
-                    }
+                    (allows(gate))
                     (denial(&allowed))
                     @if allowed.is_ok() && digest.is_some() {
                         (form.around("approval", &approve(forms, &form, &Html::default())))
@@ -89,6 +79,22 @@ fn row(forms: &RunForms<'_>, gate: &GateAhead, expected: &[ExpectedStep<'_>]) ->
                 p { (title) }
             }
             @if gate.can_be_withdrawn() { (withdraw(forms, &withdrawal, &Html::default())) }
+        }
+    }
+}
+
+fn allows(gate: &GateAhead) -> Html {
+    html! {
+        @if gate.allows.is_empty() {
+            p.muted { "The plan has no change between it and the next gate." }
+        } @else {
+            p.muted { "By the plan, it allows these changes:" }
+            ul.changes {
+                @for step in gate.allows.iter().take(STEPS) { li { (text::shown(step)) } }
+                @if gate.allows.len() > STEPS {
+                    li { "and " (gate.allows.len() - STEPS) " more, on the tab Plan" }
+                }
+            }
         }
     }
 }
@@ -120,7 +126,7 @@ fn wave_row(forms: &RunForms<'_>, wave: &WaveGate) -> Html {
                     b { (text::shown(cluster)) }
                     @if let Some(at) = gate.expected_at { ", planned for " (moment(at)) }
                     (standing(forms, gate))
-                    @if gate.is_undecided { small { (text::shown(&gate.allows.join("; "))) } }
+                    @if gate.is_undecided { (allows(gate)) }
                 }
             }
         }

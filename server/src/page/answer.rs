@@ -109,6 +109,9 @@ pub(super) async fn confirmation(
         Steering::Recheck => "The preflight has been repeated.".to_owned(),
         Steering::Retry { step } => format!("Step {step} is tried again.{}", what_holds(after)),
         Steering::Cancel => "Your cancellation is recorded.".to_owned(),
+        Steering::Note { .. } if before.state().ended.is_some() => {
+            "Your note is kept beside the history.".to_owned()
+        }
         Steering::Note { .. } => "Your note is in the history.".to_owned(),
     }
 }

@@ -23,7 +23,7 @@ use super::times::ClusterTime;
 use super::{changes, text, widgets};
 use crate::access::{Role, RunRights};
 use crate::call::Params;
-use crate::steer::{cluster_digest, state_digest};
+use crate::steer::{cluster_digest, state_digest, takes_notes_after_end};
 use crate::tracker::TrackedRun;
 
 pub(super) struct RunForms<'a> {
@@ -94,6 +94,10 @@ const NOTE: ControlSpec = ControlSpec {
     effect: "Adds a line to the history, and changes nothing else.",
     submit: "Add note",
     needs_text: true,
+};
+const NOTE_AFTER_END: ControlSpec = ControlSpec {
+    effect: "The run has ended, so the note is kept beside its history, and is not signed.",
+    ..NOTE
 };
 const CANCEL: ControlSpec = ControlSpec {
     kind: FormKind::Cancel,
@@ -360,6 +364,12 @@ impl<'a> RunForms<'a> {
             @if self.rights.note().is_ok() { (self.control(&NOTE, None)) }
             @if operates && !state.cancelling && !is_held { (self.control(cancel, None)) }
         }
+    }
+
+    /// The only control of a run that has ended.
+    pub(super) fn note_after_end(&self) -> Html {
+        let is_offered = takes_notes_after_end(self.run) && self.rights.note().is_ok();
+        html! { @if is_offered { (self.control(&NOTE_AFTER_END, None)) } }
     }
 
     /// The controls for one cluster of a fleet.

@@ -32,6 +32,15 @@ const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 /// The records and the name of the cluster are shown as they are, so redact them first.
 /// `clusters` are the runs of a fleet's clusters.
 pub fn html_export(cluster: &str, records: &[Record], clusters: &[ClusterRun]) -> Option<String> {
+    html_with_notes(cluster, records, clusters, &Html::default())
+}
+
+fn html_with_notes(
+    cluster: &str,
+    records: &[Record],
+    clusters: &[ClusterRun],
+    notes: &Html,
+) -> Option<String> {
     let mut run = RunModel::new(RunView::begin(records.first()?)?);
     for record in records {
         run.apply(record);
@@ -73,6 +82,7 @@ pub fn html_export(cluster: &str, records: &[Record], clusters: &[ClusterRun]) -
                 (report(cluster, &run.view, records, clusters, time.now, ReportPlace::File))
                 section { h2 { "Timeline" } (timeline::whole(&time, &run, records, clusters)) }
                 section { h2 { "History" } (logbook::whole(records)) }
+                (notes)
                 (requests(records))
                 p.more {
                     "Written by windlass " (env!("CARGO_PKG_VERSION")) ". This file is not signed; "
@@ -85,14 +95,16 @@ pub fn html_export(cluster: &str, records: &[Record], clusters: &[ClusterRun]) -
     Some(document.into_string())
 }
 
-/// The page of [`html_export`] as a file to save.
+/// The page of [`html_export`] as a file to save, with the notes after the run's end.
 pub(super) fn download(tracker: &Tracker, run: RunId) -> Result<HttpReply, Failure> {
     let records = tracker.records(run)?;
     let missing = || no_such_run(&format!("{run:#}"));
     let name = tracker
         .runner()
         .run_label(&labels::begin(&records).ok_or_else(missing)?);
-    let page = html_export(&name, &records, &tracker.fleet_runs(&records)?).ok_or_else(missing)?;
+    let clusters = tracker.fleet_runs(&records)?;
+    let notes = logbook::notes_after_end(tracker, run);
+    let page = html_with_notes(&name, &records, &clusters, &notes).ok_or_else(missing)?;
     Ok(attachment(
         HTML,
         page.into(),

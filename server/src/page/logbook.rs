@@ -3,7 +3,7 @@
 
 use maud::{Html, html};
 use windlass_engine::Effect::Observe;
-use windlass_engine::{CommandId, Event, Record};
+use windlass_engine::{CommandId, Event, Record, RunId};
 use windlass_history::report::cluster_history::{ClusterHistory, NodeUpdate};
 use windlass_history::report::format;
 use windlass_history::report::logbook::{HistoryLine, LogFilter, Logbook, Tone, step_of};
@@ -14,9 +14,10 @@ use windlass_history::report::step::traced_history;
 use windlass_history::run::labels;
 use windlass_runner::{Failure, is_file_missing, step_detail};
 
-use super::times::{clock, day};
+use super::times::{clock, day, moment};
 use super::{step, text, widgets};
 use crate::call::Params;
+use crate::tracker::Tracker;
 
 const PER_PAGE: usize = 200;
 
@@ -77,6 +78,27 @@ pub(super) fn tab(records: &[Record], query: &Params) -> Result<Html, Failure> {
 /// A line for each step, oldest first and without links.
 pub(super) fn whole(records: &[Record]) -> Html {
     list(&step_lines(&mut logbook_for(records), records), false)
+}
+
+/// These are no part of the history. If they can't be read, the rest of the page still shows.
+pub(super) fn notes_after_end(tracker: &Tracker, run: RunId) -> Html {
+    html! {
+        @match tracker.notes_after_end(run) {
+            Ok(notes) => {
+                @if !notes.is_empty() {
+                    section #later-notes {
+                        h2 { "Notes after the end" }
+                        ul.card.changes {
+                            @for note in &notes {
+                                li { (text::shown(&note.text)) " (" (text::shown(&note.by)) ", " (moment(note.at)) ")" }
+                            }
+                        }
+                    }
+                }
+            }
+            Err(failure) => p.obstacle.warning { "Later notes are not shown: " (text::shown(&failure.message)) },
+        }
+    }
 }
 
 fn logbook_for(records: &[Record]) -> Logbook {

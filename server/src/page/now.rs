@@ -9,11 +9,13 @@ use windlass_history::report::progress::ClusterProgress;
 use windlass_history::report::run_details::RunDetails;
 use windlass_history::report::run_option::{OptionPurpose, RunOption};
 use windlass_history::report::schedule::RunSchedule;
-use windlass_history::report::status::decided;
-use windlass_history::report::{change, overtaken, parked};
+use windlass_history::report::status::{StatusRow, decided};
+use windlass_history::report::{change, overtaken, parked, result};
+use windlass_history::run::recorded::{PauseCause, split_continuation};
 use windlass_history::run::state::RunState;
 
 use super::controls::RunForms;
+use super::form::{FormKind, PostForm};
 use super::glance::StateLabel;
 use super::status_rows::{self, WHOLE};
 use super::times::{ClusterTime, moment};
@@ -40,6 +42,10 @@ pub(super) fn tab(
     let expected = Forecast::of(run.watched.at(time.now)).steps();
     let has_rule = forms.rights.rule.applies();
     let works = |option: &&RunOption| !(has_rule && option.purpose == OptionPurpose::Approve);
+    // The row about the run's end has a command to continue.
+    let end = result::end_row(run.state());
+    let has_command = end.is_some_and(|(_, said)| split_continuation(&said).1.is_some());
+    let is_new = |option: &&RunOption| !(has_command && option.text.contains(" --rest-of "));
     let parts = NowForms {
         questions: html! {
             @if run.state().ended.is_none() {
@@ -50,7 +56,7 @@ pub(super) fn tab(
             }
         },
         ahead: ahead::section(forms, &expected),
-        commands: forms.commands(explanation.options.iter().filter(works)),
+        commands: forms.commands(explanation.options.iter().filter(works).filter(is_new)),
     };
     arranged(run, details, explanation, &parts)
 }
@@ -68,6 +74,8 @@ pub(crate) fn arranged(
     let watching = details.watch_status();
     let watching = watching.filter(|_| !run.state().is_suspended());
     let window = Forecast::of(details.situation()).window();
+    let rows = without_repeated_alert(details.rows(&cluster));
+    let headline = without_repeated_reason(&explanation.why, details, &rows);
     html! {
         div #columns.columns {
             div #primary {
@@ -75,9 +83,9 @@ pub(crate) fn arranged(
                 article #situation class={ "card need " (colour) } {
                     @match &watching {
                         Some(status) => (watch::situation(status)),
-                        None => p.headline { (text::shown(&explanation.why)) },
+                        None => p.headline { (text::shown(headline)) },
                     }
-                    (status_rows::list(details.rows(&cluster), &explanation.why, WHOLE))
+                    (status_rows::list(rows, headline, WHOLE))
                     (forms.questions)
                     @if is_open && watching.is_none() {
                         (evidence(run, details, explanation, &cluster))
@@ -104,6 +112,38 @@ pub(crate) fn arranged(
     }
 }
 
+/// The notes of a cancelled run have its alerts too.
+fn without_repeated_alert(mut rows: Vec<StatusRow>) -> Vec<StatusRow> {
+    let notes = rows.iter().find(|row| row.name == "notes");
+    let notes = notes.map_or_default(|row| row.lines.join(" "));
+    rows.retain(|row| row.name != "alerts" || !row.lines.iter().all(|it| notes.contains(it)));
+    rows
+}
+
+/// A row says who has paused or frozen the run and why, so the headline keeps only how long.
+fn without_repeated_reason<'a>(
+    why: &'a str,
+    details: &RunDetails<'_>,
+    rows: &[StatusRow],
+) -> &'a str {
+    let state = details.state();
+    let pause = details.run.view.state.paused.as_ref();
+    let pause = pause.filter(|_| state == RunState::Paused(PauseCause::Person));
+    let freeze = details
+        .situation()
+        .freeze()
+        .filter(|_| state == RunState::Frozen);
+    let Some(reason) = pause.map(|it| &it.reason).or(freeze.map(|it| &it.reason)) else {
+        return why;
+    };
+    let reason = format!(": {reason}");
+    let mut lines = rows.iter().flat_map(|row| &row.lines);
+    match why.split_once(&reason) {
+        Some((lead, _)) if lines.any(|line| line.contains(&reason)) => lead,
+        Some(_) | None => why,
+    }
+}
+
 fn evidence(
     run: &TrackedRun,
     details: &RunDetails<'_>,
@@ -126,7 +166,10 @@ fn evidence(
     let lines = if run.state().awaits_recovery()
         || run.state().is_suspended() && details.fleet.is_none()
     {
-        parked::explain(run.state(), &details.run.hints)
+        let mut lines = parked::explain(run.state(), &details.run.hints);
+        // The row of the state names the pause.
+        lines.retain(|line| !line.starts_with("paused by "));
+        lines
     } else {
         let cause = details.situation().whole_cause(None);
         let work = details.with_work(details.situation().others(), cluster, usize::MAX, is_news);
@@ -144,8 +187,13 @@ fn side_notes(run: &TrackedRun, time: &ClusterTime, details: &RunDetails<'_>) ->
     let schedule = RunSchedule::of(view);
     let deadlines = schedule.known_deadlines();
     let gates = view.gates.iter().rev();
-    let decisions: Vec<String> = gates
-        .filter_map(|gate| Some(decided(&run.watched, gate, gate.decision.as_ref()?)))
+    // The script shows a decision in the form that it has overtaken.
+    let action = format!("/runs/{}/approve", view.state.run);
+    let decisions: Vec<(String, String)> = gates
+        .filter_map(|gate| {
+            let line = decided(&run.watched, gate, gate.decision.as_ref()?);
+            Some((PostForm::new(FormKind::Gate, &action, &gate.name).id, line))
+        })
         .take(LISTED)
         .collect();
     html! {
@@ -176,7 +224,9 @@ fn side_notes(run: &TrackedRun, time: &ClusterTime, details: &RunDetails<'_>) ->
         @if !decisions.is_empty() {
             section #decisions {
                 h2 { "Decisions" }
-                ul.changes { @for line in decisions { li { (text::shown(&line)) } } }
+                ul.changes {
+                    @for (form, line) in &decisions { li data-answers=(form) { (text::shown(line)) } }
+                }
             }
         }
     }

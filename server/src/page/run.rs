@@ -105,6 +105,9 @@ pub(super) fn content(
         @if tab != RunTab::Now && details.need().is_some() {
             a #call.call href={ "/runs/" (id) } { (text::line(&explanation.why, 200)) }
         }
+        @if run.state().ended.is_some() && matches!(tab, RunTab::Now | RunTab::Report | RunTab::Logbook) {
+            (logbook::notes_after_end(tracker, id))
+        }
         div #tab { (inner) }
     };
     let title = format!("{} {}", run.cluster, run.state().workflow);
@@ -138,6 +141,8 @@ fn heading(forms: &RunForms<'_>, options: &[RunOption], details: &RunDetails<'_>
                 @if state.ended.is_none() {
                     @if let Some(fleet) = &details.fleet { (forms.clusters(fleet)) }
                     (forms.all(options))
+                } @else {
+                    (forms.note_after_end())
                 }
                 (freezes::link(forms.rights.tracker, run))
                 a #export.button href={ "/runs/" (state.run) "/report" } { "Export" }

@@ -43,6 +43,10 @@ pub(super) fn content(tracker: &Tracker) -> PageContent {
     others.sort_by_key(|run| is_calm(run));
     let mut under_way = others.iter().map(|run| Alarm::of(&run.watched, run.now()));
     let under_way = under_way.find_map(|alarms| alarms.into_iter().next());
+    // Such a fleet has no card and is not counted, since the run of its cluster is.
+    let (fleets, others): (Vec<_>, Vec<_>) = others
+        .into_iter()
+        .partition(|run| run.watched.fleet.is_some() && tracker.details(run).need().is_some());
     let ranked = [waiting.as_slice(), &others].concat();
     let (cards, rest) = ranked.split_at(waiting.len().min(CARDS));
     let body = html! {
@@ -56,8 +60,9 @@ pub(super) fn content(tracker: &Tracker) -> PageContent {
                             "and " (waiting.len() - CARDS) " more that need a person"
                         } }
                     }
+                    @if !fleets.is_empty() { (clusters(tracker, &fleets)) }
                 }
-                @if ranked.is_empty() {
+                @if ranked.is_empty() && fleets.is_empty() {
                     (empty_state(tracker.files.is_some()))
                 } @else if !rest.is_empty() {
                     section #clusters {

@@ -137,7 +137,10 @@ impl WaveGate {
                 let names = forecast.iter().flat_map(|it| &it.gates).flatten();
                 for name in names.filter(|name| !planned.approvals.contains(name)) {
                     let mut gate = kept(name);
-                    gate.allows = vec![PlannedGate::work_of(&progress.input, planned)];
+                    gate.allows = match forecast.and_then(|it| it.ahead.get(name)) {
+                        Some((_, allows)) => allows.clone(),
+                        None => vec![PlannedGate::work_of(&progress.input, planned)],
+                    };
                     gate.is_undecided = gate.decision.is_none();
                     gates.push((name.clone(), gate));
                 }

@@ -46,8 +46,9 @@ fn an_operator_freezes_a_cluster_and_lifts_that_after_its_run() {
     served.succeed(&["approve", &run.to_string(), &gate]);
     let page = poll("the state frozen", || {
         let page = get(&format!("/runs/{run}")).body;
-        Some(page).filter(|it| words(it).contains("Frozen until someone lifts it: "))
+        Some(page).filter(|it| words(it).contains("Frozen until someone lifts it "))
     });
+    assert_eq!(page.matches("INC-7").count(), 1, "{}", words(&page));
     assert_says(
         &page,
         &["once the freeze is lifted", "2 nodes of pool worker"],

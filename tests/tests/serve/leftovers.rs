@@ -243,3 +243,32 @@ async fn what_was_not_seen_or_belongs_to_an_open_run_stays() {
     );
     assert!(!served.journal().join("reverted.json").exists());
 }
+
+#[test]
+fn leftovers_call_no_one_and_their_run_takes_a_note() {
+    let mut served = Served::new();
+    let run = failed_with(&served, "east", &[PAUSE]);
+    served.serve(&[]);
+    assert!(served.get("/").body.contains("Nothing needs a person"));
+    assert!(!served.get("/clusters").body.contains("1 needs a person"));
+
+    let before = served.records(run).len();
+    let answer = served.post(
+        &format!("/api/v1/runs/{run}/note"),
+        &json!({"text": "see INC-4"}),
+    );
+    assert_eq!(answer.status, 200, "{}", answer.body);
+    assert_eq!(served.records(run).len(), before);
+    for view in ["", "/logbook", "/report", "/export"] {
+        let page = served.get(&format!("/runs/{run}{view}")).body;
+        assert!(
+            page.contains("Notes after the end") && page.contains("see INC-4"),
+            "{view}"
+        );
+    }
+    let page = served.get(&format!("/runs/{run}")).body;
+    assert!(
+        page.contains("Add note") && !page.contains("--rest-of"),
+        "{page}"
+    );
+}

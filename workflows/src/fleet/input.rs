@@ -194,6 +194,9 @@ pub struct MemberForecast {
     /// Its work, divided by its waits for windows. Empty in a fleet of release 0.6 or earlier.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<WorkPart>,
+    /// For each gate, the work before it and the changes that it allows. Older fleets have none.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub ahead: BTreeMap<String, (Vec<WorkPart>, Vec<String>)>,
 }
 
 /// The work of a run from one wait for a window to the next, in seconds.

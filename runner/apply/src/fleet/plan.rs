@@ -192,6 +192,11 @@ impl FleetPlan {
         };
         let PreparedRun { plan, outline, .. } = &prepared;
         let label = Runner::member_label(&name, &id, &found.endpoint);
+        let gates = PlannedGate::in_steps(&plan.steps).into_iter();
+        let ahead = gates.filter_map(|gate| {
+            let before = WorkProfile::before_gate(plan, &gate.name)?;
+            Some((gate.name, (before.parts().to_vec(), gate.allows)))
+        });
         wave.clusters.push(FleetMember {
             name,
             id: id.clone(),
@@ -208,6 +213,7 @@ impl FleetPlan {
                 label,
                 gates: Some(plan.gates()),
                 parts: WorkProfile::of(plan).parts().to_vec(),
+                ahead: ahead.collect(),
                 ..MemberForecast::default()
             }),
             adopts,

@@ -77,7 +77,7 @@ pub struct FleetRow {
     pub ends_at: Option<Timestamp>,
     /// As in the status of its run.
     pub needs_person: Option<&'static str>,
-    /// The gates that people have approved for it while it has no run.
+    /// The gates that people have approved for it, and that it has not reached.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub approved_ahead: Vec<String>,
     /// Until it counts as done, with its soak time; unknown while it waits for a person.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use windlass_engine::view::StepKind;
 use windlass_engine::{Effect, RunId, Timestamp};
 use windlass_workflows::fleet::{
-    FleetHistory, FleetMember, MemberProgress, MemberState, wave_gate,
+    FleetHistory, FleetMember, MemberForecast, MemberProgress, MemberState, wave_gate,
 };
 
 use crate::local_time;
@@ -17,6 +17,7 @@ use crate::report::{person, recheck};
 use crate::run::fleet_schedule::{MemberWork, WaveEstimate, WorkProfile, estimate_waves};
 use crate::run::model::RunModel;
 use crate::run::needs::{Need, NeedDeadline};
+use crate::run::planned_gate::is_ahead;
 use crate::run::state::RunState;
 
 /// The reasons for which the fleet's clusters need a person.
@@ -51,6 +52,7 @@ impl FleetTable {
             let is_running = matches!(member.state, MemberState::Running { .. });
             if let Some(run) = member.run.filter(|_| is_running).and_then(&model_of) {
                 row.follow(run, &mut calls, now);
+                row.approved_ahead = unused_approvals(run, planned);
             }
             work.push(row.work_left(history, planned, member, now));
         }
@@ -95,7 +97,9 @@ impl FleetTable {
             if row.state == FleetRowState::Pending {
                 (row.starts_at, row.ends_at) = (run.begins, run.ends);
                 self.ends_at = run.ends.and(self.ends_at);
-                calls.coming.extend(row.first_gate(planned));
+                let history = fleet.fleet.as_ref();
+                let gate = history.and_then(|history| row.first_gate(history, planned, run.turn));
+                calls.coming.extend(gate);
             }
         }
         for (position, (wave, estimate)) in input.waves.iter().zip(waves).enumerate() {
@@ -209,14 +213,54 @@ impl FleetRow {
         })
     }
 
-    /// The first gate of a pending cluster that has no approval, and the earliest time for it.
-    fn first_gate(&self, planned: &FleetMember) -> Option<(Timestamp, String)> {
+    /// The first gate of a pending cluster that has no approval, and when it opens. If the fleet
+    /// has not recorded the work before it, that is the cluster's start.
+    fn first_gate(
+        &self,
+        history: &FleetHistory,
+        planned: &FleetMember,
+        turn: Timestamp,
+    ) -> Option<(Timestamp, String)> {
         let mut gates = planned.forecast.as_ref()?.gates.iter().flatten();
         let gate = gates.find(|gate| {
             !planned.approvals.contains(gate) && !self.approved_ahead.contains(gate)
         })?;
-        Some((self.starts_at?, format!("gate {gate} of {}", self.label)))
+        let opens = gate_opening(history, planned, gate, turn).or(self.starts_at)?;
+        Some((opens, format!("gate {gate} of {}", self.label)))
     }
+}
+
+/// When the work before a gate ends, for a cluster that gets its turn then.
+fn gate_opening(
+    history: &FleetHistory,
+    planned: &FleetMember,
+    gate: &str,
+    turn: Timestamp,
+) -> Option<Timestamp> {
+    let (parts, _) = planned.forecast.as_ref()?.ahead.get(gate)?;
+    if let [only] = parts.as_slice() {
+        // It waits for no window before the gate.
+        return Some(turn.plus(Duration::from_secs(only.in_rounds + only.rest)));
+    }
+    let until_gate = FleetMember {
+        name: planned.name.clone(),
+        input: planned.input.clone(),
+        forecast: Some(MemberForecast {
+            parts: parts.clone(),
+            ..MemberForecast::default()
+        }),
+        ..FleetMember::default()
+    };
+    WorkProfile::of_member(history, &until_gate).expected_end(turn)
+}
+
+/// The approved gates that a cluster's run has not reached, without those of the fleet's plan.
+fn unused_approvals(run: &RunModel, planned: &FleetMember) -> Vec<String> {
+    let gates = run.view.gates.iter().filter(|gate| {
+        let is_approved = gate.decision.as_ref().is_some_and(|it| it.approved);
+        is_approved && is_ahead(gate) && !planned.approvals.contains(&gate.name)
+    });
+    gates.map(|gate| gate.name.clone()).collect()
 }
 
 /// When a run first wrote to its cluster.

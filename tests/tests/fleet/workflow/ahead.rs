@@ -86,6 +86,19 @@ fn a_wave_is_approved_ahead_and_one_export_has_every_approval() {
     served.serve(&[]);
     apply(&served, None);
     await_states(&served, "waiting pending pending");
+    let fleet = served.runs()[0];
+    try_seldom("the fleet beside its cluster's card", || {
+        let page = served.get("/").body;
+        let is_beside =
+            page.contains(&format!("cluster-{fleet}")) && !page.contains("id=\"clusters\"");
+        is_beside.then_some(()).ok_or(page)
+    });
+    let page = served.get("/runs/night").body;
+    let (_, wave) = page.split_once(" in wave rest").unwrap();
+    assert!(
+        wave.contains("it allows these changes") && !wave.contains("pool worker has"),
+        "{wave}"
+    );
     let of_wave = |wave: &str| format!("approve night {GATE} --ahead --wave {wave}");
     check(&served, &format!("approve sim-2 {GATE}"), 4, "--ahead");
     check(&served, "approve sim-2 release-pool-infra --ahead", 4, GATE);

@@ -279,6 +279,7 @@ fn forms_of_one_run(tester: &FormTester<'_>) {
     tester.open(&served, "/");
     let gate = tester.draft("Gate", &format!("{:#}", gated[1]), None);
     colleague(&served, &format!("approve {} {GATE}", gated[1]));
+    browser.await_true("/approved by bo@/.test(document.querySelector('.stale')?.textContent)");
     gate.is_refused(&served, "approved gate");
     browser.screenshot("form-answered-by-a-colleague");
     let gate = tester.draft("Gate", &format!("{:#}", gated[2]), None);
@@ -430,6 +431,8 @@ fn forms_of_a_fleet(tester: &FormTester<'_>) {
     started
         .is_accepted("recorded for sim-1")
         .left(&served, &[(first, "GateApproved")]);
+    browser.await_text(&format!("approved ahead: {GATE}"));
+    assert_gate_follows_start(&served, fleet);
     let wave = tester.draft("AheadWave", "wave two", None);
     colleague(&served, &format!("approve sim-3 {GATE} --ahead"));
     wave.is_refused(&served, "for sim-2, sim-4");
@@ -601,4 +604,14 @@ async fn form_of_a_blocked_run(tester: &FormTester<'_>) {
     browser.script("show = window.live; changed()");
     browser.await_text("passed for");
     browser.await_no_text("Or accept it");
+}
+
+/// A pending cluster needs a person when its gate opens, which is after its control plane's update.
+fn assert_gate_follows_start(served: &Served, fleet: RunId) {
+    let status = served.succeed(&["status", &fleet.to_string()]);
+    let (_, from) = status.split_once("from about ").expect(&status);
+    let object = served.get(&format!("/api/v1/runs/{fleet}")).json();
+    let starts = object["fleet"]["clusters"][1]["starts_at"].as_str();
+    let starts = starts.expect("it has a forecast").replace('T', " ");
+    assert!(from[..16] > starts[..16], "{starts}: {status}");
 }

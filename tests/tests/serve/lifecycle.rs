@@ -219,10 +219,8 @@ fn failing_server(served: &Served) -> Running {
     shell.args(["-c", "trap '' XFSZ; exec \"$@\"", "sh"]);
     shell.arg(command.get_program()).args(command.get_args());
     let (failing, link) = Running::serving(shell.stderr(Stdio::piped()));
-    let address = link
-        .split('/')
-        .nth(2)
-        .and_then(|address| address.parse().ok());
+    let host = link.split('/').nth(2).and_then(|it| it.rsplit_once(':'));
+    let address = host.and_then(|(_, port)| format!("127.0.0.1:{port}").parse().ok());
     let ready = HttpRequest::new(address.expect("it is an address"), "GET", "/readyz");
     assert_eq!(ready.send().status, 200);
     failing

@@ -59,7 +59,7 @@ fn name_and_reason_are_everywhere_and_survive_an_export() {
     assert_eq!([&data["cluster"], &data["reason"]], ["sim-2", TICKET]);
     assert_says(
         &served.get("/runs?q=chg-4711").body,
-        &["sim-2 cluster-update"],
+        &["sim-2", "cluster-update from", "1 run"],
     );
     assert_eq!(served.get("/api/v1/runs/sim-1").status, 404);
     assert_eq!(

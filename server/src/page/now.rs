@@ -166,10 +166,7 @@ fn evidence(
     let lines = if run.state().awaits_recovery()
         || run.state().is_suspended() && details.fleet.is_none()
     {
-        let mut lines = parked::explain(run.state(), &details.run.hints);
-        // The row of the state names the pause.
-        lines.retain(|line| !line.starts_with("paused by "));
-        lines
+        parked::explain(run.state(), &details.run.hints)
     } else {
         let cause = details.situation().whole_cause(None);
         let work = details.with_work(details.situation().others(), cluster, usize::MAX, is_news);

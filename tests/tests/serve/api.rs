@@ -198,8 +198,6 @@ fn an_action_is_bound_to_the_state_that_was_seen() {
     let noted = act(&served, run, "note", &json!({"text": "looking"}));
     assert_eq!(seen(&noted), first, "a note changes no decision");
     served.succeed(&["pause", &run.to_string(), "--reason", "do not touch"]);
-    let page = served.get(&format!("/runs/{run}")).body;
-    assert!(!page.contains("UTC: do not touch"), "{page}");
     assert_eq!(act(&served, run, "cancel", &first).status, 409);
     let paused = seen(&status(&served, run));
     assert_eq!(seen(&act(&served, run, "unpause", &paused)), first);

@@ -138,7 +138,7 @@ impl WaveGate {
                 for name in names.filter(|name| !planned.approvals.contains(name)) {
                     let mut gate = kept(name);
                     gate.allows = match forecast.and_then(|it| it.ahead.get(name)) {
-                        Some((_, allows)) => allows.clone(),
+                        Some((_, allows)) => progress.input.shared_lines(allows),
                         None => vec![PlannedGate::work_of(&progress.input, planned)],
                     };
                     gate.is_undecided = gate.decision.is_none();

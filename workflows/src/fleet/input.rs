@@ -27,7 +27,7 @@ pub struct FleetInput {
     /// Of the fleet's plan, as people were shown it: `apply` has its own, which covers the file too.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub digest: String,
-    /// The lines of the clusters' scopes, each once: most clusters have the same.
+    /// The lines of the clusters' scopes and gates, each once: most clusters have the same.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub covered: Vec<String>,
     /// What the plan said about its waves, and about the clusters that it left out.
@@ -194,9 +194,10 @@ pub struct MemberForecast {
     /// Its work, divided by its waits for windows. Empty in a fleet of release 0.6 or earlier.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<WorkPart>,
-    /// For each gate, the work before it and the changes that it allows. Older fleets have none.
+    /// For each gate, the work before it and the changes that it allows, as positions in
+    /// [`FleetInput::covered`]. Older fleets have none.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub ahead: BTreeMap<String, (Vec<WorkPart>, Vec<String>)>,
+    pub ahead: BTreeMap<String, (Vec<WorkPart>, Vec<usize>)>,
 }
 
 /// The work of a run from one wait for a window to the next, in seconds.

@@ -195,8 +195,10 @@ impl FleetPlan {
         let gates = PlannedGate::in_steps(&plan.steps).into_iter();
         let ahead = gates.filter_map(|gate| {
             let before = WorkProfile::before_gate(plan, &gate.name)?;
-            Some((gate.name, (before.parts().to_vec(), gate.allows)))
+            let allows = self.input.share_lines(&gate.allows);
+            Some((gate.name, (before.parts().to_vec(), allows)))
         });
+        let ahead = ahead.collect();
         wave.clusters.push(FleetMember {
             name,
             id: id.clone(),
@@ -213,7 +215,7 @@ impl FleetPlan {
                 label,
                 gates: Some(plan.gates()),
                 parts: WorkProfile::of(plan).parts().to_vec(),
-                ahead: ahead.collect(),
+                ahead,
                 ..MemberForecast::default()
             }),
             adopts,

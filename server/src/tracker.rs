@@ -43,7 +43,7 @@ use crate::access::Caller;
 use crate::drivers::RunDrivers;
 use crate::files::ServedFiles;
 
-pub(crate) use freezes::SeenFreezes;
+pub(crate) use freezes::{SeenFreezes, freezes_on};
 
 /// How many log lines of all runs are kept for the first screen.
 const RECENT: usize = 10;

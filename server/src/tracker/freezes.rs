@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use windlass_cluster::lease::Stop;
+use windlass_cluster::Cluster;
+use windlass_cluster::lease::{Stop, StopKind};
 use windlass_engine::RunId;
 use windlass_runner::Failure;
+use windlass_runner::stops::list_stops;
 
 use super::Tracker;
-use crate::steer::freeze::freezes_on;
 
 /// How often a frozen cluster is asked whether it still is. No other one is asked.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
@@ -20,6 +21,13 @@ pub(crate) struct SeenFreezes {
     /// The run from whose page they were seen. Whoever may view it may see them.
     pub(crate) run: RunId,
     pub(crate) freezes: Vec<Stop>,
+}
+
+/// The freezes in force, and those that are announced.
+pub(crate) async fn freezes_on(cluster: &Cluster) -> Result<Vec<Stop>, Failure> {
+    let mut stops = list_stops(cluster).await?.stops;
+    stops.retain(|stop| stop.kind == StopKind::Freeze);
+    Ok(stops)
 }
 
 impl Tracker {

@@ -353,16 +353,27 @@ pub(crate) fn objects(tracker: &Tracker) -> Vec<Value> {
         let window = |(_, window): (&Calendar, Window)| json!({"begins": rfc3339(window.begins), "ends": rfc3339(window.ends)});
         let place = |(fleet, row): &(Arc<TrackedRun>, FleetRow)| json!({"run": fleet.state().run, "name": fleet.cluster, "state": row.state});
         json!({
+            // Its id; for a hosted cluster, that of its management cluster.
             "cluster": cluster.id,
+            // Its name; for a hosted cluster, that of its management cluster.
             "cluster_name": cluster.name,
+            // `NAMESPACE/NAME`. In a route, write the `/` as `%2F`.
             "hosted_cluster": cluster.hosted,
+            // The release that a run last saw.
             "version": cluster.release(),
+            // When a run saw that release.
             "version_at": cluster.version.as_ref().map(|(_, at)| rfc3339(*at)),
+            // The goal of an unfinished update.
             "target": cluster.target,
+            // As in the list of runs.
             "open_run": cluster.open.as_ref().map(|run| item(run.state())),
+            // As in the list of runs.
             "last_run": cluster.last.as_ref().map(item),
+            // `run` and `name` of its open fleet, and its `state` there.
             "fleet": cluster.fleet.as_ref().map(place),
+            // What a person has to look at.
             "needs_person": cluster.need(tracker),
+            // `begins` and `ends` of the current or next window.
             "next_window": cluster.next_window().map(window),
         })
     };

@@ -19,7 +19,10 @@ use crate::inventory::{Files, ReleaseImages, Source, bytes, files_of};
 use crate::oc::OC;
 use crate::{CopyDestination, MIRROR_CHECKS, MirroredRelease, Transfer, signatures};
 
+/// The directory of `--to-disk` has other releases, or an index that can't be read. If you accept
+/// that, the old files stay.
 pub(crate) const OTHER_RELEASES: &str = "other-releases";
+/// The directory of `--to-disk`, or that of the run's files, has too little room.
 pub(crate) const FREE_SPACE: &str = "free-space";
 
 /// Reads each release at its source, and asks the destination what it lacks.

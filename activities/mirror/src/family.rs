@@ -5,6 +5,8 @@ use windlass_openshift::preflight::{CheckFamily, shared};
 
 use crate::{check, rules};
 
+/// A paused pool would not get the new mirror mapping. Accept that if its nodes reach the images in
+/// another way.
 pub(crate) const PAUSED_POOLS: &str = "paused-pools";
 
 pub const MIRROR_CHECKS: CheckFamily = CheckFamily {

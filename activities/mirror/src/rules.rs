@@ -30,6 +30,7 @@ use windlass_openshift::rendering::{FailedSettings, LIST_SETTINGS, WAITS_SINCE, 
 
 use crate::{MIRROR_CHECKS, MirrorRegistry, MirroredRelease, PAUSED_POOLS};
 
+/// The mapping would take precedence over a wider ImageTagMirrorSet.
 pub(crate) const TAG_MIRRORS: &str = "tag-mirrors";
 
 const NAME: &str = "windlass-releases";

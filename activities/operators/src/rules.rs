@@ -46,7 +46,7 @@ const EDGE_MINUTES: u16 = 3;
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rules {
-    /// By package.
+    /// The rules, by package.
     pub(crate) operators: BTreeMap<String, Rule>,
     /// The images, by `NAME` or `NAMESPACE/NAME`.
     pub(crate) catalogs: BTreeMap<String, ByRelease>,
@@ -57,6 +57,7 @@ pub struct Rules {
 pub struct Rule {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub package: String,
+    /// The operator's title.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Whether it takes nothing from the shipped rule of its package.
@@ -65,11 +66,14 @@ pub struct Rule {
     /// Whether the run must not update it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub leave: bool,
+    /// A map by release, or a text with `{release}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) channel: Option<ByRelease>,
+    /// Like `channel`, with a range such as `1.4.x`.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "ranges")]
     pub(crate) version: Option<ByRelease>,
-    /// Where it moves even if no limit requires it.
+    /// When it is updated even if no hop requires it: `before`, `between` or `after` the hops. The
+    /// default is the last two.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) moves: Option<Vec<SlotKind>>,
     /// The packages whose subscriptions the product manages itself.
@@ -78,8 +82,10 @@ pub struct Rule {
         deserialize_with = "one_or_many"
     )]
     pub(crate) manages: Vec<String>,
+    /// A `version` that needs a manual update, and `why`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) by_hand: Option<ManualStep>,
+    /// A field that has another value while operators are updated.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold: Option<HeldSetting>,
     /// What must hold before the pools are paused.
@@ -88,18 +94,19 @@ pub struct Rule {
         deserialize_with = "one_or_many"
     )]
     pub before: Vec<ObjectRule>,
-    /// What must hold after each edge.
+    /// What must hold after each of its updates.
     #[serde(
         skip_serializing_if = "Vec::is_empty",
         deserialize_with = "one_or_many"
     )]
     pub ready: Vec<ObjectRule>,
+    /// What an update restarts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restarts: Option<String>,
     /// Whether its update may drain nodes once their pool is done. `before` holds again after that.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub drains: bool,
-    /// How long an edge usually takes.
+    /// How long one of its updates usually takes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub minutes: Option<u16>,
 }

@@ -40,10 +40,12 @@ pub const CENTRAL_CHECKS: CheckFamily = CheckFamily {
     ],
 };
 
-/// The user may know the version that the image does not show.
+/// With `--add-first`, the image does not show Kube-OVN's version. Accept that if you know the
+/// version.
 const UNKNOWN_VERSION: &str = "unknown-version";
 
-/// The databases may be on another disk than the one that the kubelet watches.
+/// A node that stays or joins has disk pressure. Accept that if the databases are on another disk
+/// than the one that the kubelet watches.
 const DISK_PRESSURE: &str = "disk-pressure";
 
 /// Checks whether a membership change is safe.

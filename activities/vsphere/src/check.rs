@@ -25,10 +25,13 @@ use crate::node::{has_vote, why_away};
 use crate::templates::{self, Template, TemplateName};
 use crate::vm::Vm;
 
-/// Accepted, the nodes without a machine are left out.
+/// A node has no `providerID`, or no VM in these vCenters. If you accept that, the node is left
+/// out.
 const MISSING: &str = "vsphere-nodes";
+/// A host is in maintenance, or is disconnected.
 const HOSTS: &str = "vsphere-hosts";
-/// Accepted, the templates that can't be upgraded are left out.
+/// A template is running, lacks a privilege, or has a host that is too old. If you accept that, the
+/// template is left out.
 const TEMPLATES: &str = "vsphere-templates";
 
 pub const VSPHERE_CHECKS: CheckFamily = CheckFamily {

@@ -77,6 +77,7 @@ fn verify_file(app: &App, path: &Path, named: &[String]) -> Outcome {
             });
             if !runs.is_empty() {
                 let objects = runs.iter().map(|run| cluster_object(run, part_of(run)));
+                // The runs of a fleet's clusters. `included` is false if the file lacks one.
                 object["cluster_runs"] = objects.collect();
             }
             app.ui.value(&object)?;

@@ -26,6 +26,7 @@ pub(crate) struct ReplayCheck {
     /// The build that drove the run last.
     build: String,
     events: usize,
+    /// `replays` or `would_park`.
     verdict: ReplayVerdict,
     lacks: Vec<String>,
     /// The message the run would be parked with.

@@ -25,10 +25,13 @@ pub(crate) struct Leftover {
     /// The id of the journal that has the run, unless it is ours.
     #[serde(skip_serializing_if = "Option::is_none")]
     other_journal: Option<String>,
+    /// The change's name, such as `update-request`, or `unfinished/request/…` for a pending
+    /// request.
     key: String,
     text: String,
     prior: serde_json::Value,
     since: String,
+    /// `reverted`, `stays` or `must-be-finished`.
     fate: ChangeFate,
     /// Whether the cluster has it now; absent if that was not checked.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -45,6 +45,7 @@ pub struct RunReview {
     pub lease: String,
     /// `None` for a fleet.
     pub cluster: Option<String>,
+    /// `continue`, `pause` or `end`.
     pub verdict: RunFate,
     /// Whether a lease proves that the journal has lost something of it.
     #[serde(skip)]

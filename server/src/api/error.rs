@@ -36,11 +36,20 @@ impl HttpError {
 impl From<Failure> for HttpError {
     fn from(failure: Failure) -> Self {
         let status = match failure.kind {
+            // Status 400 means that a field or a parameter is bad.
             FailureClass::Usage => StatusCode::BAD_REQUEST,
+            // Status 403 means that a role or an approval policy forbids it, the token is
+            // read-only, or the host name or origin is not allowed.
             FailureClass::Forbidden => StatusCode::FORBIDDEN,
+            // Status 404 means that there is no such route, run, open gate or step that you may
+            // view.
             FailureClass::NotFound => StatusCode::NOT_FOUND,
+            // Status 409 means that the run refuses the action, or has changed since you read it.
             FailureClass::NeedsPerson | FailureClass::Busy => StatusCode::CONFLICT,
+            // Status 503 means that the server can't drive runs or reach etcd, or too many event
+            // streams are open.
             FailureClass::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+            // Status 500 means that the journal can't be read, or something else has failed.
             FailureClass::Failed | FailureClass::Damaged => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, &failure.message, &failure.next)

@@ -17,11 +17,16 @@ const WAIT: Duration = Duration::from_secs(20);
 
 pub(super) async fn route(tracker: &Tracker, call: &HttpCall, path: &[&str]) -> ApiResult {
     match (call.method == Method::POST, path) {
+        // `GET /api/v1/files` lists the maintenance files.
         (false, []) => {
             let files = files::list(tracker).await?;
             json(&files.iter().map(summary).collect::<Vec<_>>())
         }
+        // `GET /api/v1/files/FILE` has one file, with its plan.
         (false, [id]) => json(&object(tracker, &files::find(tracker, id).await?)),
+        // `POST /api/v1/files/FILE/plan` plans the file, and answers like `GET`.
+        // `POST /api/v1/files/FILE/start` acts like `windlass apply --digest`. It takes `digest`,
+        // `reason` and `leave_out_blocked`.
         (true, [id, action @ ("plan" | "start")]) => act(tracker, call, id, action).await,
         (true, [] | [_]) => Ok(only("GET")),
         (false, [_, "plan" | "start"]) => Ok(only("POST")),
@@ -40,6 +45,8 @@ async fn act(tracker: &Tracker, call: &HttpCall, id: &str, action: &str) -> ApiR
     };
     let Some(outcome) = files::submit(tracker, &view, consent, WAIT).await? else {
         let mut reply = json(&object(tracker, &files::find(tracker, id).await?))?;
+        // Status 202 means that a file's `POST` takes over 20 seconds. Poll the file's `state`, and
+        // then check its `error`.
         *reply.status_mut() = StatusCode::ACCEPTED;
         return Ok(reply);
     };
@@ -62,6 +69,7 @@ fn summary(view: &FileView) -> Value {
         "name": read.map(|read| &read.name),
         "workflow": read.map(|read| &read.workflow),
         "state": view.stage(),
+        // Its latest run.
         "run": view.run.as_ref().map(|run| run.run),
         "error": view.failure().or_else(obstacle).map(error),
     })
@@ -71,10 +79,12 @@ fn object(tracker: &Tracker, view: &FileView) -> Value {
     let mut object = summary(view);
     let planned = view.last.as_ref().zip(view.plan());
     object["planned_at"] = json!(planned.map(|(last, _)| format::rfc3339(last.at)));
+    // What `windlass plan -f FILE -o json` prints. A restart of the server forgets it.
     object["plan"] = json!(view.plan().map(|plan| &plan.json));
     let counts = view
         .plan()
         .map(|plan| plan.void_approvals(tracker.caller()));
+    // `true` if the file's `approve` would take effect when you start it.
     object["approvals_count"] = json!(counts.map(|why| why.is_none()));
     object
 }

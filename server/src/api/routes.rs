@@ -32,17 +32,32 @@ pub(super) type ApiResult = Result<HttpReply, HttpError>;
 const STATE_DIGEST: &str = "windlass-state-digest";
 
 const ACTIONS: [(&str, &[&str]); 12] = [
+    // It requires `gate` and `digest`, which is that of the gate's entry under `gates` in the
+    // status. With `ahead`, it is `approved_digest` of the run's plan, whose `gate_times` lists the
+    // gates, or the digest that started a fleet. A fleet takes `GATE@CLUSTER` for a cluster that
+    // waits for its turn. With `ahead` and `wave`, it acts on each cluster of that wave, and an
+    // error names those for which it is recorded.
     ("approve", &["gate", "digest", "reason", "ahead", "wave"]),
+    // It requires `gate`. `wave` is as for `approve`.
     ("withdraw", &["gate", "reason", "wave"]),
+    // It requires `gate` and `digest`, as `approve` does.
     ("reject", &["gate", "digest", "reason"]),
+    // It requires `reason`. Here and below, `digest` is the status's header
+    // `Windlass-State-Digest`, and a restored journal requires it. `children` changes nothing: a
+    // fleet's pause and unpause always reach the runs of its clusters.
     ("pause", &["children", "digest", "reason"]),
+    // It requires `digest` to lift a pause that windlass made.
     ("unpause", &["children", "digest", "reason"]),
     ("resume", &["digest", "reason"]),
     ("recheck", &[]),
+    // It requires `reason`, and `step` or a fleet's `cluster`.
     ("retry", &["step", "cluster", "digest", "reason"]),
+    // It requires `reason`, and a fleet's `cluster`.
     ("skip", &["cluster", "digest", "reason"]),
     ("cancel", &["digest", "reason"]),
+    // It requires `text`.
     ("note", &["text"]),
+    // It requires `reason`, and `window`, `blackout` or `lift_blackout`, each a text or a list.
     (
         RESCHEDULE,
         &["window", "blackout", "lift_blackout", "digest", "reason"],
@@ -70,6 +85,7 @@ async fn route(tracker: &Tracker, call: &HttpCall) -> ApiResult {
     }
     if segments == ["api", "v1", "clusters"] {
         return match call.method {
+            // `GET /api/v1/clusters` lists what the page Clusters shows.
             Method::GET => json(&clusters::objects(tracker)),
             _ => Ok(only("GET")),
         };
@@ -93,10 +109,17 @@ async fn route(tracker: &Tracker, call: &HttpCall) -> ApiResult {
         [] | [_] | [_, "history" | "explain" | "plan"] if call.method != Method::GET => {
             Ok(only("GET"))
         }
+        // `GET /api/v1/runs` answers like `windlass list`. It takes `open=true`, and
+        // `cluster=NAME`, also for a fleet.
         [] => list(tracker, &call.query),
+        // `GET /api/v1/runs/RUN` answers like `windlass status`.
         [run] => status(tracker, resolve(run)?),
+        // `GET /api/v1/runs/RUN/history` answers like `windlass history`. With `after=SEQ`, it has
+        // only later events.
         [run, "history"] => history(tracker, resolve(run)?, &call.query),
+        // `GET /api/v1/runs/RUN/explain` answers like `windlass explain`.
         [run, "explain"] => explanation(tracker, resolve(run)?),
+        // `GET /api/v1/runs/RUN/plan` has the plan as recorded with the run, without `outline`.
         [run, "plan"] => recorded_plan(tracker, resolve(run)?),
         _ => Err(no_route(call)),
     }
@@ -291,6 +314,7 @@ fn unwritable(error: &serde_json::Error) -> Failure {
 
 pub(super) fn only(method: &'static str) -> HttpReply {
     let message = format!("this route takes only {method}");
+    // Status 405 means that the route takes another method.
     let mut reply = HttpError::new(StatusCode::METHOD_NOT_ALLOWED, &message, SEE_DOCS).json();
     reply
         .headers_mut()

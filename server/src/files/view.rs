@@ -32,6 +32,7 @@ pub(crate) enum FileStage {
     Ready,
     Starting,
     Open,
+    /// The file differs from its open run.
     Changed,
     Done,
 }

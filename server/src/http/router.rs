@@ -73,6 +73,7 @@ pub(super) async fn respond(
     });
     let status = response.status();
     let headers = response.headers_mut();
+    // Status 401 means that the token is missing or not valid.
     if status == StatusCode::UNAUTHORIZED {
         let challenge = HeaderValue::from_static("Bearer realm=\"windlass\"");
         headers.insert(WWW_AUTHENTICATE, challenge);
@@ -185,7 +186,10 @@ impl<'a> Visit<'a> {
             ["events" | "metrics" | "healthz" | "readyz"] if is_post => {
                 return Err(wrong_method("GET"));
             }
+            // `GET /events` is a stream of server-sent events. `change` has a `run` and its `seq`,
+            // and `reload` means that you must read everything again.
             ["events"] => events::respond(self.site, seen())?.map(Either::Right),
+            // `GET /metrics` has the metrics, in Prometheus' text format.
             ["metrics"] => {
                 let text = metrics::render(tracker, &self.site.metrics);
                 whole(reply(StatusCode::OK, metrics::CONTENT_TYPE, text))
@@ -201,9 +205,11 @@ impl<'a> Visit<'a> {
         let takes_tokens = self.listener.user_header.is_none();
         let query = &self.call.query;
         let answer = match (&self.call.method, self.call.segments().as_slice()) {
+            // `GET /readyz` says whether the server can work, and needs no token.
             (&Method::GET, ["readyz"]) if !self.site.tracker.is_worker_responsive() => {
                 reply(StatusCode::SERVICE_UNAVAILABLE, TEXT, "not ready\n")
             }
+            // `GET /healthz` says whether the server lives, and needs no token.
             (&Method::GET, ["healthz" | "readyz"]) => reply(StatusCode::OK, TEXT, "ok\n"),
             (&Method::GET, ["assets", _]) => {
                 let asset = page::respond(&self.site.tracker, &self.call).await;
@@ -450,11 +456,13 @@ async fn read_body(body: &mut Incoming) -> Result<Bytes, HttpError> {
     let (status, fault) = match collected.await {
         Ok(Ok(body)) => return Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => (
+            // Status 413 means that the body is too large.
             StatusCode::PAYLOAD_TOO_LARGE,
             format!("has more than {}", size_text(REQUEST.bytes)),
         ),
         Ok(Err(error)) => (StatusCode::BAD_REQUEST, format!("can't be read: {error}")),
         Err(_) => (
+            // Status 408 means that the body is too slow.
             StatusCode::REQUEST_TIMEOUT,
             format!("took more than {BODY_LIMIT:?}"),
         ),

@@ -21,15 +21,18 @@ use crate::tracker::{TrackedRun, Tracker};
 /// What a target receives; a public contract.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Notification {
+    /// The message's id, which is the same if it arrives twice.
     pub(super) id: String,
     /// Its `cluster` is the context's name, if one is known.
     #[serde(flatten)]
     pub(super) notice: Notice,
+    /// The cluster's id.
     pub(super) cluster_id: String,
-    /// `None` if it is not about a run.
+    /// The run's `state`, if it is about a run.
     pub(super) status: Option<RunStatus>,
     /// The first sentence of `windlass explain`.
     pub(super) explanation: String,
+    /// The run's page, under `--url`.
     pub(super) link: String,
     /// When it was noticed.
     pub(super) time: String,

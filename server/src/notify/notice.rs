@@ -29,9 +29,13 @@ const MOST_OTHERS: usize = 4;
 /// A notification, passed to a command as JSON and as environment variables.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub(super) struct Notice {
+    /// The name of the event.
     pub(super) event: NotifyEvent,
+    /// The run's id. The variable has the short form.
     pub(super) run: String,
+    /// The run's workflow.
     pub(super) workflow: String,
+    /// The cluster's id. For the server's targets, it is the cluster's name.
     pub(super) cluster: String,
     /// The name of the cluster or fleet; empty if it has none.
     #[serde(default)]
@@ -39,16 +43,16 @@ pub(super) struct Notice {
     /// Why the run was started.
     #[serde(default)]
     pub(super) reason: String,
-    /// The gate that waits for approval.
+    /// The gate that waits for approval, if any.
     pub(super) gate: String,
-    /// A one-line summary.
+    /// What happened, in one line, with secrets redacted.
     pub(super) text: String,
-    /// The suggested command.
+    /// The command to run next.
     pub(super) next: String,
-    /// Whether it is worth waking someone.
+    /// `true` if it is worth waking someone, and otherwise `false`.
     #[serde(default)]
     pub(super) urgent: bool,
-    /// The earliest deadline of its needs, in RFC 3339.
+    /// The time by which a person must act, if any, in RFC 3339. A time in the past means at once.
     #[serde(default)]
     pub(super) needed_by: Option<String>,
 }

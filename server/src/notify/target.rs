@@ -24,7 +24,8 @@ const CHAT_BATCH: usize = 5;
 
 pub struct NotifyTargets {
     pub targets: Vec<NotifyTarget>,
-    /// The `--notify` command.
+    /// The `--notify` command gets the same as a `command`, without the further fields, and without
+    /// the events `taken-over` and `wave`.
     pub command: Option<String>,
     /// How that command is called.
     pub policy: CallPolicy,
@@ -41,13 +42,16 @@ pub struct NotifyTarget {
 }
 
 pub enum Destination {
-    /// CloudEvents in structured mode, with the headers of Standard Webhooks.
+    /// A CloudEvents 1.0 body with the fields in `data`. Its `source` is `/windlass/runs/ID` or
+    /// `/windlass/journal`. With a key, it has the headers `webhook-id`, `webhook-timestamp` and
+    /// `webhook-signature`, with HMAC-SHA256. Two keys with a space between them both sign.
     Webhook {
         address: WebhookAddress,
         keys: Option<WebhookKeys>,
     },
+    /// `{"text": "…"}`.
     Slack(WebhookAddress),
-    /// A command line for the shell.
+    /// The variables, and the fields on stdin. The command line is for the shell.
     Command(String),
 }
 

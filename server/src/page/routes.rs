@@ -16,8 +16,11 @@ use crate::tracker::Tracker;
 pub(crate) async fn respond(tracker: &Tracker, call: &HttpCall) -> HttpReply {
     let answer = match (call.method == Method::POST, call.segments().as_slice()) {
         (false, ["assets", name]) => Ok(assets::asset(name)),
+        // `GET /files` is the page of the maintenance files.
         (_, ["files", rest @ ..]) => super::files::respond(tracker, call, rest).await,
         (_, ["runs", run, "freezes"]) => super::freezes::respond(tracker, call, run).await,
+        // `GET /runs/RUN/export.jsonl` is the history as `windlass export` writes it. Each server
+        // signs with its own key.
         (false, ["runs", run, "export.jsonl"]) => export::signed(tracker, run).await,
         (false, _) => show(tracker, call),
         (true, ["runs", run, action]) => submit(tracker, call, run, action).await,
@@ -36,9 +39,14 @@ fn show(tracker: &Tracker, call: &HttpCall) -> Result<HttpReply, Failure> {
     };
     let mut content = match call.segments().as_slice() {
         [] => tonight::content(tracker),
+        // `GET /clusters` is the page of the clusters.
         ["clusters"] => clusters::content(tracker, &call.query)?,
+        // `GET /runs` is the page of the runs. It takes its filters as in
+        // `/runs?state=needs-person&since=12h`.
         ["runs"] => runs::content(tracker, &call.query)?,
+        // `GET /runs/NAME` is the page of a run.
         ["runs", run] => of_run(run, RunTab::Now)?,
+        // `GET /runs/RUN/export` is the report, as `windlass export` writes it.
         ["runs", run, "export"] => return export::download(tracker, tracker.resolve(run)?),
         ["runs", run, tab] => of_run(run, RunTab::named(tab).ok_or_else(no_such_page)?)?,
         _ => return Err(no_such_page()),

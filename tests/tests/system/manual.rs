@@ -245,7 +245,7 @@ fn the_reference_of_commands_is_their_help() -> Result<()> {
 }
 
 #[test]
-fn the_tables_of_events_and_faults_are_their_doc_comments() -> Result<()> {
+fn the_generated_tables_are_what_the_code_declares() -> Result<()> {
     let script = root().join("scripts/reference");
     let check = Command::new(script).arg("--check").output()?;
     let why = String::from_utf8_lossy(&check.stderr);

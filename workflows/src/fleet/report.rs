@@ -61,6 +61,7 @@ pub(super) fn ask_about_change(cluster: &str, change: &PlanChange, fleet: RunId)
         change.lines.join("\n  "),
         windlass_cluster::shell::quote(cluster)
     );
+    // The gate `changed-CLUSTER-DIGEST` opens when a cluster's plan has changed since the approval.
     Gate::new(change_gate(cluster, change), text)
 }
 
@@ -74,6 +75,7 @@ pub(super) fn ask_for_wave(progress: &FleetProgress, wave: usize) -> Gate {
         outcome(progress),
         open_runs(progress)
     );
+    // Approving `wave-NAME` starts the next wave, if `approveWaves` is set.
     Gate::new(wave_gate(name), text)
 }
 
@@ -109,6 +111,7 @@ pub(super) fn ask_about_failures(progress: &FleetProgress, fleet: RunId, number:
         open_runs(progress),
         paused_runs(progress)
     );
+    // The gate `failures-N` opens when too many clusters have failed, or are overdue.
     Gate::new(format!("{FAILURE_GATE}{number}"), text)
 }
 

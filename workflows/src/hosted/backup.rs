@@ -226,6 +226,7 @@ async fn clear_plugin_pause(
          starts at once. Rejecting leaves them paused."
     );
     let gate = format!("unpause-{}", cluster.name.name);
+    // The gate `unpause-NAME` opens when OADP's plugin has left a hosted cluster paused.
     match run.ask(gate, question).await {
         Ok(_) => {
             let unpause = UnpauseObjects {

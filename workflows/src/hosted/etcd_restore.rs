@@ -100,6 +100,7 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
         from: input.from.clone(),
     });
     run.recheck_by_day(&guards);
+    // Approving `restore-etcd` stops the API servers for a restore.
     run.ask("restore-etcd", question).await?;
     // The approval is for this file, even in a run without a plan.
     run.settings.planned.extend(first.findings.pins.clone());
@@ -300,6 +301,7 @@ impl Restore {
             best.member,
             found.join("\n")
         );
+        // The gate `lose-writes` opens when the etcd volume to restore lacks some acknowledged writes.
         self.run.ask("lose-writes", question).await.map(drop)
     }
 
@@ -394,6 +396,7 @@ impl Restore {
             self.run.cluster,
             evidence.join("\n")
         );
+        // Approving `resume-writers` starts the API servers on the restored data.
         let approval = self.run.ask("resume-writers", question).await?;
         let Some((workload, replicas)) = stopped.iter().find(|(_, prior)| *prior > 0) else {
             return Ok(());

@@ -242,6 +242,7 @@ impl PoolReplacement<'_> {
             },
         );
         run.recheck_by_day(&subject);
+        // Approving `drain-wave-N` drains a group of the old pool's nodes.
         run.ask(&name, self.wave_question(number, &names)).await?;
         let health = format!("health-before-{name}");
         let rounds = Latest::new(0);
@@ -325,6 +326,7 @@ impl PoolReplacement<'_> {
         let news = left.filter(|pod| !was_shown(&self.found.findings, pod));
         let news: Vec<String> = news.map(str::to_owned).collect();
         let question = lines.join("\n");
+        // Approving `delete-pool` deletes the old pool.
         self.run.ask_with_news("delete-pool", question, &news).await
     }
 

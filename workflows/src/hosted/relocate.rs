@@ -202,6 +202,7 @@ async fn approve_outage(run: &Run, input: &HostedMove) -> WorkflowResult<Approva
          switch-names, any ending starts the source again.",
         input.to_context
     );
+    // Approving `outage` takes the hosted API down, in a move or for a `SingleReplica` control plane.
     run.ask("outage", question).await
 }
 
@@ -286,6 +287,7 @@ impl Move {
     async fn switch_names(&self) -> WorkflowResult<Approval> {
         let run = &self.run;
         say_on_going_back(run, Some(self.survey.names.join(", ")));
+        // Approving `switch-names` confirms that the DNS names point at the target.
         let approval = run.ask("switch-names", self.switch_question()).await?;
         if self.is_on_aws() {
             let source = run.target();
@@ -361,6 +363,7 @@ impl Move {
                      that it is still paused: {why}\nApprove only if it is. Rejecting leaves the \
                      source stopped."
                 );
+                // The gate `start-source` opens when a move goes back while its target does not answer.
                 run.ask("start-source", question).await.is_ok()
             }
         };
@@ -443,6 +446,7 @@ impl Move {
             target: target.clone(),
         });
         run.recheck_by_day(&subject);
+        // Approving `forget-source` deletes the old control plane.
         let approval = run.ask("forget-source", question).await?;
         run.status("deleting the source");
         let teardown = TearDownHosted {

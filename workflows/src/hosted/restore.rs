@@ -274,6 +274,7 @@ async fn approve(
     let mut news: Vec<String> = lost.map(|claim| format!("claim {claim} is lost")).collect();
     news.extend((survey.ends_pause).then(|| format!("someone's pause of {cluster} ends")));
     let gate = format!("{verb}-{}", cluster.name);
+    // Approving `destroy-NAME` or `recreate-NAME` replaces the hosted cluster with the backup.
     run.ask_with_news(&gate, text, &news).await
 }
 

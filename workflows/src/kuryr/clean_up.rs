@@ -41,6 +41,7 @@ impl<'a> CleanUp<'a> {
         let router = router_to_delete(&inventory).filter(|it| shown.as_ref() != Some(&it.id));
         let news = router.map(|router| format!("router {} was not to be deleted", router.id));
         let question = question(cloud, &inventory);
+        // Approving `clean-up-kuryr` deletes Kuryr's finalizers, namespace and cloud resources.
         let approval = run.ask_with_news(CLEAN_UP_GATE, question, news.as_slice());
         Ok(Self {
             run,

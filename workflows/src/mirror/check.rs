@@ -24,6 +24,7 @@ pub(crate) async fn check_again<A: ClusterActivity<Output = Option<String>>>(
          the nodes too, they can't pull the release. Approving checks once more, and goes on even \
          without an answer. Rejecting ends the run."
     );
+    // The gate `mirror-unread-STEP` opens when a mirror has stopped answering.
     run.ask(format!("mirror-unread-{name}"), question).await?;
     run.step(find).or_ask(retry).await.map(drop)
 }

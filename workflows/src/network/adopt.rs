@@ -141,6 +141,7 @@ async fn approve_findings(migration: &Migration<'_>) -> WorkflowResult<Inferred>
             shown.done.join("\n- "),
             shown.next.join("\n- ")
         );
+        // Approving `adopt` lets `adopt-procedure` run the remaining steps.
         migration.note_approval(run.ask(GATE, question).await?);
         let now = find_progress(migration).await?;
         if shown.covers(&now) {

@@ -63,6 +63,7 @@ async fn approve(migration: &Migration<'_>, found: &MigrationReport) -> Workflow
          Rejecting ends the run.",
         count_nodes(&found.pools)
     );
+    // Approving `start-live-migration` starts the live migration, which can't be stopped.
     run.ask("start-live-migration", question).await
 }
 

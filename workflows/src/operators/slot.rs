@@ -105,6 +105,7 @@ impl Operators<'_> {
         let question = self.question(slot, targets.as_deref().unwrap_or_default(), warning);
         let precondition = precondition(&name);
         precondition.watch_by_day(self.run);
+        // Approving `operators-before` or `operators-hop-N` updates the operators, which can't be undone.
         let approval = self
             .run
             .ask_with_news(&name, question.clone(), &news)

@@ -69,6 +69,7 @@ impl Central<'_> {
                 self.directory().unwrap_or_default(),
                 stale.join(", ")
             );
+            // The gate `retry-look-NODE` opens when a node that joins has databases of an earlier membership.
             run.ask(format!("retry-look-{node}"), question).await?;
         }
         self.note_look(&host, is_moved);
@@ -241,6 +242,7 @@ impl Central<'_> {
                  add another node with `windlass start ovn-central-add --node NODE`."
             );
             let gate = format!("retry-directory-{}", host.node);
+            // The gate `retry-directory-NODE` opens when a node's old databases can't be moved aside.
             self.run.ask(gate, question).await?;
         }
     }

@@ -22,6 +22,7 @@ impl Central<'_> {
             "Switch ovn-central to Kube-OVN's own node label?\n{notice}.\nAfterwards {advice}.\n\
              Rejecting ends the run; nothing was changed yet."
         );
+        // Approving `switch-node-label` changes ovn-central's selector to `kube-ovn/role=master`.
         self.run.ask("switch-node-label", question).await.map(drop)
     }
 

@@ -152,6 +152,7 @@ impl Central<'_> {
         }
         let question = question(old, &self.found.along, rest);
         let news = Vec::from_iter(self.try_login(old).await?);
+        // Approving `kick-NODE` removes that member from both databases.
         self.run.ask_with_news(&gate, question, &news).await?;
         Ok(())
     }

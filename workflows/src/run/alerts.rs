@@ -84,6 +84,7 @@ impl Run {
         }
         let mut settles = self.state().alerts.has_disturbed;
         while let Some(find) = self.find_blocking(name, settles) {
+            // The gate `alerts-STEP` opens when an alert blocks the step, or alerts can't be read.
             let found = self.step(find).or_ask(format!("alerts-{name}")).await?;
             if found.is_empty() {
                 break;

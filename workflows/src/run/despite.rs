@@ -141,6 +141,7 @@ impl Run {
             }
         };
         let hop = self.state().rechecks.next_hop();
+        // The gate `despite-N` opens when a recheck has found something that you may accept.
         let text = question(asked, &self.obstacles_like(asked), hop.as_deref());
         OpenQuestion {
             gate: Box::pin(self.gate(Gate::new(&name, text))),

@@ -114,6 +114,7 @@ impl Run {
             listed("It lifts or shortens these blackouts", &lifted),
             listed("Its blackouts", &wanted.blackouts)
         );
+        // The gate `calendar-N` opens when a changed calendar gives the run more time.
         self.ask_unless_rescheduled(Gate::new(name, question), is_answered, number)
             .await
     }

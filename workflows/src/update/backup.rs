@@ -52,6 +52,7 @@ pub(super) async fn back_up_before(
              planned, and the hop did not start after either. A restore loses every change \
              since its backup. Rejecting ends the run; plan again with a longer window."
         );
+        // The gate `old-etcd-backup-hop-N` opens when the backup has grown old twice before the hop.
         run.ask(format!("old-{KEY}-{name}"), question).await?;
         last().is_accepted = true;
         return Ok(());

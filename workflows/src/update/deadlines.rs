@@ -75,6 +75,7 @@ async fn request_approval(
         deadline.source,
         deadline.consequence
     );
+    // The gate `deadline-N` opens when a deadline is a week away.
     match run
         .ask_beside_work(format!("deadline-{number}"), question)
         .await

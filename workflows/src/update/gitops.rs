@@ -89,6 +89,7 @@ pub(crate) async fn confirm_commit(
             changes.join("\n- "),
             found.evidence
         );
+        // The gate `commit-version` opens when a GitOps tool is about to manage the ClusterVersion again.
         run.ask_with_news("commit-version", question, &changes)
             .await?;
         if settings.guards_cluster {

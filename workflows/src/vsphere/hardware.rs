@@ -130,6 +130,7 @@ async fn upgrade_nodes(
         HardwareChecks::new(&input.goal, &next.node, next.control_plane, later)
     };
     run.recheck_by_day(&checks_for(0));
+    // Approving `upgrade-control-plane` or `upgrade-workers` upgrades the virtual hardware of those VMs.
     let approval = &run.ask(format!("upgrade-{group}"), question).await?;
     for (turn, planned) in nodes.iter().enumerate() {
         let upgrade = NodeUpgrade {
@@ -162,6 +163,7 @@ async fn approve_templates(
         input.goal.version,
         names.join(", ")
     );
+    // Approving `upgrade-templates` upgrades the virtual hardware of the templates.
     run.ask("upgrade-templates", question).await
 }
 

@@ -65,16 +65,33 @@ pub const NETWORK_CHECKS: CheckFamily = CheckFamily {
     ],
 };
 
+/// You have DaemonSets of your own in the old plugin's namespace. If you accept that, a live
+/// migration waits until you remove them. An offline one only warns, and deletes them.
 const DAEMON_SETS: &str = "daemon-sets";
+/// A namespace has several egress network policies. If you accept that, some are not migrated; the
+/// backup has them.
 const EGRESS: &str = "egress";
+/// The MTU is too large for a host, or a migration to OVN-Kubernetes has a custom MTU without
+/// `--mtu`. Large packets would be lost.
 const MTU: &str = "mtu";
+/// In a live migration, a node's IP is not on the default interface. Pods on the two plugins could
+/// not reach each other.
 const NODE_IP: &str = "node-ip";
+/// In an offline migration, the release's only mirrors run in this cluster. The nodes could not
+/// pull the new plugin, and the outage would not end.
 const OUTAGE_IMAGES: &str = "outage-images";
+/// In an offline migration, a webhook in pods would refuse the reboot requests. The outage would
+/// last until you let the webhook fail open.
 const OUTAGE_WEBHOOKS: &str = "outage-webhooks";
-/// It finds a rollout that the run does not start itself.
+/// `--cluster-network` has new ranges on a cluster with a proxy. Every node would drain and reboot
+/// a third time, without a gate or a window.
 pub const PROXY_CHECK: &str = "proxy-rollout";
+/// `--reboot-by ssh` or `openstack` can't reboot a host. The outage would last until you reboot it.
 pub(crate) const REBOOTS: &str = "reboots";
+/// An offline migration has a token from `oc login`. The outage would last until you resume with
+/// another login, so use the installer's kubeconfig or a service account.
 const TOKEN: &str = "token";
+/// Security groups block the Geneve port. Pods on different nodes could not reach each other.
 pub(crate) const TUNNELS: &str = "tunnels";
 
 /// Checks for anything that would stop a migration halfway.

@@ -16,17 +16,19 @@ const USUAL_COMMAND_SECONDS: u32 = 60;
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HealthProbes {
-    /// The cluster's alerts.
+    /// Fails for any critical alert that is not in `allow`, except
+    /// `MachineConfigControllerPausedPoolKubeletCA`. It needs `Watchdog` to fire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusProbe>,
-    /// URLs that must respond.
+    /// URLs that must respond. The probe follows no redirect, and uses no proxy.
     #[serde(
         default,
         skip_serializing_if = "Vec::is_empty",
         deserialize_with = "one_or_many"
     )]
     pub http: Vec<HttpProbe>,
-    /// Commands that must succeed.
+    /// Commands that must succeed. They run without a shell, with `KUBECONFIG`, `WINDLASS_CLUSTER`,
+    /// `WINDLASS_RUN` and `WINDLASS_STEP`.
     #[serde(
         default,
         skip_serializing_if = "Vec::is_empty",
@@ -60,13 +62,13 @@ pub struct PrometheusProbe {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HttpProbe {
-    /// Empty if `url_file` is used.
+    /// The address, unless `url_file` has it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub url: String,
     /// For a URL that contains a secret; reread for every request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url_file: Option<String>,
-    /// Redirects are not followed.
+    /// The status that means success; by default 200.
     #[serde(default = "ok_status")]
     pub expect_status: u16,
     /// Text that the response must contain.
@@ -90,7 +92,7 @@ pub struct CommandProbe {
         deserialize_with = "one_or_many"
     )]
     pub args: Vec<String>,
-    /// On timeout, the command and its children are killed.
+    /// By default 60, and at most 600. The command and its children are then killed.
     #[serde(default = "usual_command_seconds")]
     pub timeout_seconds: u32,
 }

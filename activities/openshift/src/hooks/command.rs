@@ -29,12 +29,14 @@ pub struct HookCommand {
     program: String,
     #[serde(default, deserialize_with = "one_or_many")]
     args: Vec<String>,
-    /// Where it runs: that of the file, unless the file names another.
+    /// Where it runs; by default, the directory of the file.
     #[serde(default)]
     directory: PathBuf,
-    /// After a crash, exits with 0 if the command took effect, and with 1 if it did not.
+    /// A `program` with `args`. After a crash, it exits with 0 if the command took effect, and with
+    /// 1 if it did not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     check: Option<CheckCommand>,
+    /// Whether it is safe to repeat.
     #[serde(default)]
     pub(super) idempotent: bool,
 }

@@ -18,8 +18,30 @@ const LONGEST_OUTPUT: usize = 2000;
 /// The same from the start of a run's error.
 const LONGEST_ERROR: usize = 4000;
 
+#[rustfmt::skip]
 pub(super) const NAMES: [&str; 11] = [
-    "hook", "point", "step", "name", "what", "workflow", "hosted", "error", "run", "cluster", "key",
+    // The hook's name.
+    "hook",
+    // `before`, `after`, `undo` or `failure`.
+    "point",
+    // The stage's name in gates: `pool-worker`.
+    "step",
+    // The stage's name without its kind: `worker`.
+    "name",
+    // The stage's description: `update pool worker`.
+    "what",
+    // The workflow: `eus-update`.
+    "workflow",
+    // The hosted cluster, if any: `clusters/shop`.
+    "hosted",
+    // Why the run failed, or `cancelled`.
+    "error",
+    // The run's short id: `3f9a1c2e`.
+    "run",
+    // The kubeconfig's context.
+    "cluster",
+    // Unique to one execution: the same after a crash, and new after an approved retry.
+    "key",
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default, Serialize, Deserialize)]

@@ -30,14 +30,22 @@ struct HookFile {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct HookEntry {
+    /// The hook's name, in the plan and in its gates.
     name: String,
+    /// The kind of stage before which it runs.
     before: Option<StageKind>,
+    /// The kind of stage after which it runs.
     after: Option<StageKind>,
+    /// With `failure`, it runs when the run has failed or was cancelled.
     on: Option<HookEvent>,
+    /// One stage's name or a list, such as `[infra, hop-2]`. The steps of `release-mirror` are
+    /// `copy` and `mirror-rules`.
     #[serde(default, deserialize_with = "one_or_many")]
     only: Vec<String>,
+    /// Whether a failure only warns.
     #[serde(default)]
     optional: bool,
+    /// An action that runs when the stage ends. It may have its own `expect` and `timeout`.
     undo: Option<ActionEntry>,
     // The fields of `ActionEntry`. Flattening it would lose the lines and the unknown keys.
     #[serde(default, deserialize_with = "seconds")]
@@ -61,15 +69,23 @@ enum HookEvent {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ActionEntry {
+    /// How long it usually takes: by default `1m`, or `5s` for `http` and `patch`.
     #[serde(default, deserialize_with = "seconds")]
     expect: Option<u64>,
+    /// How long it may take, at most `12h`: by default `10m`, or `50s` for `http` and `patch`, or
+    /// twice `expect` if that is longer.
     #[serde(default, deserialize_with = "seconds")]
     timeout: Option<u64>,
+    /// Runs a program on the runner's machine, without a shell.
     #[serde(default, deserialize_with = "command")]
     command: Option<HookCommand>,
+    /// Sends a request with the header `Idempotency-Key`, and follows no redirect.
     http: Option<HookRequest>,
+    /// Runs a Job, which is not restarted, and is deleted after a week.
     job: Option<HookJob>,
+    /// Applies a merge patch to any object but a Secret.
     patch: Option<HookPatch>,
+    /// Waits until an object meets `condition`, `until` and `changes`.
     wait: Option<HookWait>,
 }
 

@@ -19,21 +19,24 @@ const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct HookRequest {
-    /// POST if there is a body, else GET.
+    /// By default POST if there is a body, and otherwise GET.
     method: String,
-    /// Empty if `url_file` is used.
+    /// The address, unless `url_file` has it.
     url: String,
-    /// For an address that is a secret. Like the other files, it is read for every request.
+    /// A file with an address that is a secret. Like the other files, it is read for every request.
     #[serde(skip_serializing_if = "Option::is_none")]
     url_file: Option<String>,
+    /// A file with a bearer token.
     #[serde(skip_serializing_if = "Option::is_none")]
     token_file: Option<String>,
+    /// A PEM CA bundle.
     #[serde(skip_serializing_if = "Option::is_none")]
     ca_file: Option<String>,
     headers: BTreeMap<String, String>,
+    /// Sent as JSON.
     #[serde(skip_serializing_if = "Option::is_none")]
     body: Option<Value>,
-    /// Any 2xx if empty.
+    /// The statuses that mean success; by default, any 2xx.
     #[serde(deserialize_with = "statuses")]
     expect_status: Vec<u16>,
     /// Whether the receiver does the work once, however often it gets the request.

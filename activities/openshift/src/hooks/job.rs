@@ -35,7 +35,7 @@ const KEPT_SECONDS: u32 = 7 * 24 * 3600;
 #[serde(deny_unknown_fields)]
 pub struct HookJob {
     namespace: String,
-    /// A CronJob whose pod it runs, instead of the fields below.
+    /// A CronJob whose pod it runs, instead of `image`, `command`, `service_account` and `secrets`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cronjob: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -44,7 +44,7 @@ pub struct HookJob {
     command: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     service_account: Option<String>,
-    /// Their keys become variables.
+    /// Secrets whose keys become variables.
     #[serde(default, deserialize_with = "one_or_many")]
     secrets: Vec<String>,
     #[serde(default)]

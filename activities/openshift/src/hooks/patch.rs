@@ -29,7 +29,7 @@ pub struct HookPatch {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     namespace: Option<String>,
     name: String,
-    /// `null` removes a field, and a list is replaced whole.
+    /// The merge patch: `null` removes a field, and a list is replaced whole.
     set: Value,
 }
 

@@ -8,7 +8,7 @@ use super::table::families::FAMILIES;
 use super::table::hosted::HOSTED_CHECKS;
 use super::{AcceptedCheck, CHECKS, Check, CheckRow, CheckVerdict, PlanFindings, PreflightReport};
 
-/// The id under which `preflight` shows what refuses a plan, if no other check does.
+/// The plan is refused for a reason that no other check has, such as a missing update path.
 pub const PLAN_CHECK: &str = "plan";
 
 /// The rows of all subjects.

@@ -30,18 +30,19 @@ const USUAL_SOAK_MINUTES: u32 = 30;
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CanarySpec {
-    /// The source pool: `worker`.
+    /// The source pool, which must be `worker`.
     #[serde(default = "source_pool")]
     pub pool: PoolName,
     /// In rollout order; the rest of the pool follows.
     #[serde(deserialize_with = "one_or_many")]
     pub waves: Vec<WaveSpec>,
-    /// How long a wave is monitored before the next one starts.
+    /// How long a wave is monitored before the next one starts; by default 30, and at most a week.
     #[serde(default = "usual_soak", deserialize_with = "minutes")]
     pub soak_minutes: u32,
     /// Checked in addition to cluster health before the next wave starts.
     #[serde(default, skip_serializing_if = "HealthProbes::is_empty")]
     pub probes: HealthProbes,
+    /// What happens to a failed wave until you decide.
     #[serde(default)]
     pub on_failure: OnFailure,
 }
@@ -52,6 +53,7 @@ pub struct CanarySpec {
 pub struct WaveSpec {
     /// The pool is named `workerpool-<name>`.
     pub name: String,
+    /// How its nodes are chosen.
     pub select: WaveSelect,
     /// Same syntax as in a pool: `1`, `10%`. Defaults to 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -64,6 +66,7 @@ pub struct WaveSpec {
 pub enum WaveSelect {
     /// A percentage of the pool, rounded up and spread over zones and machine types.
     Percent(#[serde(deserialize_with = "percent")] u8),
+    /// The nodes' names.
     Nodes(#[serde(deserialize_with = "one_or_many")] Vec<NodeName>),
     /// A label selector: `zone=a,!gpu`.
     Labels(String),

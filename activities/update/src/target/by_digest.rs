@@ -17,8 +17,10 @@ use super::choose::choose;
 use super::offers::{AvailableUpdates, Offer, of_cluster, of_graph};
 use super::{Risk, Wanted};
 
-/// The risk of an update that the vendor has not tested. upstream: release-payload
+/// The image does not list the previous release as a starting point, so the vendor has not tested
+/// the update. upstream: release-payload
 const NO_PATH: &str = "NoUpdatePath";
+/// The image makes the cluster multi-architecture.
 const TO_MULTI: &str = "BecomesMultiArch";
 const MULTI: &str = "multi";
 pub(super) const PAYLOADS: &str = "the release images";

@@ -50,6 +50,7 @@ impl Application {
                 json!({"action": "continue", "run": run.run, "outside": outside})
             }
             Self::Changed(change) => json!({
+                // `none`, `start`, `continue`, `replace` or `reschedule`.
                 "action": if change.reschedules() { "reschedule" } else { "replace" },
                 "run": change.run.run,
                 "difference": change.difference,

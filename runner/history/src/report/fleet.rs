@@ -36,7 +36,7 @@ pub struct FleetTable {
     /// Whether failures keep further clusters from starting.
     pub stopped: bool,
     pub clusters: Vec<FleetRow>,
-    /// The blocked clusters that it was started without. They have no row.
+    /// The blocked clusters that it was started without. `clusters` lacks them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<String>,
     /// When the last cluster is expected to be done, if gates are answered at once.

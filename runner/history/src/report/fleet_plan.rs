@@ -68,6 +68,7 @@ pub fn object(input: &FleetInput) -> Value {
             "from": forecast.from,
             "to": forecast.to,
             "windows": forecast.windows,
+            // What the approval covers.
             "covers": input.scope_of(member).lines,
             "approvals": member.approvals,
             "adopts": member.adopts.map(|adoption| adoption.run),

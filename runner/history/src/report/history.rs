@@ -30,6 +30,9 @@ impl Flattener {
         object.insert("seq".to_owned(), json!(record.seq));
         object.insert("at".to_owned(), json!(format::rfc3339(record.at)));
         let (name, fields) = name_and_fields(&record.event);
+        // The kind of event, whose own fields are beside it: `command` (a step's number, which a
+        // `CommandCancelled` has as `target`), `input`, `site`, `output`, `error`, `evidence` and
+        // others. A note after the run's end has the type `NoteAfterEnd`, and no `seq`.
         object.insert("type".to_owned(), json!(name));
         self.add_activity(&record.event, &mut object);
         for (key, value) in fields {
@@ -41,7 +44,7 @@ impl Flattener {
             object.insert(key, value);
         }
         if matches!(record.event, Event::ActivityScheduled { .. }) {
-            // Scheduling implies the first attempt.
+            // The number of the attempt. Scheduling implies the first.
             object.insert("attempt".to_owned(), json!(1));
         }
         if let (Event::RunStarted { .. }, Some(name)) = (&record.event, &self.cluster_name) {

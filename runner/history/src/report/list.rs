@@ -34,7 +34,9 @@ use crate::run::state::{RunState, WatchState};
 pub struct ListedRun {
     run: String,
     workflow: String,
+    /// `running`, `waiting`, `parked` (also if paused), `completed`, `failed` or `cancelled`.
     state: RunStatus,
+    /// The cluster's id.
     cluster: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster_name: Option<String>,
@@ -42,6 +44,7 @@ pub struct ListedRun {
     fleet_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hosted_cluster: Option<String>,
+    /// The `--reason` of the start, up to 200 characters.
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
     started_at: String,
@@ -103,7 +106,9 @@ impl ListedRun {
 /// Whether a run needs a person, as JSON; a public contract.
 #[derive(Serialize)]
 pub struct Attention {
+    /// The kind of its most pressing need.
     needs_person: Option<&'static str>,
+    /// What must be finished.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     unfinished: Vec<Alarm>,
     /// Set unless this journal's history of the run is current.
@@ -136,7 +141,7 @@ impl Attention {
 pub struct Item {
     #[serde(flatten)]
     row: ListedRun,
-    /// Whether it should be running but has no worker.
+    /// Whether it should be running but has no runner.
     interrupted: bool,
     /// Why its history can't be read to the end.
     #[serde(skip_serializing_if = "Option::is_none")]

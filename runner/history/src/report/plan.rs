@@ -27,6 +27,7 @@ pub fn object(plan: &Plan) -> Result<Value, serde_json::Error> {
     let mut value = serde_json::to_value(plan)?;
     add_times(&mut value);
     let gates = PlannedGate::in_steps(&plan.steps);
+    // When each gate is expected.
     value["gate_times"] = gates.iter().map(PlannedGate::object).collect();
     Ok(value)
 }

@@ -252,6 +252,7 @@ fn draw_blockers(text: &mut String, plan: &Plan, layout: Layout, width: usize) {
 /// The plan and outline as JSON.
 pub fn value(plan: &Plan, outline: &Outline) -> Result<Value, serde_json::Error> {
     let mut value = crate::report::plan::object(plan)?;
+    // The plan that is recorded with a run lacks it.
     value["outline"] = json!(outline);
     Ok(value)
 }

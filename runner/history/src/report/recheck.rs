@@ -103,6 +103,7 @@ pub fn acceptance_objects(run: &RunModel) -> Vec<Value> {
             "object": it.key.object,
             "symptom": symptom(&it.key),
             "text": shown.map_or_else(|| name(&it.key), |it| it.text.clone()),
+            // `healed` or `end`.
             "until": if it.can_heal { "healed" } else { "end" },
             "gate": answer.map(|it| &it.gate),
             "by": answer.map(|it| &it.by),
@@ -290,9 +291,12 @@ pub fn object(report: &RecheckReport) -> Value {
             "step": it.step,
             "check": it.key.check,
             "object": it.key.object,
+            // The kind of the finding, such as `degraded`, or `misses-a-node` for an operator that
+            // waits for a node that is down.
             "symptom": symptom(&it.key),
             "text": it.text,
             "remedy": it.remedy,
+            // Whether it can't be accepted.
             "firm": it.is_firm,
         })
     };

@@ -62,8 +62,10 @@ impl RecordedRequest {
         } = &self.request;
         json!({
             "at": format::rfc3339(self.at),
+            // The step's number.
             "step": self.step,
             "summary": self.summary,
+            // An HTTP method, or `EXEC` for a command in a pod, or `SSH` for one on a host.
             "method": method,
             "target": target,
             "body": body,

@@ -30,6 +30,7 @@ pub(super) fn objects(worse: &Worse) -> Vec<Value> {
             "kind": "Node",
             "name": it.node,
             "since": format::rfc3339(it.since),
+            // For a `Node`: `down`, `back` or `deleted`.
             "fate": it.fate,
             "stops_run": it.stops,
             "text": it.to_string(),

@@ -55,6 +55,7 @@ impl Update<'_> {
                  that release skip the cluster's own objections, and can block any other one. It \
                  is not put back.\nApprove to remove it before the update. Rejecting ends the run."
             );
+            // Approving `remove-force` removes the HostedCluster's annotation `force-upgrade-to`.
             run.ask("remove-force", question).await?;
         }
         Ok(())

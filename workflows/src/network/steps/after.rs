@@ -72,6 +72,7 @@ impl Migration<'_> {
                  network operator {deletes} the old objects of {from}; a copy is in {copy}.",
                 astray.join("\n- "),
             );
+            // The gate `egress-differs` opens when the egress objects differ after the migration.
             run.ask_with_news("egress-differs", question, &astray)
                 .await?;
             astray = compare(0).await?.astray;

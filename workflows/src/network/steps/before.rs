@@ -132,6 +132,7 @@ impl Migration<'_> {
              oc debug --as-root node/NODE -- chroot /host /usr/local/bin/cluster-backup.sh \
              /home/core/assets/backup\nCopy that directory off the node, then approve. Rejecting \
              ends the run; nothing was changed.";
+        // Approving `etcd-backup` confirms that you have stored a backup of etcd.
         self.run.ask("etcd-backup", question).await.map(drop)
     }
 
@@ -189,6 +190,7 @@ impl Migration<'_> {
                  requested. No node reboots for this; the network operator deletes the objects \
                  that {to} had before it. Rejecting ends the run."
             );
+            // Approving `take-back-migration` clears an earlier `spec.migration`; nodes that were prepared reboot.
             run.ask(LEFTOVER_GATE, question).await?;
             self.await_first_window().await?;
             let end = run.step(end).outside_freezes();
@@ -240,6 +242,7 @@ impl Migration<'_> {
             each.collect::<Vec<_>>().join("\n- "),
             copy.path
         );
+        // Approving `delete-host-policies` saves and deletes nmstate policies on the default interface.
         run.ask("delete-host-policies", question).await?;
         self.await_first_window().await?;
         self.seen().is_rechecked = false;

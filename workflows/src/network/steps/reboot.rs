@@ -115,6 +115,7 @@ impl Migration<'_> {
             when.unwrap_or_default(),
             news.join("\n- ")
         );
+        // The gate `reboot-again` opens when a node's pods don't start after the migration.
         match run.ask_with_news(AGAIN, question, &news).await {
             Err(WorkflowError::Rejected { .. }) => {
                 run.add_evidence(format!("not rebooted a second time: {}", seen.evidence));

@@ -93,6 +93,7 @@ impl Migration<'_> {
             resume_health_checks(run).await?;
             let question = "Roll the network back although a pool is paused?\nIts nodes reboot \
                             with all others, and the run unpauses it afterwards. Rejecting ends the run.";
+            // The gate `paused-pools` opens when someone has paused a pool since the preflight of `ovn-to-sdn`.
             run.ask_with_news("paused-pools", question.to_owned(), &news)
                 .await?;
             outage.confirm().await?;

@@ -165,6 +165,7 @@ impl<'r> RollingPool<'r> {
             nodes.join(", ")
         );
         let mut rest = self.follow(wait_for(run, self.seen.clone(), RoundGoal::Rest, None));
+        // The gate `overrun-pool-POOL` opens when nodes are not back at the close of the window.
         let call = run.ask_beside_work(format!("overrun-pool-{pool}"), question);
         let seen = match run.race(&mut rest, call).await {
             Either::First(seen) => seen?,

@@ -296,6 +296,7 @@ fn with_times(mut fields: Value, times: &[(&str, Option<Moment>)]) -> Value {
         fields[name] = json!(moment.map(|moment| format::rfc3339(moment.at)));
         seen.extend(moment.filter(|moment| moment.is_seen).map(|_| *name));
     }
+    // The times that windlass observed itself, because the cluster had not kept them.
     fields["seen"] = json!(seen);
     fields
 }

@@ -28,6 +28,7 @@ pub struct Object {
     row: ListedRun,
     ended_at: Option<String>,
     steps_done: usize,
+    /// It has `parts`, and `as_of` unless they are live.
     #[serde(skip_serializing_if = "Option::is_none")]
     progress: Option<Value>,
     /// The freeze that holds its next step.
@@ -35,37 +36,47 @@ pub struct Object {
     frozen: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     note: Option<Value>,
+    /// The runner.
     worker: Option<LockOwnerObject>,
     #[serde(skip_serializing_if = "Option::is_none")]
     obstacle: Option<String>,
-    /// The machine that has the run, if only its replica was read.
+    /// `host` and `driver` of a run that was read from its replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     elsewhere: Option<Value>,
+    /// The stops, each with `id` and its keys on the Lease, except `overruled`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     stops: Vec<Value>,
+    /// `seen` (what people did), `left` (a sentence) and `rest` (the command for what is left).
     #[serde(skip_serializing_if = "Option::is_none")]
     overtaken: Option<Value>,
+    /// The newest recheck. `preflight` without a workflow prints the same.
     #[serde(skip_serializing_if = "Option::is_none")]
     recheck: Option<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     accepted: Vec<Value>,
     waiting_on: Vec<Value>,
     gates: Vec<Value>,
+    /// The first of two approvals that a policy requires.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     first_approvals: Vec<FirstApproval>,
     windows: Vec<Value>,
     deadlines: Vec<Value>,
+    /// The changes in place, each with `key`, `fate`, `text`, `prior` and `since`, as in
+    /// `leftovers`.
     held: Vec<Value>,
+    /// Changes that others undid, and reboots that the run did not ask for.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     interference: Vec<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     worse_than_before: Vec<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     alerts: Vec<String>,
+    /// The replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     mirror: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     fleet: Option<FleetTable>,
+    /// What a watch last saw, and when.
     #[serde(skip_serializing_if = "Option::is_none")]
     watch: Option<Value>,
     /// The fleet that started it.
@@ -73,12 +84,15 @@ pub struct Object {
     parent: Option<RunId>,
     #[serde(flatten)]
     attention: Attention,
+    /// All needs, the most pressing first.
     needs: Vec<Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     gates_to_come: Vec<GateToComeObject>,
     parked: Option<String>,
     error: Option<String>,
+    /// A completed run's result. Its `worse` has the texts of `worse_than_before`.
     output: Option<Value>,
+    /// The options for a completed update's releases.
     #[serde(skip_serializing_if = "Option::is_none")]
     repeat: Option<Vec<String>>,
 }
@@ -241,11 +255,14 @@ fn gate_object(details: &RunDetails<'_>, gate: &GateView) -> Value {
         "opened_at": gate.opened_at.map(format::rfc3339),
     });
     if gate.is_open() {
+        // Only an open gate has it.
         object["digest"] = json!(gate.digest());
+        // Only an open gate has them. The topics `worse` and `others` have harm and interference.
         object["facts"] = json!(GateFact::all(details.run, gate, details.now));
     }
     if let Some(decision) = &gate.decision {
         if is_ahead(gate) {
+            // Present if it was approved in advance.
             object["ahead"] = json!(true);
         }
         object["seen"] = json!(decision.seen);

@@ -64,6 +64,7 @@ impl StepApproval {
     pub(super) fn object(&self) -> Value {
         let decision = &self.decision;
         json!({
+            // `plan`, `gate` or `last_gate`.
             "of": self.relation,
             "gate": self.gate.as_ref().map(|(_, name)| name),
             "command": self.gate.as_ref().map(|(step, _)| step),

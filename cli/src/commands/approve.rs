@@ -13,11 +13,11 @@ use windlass_history::report::wrap::wrap;
 use windlass_history::run::model::RunModel;
 use windlass_history::run::planned_gate::PlannedGate;
 use windlass_history::run::recorded::is_about_findings;
-use windlass_runner::approval::GatesAhead;
+use windlass_runner::approval::{FleetClusters, GatesAhead, has_unused_approval};
+use windlass_runner::rollout::NamePattern;
 use windlass_runner::{Delivery, Failure, FailureClass, JournalView, user_request};
 use windlass_workflows::{DESPITE_GATE, Plan};
 
-use self::ahead::{FleetClusters, GateRequest, fitting, has_unused_approval};
 use crate::app::App;
 use crate::args::target::RequestTarget;
 use crate::exit::{Exit, Outcome};
@@ -62,12 +62,9 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         if let Some(named) = &args.plan {
             same_plan(&journal, clusters.fleet, named)?;
         }
-        let request = GateRequest {
-            gates: &args.gate,
-            withdraws: args.withdraw,
-            reason: args.reason.as_deref(),
-        };
-        return Box::pin(clusters.send(app, request)).await;
+        let reason = args.reason.as_deref();
+        let sent = ahead::send(app, &clusters, &args.gate, args.withdraw, reason);
+        return Box::pin(sent).await;
     }
     let (run, mut gates) = named_gates(&journal, &args)?;
     if let Some(named) = &args.plan {
@@ -166,8 +163,10 @@ fn fleet_clusters(
             "open gates are approved one at a time, not for a wave",
             "add --ahead for gates that have not opened, or name one cluster",
         )),
-        None => match FleetClusters::pending(app, journal, name)? {
-            Some(pending) if !is_ahead => Err(pending.not_started(name, args.gate.first())),
+        None => match FleetClusters::pending(&app.runner, journal, name)? {
+            Some(pending) if !is_ahead => {
+                Err(ahead::not_started(pending.fleet, name, args.gate.first()))
+            }
             pending => Ok(pending),
         },
     }
@@ -204,7 +203,9 @@ async fn approved_like(app: &App, run: RunId, names: &[String]) -> Result<Vec<St
     approved.retain(|gate| has_unused_approval(&model, gate));
     let mut gates = Vec::new();
     for name in names {
-        let mut found = fitting(name, approved.iter().cloned());
+        let pattern = NamePattern(name.clone());
+        let fitting = approved.iter().filter(|gate| pattern.matches(gate));
+        let mut found: Vec<String> = fitting.cloned().collect();
         if found.is_empty() {
             found.push(name.clone());
         }

@@ -91,7 +91,7 @@ impl<'a> MemberGates<'a> {
                 let next = format!("windlass approve {} GATE --ahead", quote(label));
                 return Err(Failure::usage(message, next));
             }
-            MemberState::Pending | MemberState::Blocked if !member.has_changed_plan() => {
+            MemberState::Pending | MemberState::Blocked if waits_for_turn(member) => {
                 return Ok(());
             }
             MemberState::Pending | MemberState::Blocked | MemberState::Changed(_) => {
@@ -118,6 +118,12 @@ impl<'a> MemberGates<'a> {
     fn see_status(&self) -> String {
         format!("`windlass status {:#}` shows its clusters", self.fleet.run)
     }
+}
+
+/// Whether the cluster has no run yet, and the fleet's plan still shows its gates.
+pub fn waits_for_turn(member: &MemberProgress) -> bool {
+    use MemberState::{Blocked, Pending, Starting};
+    matches!(member.state, Pending | Blocked | Starting) && !member.has_changed_plan()
 }
 
 /// Why a fleet with this history can't take back an approval that it has kept for a cluster.

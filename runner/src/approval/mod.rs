@@ -14,6 +14,7 @@ mod names;
 mod quorum;
 mod rules;
 mod team;
+mod wave;
 mod withdraw;
 
 pub use ahead::{GatesAhead, refuse_rejection_ahead};
@@ -21,9 +22,12 @@ pub use first::first_approval_action;
 pub use hold::awaits_hold;
 pub(crate) use hold::hold_request;
 pub(crate) use imported::began_under_rule;
-pub use members::MemberGates;
+pub use members::{MemberGates, waits_for_turn};
 pub(crate) use names::RuledCluster;
 pub use quorum::Quorum;
 pub use rules::{ApprovalRule, ApprovalRules};
 pub use team::{Person, PresentedToken, fingerprint};
-pub use withdraw::withdrawable;
+pub use wave::{
+    ClusterGate, ClustersAnswer, ClustersRequest, FleetClusters, GateResults, GateSender,
+};
+pub use withdraw::{has_unused_approval, withdrawable};

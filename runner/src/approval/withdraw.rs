@@ -96,6 +96,12 @@ pub fn withdrawable(run: &RunModel, now: Timestamp) -> Vec<&GateView> {
     view.gates.iter().filter(can_be).collect()
 }
 
+/// That includes one which still needs a second approver.
+pub fn has_unused_approval(model: &RunModel, gate: &str) -> bool {
+    let mut partial = model.first_approvals.iter();
+    model.view.state.approved.contains(gate) || partial.any(|it| it.subject.is_of_gate(gate))
+}
+
 /// The request, or why there is none. `planned` are the gates of the run's plan.
 fn withdrawal(
     history: Vec<Record>,

@@ -1,9 +1,5 @@
-//! Withdraws an approval, and approves or withdraws one gate for the clusters of a wave.
-//!
-//! A cluster that has a run takes the request there. For one that waits for its turn, the fleet
-//! records it, under the name that [`member_gate`] gives.
-
-use std::time::Duration;
+//! Lists the gates that runs have not used, and takes a caller's withdrawal or approval of a wave.
+//! [`FleetClusters`] decides where such a request goes for each cluster.
 
 use windlass_engine::control::text_digest;
 use windlass_engine::{RunId, Timestamp};
@@ -11,8 +7,11 @@ use windlass_history::report::format::count;
 use windlass_history::run::planned_gate::PlannedGate;
 use windlass_history::run::recorded::is_same_person;
 use windlass_runner::Failure;
-use windlass_runner::approval::{GatesAhead, withdrawable};
-use windlass_workflows::fleet::{MemberProgress, MemberState, member_gate};
+use windlass_runner::approval::{
+    ClustersRequest, FleetClusters, GateResults, GateSender, GatesAhead, waits_for_turn,
+    withdrawable,
+};
+use windlass_workflows::fleet::{MemberState, member_gate};
 
 use super::worker::vouch_for_caller;
 use super::{READ_AGAIN, Steering, flag, missing, same_plan, send, within_limit};
@@ -20,17 +19,12 @@ use crate::access::RunRights;
 use crate::call::Params;
 use crate::tracker::{TrackedRun, Tracker};
 
-/// While a cluster's run is being started, neither the fleet nor that run can take the request.
-const START_POLL: Duration = Duration::from_millis(250);
-const START_POLLS: u32 = 80;
-
 /// More clusters than this are counted in an answer.
 const NAMED: usize = 10;
 
 /// A gate that a run has not used, and how far its approval has come.
 pub(crate) struct GateAhead {
-    /// The run that records its answers, and its name there.
-    pub(crate) run: RunId,
+    /// Its name in the run that records its answers.
     pub(crate) name: String,
     pub(crate) allows: Vec<String>,
     pub(crate) expected_at: Option<Timestamp>,
@@ -100,7 +94,6 @@ impl GateAhead {
         let first = watched.first_approvals.iter();
         let first = first.filter(|it| it.subject.is_of_gate(name));
         Self {
-            run: run.state().run,
             name: name.to_owned(),
             allows: Vec::new(),
             expected_at: None,
@@ -147,10 +140,7 @@ impl WaveGate {
             } else if matches!(member.state, MemberState::Running { .. })
                 && let Some(child) = member.run.and_then(|run| tracker.followed(run))
             {
-                for mut gate in GateAhead::of_run(&child) {
-                    if gate.decision.is_none() && gate.withdrawal.is_none() {
-                        gate.withdrawal = kept(&gate.name).withdrawal;
-                    }
+                for gate in GateAhead::of_run(&child) {
                     gates.push((gate.name.clone(), gate));
                 }
             }
@@ -192,11 +182,6 @@ impl WaveGate {
             .collect();
         text_digest(&serde_json::json!(seen).to_string())
     }
-}
-
-fn waits_for_turn(member: &MemberProgress) -> bool {
-    use MemberState::{Blocked, Pending, Starting};
-    matches!(member.state, Pending | Blocked | Starting) && !member.has_changed_plan()
 }
 
 impl<'a> GateRequest<'a> {
@@ -243,78 +228,95 @@ impl<'a> GateRequest<'a> {
         } else {
             rights.note()?;
         }
-        await_starts(tracker, run, wave).await?;
-        let all = WaveGate::all(tracker, &*tracker.run(run)?);
-        let (mut done, mut refused) = (Vec::new(), Vec::new());
-        for (cluster, target) in self.targets(tracker, &all, wave)? {
-            match self.send_one(tracker, target).await {
-                Ok(()) => done.push(cluster.as_str()),
-                Err(failure) => refused.push((cluster.as_str(), failure)),
-            }
-        }
-        let what = if self.plan.is_some() {
-            "approval"
+        let clusters = if self.listed.or(self.cluster).is_some() {
+            FleetClusters::named(run, self.chosen(tracker, &fleet, wave)?)
         } else {
-            "withdrawal"
+            FleetClusters::of_wave(&tracker.runner().view()?, run, wave)?
         };
+        let sender = CallerSender {
+            tracker,
+            reason: self.reason,
+        };
+        let gates = [gate.to_owned()];
+        let request = ClustersRequest {
+            gates: &gates,
+            withdraws: self.plan.is_none(),
+            sender,
+        };
+        let answer = Box::pin(clusters.send(tracker.runner(), &request)).await;
+        let what = self.plan.map_or("withdrawal", |_| "approval");
+        let done: Vec<&str> = answer.recorded.iter().map(|it| it.label.as_str()).collect();
         let recorded = format!("{what} is recorded for {}", some_of(&done));
-        let Some((_, first)) = refused.first() else {
+        let Some(first) = answer.failed.first() else {
             return Ok(format!("Gate {gate}: Your {recorded}."));
         };
-        let names: Vec<&str> = refused.iter().map(|(name, _)| *name).collect();
-        let message = format!(
-            "the {recorded}, and not for {}: {}",
-            some_of(&names),
-            first.message
-        );
+        let refused = count(answer.failed.len(), "cluster");
+        let message = if done.is_empty() && answer.failed.len() == 1 {
+            first.message.clone()
+        } else {
+            format!("the {recorded}, and not for {refused}: {}", first.message)
+        };
         Err(Failure {
             message,
             ..first.clone()
         })
     }
 
-    fn targets<'w>(
+    /// The names of the clusters that a page has listed, or of the one that was chosen there.
+    fn chosen(
         &self,
         tracker: &Tracker,
-        all: &'w [WaveGate],
+        fleet: &TrackedRun,
         wave: &str,
-    ) -> Result<Vec<&'w (String, GateAhead)>, Failure> {
+    ) -> Result<Vec<String>, Failure> {
         let gate = self.gate;
-        let Some(found) = all.iter().find(|it| it.wave == wave && it.gate == gate) else {
-            let message = format!("no cluster of a wave {wave} has a gate {gate} ahead");
-            return Err(Failure::not_found(message, READ_AGAIN));
+        let all = WaveGate::all(tracker, fleet);
+        let found = all.iter().find(|it| it.wave == wave && it.gate == gate);
+        let person = &tracker.caller().name;
+        let targets = found.map_or_default(|it| it.targets(person, self.plan.is_some()));
+        let is_same = self.listed == Some(WaveGate::digest(&targets).as_str());
+        let labels: Vec<&str> = targets.iter().map(|(label, _)| label.as_str()).collect();
+        let is_chosen = |label: &str| {
+            labels.contains(&label) && self.cluster.map_or(is_same, |chosen| chosen == label)
         };
-        let mut targets = found.targets(&tracker.caller().name, self.plan.is_some());
-        let is_same = self
-            .listed
-            .is_none_or(|it| it == WaveGate::digest(&targets));
-        let names: Vec<&str> = targets.iter().map(|(name, _)| name.as_str()).collect();
-        let left = some_of(&names);
-        targets.retain(|(name, _)| self.cluster.is_none_or(|chosen| chosen == name));
-        if targets.is_empty() || !is_same && self.cluster.is_none() {
-            let verb = if self.plan.is_some() {
-                "approve"
-            } else {
-                "withdraw"
-            };
+        let history = fleet.watched.fleet.iter();
+        let members = history.flat_map(|it| it.progress.input.members());
+        let chosen = members.filter(|(of, it)| of.name == wave && is_chosen(it.label()));
+        let names: Vec<String> = chosen.map(|(_, it)| it.name.clone()).collect();
+        if names.is_empty() {
+            let verb = self.plan.map_or("withdraw", |_| "approve");
             let message = format!(
-                "nothing was recorded: in wave {wave}, you can now {verb} gate {gate} for {left}"
+                "nothing was recorded: in wave {wave}, you can now {verb} gate {gate} for {}",
+                some_of(&labels)
             );
             return Err(Failure::usage(message, READ_AGAIN));
         }
-        Ok(targets)
+        Ok(names)
+    }
+}
+
+/// Sends in the caller's name, and checks the caller's rights on each run.
+struct CallerSender<'a> {
+    tracker: &'a Tracker,
+    reason: Option<&'a str>,
+}
+
+impl GateSender for CallerSender<'_> {
+    async fn approve(&self, run: RunId, gates: Vec<String>) -> Result<GateResults, Failure> {
+        // The run may be newer than what the tracker has.
+        self.tracker.refresh().await;
+        let digest = self.tracker.run(run)?.watched.consent.digest.clone();
+        let mut answers = Vec::new();
+        for gate in gates {
+            let digest = digest.clone().unwrap_or_default();
+            let steering = Steering::ApproveAhead { gate, digest };
+            answers.push(Box::pin(send(self.tracker, run, self.reason, None, steering)).await);
+        }
+        Ok(answers)
     }
 
-    async fn send_one(&self, tracker: &Tracker, target: &GateAhead) -> Result<(), Failure> {
-        if self.plan.is_none() {
-            return withdraw(tracker, target.run, &target.name, self.reason).await;
-        }
-        let digest = tracker.run(target.run)?.watched.consent.digest.clone();
-        let steering = Steering::ApproveAhead {
-            gate: target.name.clone(),
-            digest: digest.unwrap_or_default(),
-        };
-        send(tracker, target.run, self.reason, None, steering).await
+    async fn withdraw(&self, run: RunId, gate: &str) -> Result<(), Failure> {
+        withdraw(self.tracker, run, gate, self.reason).await
     }
 }
 
@@ -340,23 +342,6 @@ async fn withdraw(
         Ok(())
     };
     within_limit(tracker, deliver).await
-}
-
-/// After its limit, the cluster that is still starting refuses the request, and the others take it.
-async fn await_starts(tracker: &Tracker, fleet: RunId, wave: &str) -> Result<(), Failure> {
-    for _ in 0..START_POLLS {
-        let current = tracker.run(fleet)?;
-        let is_starting = current.watched.fleet.iter().any(|history| {
-            let progress = &history.progress;
-            let mut members = progress.input.members().zip(&progress.members);
-            members.any(|((of, _), it)| of.name == wave && it.state == MemberState::Starting)
-        });
-        if !is_starting || current.state().is_suspended() {
-            break;
-        }
-        tokio::time::sleep(START_POLL).await;
-    }
-    Ok(())
 }
 
 fn some_of(names: &[&str]) -> String {

@@ -4,6 +4,7 @@ pub(crate) mod ahead;
 mod approval;
 mod calendar;
 pub(crate) mod freeze;
+pub(crate) mod pause;
 mod recovery;
 pub(crate) mod worker;
 
@@ -54,8 +55,7 @@ pub(crate) enum Steering {
         gate: String,
         digest: String,
     },
-    /// For a fleet, these two also reach the open runs of its clusters.
-    Pause,
+    /// For a fleet, it also reaches the open runs of its clusters.
     Unpause,
     Cluster {
         cluster: String,
@@ -95,7 +95,6 @@ impl Steering {
                 gate: field("gate")?,
                 digest: field("digest")?.to_ascii_lowercase(),
             },
-            "pause" => Self::Pause,
             "unpause" => Self::Unpause,
             "skip" => Self::Cluster {
                 cluster: field("cluster")?,
@@ -128,7 +127,6 @@ impl Steering {
     /// A reason is required where the command line requires it.
     pub(crate) fn check_reason(&self, reason: Option<&str>) -> Result<(), Failure> {
         match (self, reason) {
-            (Self::Pause, None) => Err(missing("pause", "reason")),
             (Self::Cluster { .. }, None) => Err(missing("a decision on a cluster", "reason")),
             (Self::Retry { .. }, None) => Err(missing("retry", "reason")),
             _ => Ok(()),
@@ -153,9 +151,7 @@ impl Steering {
             Self::Cluster { cluster, .. } => rights.retry(cluster),
             Self::Unpause => rights.unpause(),
             Self::Note { .. } | Self::Recheck => rights.note(),
-            Self::Pause | Self::Resume | Self::Retry { .. } | Self::Cancel => {
-                rights.require(Role::Operator)
-            }
+            Self::Resume | Self::Retry { .. } | Self::Cancel => rights.require(Role::Operator),
         }
     }
 
@@ -200,7 +196,6 @@ impl Steering {
                 recorded_digest(run, &gate, digest)?;
                 Ok(Action::Reject { gate })
             }
-            Self::Pause => if_unchanged(Action::Pause),
             Self::Unpause => if_unchanged(Action::Unpause),
             Self::Cluster {
                 cluster,
@@ -256,11 +251,11 @@ pub(crate) async fn send(
             };
             return tracker.runner().add_note_after_end(run, note).await;
         }
-        let pauses = matches!(steering, Steering::Pause);
         // Any other hold, such as a plan that awaits its approval, was not passed on to the clusters.
         let is_passed_on = PauseCause::of_run(current.state()) == Some(PauseCause::Person);
         let with_children = current.watched.fleet.is_some()
-            && (pauses || matches!(steering, Steering::Unpause) && is_passed_on);
+            && matches!(steering, Steering::Unpause)
+            && is_passed_on;
         let action = steering
             .clone()
             .action(tracker, &current, seen, user, reason)
@@ -277,43 +272,17 @@ pub(crate) async fn send(
         }
         if with_children {
             // All or nothing.
-            for child in children(tracker, &current, !pauses)? {
+            for child in children(tracker, &current, true)? {
                 steering.check_rights(&RunRights::of(tracker, &child), &child)?;
             }
         }
         tracker.runner().refuse_old_copy(run).await?;
-        if pauses {
-            // The pause must outlast that of a colleague who was first.
-            let mut request = user_request(run, reason.map(str::to_owned), Action::Pause);
-            user.clone_into(&mut request.by);
-            let queued = tracker.runner().queue_pause(current.state(), &request);
-            if queued.await?.is_some() {
-                return Ok(());
-            }
-        }
         let table = tracker.fleet_table(&current);
         let withdrawn = table.map_or_else(Vec::new, |fleet| fleet.withdrawn_by(&action));
-        if !with_children || current.state().paused.is_some() != pauses {
-            submit(tracker, &current, reason, action.clone()).await??;
-            tracker.refresh().await;
-        }
-        if with_children {
-            let mut children = children(tracker, &*tracker.run(run)?, !pauses)?;
-            // A pause that someone has put on one cluster alone stays.
-            let fleets = current.state().paused.as_ref();
-            let is_ours = |pause: &Pause| fleets.is_some_and(|fleets| came_with(pause, fleets));
-            children.retain(|child| child.state().paused.as_ref().is_none_or(is_ours));
-            for child in children {
-                match submit(tracker, &child, reason, action.clone()).await? {
-                    Ok(()) | Err(Refusal::RunEnded { .. }) => {}
-                    Err(refusal) => return Err(refusal.into()),
-                }
-            }
-            tracker.refresh().await;
-            if pauses && fleets.is_some_and(|earlier| !is_pause_of(earlier, user)) {
-                // Its refusal names the pause that the fleet itself has already.
-                submit(tracker, &current, reason, action.clone()).await??;
-            }
+        submit(tracker, &current, reason, action).await??;
+        tracker.refresh().await;
+        if let Some(lifted) = current.state().paused.as_ref().filter(|_| with_children) {
+            Box::pin(unpause_children(tracker, run, lifted, reason)).await?;
         }
         // The fleet would cancel them too, but not while it is paused.
         for (_, child) in withdrawn {
@@ -326,15 +295,47 @@ pub(crate) async fn send(
     within_limit(tracker, deliver).await
 }
 
+/// Lifts the pauses that came with a fleet's. One that someone has put on one cluster alone stays.
+async fn unpause_children(
+    tracker: &Tracker,
+    fleet: RunId,
+    lifted: &Pause,
+    reason: Option<&str>,
+) -> Result<(), Failure> {
+    let runner = tracker.runner();
+    let people = [lifted.by.clone()];
+    let paused = children(tracker, &*tracker.run(fleet)?, true)?;
+    for child in paused {
+        let state = child.state();
+        let Some(own) = &state.paused else {
+            continue;
+        };
+        if came_with(own, lifted) {
+            match submit(tracker, &child, reason, Action::Unpause).await? {
+                Ok(()) | Err(Refusal::RunEnded { .. }) => {}
+                Err(refusal) => return Err(refusal.into()),
+            }
+        } else if !is_pause_of(own, &lifted.by) {
+            // Behind the pause of another person, the fleet's may still wait for its turn.
+            let mut request = user_request(state.run, reason.map(str::to_owned), Action::Unpause);
+            request.by.clone_from(&tracker.caller().name);
+            let clock = runner.clock_of_run(state);
+            runner.unpause(request, Some(&people), &clock).await?;
+        }
+    }
+    tracker.refresh().await;
+    Ok(())
+}
+
 /// A run that has moved to another journal takes its notes there.
 pub(crate) fn takes_notes_after_end(run: &TrackedRun) -> bool {
     run.state().ended.is_some() && moved_to(run.state()).is_none()
 }
 
-async fn within_limit(
+async fn within_limit<T>(
     tracker: &Tracker,
-    deliver: impl Future<Output = Result<(), Failure>>,
-) -> Result<(), Failure> {
+    deliver: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     let deliver = tracker.drivers.unless_outage(deliver);
     let delivered = tokio::time::timeout(WORKER_LIMIT, deliver).await;
     delivered.unwrap_or_else(|_| {

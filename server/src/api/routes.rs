@@ -23,6 +23,7 @@ use super::error::HttpError;
 use crate::call::{HttpCall, HttpReply, JSON, Params, reply};
 use crate::clusters;
 use crate::steer::ahead::GateRequest;
+use crate::steer::pause::PauseRequest;
 use crate::steer::{self, CalendarRequest, Steering};
 use crate::tracker::Tracker;
 
@@ -227,6 +228,9 @@ async fn act(
         change.send(tracker, run, seen).await
     } else if let Some(request) = GateRequest::from_form(action, &fields)? {
         request.send(tracker, run).await.map(drop)
+    } else if let Some(request) = PauseRequest::from_form(action, &fields)? {
+        let sent = Box::pin(request.send(tracker, run)).await;
+        sent.and_then(|answer| answer.for_program(&tracker.caller().name))
     } else {
         let steering = Steering::from_form(action, &fields)?;
         steering.check_reason(reason)?;

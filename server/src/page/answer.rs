@@ -6,23 +6,26 @@ use std::sync::LazyLock;
 use maud::{Html, html};
 use windlass_cluster::lease::StopKind;
 use windlass_engine::{Event, Record};
+use windlass_history::report::format::count;
 use windlass_history::report::logbook::Logbook;
 use windlass_history::run::first_approval::ApprovalSubject;
 use windlass_history::run::recorded::is_about_findings;
-use windlass_runner::Failure;
 use windlass_runner::stops::{StopReach, is_pause_of};
+use windlass_runner::{Failure, FailureClass};
 use windlass_workflows::fleet::ClusterAction;
 
 use super::text;
 use super::widgets::NAME_WIDTH;
 use crate::call::Params;
 use crate::steer::Steering;
+use crate::steer::pause::{PauseAnswer, PauseFate};
 use crate::tracker::{TrackedRun, Tracker};
 
 /// A confirmation travels in an address. Its seal keeps a link from putting words into the page.
 static SEAL: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-const LONGEST_CONFIRMATION: usize = 600;
+const CONFIRMATION_WIDTH: usize = 600;
+const CONFIRMATION_LINES: usize = 8;
 
 /// How many lines of the history a refusal shows.
 const NEWS: usize = 5;
@@ -31,17 +34,33 @@ const NEWS_WIDTH: usize = 200;
 /// The query that has the next page confirm a form of this run.
 pub(super) fn query(run: &TrackedRun, done: &str) -> String {
     let done = format!("{}: {done}", text::line(&run.cluster, NAME_WIDTH));
-    let done = text::line(&done, LONGEST_CONFIRMATION);
+    let lines = done.lines().map(|it| text::line(it, CONFIRMATION_WIDTH));
+    let mut lines: Vec<String> = lines.collect();
+    if lines.len() > CONFIRMATION_LINES {
+        let more = lines.split_off(CONFIRMATION_LINES).len();
+        lines.push(format!("and {more} more"));
+    }
+    let done = lines.join("\n");
     form_urlencoded::Serializer::new(String::new())
         .append_pair("done", &done)
         .append_pair("seal", &seal(done.trim()))
         .finish()
 }
 
+/// A confirmation of several lines has something to heed, so it does not fade.
 pub(super) fn toast(query: &Params) -> Html {
     let done = query.get("done");
     let done = done.filter(|done| query.get("seal") == Some(&seal(done)));
-    html! { @if let Some(done) = done { p.toast role="status" { (done) } } }
+    html! {
+        @if let Some((first, rest)) = done.and_then(|done| done.split_once('\n')) {
+            div.refusal.accepted role="status" {
+                strong { (first) }
+                @for line in rest.lines() { p { (line) } }
+            }
+        } @else if let Some(done) = done {
+            p.toast role="status" { (done) }
+        }
+    }
 }
 
 fn seal(text: &str) -> String {
@@ -79,7 +98,6 @@ pub(super) async fn confirmation(
             )
         }
         Steering::Reject { gate, .. } => of_gate(gate, "Your rejection is recorded."),
-        Steering::Pause => pause(tracker, before),
         Steering::Unpause => match approval(&|it| matches!(it, ApprovalSubject::Pause { .. })) {
             Some(first) => first,
             None => unpause(tracker, before, after).await,
@@ -116,17 +134,81 @@ pub(super) async fn confirmation(
     }
 }
 
-fn pause(tracker: &Tracker, before: &TrackedRun) -> String {
-    let earlier = before.state().paused.as_ref();
-    if let Some(other) = earlier.filter(|it| !is_pause_of(it, &tracker.caller().name)) {
-        return format!("Your pause is added to that of {}.", other.by);
+/// The lines that say where a pause has gone, and what goes on in spite of it.
+pub(super) fn pause(tracker: &Tracker, sent: &PauseAnswer, after: &TrackedRun) -> Vec<String> {
+    let mut goes_on = Vec::from_iter(work_in_pause(&sent.before));
+    let mut reached = 0;
+    for (run, fate) in &sent.clusters {
+        match fate {
+            PauseFate::NotAdded(failure) if failure.kind == FailureClass::Unavailable => {
+                goes_on.push(format!("{}: {}", run.cluster, failure.message));
+            }
+            PauseFate::NotAdded(_) => {}
+            PauseFate::Recorded | PauseFate::Listed | PauseFate::Queued(_) => reached += 1,
+        }
+        goes_on.extend(work_in_pause(run).map(|work| format!("{}: {work}", run.cluster)));
     }
-    let reach = StopReach::of(&before.watched, StopKind::Pause);
-    if reach.takes_hold {
-        return "The run is paused, and begins nothing new.".to_owned();
+    let mut lines = match &sent.fate {
+        PauseFate::Recorded if goes_on.is_empty() => {
+            vec!["The run is paused, and begins nothing new.".to_owned()]
+        }
+        PauseFate::Recorded => vec!["Your pause is recorded, but work goes on.".to_owned()],
+        PauseFate::Listed => {
+            // This copy of the history does not know what the run has started since.
+            return vec![
+                "Your pause is recorded on the cluster, since the run goes on elsewhere."
+                    .to_owned(),
+                "Its runner there obeys it. Nodes that have started will finish.".to_owned(),
+            ];
+        }
+        PauseFate::Queued(other) => vec![format!("Your pause is added to that of {}.", other.by)],
+        PauseFate::NotAdded(_) => not_added(&tracker.caller().name, after),
+    };
+    if reached > 0 {
+        let runs = count(reached, "run");
+        lines[0] = format!("{} Your pause holds {runs} of its clusters.", lines[0]);
     }
-    let goes_on = before.watched.hints.complete(&reach.lines.join(" "));
-    format!("Your pause is recorded, but work goes on: {goes_on}")
+    lines.append(&mut goes_on);
+    lines
+}
+
+fn work_in_pause(run: &TrackedRun) -> Option<String> {
+    let reach = StopReach::of(&run.watched, StopKind::Pause);
+    let goes_on = !reach.takes_hold && run.state().ended.is_none();
+    goes_on.then(|| run.watched.hints.complete(&reach.lines.join(" ")))
+}
+
+/// Why a run has taken no pause, and what that means.
+fn not_added(person: &str, run: &TrackedRun) -> Vec<String> {
+    let state = run.state();
+    let noted = "your reason is kept as a note";
+    if state.ended.is_some() {
+        return vec![
+            format!("The run has ended, so {noted}."),
+            "To keep other runs from a cluster, freeze it.".to_owned(),
+        ];
+    }
+    let Some(pause) = &state.paused else {
+        return vec![
+            format!("The run is not paused: another pause has just been lifted, and {noted}."),
+            "Pause it again.".to_owned(),
+        ];
+    };
+    if is_pause_of(pause, person) {
+        return vec![format!("You have paused the run already, so {noted}.")];
+    }
+    let (what, then) = if run.watched.fleet.is_some() {
+        (
+            "fleet itself",
+            "starts further clusters, unless you freeze them",
+        )
+    } else {
+        ("run", "goes on, unless you freeze its cluster")
+    };
+    vec![
+        format!("The {what} is already paused by {}, so {noted}.", pause.by),
+        format!("Once that pause is lifted, it {then}."),
+    ]
 }
 
 /// The pause of another person waits on the cluster's list, and reaches the history a moment later.

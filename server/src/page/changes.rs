@@ -74,7 +74,8 @@ pub(super) fn groups(groups: &[ChangeGroup<'_>], hints: &Hints, limit: usize) ->
     }
 }
 
-/// The part of a form that says what it leaves. If that must be finished, it has a box to tick.
+/// The part of a form that says what it leaves. If that must be finished, an end has a box to
+/// tick. A pause has none: it can be lifted, and nothing may delay it.
 pub(super) fn aftermath(
     tracker: &Tracker,
     run: &TrackedRun,
@@ -87,7 +88,7 @@ pub(super) fn aftermath(
         @if !notes.is_empty() {
             ul.changes { @for note in &notes { li { (text::line(note, TEXT_WIDTH)) } } }
         }
-        @if !warnings.is_empty() {
+        @if !warnings.is_empty() && stop != Stop::Pause {
             label.check {
                 input type="checkbox" name=(LEAVE_UNFINISHED) value="true"
                     checked[form.is_ticked(LEAVE_UNFINISHED)];
@@ -125,6 +126,11 @@ pub(super) fn require_consent(
         format!("Nothing was changed. {}", warnings.join(" ")),
         format!("to {action} all the same, tick “Leave it unfinished”"),
     ))
+}
+
+/// What must be finished, and waits while the run is paused.
+pub(super) fn prolonged(tracker: &Tracker, run: &TrackedRun) -> Vec<String> {
+    with_children(tracker, run, Stop::Pause, None).warnings
 }
 
 /// For a fleet, it adds what stays of the open runs of its clusters, or of only one.

@@ -10,6 +10,7 @@ use super::run::{self, RunTab};
 use super::{answer, assets, changes, clusters, export, runs, tonight};
 use crate::call::{HttpCall, HttpReply, Params, reply};
 use crate::steer::ahead::GateRequest;
+use crate::steer::pause::{PauseFate, PauseRequest};
 use crate::steer::{self, Steering};
 use crate::tracker::Tracker;
 
@@ -100,6 +101,9 @@ async fn send(
     if let Some(request) = GateRequest::from_form(action, form)? {
         return Ok(request.send(tracker, run).await);
     }
+    if let Some(request) = PauseRequest::from_form(action, form)? {
+        return Ok(pause(tracker, run, &request).await);
+    }
     let reason = form.get("reason");
     let steering = Steering::from_form(action, form)?;
     steering.check_reason(reason)?;
@@ -112,6 +116,22 @@ async fn send(
         Ok(answer::confirmation(tracker, &before, &after, &steering).await)
     };
     Ok(sent.await)
+}
+
+/// The run's state never refuses a pause from the page. If it takes none, it gets a note.
+async fn pause(
+    tracker: &Tracker,
+    run: RunId,
+    request: &PauseRequest<'_>,
+) -> Result<String, Failure> {
+    let sent = Box::pin(request.send(tracker, run)).await?;
+    if matches!(sent.fate, PauseFate::NotAdded(_)) {
+        let text = format!("asked for a pause: {}", request.reason);
+        steer::send(tracker, run, None, None, Steering::Note { text }).await?;
+    }
+    let mut lines = answer::pause(tracker, &sent, &*tracker.run(run)?);
+    lines.extend(changes::prolonged(tracker, &sent.before));
+    Ok(lines.join("\n"))
 }
 
 pub(super) fn redirect(to: &str) -> Result<HttpReply, Failure> {

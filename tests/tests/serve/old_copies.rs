@@ -53,6 +53,13 @@ fn no_command_or_request_takes_an_adopted_run_for_the_servers_own() {
         assert_eq!(colleague.runs(), [run], "{adopted:?}");
         let before = server.records(run);
 
+        let pause = server.request("POST", &format!("/runs/{run}/pause"));
+        let pause = pause.bearer(server.token()).form(&[("reason", "INC-3")]);
+        let answer = pause.send();
+        let next = answer.header("location").expect(&answer.body);
+        assert!(next.contains("recorded+on+the+cluster"), "{next}");
+        expect(&colleague, &["status"], 0, &["INC-3"]);
+
         let taken = "was adopted by";
         for (line, code, words) in [
             ("status", 0, "This is its replica"),

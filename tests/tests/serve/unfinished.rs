@@ -56,6 +56,42 @@ fn the_page_asks_before_a_stop_leaves_an_outage() {
 }
 
 #[test]
+fn the_page_records_a_pause_in_any_state_and_says_what_has_happened() {
+    let mut served = Served::new();
+    let [run, ended] = ["east", "west"]
+        .map(|cluster| synthetic::write(&served.journal(), [synthetic::outage(cluster)])[0]);
+    synthetic::complete(&served.journal(), ended);
+    served.serve(&[]);
+    let page = served.get(&format!("/runs/{run}")).body;
+    let (_, form) = page.split_once("data-kind=\"Pause\"").unwrap();
+    let (form, _) = form.split_once("</form>").unwrap();
+    assert!(
+        form.contains(OUTAGE) && !form.contains("checkbox"),
+        "{form}"
+    );
+    for (run, reason, answer) in [
+        (run, "first", OUTAGE),
+        (run, "second", "You have paused the run already"),
+        (ended, "third", "The run has ended"),
+    ] {
+        let request = served.request("POST", &format!("/runs/{run}/pause"));
+        let request = request.bearer(served.token());
+        let sent = request.form(&[("reason", reason)]).send();
+        let next = sent.header("location").expect(&sent.body);
+        let page = served.get(next).body;
+        let (_, notice) = page.split_once("id=\"notice\"").unwrap();
+        assert_says(notice.split_once("<main").unwrap().0, &[answer]);
+        let history = served.get(&format!("/runs/{run}/logbook")).body;
+        assert_says(&history, &[&format!(": {reason}")]);
+        let again = served.post(
+            &format!("/api/v1/runs/{run}/pause"),
+            &json!({"reason": "no"}),
+        );
+        assert_eq!(again.status, 409, "{reason}");
+    }
+}
+
+#[test]
 fn an_outage_outlasts_its_run_and_a_later_one() {
     let mut served = Served::new();
     let end = events(&json!([{"RunCancelled": {"error": "cancelled"}}]));

@@ -7,7 +7,7 @@ use maud::{Html, html};
 use windlass_engine::{Clock as _, OpenRun, SystemClock};
 use windlass_history::report::format;
 use windlass_history::report::plan::{IRREVERSIBLE, WARNING};
-use windlass_runner::Failure;
+use windlass_runner::{Failure, FailureClass};
 
 use super::answer;
 use super::form::{FormKind, PostForm};
@@ -49,7 +49,10 @@ async fn submit(
     let view = files::find(tracker, id).await?;
     let form = Params::parse(&call.body);
     let consent = (action == "start").then(|| PlanConsent::read(&form, &view.file));
-    let sent = async { files::submit(tracker, &view, consent.transpose()?, WAIT).await };
+    let sent = async {
+        refuse_later_run(tracker, &view, &form)?;
+        files::submit(tracker, &view, consent.transpose()?, WAIT).await
+    };
     let failure = match sent.await {
         Ok(None) => return redirect(&address(&view)),
         Ok(Some(outcome)) => match (outcome.started, &outcome.failure) {
@@ -70,6 +73,27 @@ async fn submit(
         layout::status_of(&failure),
         &shown,
     ))
+}
+
+/// The value of the field `latest`.
+fn latest_run(view: &FileView) -> String {
+    let run = view.run.as_ref();
+    run.map_or_else(|| "none".to_owned(), |run| run.run.to_string())
+}
+
+/// After a colleague's start, a start would only lead to that run, and lose its reason.
+fn refuse_later_run(tracker: &Tracker, view: &FileView, form: &Params) -> Result<(), Failure> {
+    let is_later = form.get("latest").is_some_and(|it| it != latest_run(view));
+    let Some(run) = view.run.as_ref().filter(|_| is_later) else {
+        return Ok(());
+    };
+    let started = tracker.run(run.run)?;
+    let message = format!(
+        "nothing was changed: {} has started run {:#} since the plan was shown",
+        started.watched.view.by, run.run
+    );
+    let next = "open that run, or plan the file again";
+    Err(Failure::new(FailureClass::NeedsPerson, message, next))
 }
 
 fn address(view: &FileView) -> String {
@@ -173,6 +197,7 @@ fn one(tracker: &Tracker, view: &FileView, refused: Option<&Params>) -> PageCont
         @if let Some((last, plan)) = view.last.as_ref().zip(view.plan()) {
             @let form = PostForm::new(FormKind::Start, address(view) + "/start", "")
                 .refilled(refused)
+                .hidden("latest", latest_run(view))
                 .guarded("The plan", "digest", plan.digest.as_deref().unwrap_or_default());
             (form.around("columns", &html! {
                 section {

@@ -1,31 +1,39 @@
 //! A login without TLS stays at its private address, and the addresses of the manual lead there.
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io::Read as _;
+use std::net::{SocketAddr, TcpListener};
+use std::process::{Child, Command, Stdio};
 
 use serde_json::json;
 use windlass_tests::browser::Browser;
 use windlass_tests::served::{Served, synthetic, team};
+use windlass_tests::sshd::Sshd;
 
 use super::support::log_in;
 
 const STEP: &str = "pause pool infra";
+const BASTION: &str = "bastion";
 
-/// Forwards a port of its own as `ssh -L` does, until the test's process ends.
-fn tunnel(to: SocketAddr) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let port = listener.local_addr().unwrap().port();
-    let forward = move |near: TcpStream| {
-        let far = TcpStream::connect(to)?;
-        for (mut from, mut to) in [(near.try_clone()?, far.try_clone()?), (far, near)] {
-            std::thread::spawn(move || {
-                std::io::copy(&mut from, &mut to)?;
-                to.shutdown(std::net::Shutdown::Write)
-            });
+/// Starts `ssh -L`, and returns its port once it listens. Without its input, the process ends.
+fn tunnel(sshd: &Sshd, to: SocketAddr) -> (Child, u16) {
+    // Another process may take a free port before ssh binds it.
+    for _ in 0..5 {
+        let free = TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
+        let port = free.unwrap().port();
+        let mut ssh = Command::new(sshd.ssh())
+            .args(["-o", "ExitOnForwardFailure=yes", "-L"])
+            .arg(format!("127.0.0.1:{port}:{to}"))
+            .args([BASTION, "echo; cat"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        if ssh.stdout.as_mut().unwrap().read_exact(&mut [0]).is_ok() {
+            return (ssh, port);
         }
-        std::io::Result::Ok(())
-    };
-    std::thread::spawn(move || listener.incoming().try_for_each(|near| forward(near?)));
-    port
+        ssh.wait().unwrap();
+    }
+    panic!("ssh forwards no port");
 }
 
 /// As from a notification in a chat.
@@ -53,6 +61,9 @@ fn links_and_tunnels_lead_to_the_private_address_also_after_a_restart() {
     let Some(browser) = Browser::start("login") else {
         return;
     };
+    let Some(sshd) = Sshd::start(&[BASTION.to_owned()], None).unwrap() else {
+        return;
+    };
     let run = synthetic::parked(&served.journal(), 1)[0];
     served.serve(&[]);
     log_in(&browser, &served);
@@ -73,7 +84,7 @@ fn links_and_tunnels_lead_to_the_private_address_also_after_a_restart() {
     follow_link(&browser, &served.url(&path));
     arrives(served.address().port());
 
-    let port = tunnel(served.address());
+    let (mut ssh, port) = tunnel(&sshd, served.address());
     follow_link(&browser, &format!("http://localhost:{port}{path}"));
     browser.await_true("location.pathname == '/login' && document.readyState == 'complete'");
     type_token(&browser, "0123456789abcdef");
@@ -86,6 +97,8 @@ fn links_and_tunnels_lead_to_the_private_address_also_after_a_restart() {
     ));
     arrives(port);
     assert_eq!(cookie_hosts(&browser), [host; 2]);
+    ssh.kill().unwrap();
+    ssh.wait().unwrap();
 
     // A login without a role can be replaced on the page that says so.
     served.kill();

@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
-use tokio::sync::{broadcast, mpsc, oneshot};
+use tokio::sync::{Notify, broadcast, mpsc, oneshot};
 use tokio::time::MissedTickBehavior;
 use windlass_engine::control::text_digest;
 use windlass_engine::journal::LockOwner;
@@ -43,7 +43,7 @@ use crate::access::Caller;
 use crate::drivers::RunDrivers;
 use crate::files::ServedFiles;
 
-pub(crate) use freezes::{SeenFreezes, freezes_on};
+pub(crate) use freezes::{SeenFreezes, freezable};
 
 /// How many log lines of all runs are kept for the first screen.
 const RECENT: usize = 10;
@@ -88,6 +88,8 @@ pub(crate) struct TrackerState {
     has_ended_runs: AtomicBool,
     /// Held while they are read.
     reading_ended: tokio::sync::Mutex<()>,
+    /// A page has shown the freezes of clusters without an open run.
+    freezes_wanted: Notify,
     changes: broadcast::Sender<RunChange>,
     refreshes: mpsc::Sender<oneshot::Sender<()>>,
     log: LogSink,
@@ -213,6 +215,7 @@ impl Tracker {
             runs: Mutex::default(),
             has_ended_runs: AtomicBool::new(false),
             reading_ended: tokio::sync::Mutex::default(),
+            freezes_wanted: Notify::new(),
             changes: broadcast::Sender::new(BACKLOG),
             refreshes: sender,
             log,
@@ -522,6 +525,10 @@ impl Tracker {
         let Some((mut followed, record)) = self.advance(runs.open.remove(&run), raw) else {
             return true;
         };
+        if record.seq == 1 {
+            let watched = &mut Arc::make_mut(&mut followed.tracked).watched;
+            watched.learn_from_fleet(|fleet| Some(&runs.open.get(&fleet)?.tracked.watched));
+        }
         if runs.answered_at.is_some() {
             for line in node_lines(&followed.tracked.watched) {
                 self.log(&format!(

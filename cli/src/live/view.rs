@@ -365,8 +365,9 @@ impl<'a> LiveView<'a> {
                         .with_hints(hints.clone())
                         .on_cluster(cluster);
                     self.logbooks.insert(record.run, logbook);
-                    self.boards
-                        .insert(record.run, RunModel::with_hints(view, hints));
+                    let mut board = RunModel::with_hints(view, hints);
+                    board.learn_from_fleet(|fleet| self.boards.get(&fleet));
+                    self.boards.insert(record.run, board);
                     true
                 }
                 None => false,

@@ -10,6 +10,7 @@ use windlass_engine::{OpenRun, Record, RunId};
 use windlass_history::report::unfinished::Alarm;
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::model::RunModel;
+use windlass_history::run::recorded::fleet_of;
 use windlass_history::run::standing::{RunOwner, RunStanding};
 use windlass_history::run::unfinished::Unfinished;
 
@@ -66,6 +67,7 @@ impl Runner {
         let mut model = model.ok_or_else(|| no_such_run(&format!("{run:#}")))?;
         model.hints = self.hints(&model.view.state);
         model.viewpoint.later_run = later_run;
+        add_word_of_fleet(&journal, &mut model);
         // A runner keeps the history in step with the cluster's list, and holds the lease.
         let mut are_stops_unknown = false;
         let look = match model.view.state.ended {
@@ -132,6 +134,18 @@ impl Runner {
         }
         model.on_standing(standing, self.clock_of_run(&model.view.state).now());
     }
+}
+
+/// Reads the fleet that has started an open run.
+fn add_word_of_fleet(journal: &JournalView, model: &mut RunModel) {
+    let fleet = fleet_of(&model.view.by).filter(|_| model.view.state.ended.is_none());
+    let mut read = RunModels::default();
+    if let Some(fleet) = fleet {
+        for record in journal.records_of_each(&[fleet]) {
+            read.apply(&record);
+        }
+    }
+    model.learn_from_fleet(|fleet| read.get(fleet));
 }
 
 impl RunModels {

@@ -1,6 +1,7 @@
 //! Adds, lists and lifts a cluster's freezes. It needs no run and no journal.
 
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use windlass_cluster::lease::{self, MAX_STOP_TEXT, MAX_STOPS, Stop, StopKind, StopList};
 use windlass_cluster::views::Infrastructure;
@@ -10,8 +11,13 @@ use windlass_engine::secrets::scrub;
 
 use super::word::repeats;
 use crate::connect::access::ClusterAccess;
+use crate::connect::in_turns::in_turns;
+use crate::connect::look::within;
 use crate::failure::{Failure, FailureCause, FailureClass};
 use crate::runner::Runner;
+
+/// How long one of several clusters gets for its login and its answer.
+const LOOK_LIMIT: Duration = Duration::from_secs(20);
 
 /// A freeze as a person gives it, perhaps to many clusters.
 #[derive(Clone, Debug)]
@@ -131,7 +137,28 @@ pub async fn list_stops(cluster: &Cluster) -> Result<StopList, Failure> {
     Ok(list)
 }
 
+/// The freezes in force, and those that are announced.
+pub async fn list_freezes(cluster: &Cluster) -> Result<Vec<Stop>, Failure> {
+    let mut stops = list_stops(cluster).await?.stops;
+    stops.retain(|stop| stop.kind == StopKind::Freeze);
+    Ok(stops)
+}
+
 impl Runner {
+    /// The freezes of those of these clusters that answer, each with the cluster's id.
+    pub async fn freezes_of_each(&self, clusters: Vec<String>) -> Vec<(String, Vec<Stop>)> {
+        let ask = |id: String| {
+            let runner = self.clone();
+            async move {
+                let read = async { list_freezes(&*runner.look_at(&id).await?).await };
+                let freezes = within(LOOK_LIMIT, read).await.ok()?;
+                Some((id, freezes))
+            }
+        };
+        let answers = in_turns(clusters.into_iter().map(ask).collect()).await;
+        answers.into_iter().flatten().collect()
+    }
+
     /// Lifts a freeze, or a pause that has outlasted its run. Returns it, if the cluster had it.
     pub async fn lift_stop(
         &self,

@@ -55,14 +55,10 @@ fn row(forms: &RunForms<'_>, gate: &GateAhead, expected: &[ExpectedStep<'_>]) ->
     let withdrawal = forms
         .form(FormKind::Withdraw, "withdraw", name)
         .hidden("gate", name);
-    let in_fleet = forms
-        .withdrawal_in_fleet(name)
-        .filter(|_| gate.is_undecided);
     let title = html! {
         b { (text::shown(name)) }
         @if let Some(at) = at.filter(|_| gate.is_undecided) { ", expected " (moment(at)) }
         (standing(forms, gate))
-        @if let Some(text) = in_fleet.filter(|_| gate.withdrawal.is_none()) { (withdrawn(&text)) }
     };
     html! {
         li.gate-ahead id={ "row-" (form.id) } {

@@ -110,6 +110,8 @@ fn is_first_aid(option: &RunOption) -> bool {
         OptionPurpose::Resume | OptionPurpose::RetryStep(_) | OptionPurpose::RetryCluster => true,
         // The alarm shows it.
         OptionPurpose::Finish => false,
-        OptionPurpose::Approve | OptionPurpose::Other => !option.runs_windlass(),
+        OptionPurpose::Approve | OptionPurpose::StartRest | OptionPurpose::Other => {
+            !option.runs_windlass()
+        }
     }
 }

@@ -11,9 +11,9 @@ use windlass_runner::Failure;
 use super::fleet::colour;
 use super::glance::StateLabel;
 use super::layout::PageContent;
-use super::text;
 use super::times::ClusterTime;
 use super::widgets::{self, NAME_WIDTH};
+use super::{freezes, text};
 use crate::call::Params;
 use crate::clusters::{self, KnownCluster};
 use crate::tracker::Tracker;
@@ -66,7 +66,7 @@ pub(super) fn content(tracker: &Tracker, query: &Params) -> Result<PageContent, 
                 (section(tracker, group))
             }
             (widgets::pager(&format::count(found.len(), "cluster"), links))
-            p.more { "A version is what the cluster's runs last saw. No cluster is asked for this page." }
+            p.more { "A version is what the cluster's runs last saw." }
         }
     };
     Ok(PageContent::new("Clusters", body))
@@ -168,6 +168,9 @@ fn row(tracker: &Tracker, cluster: &KnownCluster) -> Html {
             p {
                 (text::line(&doing, TEXT_WIDTH))
                 @if let Some(need) = cluster.need(tracker) { br; b { (text::line(&need, TEXT_WIDTH)) } }
+                @if cluster.open.as_ref().is_none_or(|run| is_watch(run.state())) {
+                    @for freeze in freezes::seen_on(tracker, &cluster.id) { br; b { (freeze) } }
+                }
             }
             small data-label="Window:" { (window(cluster, &time)) }
             small data-label="Version seen" {

@@ -4,7 +4,6 @@ use maud::{Html, html};
 use windlass_cluster::own_secrets::TOKEN_VARIABLE;
 use windlass_engine::view::GateView;
 use windlass_engine::{CommandId, RunId};
-use windlass_history::local_time;
 use windlass_history::report::adviser::Adviser;
 use windlass_history::report::aftermath::{Stop, what_goes_on};
 use windlass_history::report::fleet::{FleetRow, FleetTable};
@@ -12,11 +11,9 @@ use windlass_history::report::run_option::{OptionPurpose, RunOption};
 use windlass_history::report::suggestion::Suggestion;
 use windlass_history::run::first_approval::ApprovalSubject;
 use windlass_history::run::kind::is_watch;
-use windlass_history::run::recorded::{
-    PauseCause, fleet_of, is_about_findings, rejection_ends_run,
-};
+use windlass_history::run::recorded::{PauseCause, is_about_findings, rejection_ends_run};
 use windlass_runner::Failure;
-use windlass_workflows::fleet::{ClusterAction, member_gate};
+use windlass_workflows::fleet::ClusterAction;
 
 use super::form::{FormChoice, FormKind, PostForm};
 use super::times::ClusterTime;
@@ -179,21 +176,6 @@ impl<'a> RunForms<'a> {
         form.text(self.rights.tracker.caller(), "reason", required, None)
     }
 
-    /// Who has withdrawn the approval that this run's fleet had kept for a gate, and why.
-    pub(super) fn withdrawal_in_fleet(&self, gate: &str) -> Option<String> {
-        let fleet = self
-            .rights
-            .tracker
-            .followed(fleet_of(&self.run.watched.view.by)?)?;
-        let mut members = fleet.watched.fleet.as_ref()?.progress.members.iter();
-        let member = members.find(|member| member.run == Some(self.id()))?;
-        let withdrawal = fleet
-            .watched
-            .answers
-            .withdrawal(&member_gate(gate, &member.name))?;
-        Some(withdrawal.text.clone())
-    }
-
     /// The button for when a person has fixed what blocks the run.
     pub(super) fn check_again(&self) -> Html {
         let watched = &self.run.watched;
@@ -239,16 +221,7 @@ impl<'a> RunForms<'a> {
         let subject = ApprovalSubject::gate(self.run.state(), &gate.name);
         let approval = self.rights.approve(subject.as_ref());
         let body = html! {
-            p.muted {
-                @if is_about_findings(&gate.name) { "The run's question" }
-                @else { "Gate " b { (text::shown(&gate.name)) } }
-                @if let Some(at) = gate.opened_at { ", open for " (self.time.age(at)) }
-            }
-            blockquote { (text::with_links(&local_time::local_times(&hints.complete(&gate.text)))) }
-            (widgets::gate_facts(self.run, gate, self.time))
-            @if let Some(withdrawal) = self.withdrawal_in_fleet(&gate.name) {
-                p.obstacle.warning { "An approval in advance was withdrawn " (text::shown(&withdrawal)) }
-            }
+            (widgets::gate_question(self.run, gate))
             (self.tally(subject.as_ref()))
             (denial(&approval))
             @if self.rights.require(Role::Approver).is_ok() {

@@ -1,5 +1,5 @@
 //! The freezes of a run's cluster, and the forms that add and lift one. Of all pages, only this one
-//! asks the cluster: a history does not know of a freeze after its run has ended.
+//! waits for the cluster: a history does not know of a freeze after its run has ended.
 
 use std::sync::Arc;
 
@@ -20,8 +20,8 @@ use super::widgets::NAME_WIDTH;
 use super::{answer, text};
 use crate::access::Caller;
 use crate::call::{HttpCall, HttpReply, Params};
-use crate::steer::freeze::{ClusterFreezes, FreezeAnswer, LENGTHS, freezable, may_freeze};
-use crate::tracker::{TrackedRun, Tracker};
+use crate::steer::freeze::{ClusterFreezes, FreezeAnswer, LENGTHS, may_freeze};
+use crate::tracker::{TrackedRun, Tracker, freezable};
 
 /// How many frozen clusters the first screen lists.
 const CLUSTERS: usize = 10;
@@ -45,13 +45,19 @@ pub(super) fn link(tracker: &Tracker, run: &TrackedRun) -> Html {
 /// What an ended run's history can't know: the freezes that the server has seen on its cluster.
 pub(super) fn after_end(tracker: &Tracker, run: &TrackedRun) -> Html {
     let cluster = freezable(run.state()).filter(|_| run.state().ended.is_some());
-    let mut seen = tracker.seen_freezes();
-    seen.retain(|it| Some(it.cluster.as_str()) == cluster);
     html! {
-        @for freeze in seen.iter().flat_map(|it| &it.freezes) {
-            p.obstacle.warning { "The cluster is " (described(freeze)) }
+        @for freeze in cluster.map_or_default(|id| seen_on(tracker, id)) {
+            p.obstacle.warning { "The cluster is " (freeze) }
         }
     }
+}
+
+/// A line for each freeze that the server has seen on a cluster.
+pub(super) fn seen_on(tracker: &Tracker, cluster: &str) -> Vec<String> {
+    let mut seen = tracker.seen_freezes();
+    seen.retain(|it| it.cluster == cluster);
+    let freezes = seen.iter().flat_map(|it| &it.freezes);
+    freezes.map(described).collect()
 }
 
 /// The frozen clusters that have no open run to say so.

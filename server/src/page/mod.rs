@@ -44,4 +44,5 @@ pub(crate) use routes::respond;
 pub(crate) use {
     changes::alarms,
     now::{NowForms, arranged},
+    widgets::gate_question,
 };

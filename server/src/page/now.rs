@@ -9,10 +9,9 @@ use windlass_history::report::progress::ClusterProgress;
 use windlass_history::report::run_details::RunDetails;
 use windlass_history::report::run_option::{OptionPurpose, RunOption};
 use windlass_history::report::schedule::RunSchedule;
-use windlass_history::report::status::{StatusRow, decided};
+use windlass_history::report::status::decided;
 use windlass_history::report::{change, overtaken, parked, result};
-use windlass_history::run::recorded::{PauseCause, split_continuation};
-use windlass_history::run::state::RunState;
+use windlass_history::run::recorded::split_continuation;
 
 use super::controls::RunForms;
 use super::form::{FormKind, PostForm};
@@ -45,7 +44,7 @@ pub(super) fn tab(
     // The row about the run's end has a command to continue.
     let end = result::end_row(run.state());
     let has_command = end.is_some_and(|(_, said)| split_continuation(&said).1.is_some());
-    let is_new = |option: &&RunOption| !(has_command && option.text.contains(" --rest-of "));
+    let is_new = |option: &&RunOption| !(has_command && option.purpose == OptionPurpose::StartRest);
     let parts = NowForms {
         questions: html! {
             @if run.state().ended.is_none() {
@@ -74,8 +73,7 @@ pub(crate) fn arranged(
     let watching = details.watch_status();
     let watching = watching.filter(|_| !run.state().is_suspended());
     let window = Forecast::of(details.situation()).window();
-    let rows = without_repeated_alert(details.rows(&cluster));
-    let headline = without_repeated_reason(&explanation.why, details, &rows);
+    let headline = explanation.why.as_str();
     html! {
         div #columns.columns {
             div #primary {
@@ -85,7 +83,7 @@ pub(crate) fn arranged(
                         Some(status) => (watch::situation(status)),
                         None => p.headline { (text::shown(headline)) },
                     }
-                    (status_rows::list(rows, headline, WHOLE))
+                    (status_rows::list(details.rows(&cluster), headline, WHOLE))
                     (forms.questions)
                     @if is_open && watching.is_none() {
                         (evidence(run, details, explanation, &cluster))
@@ -112,48 +110,13 @@ pub(crate) fn arranged(
     }
 }
 
-/// The notes of a cancelled run have its alerts too.
-fn without_repeated_alert(mut rows: Vec<StatusRow>) -> Vec<StatusRow> {
-    let notes = rows.iter().find(|row| row.name == "notes");
-    let notes = notes.map_or_default(|row| row.lines.join(" "));
-    rows.retain(|row| row.name != "alerts" || !row.lines.iter().all(|it| notes.contains(it)));
-    rows
-}
-
-/// A row says who has paused or frozen the run and why, so the headline keeps only how long.
-fn without_repeated_reason<'a>(
-    why: &'a str,
-    details: &RunDetails<'_>,
-    rows: &[StatusRow],
-) -> &'a str {
-    let state = details.state();
-    let pause = details.run.view.state.paused.as_ref();
-    let pause = pause.filter(|_| state == RunState::Paused(PauseCause::Person));
-    let freeze = details
-        .situation()
-        .freeze()
-        .filter(|_| state == RunState::Frozen);
-    let Some(reason) = pause.map(|it| &it.reason).or(freeze.map(|it| &it.reason)) else {
-        return why;
-    };
-    let reason = format!(": {reason}");
-    let mut lines = rows.iter().flat_map(|row| &row.lines);
-    match why.split_once(&reason) {
-        Some((lead, _)) if lines.any(|line| line.contains(&reason)) => lead,
-        Some(_) | None => why,
-    }
-}
-
 fn evidence(
     run: &TrackedRun,
     details: &RunDetails<'_>,
     explanation: &Explanation,
     cluster: &ClusterProgress,
 ) -> Html {
-    let is_wait_told = matches!(
-        details.state(),
-        RunState::Frozen | RunState::WaitingForWindow
-    );
+    let is_wait_told = details.has_awaited_window_row(cluster);
     let is_news = |step: &StepView| match step.kind {
         StepKind::Timer { .. } => !is_wait_told && !is_background_timer(step),
         StepKind::Activity { .. } | StepKind::Signal { .. } | StepKind::Gate { .. } => {
@@ -163,19 +126,21 @@ fn evidence(
         }
     };
     // The evidence of `explain` would repeat gates, decisions and interference.
-    let lines = if run.state().awaits_recovery()
-        || run.state().is_suspended() && details.fleet.is_none()
-    {
-        parked::explain(run.state(), &details.run.hints)
-    } else {
-        let cause = details.situation().whole_cause(None);
-        let work = details.with_work(details.situation().others(), cluster, usize::MAX, is_news);
-        cause.into_iter().chain(work).collect()
-    };
-    let lines = overtaken::what_is_left(&run.watched)
-        .into_iter()
-        .chain(lines);
-    let lines: Vec<String> = lines.take(LISTED).map(|line| text::shown(&line)).collect();
+    let mut lines = Vec::from_iter(overtaken::what_is_left(&run.watched));
+    if run.state().awaits_recovery() || run.state().is_suspended() && details.fleet.is_none() {
+        lines.extend(parked::explain(run.state(), &details.run.hints));
+    }
+    // A pause, a gate or a missing runner takes the headline from a step that is stuck.
+    let situation = details.situation();
+    let cause = situation.headline(None);
+    lines.extend(cause.filter(|cause| !explanation.why.contains(cause)));
+    lines.extend(situation.whole_cause(None));
+    lines.extend(details.with_work(situation.others(), cluster, usize::MAX, is_news));
+    let lines: Vec<String> = lines
+        .iter()
+        .take(LISTED)
+        .map(|line| text::shown(line))
+        .collect();
     html! { @if !lines.is_empty() { pre.evidence { (lines.join("\n")) } } }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use maud::{Html, html};
 use windlass_engine::view::{GateView, StepKind, StepView};
 use windlass_engine::{OpenRun, Timestamp};
+use windlass_history::local_time;
 use windlass_history::report::cause::{is_background_timer, rough};
 use windlass_history::report::explain::{Explanation, explain};
 use windlass_history::report::forecast::{Forecast, TimeRemaining, WindowOutlook};
@@ -14,6 +15,7 @@ use windlass_history::report::run_option::RunOption;
 use windlass_history::report::unfinished::Alarm;
 use windlass_history::report::{format, rollout};
 use windlass_history::run::labels;
+use windlass_history::run::recorded::is_about_findings;
 use windlass_runner::Failure;
 
 use super::glance::StateLabel;
@@ -164,10 +166,18 @@ pub(super) fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Html {
     }
 }
 
-/// What a gate's decision needs.
-pub(super) fn gate_facts(run: &TrackedRun, gate: &GateView, time: &ClusterTime) -> Html {
+/// An open gate's text, and what its decision needs.
+pub(crate) fn gate_question(run: &TrackedRun, gate: &GateView) -> Html {
+    let time = ClusterTime::of(run);
     let facts = GateFact::all(&run.watched, gate, time.now);
+    let question = run.watched.hints.complete(&gate.text);
     html! {
+        p.muted {
+            @if is_about_findings(&gate.name) { "The run's question" }
+            @else { "Gate " b { (text::shown(&gate.name)) } }
+            @if let Some(at) = gate.opened_at { ", open for " (time.age(at)) }
+        }
+        blockquote { (text::with_links(&local_time::local_times(&question))) }
         dl.gate-facts {
             @for group in facts.chunk_by(|one, next| one.topic == next.topic) {
                 dt { (group[0].topic) }

@@ -3,22 +3,22 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use windlass_activities::alerts::AlertNote;
 use windlass_activities::fleet::{Blockage, Withdrawal};
+use windlass_cluster::lease::Stop;
+use windlass_engine::control::WITHDRAWAL_SIGNAL;
 use windlass_engine::{Registry, RunId};
 use windlass_history::report::explain::explain;
 use windlass_history::report::fleet::FleetTable;
 use windlass_history::report::printable::TextStyle;
 use windlass_history::report::run_details::RunDetails;
 use windlass_history::run::model::RunModel;
+use windlass_history::run::recorded::requester;
 use windlass_workflows::fleet::{ClusterAction, ClusterOverride, FleetInput, MemberState};
 
 use super::scenes::{self, LATER, held, now, run_of};
 use super::views::tracked;
-use crate::page::{NowForms, StateLabel, arranged};
-
-/// The sections of `status` that the page lays out in its own way: the current work below the
-/// headline of `explain`, and the gates as forms.
-const LAID_OUT: [&str; 2] = ["now", "gates"];
+use crate::page::{NowForms, StateLabel, arranged, gate_question};
 
 const KEEP_PAUSED: &str = "Health checks stay paused, or they would replace nodes";
 
@@ -82,6 +82,37 @@ fn cancelled_in_reboot() -> RunModel {
     ])
 }
 
+/// The run of `west`, whose fleet has the withdrawal of an approval at its gate.
+fn withdrawn_in_fleet(events: &[Value]) -> RunModel {
+    let withdrawal = |gate: &str, reason: &str| {
+        let payload = json!({"gate": gate, "seq": 0, "reason": reason});
+        json!({"SignalReceived": {"signal": WITHDRAWAL_SIGNAL, "by": "bo", "payload": payload}})
+    };
+    let fleet = blocked_fleet(&[
+        withdrawal("go@east", "audit"),
+        withdrawal("go@west", "sale"),
+    ]);
+    let mut run = scenes::working(events);
+    run.view.by = requester(fleet.view.state.run);
+    run.view.state.run = RunId::from_bytes([2; 16]);
+    run.learn_from_fleet(|_| Some(&fleet));
+    run
+}
+
+/// An hour of work is left, and the freeze ends at 06:00.
+fn frozen_for_now() -> RunModel {
+    let run = scenes::frozen(Some(now().plus(LATER)));
+    let mut run = scenes::planning(run, &[("roll", None, 3600)]);
+    run.planned[0].activity = "await-control-plane".into();
+    run
+}
+
+fn cancelled_with_alert() -> RunModel {
+    let mut run = scenes::working(&[json!({"RunCancelled": {"error": "Alerts: DiskFull"}})]);
+    run.alerts.push(AlertNote("DiskFull".to_owned()));
+    run
+}
+
 fn all() -> Vec<Scene> {
     let known = scenes::all().into_iter();
     let mut all: Vec<Scene> = known.map(|(name, run)| (name, run, None)).collect();
@@ -91,13 +122,22 @@ fn all() -> Vec<Scene> {
     let first = json!({"SignalReceived": {"signal": "first-approval", "by": "bo",
         "payload": {"by": "bo", "subject": {"ahead": {"name": "go"}}}}});
     let second = json!({"GateApproved": {"gate": "go", "by": "cy"}});
+    let stuck =
+        |more: &[Value]| scenes::reporting(scenes::working(more), "!! node a does not drain");
+    let before_window = scenes::frozen_before_window(now().plus(8 * LATER));
     all.extend(vec![
         ("frozen gate", frozen_gate, None),
+        ("frozen for now", frozen_for_now(), None),
+        ("frozen before a window", before_window, None),
         (
-            "frozen for now",
-            scenes::frozen(Some(now().plus(LATER))),
+            "stuck, paused",
+            stuck(&[scenes::pause("ana", "lunch")]),
             None,
         ),
+        ("stuck, no runner", scenes::undriven(stuck(&[])), None),
+        ("stuck beside a gate", stuck(&[scenes::gate(1)]), None),
+        ("withdrawn", withdrawn_in_fleet(&[scenes::gate(1)]), None),
+        ("cancelled with an alert", cancelled_with_alert(), None),
         ("cancelled in a reboot", cancelled_in_reboot(), None),
         (
             "one approver",
@@ -139,6 +179,7 @@ fn views((_, run, child): &Scene) -> (String, String) {
         (StateLabel::of_details(&details))
         (crate::page::alarms(&details))
         (arranged(&tracked(run), &details, &explanation, &NowForms::default()))
+        @for gate in run.view.open_gates() { (gate_question(&tracked(run), gate)) }
         @for option in &explanation.options { p { (option.to_string()) } }
     };
     let page = page.into_string();
@@ -155,6 +196,30 @@ fn words(text: &str) -> String {
     format!(" {} ", words.join(" ").to_lowercase())
 }
 
+/// The page names a step without its number and start, since its headline may have it, and a gate
+/// with its age alone.
+fn as_on_page(section: &str, line: &str) -> String {
+    let step = line.strip_prefix("  #").filter(|_| section == "now");
+    if let Some((_, step)) = step.and_then(|it| it.split_once(' ')) {
+        let summary = step.split_once(", since 19").map_or(step, |it| it.0);
+        return summary
+            .split_once(", until 19")
+            .map_or(summary, |it| it.0)
+            .to_owned();
+    }
+    let gate = line
+        .split_once(": open since")
+        .filter(|_| section == "gates");
+    if let Some((gate, since)) = gate {
+        let (_, age) = since.split_once('(').expect("an age");
+        return format!("gate {gate}, open for {}", age.replace(" ago", ""));
+    }
+    // The page lists the changes, and has their times as tooltips.
+    line.split_once(", since 19")
+        .map_or(line, |it| it.0)
+        .to_owned()
+}
+
 #[test]
 fn the_page_says_all_that_status_says() {
     let mut missing = Vec::new();
@@ -163,7 +228,7 @@ fn the_page_says_all_that_status_says() {
         let page = words(&page);
         let workflow = format!("{}, ", scene.1.view.state.workflow);
         let mut section = "";
-        for mut line in status.lines().filter(|line| !line.is_empty()) {
+        for line in status.lines().filter(|line| !line.is_empty()) {
             if !line.starts_with(' ') {
                 section = line;
             }
@@ -171,9 +236,10 @@ fn the_page_says_all_that_status_says() {
                 assert!(page.starts_with(&words(label)), "{}: {page}", scene.0);
                 continue;
             }
-            // The page lists the changes, and has their times as tooltips.
-            line = line.split_once(", since 19").map_or(line, |(what, _)| what);
-            let is_laid_out = LAID_OUT.contains(&section) || line.starts_with("on record");
+            let reworded = as_on_page(section, line);
+            let mut line = reworded.as_str();
+            // The page lists the changes that this row counts.
+            let is_laid_out = line.starts_with("on record");
             let is_heading = line == section && !line.contains([' ', '.']);
             // The page drops a row whose text is in its headline.
             for name in ["error ", "forecast ", "held up by ", "notes "] {
@@ -220,6 +286,14 @@ fn both_views_name_what_a_person_must_know() {
     let all = all();
     for (name, phrase) in [
         ("frozen gate", "frozen by ben until it is lifted: INC-7"),
+        ("frozen for now", "ends about 1970-01-01 07:00"),
+        (
+            "frozen for now",
+            "after freeze about 1970-01-01 06:00 UTC: the control plane updates",
+        ),
+        ("frozen before a window", "ends about 1970-01-02 23:00"),
+        ("stuck, paused", "node a does not drain"),
+        ("withdrawn", "withdrawn by bo: sale"),
         ("cancelled in a reboot", KEEP_PAUSED),
         ("cancelled in a reboot", "cancelled by ana: INC-9"),
         ("blocked fleet", "needs a person"),
@@ -260,5 +334,55 @@ fn both_views_name_what_a_person_must_know() {
     ] {
         let (_, page) = views(all.iter().find(|it| it.0 == name).unwrap());
         assert!(page.contains(phrase), "{name}: {page}");
+    }
+}
+
+#[test]
+fn each_view_gives_a_reason_once() {
+    let all = all();
+    for (name, reason) in [
+        ("paused", "lunch"),
+        ("parked, paused", "lunch"),
+        ("repaired", "cut"),
+        ("restored", "the journal was restored"),
+        ("frozen", "INC-7"),
+        ("frozen gate", "INC-7"),
+        ("cancelled with an alert", "DiskFull"),
+    ] {
+        let scene = all.iter().find(|it| it.0 == name).unwrap();
+        let (status, page) = views(scene);
+        for text in [status, page] {
+            let count = words(&text).matches(&words(reason)).count();
+            assert_eq!(count, 1, "{name}: {text}");
+        }
+        let registry = Registry::default();
+        let explained = explain(&RunDetails::new(&scene.1, &registry, now()), None).text(None);
+        assert!(explained.contains(reason), "{name}: {explained}");
+    }
+}
+
+#[test]
+fn a_second_freeze_leaves_no_forecast() {
+    let mut run = frozen_for_now();
+    let endless = Stop {
+        since: run.stops[0].until,
+        until: None,
+        ..run.stops[0].clone()
+    };
+    run.stops.push(endless);
+    let (status, _) = views(&("frozen twice", run, None));
+    assert!(!status.contains("about 1970"), "{status}");
+}
+
+#[test]
+fn status_has_a_fleets_withdrawal_until_the_gate_is_approved() {
+    let approval = json!({"GateApproved": {"gate": "go", "by": "cy"}});
+    for (events, is_shown) in [(vec![], true), (vec![approval], false)] {
+        let (status, _) = views(&("withdrawn", withdrawn_in_fleet(&events), None));
+        assert_eq!(
+            status.contains("withdrawn by bo: sale"),
+            is_shown,
+            "{status}"
+        );
     }
 }

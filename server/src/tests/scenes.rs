@@ -60,7 +60,7 @@ pub(super) fn gate(command: u32) -> Value {
     json!({"GateOpened": {"command": command, "gate": "go", "text": "Go?", "site": "a.rs:2"}})
 }
 
-fn pause(by: &str, reason: &str) -> Value {
+pub(super) fn pause(by: &str, reason: &str) -> Value {
     json!({"RunPaused": {"by": by, "reason": reason}})
 }
 
@@ -76,7 +76,7 @@ pub(super) fn held(command: u32, key: &str, text: &str) -> Value {
     json!({"ChangeHeld": {"command": command, "key": key, "text": text, "prior": null}})
 }
 
-fn reporting(mut run: RunModel, text: &str) -> RunModel {
+pub(super) fn reporting(mut run: RunModel, text: &str) -> RunModel {
     run.on_progress(&Progress {
         run: run.view.state.run,
         command: CommandId(0),
@@ -153,7 +153,8 @@ pub(super) fn vm_off() -> RunModel {
     working(&[held(1, "vsphere-vm/a/off", text)])
 }
 
-fn awaiting_window() -> RunModel {
+/// The calendar, and the events of a search for its next window.
+fn window_search() -> (Calendar, [Value; 2]) {
     let window = ["daily 22:00-23:00 UTC".to_owned()];
     let calendar = Calendar::from_flags(&window, &[], "UTC")
         .ok()
@@ -161,9 +162,15 @@ fn awaiting_window() -> RunModel {
         .expect("a calendar");
     let placed = calendar.place(now(), Duration::from_secs(60));
     let asked = json!({"calendar": calendar, "step": "reboot", "need_seconds": 60});
+    let found = done(0, &json!(placed.expect("it fits")));
+    (calendar, [step_with(0, "find-window", &asked), found])
+}
+
+fn awaiting_window() -> RunModel {
+    let (_, [asked, found]) = window_search();
     run(&[
-        step_with(0, "find-window", &asked),
-        done(0, &json!(placed.expect("it fits"))),
+        asked,
+        found,
         json!({"TimerStarted": {"command": 1, "due_at": now().plus(LATER), "site": "a"}}),
         json!({"SignalAwaited": {"command": 2, "signal": WINDOW_SIGNAL, "site": "a.rs:3"}}),
     ])
@@ -171,6 +178,20 @@ fn awaiting_window() -> RunModel {
 
 /// At the timer that is renewed each day.
 pub(super) fn frozen(until: Option<Timestamp>) -> RunModel {
+    run(&freeze(until))
+}
+
+/// The freeze has come after the search for a window, in which an hour of work was to begin.
+pub(super) fn frozen_before_window(until: Timestamp) -> RunModel {
+    let (calendar, search) = window_search();
+    let events = [search, freeze(Some(until))].concat();
+    let run = run_of("eus-update", &json!({"windows": calendar}), &events);
+    let mut run = planning(run, &[("find-window", None, 0), ("reboot", None, 3600)]);
+    run.planned[0].window_to = Some("reboot".to_owned());
+    run
+}
+
+fn freeze(until: Option<Timestamp>) -> [Value; 2] {
     let freeze = Stop {
         id: "freeze-1".to_owned(),
         kind: StopKind::Freeze,
@@ -181,11 +202,11 @@ pub(super) fn frozen(until: Option<Timestamp>) -> RunModel {
     };
     let why = "the freeze by ben (INC-7) to be lifted";
     let due_at = Timestamp::default().plus(8 * LATER);
-    run(&[
+    [
         json!({"SignalReceived": {"signal": STOPS_SIGNAL, "by": "windlass",
             "payload": {"lease": "a", "freezes": [freeze]}}}),
-        json!({"TimerStarted": {"command": 0, "due_at": due_at, "site": "a", "why": why}}),
-    ])
+        json!({"TimerStarted": {"command": 1, "due_at": due_at, "site": "a", "why": why}}),
+    ]
 }
 
 fn watch(warnings: &Value) -> RunModel {

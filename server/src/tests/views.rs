@@ -352,7 +352,7 @@ fn no_view_has_an_end_for_an_endless_freeze() {
     let details = RunDetails::new(&run, &registry, now());
     let explanation = explain(&details, None);
     assert_eq!(
-        explanation.why,
+        explanation.headline,
         "Frozen until someone lifts it: INC-7 (by ben)"
     );
     let item = json!(entry(&run).item(None)).to_string();

@@ -83,3 +83,20 @@ fn an_operator_freezes_a_cluster_and_lifts_that_after_its_run() {
     let [tonight, now] = pages.map(|page| words(&get(&page).body));
     assert!(!tonight.contains("Freezes ") && !now.contains("The cluster is frozen"));
 }
+
+#[test]
+fn a_freeze_from_a_terminal_shows_on_a_cluster_without_a_run() {
+    let mut served = Served::new();
+    served.simulate(1, &["--nodes", "3+2"]);
+    served.serve(&[]);
+    let run = served.start_gated(0);
+    served.succeed(&["cancel", &run.to_string()]);
+    served.await_end(run);
+    served.succeed(&["freeze", "--reason", "INC-8"]);
+    for page in ["/clusters", "/"] {
+        poll("the freeze", || {
+            let text = words(&served.get(page).body);
+            text.contains("until it is lifted: INC-8").then_some(())
+        });
+    }
+}

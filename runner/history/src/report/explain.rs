@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use windlass_engine::view::{GateView, StepKind, StepState, StepView};
-use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd};
+use windlass_engine::{Effect, OpenCommand, OpenRun, Pause, RunEnd};
 
 use crate::local_time;
 use crate::report::cause::{lasted, rough};
@@ -21,7 +21,8 @@ use crate::report::{change, gate_facts, options, overtaken, parked, recheck, unr
 use crate::run::frozen::frozen_until;
 use crate::run::labels;
 use crate::run::recorded::{
-    after_cancelled, fleet_of, gate_title, rejection_ends_run, split_advice, split_continuation,
+    PauseCause, after_cancelled, fleet_of, gate_title, rejection_ends_run, split_advice,
+    split_continuation,
 };
 use crate::run::standing::RunStanding;
 use crate::run::state::RunState;
@@ -29,8 +30,9 @@ use crate::run::unfinished::Unfinished;
 
 /// The cause, the evidence and the options.
 pub struct Explanation {
-    /// What must be finished, if anything, and then `why`.
+    /// What must be finished, if anything, then `why`, and who has paused or frozen the run.
     pub headline: String,
+    /// For a view with the rows of `status`, which have the reason of a pause or a freeze.
     pub why: String,
     pub evidence: Vec<String>,
     /// The gates that were answered. The text leaves them out.
@@ -91,6 +93,7 @@ struct Reasons {
 /// Explains a run. Order: waiting for a user, for a worker, then for time to pass.
 pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
     let mut explanation = explain_run(details, width);
+    let reason = reason_of_stop(details, &explanation.headline);
     add_recheck(details, &mut explanation);
     if let Some(dead_end) = DeadEnd::of(details) {
         explanation.headline = format!("{} {}", dead_end.sentence, explanation.headline);
@@ -136,9 +139,30 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         option.add_hints(&details.run.hints);
     }
     let mut explanation = lead_with_alarms(details, explanation);
+    explanation.headline.push_str(&reason);
     let note = rights_note(&state.workflow, &explanation.text(None));
     explanation.options.extend(note.map(RunOption::plain));
     explanation
+}
+
+/// What follows `headline` for a run that is paused, held or frozen: who has done that, and why.
+fn reason_of_stop(details: &RunDetails<'_>, headline: &str) -> String {
+    let run = &details.run.view.state;
+    let freeze = details.situation().freeze();
+    if let Some(freeze) = freeze.filter(|it| headline == frozen_until(it)) {
+        return format!(": {} (by {})", freeze.reason, freeze.by);
+    }
+    let Some(Pause { by, reason, .. }) = &run.paused else {
+        return String::new();
+    };
+    let by_person = |cause| matches!(cause, PauseCause::Person | PauseCause::HistoryInDoubt);
+    match (details.state(), overtaken::headline(details.run)) {
+        (RunState::Paused(cause), None) if by_person(cause) => format!(": {reason} (by {by})"),
+        (RunState::Paused(_), None) => parked::hold(run).map_or_default(|why| format!(": {why}")),
+        (RunState::Paused(cause), Some(_)) if !by_person(cause) => String::new(),
+        (RunState::Paused(_) | RunState::Parked, _) => format!(" (paused by {by}: {reason})"),
+        (_, _) => String::new(),
+    }
 }
 
 fn add_recheck(details: &RunDetails<'_>, reasons: &mut Reasons) {
@@ -309,8 +333,7 @@ fn step_headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
         return format!("Held up: no change begins until the required replica works: {error}");
     }
     if let (RunState::Frozen, Some(freeze)) = (details.state(), situation.freeze()) {
-        let until = frozen_until(freeze);
-        return format!("{until}: {} (by {})", freeze.reason, freeze.by);
+        return frozen_until(freeze);
     }
     if let Some(awaited) = RunSchedule::of(view).awaited(details.now) {
         return format!("Waiting for a maintenance window {awaited}.");

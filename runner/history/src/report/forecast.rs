@@ -65,10 +65,10 @@ impl Situation<'_> {
         {
             return TimeRemaining::Unknown;
         }
-        // The forecast knows no freeze that is only announced.
-        Forecast::of(*self)
+        let forecast = Forecast::of(*self);
+        forecast
             .ends()
-            .filter(|end| self.is_clear_until(*end))
+            .filter(|end| forecast.holds_until(*end))
             .map_or(TimeRemaining::Unknown, TimeRemaining::Ends)
     }
 }
@@ -119,6 +119,12 @@ impl<'a> Forecast<'a> {
             rolling,
             next,
         }
+    }
+
+    /// It waits for the freeze that holds the run, but knows no other that begins before `end`.
+    pub(super) fn holds_until(&self, end: Timestamp) -> bool {
+        self.earliest
+            .is_some_and(|from| self.run.is_clear_between(from, end))
     }
 
     /// What is left under a freeze. Its times are not to be shown.
@@ -360,7 +366,21 @@ impl<'a> Forecast<'a> {
                 None => Some(begins.plus(rounds.node * rounds.count)),
             };
         }
-        Some(opens.unwrap_or_else(|| self.open_steps_end()).max(earliest))
+        let ends = opens.unwrap_or_else(|| self.open_steps_end()).max(earliest);
+        match self.window_lost_to_freeze() {
+            Some(need) => self.next_start(ends, need),
+            None => Some(ends),
+        }
+    }
+
+    /// How much of a window the run needs after a freeze that has come between the search for a
+    /// window and the work in it.
+    fn window_lost_to_freeze(&self) -> Option<Duration> {
+        self.run.freeze()?;
+        let mut started = self.run.planned[..self.next].iter();
+        let last = started
+            .rfind(|it| it.awaits_window_to().is_some() || it.is_hop() || it.pool.is_some())?;
+        Some(self.windowed(last)?.1)
     }
 
     /// Of a pool that has begun: its rounds to come, their start, and whether they keep to windows.

@@ -3,7 +3,6 @@
 use windlass_engine::{OpenRun, ParkReason};
 use windlass_workflows::is_health_check_pause;
 
-use crate::local_time;
 use crate::report::hints::Hints;
 use crate::report::unreplayable;
 use crate::run::recorded::{PauseCause, START_HOLD};
@@ -25,7 +24,7 @@ pub fn needs_rest(run: &OpenRun) -> bool {
         && run.held.keys().any(|key| is_health_check_pause(key))
 }
 
-/// Explains a run that is paused, parked, or both.
+/// Explains a run that is paused, parked, or both. The view says who has paused it, and why.
 pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(hold) = run.paused.as_ref().filter(|_| run.awaits_recovery()) {
@@ -36,13 +35,7 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
     }
     if PauseCause::of_run(run) == Some(PauseCause::PlanUnapproved) {
         lines.push(format!("The run has done nothing yet; {START_HOLD}."));
-    } else if let Some(pause) = &run.paused {
-        lines.push(format!(
-            "paused by {} at {}: {}",
-            pause.by,
-            local_time::moment(pause.since),
-            pause.reason
-        ));
+    } else if run.paused.is_some() {
         lines.push(
             "Nothing new begins. With an active runner, running steps finish and the run comes \
              to rest."

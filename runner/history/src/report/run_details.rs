@@ -20,6 +20,7 @@ use crate::run::first_approval::{ApprovalSubject, FirstApproval};
 use crate::run::forgotten_freeze::way_past_run;
 use crate::run::model::RunModel;
 use crate::run::needs::Need;
+use crate::run::recorded::is_about_findings;
 use crate::run::replica::ReplicaStatus;
 use crate::run::state::RunState;
 
@@ -109,6 +110,22 @@ impl<'a> RunDetails<'a> {
         let given = self.run.first_approvals.iter();
         let open = given.filter(|first| !self.is_past(&first.subject));
         open.map(line).collect()
+    }
+
+    /// One line for each gate to come whose approval was withdrawn. An open gate has that as a fact.
+    pub(super) fn withdrawal_lines(&self) -> Vec<String> {
+        let state = &self.run.view.state;
+        let is_to_come = |name: &String| {
+            state.ended.is_none()
+                && !is_about_findings(name)
+                && state.open_gates().all(|open| open != name)
+                && !self.is_past(&ApprovalSubject::Ahead { name: name.clone() })
+        };
+        let withdrawals = self.run.answers.withdrawals();
+        withdrawals
+            .filter(|(gate, _)| is_to_come(gate))
+            .map(|(gate, it)| format!("gate {gate} in advance: withdrawn {}", it.text))
+            .collect()
     }
 
     /// Whether it is about a cluster of this fleet that has had its turn. Its run asks anew.

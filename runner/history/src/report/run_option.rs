@@ -25,6 +25,7 @@ pub enum OptionPurpose {
     Finish,
     RetryStep(CommandId),
     RetryCluster,
+    StartRest,
     Other,
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use console::Style;
 use windlass_engine::Pause;
 use windlass_engine::view::{Decision, GateView, StepKind, StepState, StepView};
+use windlass_workflows::recorded::is_freeze_timer;
 
 use crate::local_time;
 use crate::report::cause::abridged;
@@ -123,7 +124,8 @@ impl RunDetails<'_> {
             section("clusters", fleet.lines(Some(width.saturating_sub(2))));
         }
         section("gates", self.gates(width, style.verbose));
-        section("approvals", self.approval_lines());
+        let approvals = [self.approval_lines(), self.withdrawal_lines()];
+        section("approvals", approvals.concat());
         for (title, lines) in self.background(style.verbose) {
             section(title, lines);
         }
@@ -195,8 +197,11 @@ impl RunDetails<'_> {
         sections
     }
 
+    /// Without those that the run has put into its error, or into the notes of its cancel.
     fn alerts(&self) -> impl DoubleEndedIterator<Item = String> {
-        self.run.alerts.iter().map(|note| note.0.replace('\n', " "))
+        let end = end_row(&self.run.view.state).map_or_default(|(_, text)| text.replace('\n', " "));
+        let notes = self.run.alerts.iter().map(|note| note.0.replace('\n', " "));
+        notes.filter(move |note| !end.contains(note))
     }
 
     /// The rows that stand for sections of `-v`.
@@ -321,13 +326,17 @@ impl RunDetails<'_> {
         if let RunState::Ended(_) | RunState::Paused(PauseCause::Overtaken) = state {
             return text;
         }
-        if let Some(Pause { by, reason, .. }) = &view.state.paused {
+        if let Some(Pause {
+            by, reason, since, ..
+        }) = &view.state.paused
+        {
+            let at = local_time::moment(*since);
             text = if state == RunState::Paused(PauseCause::PlanUnapproved) {
                 format!("{text} of its plan")
             } else if matches!(state, RunState::Paused(_)) {
-                format!("{text} by {by}: {reason}")
+                format!("{text} by {by} at {at}: {reason}")
             } else {
-                format!("{text}, paused by {by}: {reason}")
+                format!("{text}, paused by {by} at {at}: {reason}")
             };
         }
         let Some(cancel) = &view.cancel else {
@@ -442,12 +451,17 @@ impl RunDetails<'_> {
                 .and_then(|cause| cause.look)
                 .map(|look| format!("  {}", self.run.hints.complete(&look))),
         );
-        let has_window_row = self.run.awaits_window() && self.next_window(progress).is_some();
+        let has_window_row = self.has_awaited_window_row(progress);
         let shown = |step: &StepView| {
             in_full || !has_window_row || !matches!(step.kind, StepKind::Timer { .. })
         };
         lines.extend(self.with_work(abridged(situation.others()), progress, width, shown));
         lines
+    }
+
+    /// Whether a row names the window that the run waits for. Its timer then says nothing more.
+    pub fn has_awaited_window_row(&self, progress: &ClusterProgress) -> bool {
+        self.run.awaits_window() && self.next_window(progress).is_some()
     }
 
     /// The details below the headline: findings, updating nodes and steps.
@@ -477,10 +491,13 @@ impl RunDetails<'_> {
                 None => rollout::table(&pool, self.now, width, usize::MAX),
             });
         }
-        let steps = situation
-            .steps()
-            .into_iter()
-            .filter(|step| !matches!(step.kind, StepKind::Gate { .. }) && shown(step));
+        // A gate has its own lines, and so has the freeze that a timer waits for.
+        let is_told = |step: &StepView| {
+            matches!(step.kind, StepKind::Gate { .. })
+                || is_freeze_timer(&step.summary) && situation.freeze().is_some()
+        };
+        let steps = situation.steps().into_iter();
+        let steps = steps.filter(|step| !is_told(step) && shown(step));
         lines.extend(steps.flat_map(|step| self.step(step)));
         lines
     }

@@ -131,6 +131,7 @@ impl Suggestion<'_> {
             Self::Resume | Self::ResumeNow => OptionPurpose::Resume,
             Self::RetryStep(step) => OptionPurpose::RetryStep(step),
             Self::RetryCluster(_) => OptionPurpose::RetryCluster,
+            Self::StartRest => OptionPurpose::StartRest,
             _ => OptionPurpose::Other,
         }
     }

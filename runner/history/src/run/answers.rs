@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use windlass_engine::control::WithdrawnApproval;
 use windlass_engine::{Event, Record, Timestamp};
+use windlass_workflows::fleet::split_member_gate;
 
 use crate::run::first_approval::FirstApproval;
 
@@ -41,6 +42,23 @@ impl GateAnswers {
             };
             self.withdrawals.insert(withdrawn.gate, withdrawal);
         }
+    }
+
+    /// Takes over what a fleet has recorded for this run's cluster, unless the run has newer word.
+    pub(crate) fn inherit(&mut self, fleet: &Self, cluster: &str) {
+        for (name, withdrawal) in fleet.withdrawals() {
+            if let Some((gate, of)) = split_member_gate(name)
+                && of == cluster
+                && !self.first_approvers.contains_key(gate)
+            {
+                let own = self.withdrawals.entry(gate.to_owned());
+                own.or_insert_with(|| withdrawal.clone());
+            }
+        }
+    }
+
+    pub(crate) fn withdrawals(&self) -> impl Iterator<Item = (&String, &GateWithdrawal)> {
+        self.withdrawals.iter()
     }
 
     /// The last withdrawal at a gate, until that gate is approved again.

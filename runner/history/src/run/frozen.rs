@@ -27,9 +27,11 @@ impl<'a> Situation<'a> {
         holding.min_by_key(|it| (self.start_of(it), it.until.is_some(), Reverse(it.until)))
     }
 
-    /// Whether no freeze is in force from now until `end`.
-    pub(crate) fn is_clear_until(&self, end: Timestamp) -> bool {
-        self.freezes().all(|it| self.start_of(it) > end)
+    /// Whether no freeze is in force between these two times.
+    pub(crate) fn is_clear_between(&self, from: Timestamp, to: Timestamp) -> bool {
+        let is_over = |it: &Stop| it.until.is_some_and(|end| Timestamp::from(end) <= from);
+        self.freezes()
+            .all(|it| is_over(it) || self.start_of(it) > to)
     }
 
     fn freezes(&self) -> impl Iterator<Item = &'a Stop> + use<'a> {

@@ -37,7 +37,7 @@ use crate::run::overtaken::Rest;
 use crate::run::plan_signal::plan_in;
 use crate::run::planned_outage;
 use crate::run::recheck::RecheckLog;
-use crate::run::recorded::{ObstacleKind, Overtaking, is_ended_login, over_clause};
+use crate::run::recorded::{ObstacleKind, Overtaking, fleet_of, is_ended_login, over_clause};
 use crate::run::standing::{RunOwner, RunStanding};
 use crate::run::told::Told;
 use crate::run::worse::WorseLog;
@@ -300,6 +300,18 @@ impl RunModel {
             self.is_outage_over |= self.is_harm_over(Harm::NetworkOutage);
         }
         self.apply(record)
+    }
+
+    /// Takes in the approvals that were withdrawn before its fleet started it. Only the fleet's
+    /// history has those.
+    pub fn learn_from_fleet<'a>(&mut self, model_of: impl FnOnce(RunId) -> Option<&'a Self>) {
+        let Some(fleet) = fleet_of(&self.view.by).and_then(model_of) else {
+            return;
+        };
+        let mut members = fleet.fleet.iter().flat_map(|it| &it.progress.members);
+        if let Some(member) = members.find(|it| it.run == Some(self.view.state.run)) {
+            self.answers.inherit(&fleet.answers, &member.name);
+        }
     }
 
     pub fn on_stops(&mut self, mut stops: Vec<Stop>) {

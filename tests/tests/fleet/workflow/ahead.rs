@@ -145,10 +145,11 @@ fn a_wave_is_approved_ahead_and_one_export_has_every_approval() {
     check(&served, &again, 0, "2 approvals");
     check(
         &served,
-        &format!("approve sim-3 {GATE} --withdraw"),
+        &format!("approve sim-3 {GATE} --withdraw --reason big-sale"),
         0,
         "withdrawn",
     );
+    check(&served, "status night", 0, "big-sale");
     check(
         &served,
         "status night",
@@ -158,6 +159,9 @@ fn a_wave_is_approved_ahead_and_one_export_has_every_approval() {
     assert_eq!(run_as(&served, "cy", &format!("approve sim-1 {GATE}")).0, 0);
     let status = await_states(&served, "done done waiting");
     assert_eq!(status["needs_person"], "gate");
+    check(&served, "status sim-3", 0, ": big-sale (as of");
+    let page = served.get("/runs/sim-3").body;
+    assert_eq!(page.matches(": big-sale").count(), 1, "{page}");
     let (_, own) = run_as(&served, "ben", "history sim-2 --people");
     let is_bens =
         |line: &str| line.contains(" ben@") && line.contains(GATE) && line.contains("CHG-1");

@@ -141,7 +141,7 @@ impl Forecast<'_> {
             work.extend((more > 0).then(|| format!("then take {}", count(more, "more step"))));
             (window, work)
         };
-        if calendar.has_only_blackouts() || !self.run.is_clear_until(window.ends) {
+        if calendar.has_only_blackouts() || !self.holds_until(window.ends) {
             return None;
         }
         let inside = || reboots.iter().filter(|it| it.at < window.ends);

@@ -45,7 +45,8 @@ impl RunDetails<'_> {
             rows.push(("state", state));
         }
         if !self.run.is_old_copy() && self.run.overtaking().is_none() {
-            rows.extend(self.next_window(progress));
+            let next = self.next_window(progress);
+            rows.extend(next.or_else(|| self.after_freeze(progress)));
             rows.extend(self.end().map(|end| ("forecast", end)));
         }
         let mut rechecked = abridged(recheck::lines(self.run, self.now));
@@ -84,6 +85,24 @@ impl RunDetails<'_> {
             },
             text,
         ))
+    }
+
+    /// The first reboots after a freeze with an end, for a run that has no window to name.
+    fn after_freeze(&self, progress: &ClusterProgress) -> Option<(&'static str, String)> {
+        self.situation().freeze()?;
+        let forecast = Forecast::of(self.situation());
+        let first = forecast.reboots(self.run, progress).into_iter().next()?;
+        let goes_on = !self.state().stands_still() && self.run.blockers().is_empty();
+        let caveat = if goes_on {
+            ""
+        } else {
+            ", if it goes on in time"
+        };
+        let at = local_time::moment(first.at);
+        let text = format!("about {at}: {}{caveat}", first.summary());
+        forecast
+            .holds_until(first.at)
+            .then_some(("after freeze", text))
     }
 
     fn end(&self) -> Option<String> {

@@ -8,7 +8,7 @@ use crate::report::adviser::Adviser;
 use crate::report::cause::lasted;
 use crate::report::suggestion::Suggestion;
 use crate::report::unfinished::Alarm;
-use crate::report::{logbook, overtaken, parked};
+use crate::report::{logbook, overtaken};
 use crate::run::model::RunModel;
 use crate::run::recorded::{PauseCause, START_HOLD, is_journal_line, split_advice};
 use crate::run::state::RunState;
@@ -74,7 +74,7 @@ pub(super) fn pause(timing: &NeedTiming<'_>) -> Option<RunNeed> {
     let key = format!("paused/{}", pause.since.as_micros());
     let text = format!("paused by {}: {}", pause.by, pause.reason);
     let mut need = RunNeed {
-        headline: Some(format!("Paused{lasted}: {}", pause.reason)),
+        headline: Some(format!("Paused{lasted}")),
         manner: NeedManner::Interrupting,
         ..RunNeed::new(key, NotifyEvent::Parked, text, pause.since)
     };
@@ -86,7 +86,7 @@ pub(super) fn pause(timing: &NeedTiming<'_>) -> Option<RunNeed> {
             need.kind = Some(Need::Recovery);
             need.occurrence = format!("held/{}", pause.since.as_micros());
             need.text = format!("held: {}", lines.join("; "));
-            need.headline = parked::hold(&run.view.state).map(|why| format!("Held{lasted}: {why}"));
+            need.headline = Some(format!("Held{lasted}"));
             need.next = Adviser::of(run).next(Suggestion::Recover);
         }
         PauseCause::PlanUnapproved => {

@@ -3,7 +3,9 @@
 use serde_json::{Value, json};
 use windlass_engine::control::text_digest;
 use windlass_engine::{Event, RunId};
-use windlass_tests::served::{HttpAnswer, HttpRequest, Served, poll, synthetic, team, try_until};
+use windlass_tests::served::{
+    HttpAnswer, HttpRequest, Served, poll, synthetic, team, try_seldom, try_until,
+};
 
 use crate::files::{UPDATE, write};
 use crate::guards::proxy_address;
@@ -428,8 +430,12 @@ fn a_cluster_is_not_renamed_out_of_its_rule() {
         "east.yaml",
         &UPDATE.replace("approve: '*'", clusters),
     );
-    // After the cancel, `--yes` is not enough.
-    let plan = served.succeed(&["plan", "-f", "east.yaml", "-o", "json"]);
+    // After the cancel, `--yes` is not enough. The digest covers it once the cluster's list has it.
+    let plan = try_seldom("the cancel on the list", || {
+        let plan = served.succeed(&["plan", "-f", "east.yaml", "-o", "json"]);
+        let is_listed = plan.contains("was cancelled by ana");
+        is_listed.then(|| plan.clone()).ok_or(plan)
+    });
     let plan: serde_json::Value = serde_json::from_str(&plan).unwrap();
     let digest = plan["digest"].as_str().unwrap();
     let apply = ["apply", "-f", "east.yaml", "--digest", digest, "--detach"];

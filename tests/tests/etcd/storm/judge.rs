@@ -47,7 +47,13 @@ pub(super) fn histories(
         std::fs::write(machine.path(&format!("{run}.jsonl")), &printed).unwrap();
         let events = printed.lines().map(serde_json::from_str);
         let events: Vec<Value> = events.collect::<Result<_, _>>().unwrap();
-        if let Some((seq, event)) = (1..).zip(&events).find(|(seq, event)| event["seq"] != *seq) {
+        // A note can come just after the run's end. It is then printed last, and is no event.
+        let is_late = |line: &&Value| line["type"] == "NoteAfterEnd";
+        let recorded = &events[..events.len() - events.iter().rev().take_while(is_late).count()];
+        if let Some((seq, event)) = (1..)
+            .zip(recorded)
+            .find(|(seq, event)| event["seq"] != *seq)
+        {
             tally.find(format!("run {run} has {event} in place {seq}"));
         }
         if let Err(error) = machine.run(&["check", run]) {

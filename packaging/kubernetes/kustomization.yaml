@@ -18,7 +18,7 @@ components:
 images:
   - name: windlass
     newName: registry.example.com/windlass
-    newTag: 0.7.0
+    newTag: 0.8.0
 
 configMapGenerator:
   # The maintenance files, and the windows, hooks and scripts that they name.

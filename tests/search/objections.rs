@@ -262,3 +262,21 @@ fn a_blackout_just_after_its_gate_holds_the_upgrade_of_a_template() {
     telling.assert_says("upgrade-templates --reason");
     telling.assert_says("is completed");
 }
+
+#[test]
+fn a_blackout_just_after_its_gate_holds_the_deletion_of_a_moved_cluster() {
+    let setting = Setting {
+        workflow: workflow("hosted-move"),
+        approves_all: false,
+        launch: Launch::File,
+        windows: Some(Windows {
+            first_hour: 17,
+            every: 8,
+            hours: 6,
+        }),
+        ..served_update()
+    };
+    let telling = tell(setting, &[(Cue::Approval(3), Deed::Say(Verb::Blackout, 0))]);
+    telling.assert_says("forget-source --reason");
+    telling.assert_says("is completed");
+}

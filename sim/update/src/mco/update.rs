@@ -17,7 +17,9 @@ use windlass_sim_common::disruption::{Cause, Disruption, Kind};
 use windlass_sim_common::rng::Rng;
 use windlass_sim_common::store::resources::{MACHINECONFIGS, NODES};
 use windlass_sim_common::world::graph::Release;
-use windlass_sim_common::world::json::{annotate, annotation, cordoned, node_ready, put, text};
+use windlass_sim_common::world::json::{
+    annotate, annotation, cordoned, node_ready, put, text, time,
+};
 use windlass_sim_common::world::pools::mco;
 
 use super::choices::desired;
@@ -212,12 +214,30 @@ impl NodeUpdate {
         pulled.is_ok()
     }
 
+    /// A new node boots with its pool's target only if another node has that target already. So a
+    /// scenario's new machine config makes it boot with the config from before the last rollout.
+    fn has_joined_behind_script(&self, cx: &ReconcileContext<'_>, node: &str, new: &Value) -> bool {
+        let created = |object: &Value| time(object, "/metadata/creationTimestamp");
+        let joined = cx.informer.nodes.get(node).and_then(|it| created(it));
+        let is_rollout_without_script = |earlier: &Disruption| {
+            let Cause::Rollout(config) = &earlier.cause else {
+                return false;
+            };
+            let config = cx.store.get(&MACHINECONFIGS, None, config);
+            earlier.pool == self.pool
+                && Some(earlier.at) < joined
+                && config.is_some_and(|config| differ_by_script(&config, new))
+        };
+        created(new) < joined && (cx.store.disruptions.all().iter()).any(is_rollout_without_script)
+    }
+
     fn note(&self, cx: &ReconcileContext<'_>, kind: Kind, node: &str) {
         let config = |name: &str| cx.store.get(&MACHINECONFIGS, None, name);
         let old = cx.informer.nodes.get(node);
         let old = old.and_then(|node| config(annotation(node, &mco("currentConfig"))));
         let cause = match (old, config(&self.target.config)) {
             (Some(old), Some(new)) if differ_by_script(&old, &new) => Cause::Scenario,
+            (_, Some(new)) if self.has_joined_behind_script(cx, node, &new) => Cause::Scenario,
             _ if self.only_reloads => Cause::MirrorRule(self.target.config.clone()),
             _ => Cause::Rollout(self.target.config.clone()),
         };

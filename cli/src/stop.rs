@@ -176,7 +176,10 @@ pub(crate) async fn unpause(app: &App, run: RunId, reason: Option<String>) -> Ou
         delivery,
         of_other,
         remaining,
-    } = app.runner.unpause(request, None, &app.clock()).await?;
+    } = app
+        .runner
+        .unpause(request, None, None, &app.clock())
+        .await?;
     if let Some(Pause { by, reason, .. }) = of_other {
         app.ui.info(&format!("lifted the pause of {by}: {reason}"));
     }
@@ -314,7 +317,9 @@ pub(crate) async fn unpause_fleet(app: &App, run: RunId, reason: Option<String>)
         }
     }
     let lift = async |child| {
-        let lifted = app.runner.unpause(request(child), Some(&people), &clock);
+        let lifted = app
+            .runner
+            .unpause(request(child), Some(&people), fleets.as_ref(), &clock);
         (child, lifted.await)
     };
     let lifted = futures::stream::iter(paused).map(lift);

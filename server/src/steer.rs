@@ -320,7 +320,9 @@ async fn unpause_children(
             let mut request = user_request(state.run, reason.map(str::to_owned), Action::Unpause);
             request.by.clone_from(&tracker.caller().name);
             let clock = runner.clock_of_run(state);
-            runner.unpause(request, Some(&people), &clock).await?;
+            runner
+                .unpause(request, Some(&people), Some(lifted), &clock)
+                .await?;
         }
     }
     tracker.refresh().await;

@@ -65,7 +65,7 @@ impl Runner {
     async fn confirm(&self, sent: SentRequest, is_driven: bool) {
         let run = sent.run;
         let (outcome, state) = if is_driven {
-            match self.await_publication(run).await {
+            match self.await_publication(run, sent.is_stop).await {
                 // To steer a server's runs, a person needs no kubeconfig for its clusters.
                 Err(failure) if failure.kind == FailureClass::Usage => return,
                 outcome => (outcome, "only this journal is known to have"),
@@ -86,7 +86,7 @@ impl Runner {
     }
 
     /// While a worker drives a run, only that worker may write its position.
-    fn await_publication(&self, run: RunId) -> RunnerFuture<'static, ()> {
+    fn await_publication(&self, run: RunId, is_stop: bool) -> RunnerFuture<'static, ()> {
         self.aside(move |runner| async move {
             let history = runner.history(run)?;
             let start = history.first().and_then(OpenRun::begin);
@@ -106,7 +106,7 @@ impl Runner {
             {
                 return Ok(());
             }
-            runner.try_to_publish(run, false).await
+            runner.try_to_publish(run, is_stop).await
         })
     }
 

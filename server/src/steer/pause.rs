@@ -7,7 +7,7 @@ use futures::future::join_all;
 use windlass_engine::control::{Action, Refusal, Request};
 use windlass_engine::{Pause, RunId};
 use windlass_runner::stops::{StopDelivery, is_pause_of};
-use windlass_runner::{Failure, user_request};
+use windlass_runner::{Failure, FailureClass, user_request};
 
 use super::approval::submit;
 use super::{changed, children, missing, state_digest, within_limit};
@@ -110,7 +110,7 @@ impl<'a> PauseRequest<'a> {
         let runs = open_runs(tracker, &*tracker.run(id)?)?;
         let mut sent = Vec::new();
         for child in &runs {
-            sent.push(self.add(tracker, child));
+            sent.push(self.of_run(tracker, child));
         }
         let fates = join_all(sent).await;
         let fates = fates.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -157,6 +157,13 @@ impl PauseAnswer {
     /// A program reads no sentence, so a pause that was not added is an error. As with the
     /// command, it may repeat its own pause of a fleet.
     pub(crate) fn for_program(self, person: &str) -> Result<(), Failure> {
+        for (_, fate) in self.clusters {
+            if let PauseFate::NotAdded(failure) = fate
+                && failure.kind == FailureClass::Unavailable
+            {
+                return Err(failure);
+            }
+        }
         let pause = self.before.state().paused.as_ref();
         let is_repeated =
             self.before.watched.fleet.is_some() && pause.is_some_and(|it| is_pause_of(it, person));

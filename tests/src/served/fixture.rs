@@ -77,6 +77,11 @@ impl Served {
         self.clusters = clusters;
     }
 
+    /// Kills the simulator, so that no cluster answers any more.
+    pub fn end_simulator(&mut self) {
+        drop(self.simulator.take().expect("the simulator runs"));
+    }
+
     pub fn contexts(&self) -> Vec<String> {
         match self.clusters {
             1 => vec!["sim".to_owned()],

@@ -7,6 +7,7 @@ mod clusters;
 mod consent;
 mod export;
 mod files;
+mod fleet_pauses;
 mod freezes;
 mod guards;
 mod hand_over;

@@ -34,12 +34,13 @@ const RUNS: [&str; 3] = [
 ];
 
 /// From `scripts/record-histories`: killed between two rounds, under the admission policy.
-const RUNS_IN_ROUNDS: [&str; 5] = [
+const RUNS_IN_ROUNDS: [&str; 6] = [
     "eus-update-r2-0.3-half-way",
     "eus-update-r2-0.4-half-way",
     "eus-update-r2-0.5-half-way",
     "eus-update-r2-0.6-half-way",
     "eus-update-r2-0.7-half-way",
+    "eus-update-r2-0.8-half-way",
 ];
 
 /// The cluster's start parameters.

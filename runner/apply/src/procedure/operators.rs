@@ -28,7 +28,6 @@ pub struct OperatorArgs {
     pub(super) operators: Option<OperatorMode>,
     /// A later release's catalog from `opm render`, for the forecast: index-v4.17.json, or
     /// [CATALOG@][RELEASE=]FILE; may be repeated
-    #[expect(rustdoc::broken_intra_doc_links, reason = "it is the help")]
     #[arg(long, value_name = "FILE", num_args = 1..)]
     pub(super) catalog: Vec<String>,
     /// Channels, versions and checks of operators, and images of catalogs: a YAML file

@@ -8,7 +8,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use windlass_cluster::views::Deployment;
-use windlass_cluster::{Cluster, Patch, UntypedObject, retry_on_conflict};
+use windlass_cluster::{Cluster, Patch, UntypedObject, lease, retry_on_conflict};
 use windlass_common::card::{
     ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes,
     requests_per_node, slow,
@@ -110,8 +110,8 @@ impl TearDownHosted {
             self.disarm(&management, hosted).await?;
         }
         if yields_to_stops {
-            // The protections take a request for each machine, so a stop or a blackout may have
-            // come meanwhile.
+            postpone_if_stopped(cx).await?;
+            // A new calendar is not among the cluster's stops.
             cx.confirm().await?;
         }
         for kind in stripped_kinds() {
@@ -267,6 +267,22 @@ impl TearDownHosted {
             None
         }
     }
+}
+
+/// The protections take a request for each machine, and a stop may have come meanwhile. The runner
+/// then decides whether the next attempt may begin. Its own check lets a retry pass a freeze.
+async fn postpone_if_stopped(cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
+    let run = cx.attempt().run;
+    let now = cx.world().time();
+    let stops = lease::read_stops(cx.world()).await?.stops;
+    if stops
+        .iter()
+        .any(|stop| stop.freezes_at(now) || stop.pauses(run) || stop.ends(run))
+    {
+        let why = "a stop has come before the deletions";
+        return Err(ActivityError::transient(ActivityError::POSTPONED, why));
+    }
+    Ok(())
 }
 
 fn is_preserved(deployment: &UntypedObject) -> bool {

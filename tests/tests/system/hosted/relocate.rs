@@ -5,6 +5,7 @@ mod hazards;
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use windlass_activities::meaning::Harm;
+use windlass_cluster::{Cluster, Settings, lease};
 use windlass_engine::control::Action;
 use windlass_history::report::aftermath::Stop;
 use windlass_sim::check::HostedBaseline;
@@ -492,4 +493,32 @@ fn the_judge_sees_the_switch() {
 #[test]
 fn the_plan_is_as_recorded() {
     crate::recorded::assert_plan("hosted_move", &proof());
+}
+
+/// Only the cluster has the freeze, as just after it was declared. The run is not told.
+#[tokio::test(start_paused = true)]
+async fn each_attempt_to_delete_the_source_looks_for_a_freeze() {
+    let cluster = stage(WORKFLOW, proof().shape);
+    run(&cluster, &input("shop"), &GATES[..2]).await;
+    let client = kube::Client::new(cluster.sim.service(), "default");
+    let settings = Settings::simulated(cluster.clock().clone());
+    let other = Cluster::from_client(client, settings).await.unwrap();
+    let freeze = lease::Stop {
+        id: "incident".to_owned(),
+        ..lease::Stop::default()
+    };
+    lease::edit_stops(&other, &|_| vec![freeze.clone()])
+        .await
+        .unwrap();
+    let retries = cluster.retries();
+    let (approved, ()) = tokio::join!(cluster.approve("forget-source"), async {
+        pass_minutes(&cluster, 5).await;
+        assert_eq!(names(&cluster.sim, "hostedclusters", "clusters"), ["shop"]);
+        assert!(cluster.retries() > retries + 1);
+        lease::lift_stop(&other, &freeze.id, "ben", None)
+            .await
+            .unwrap();
+    });
+    approved.unwrap();
+    assert_moved(&cluster, "shop");
 }

@@ -76,17 +76,22 @@ async fn exists<K: View>(cluster: &Cluster, name: &str) -> Result<bool, Activity
     Ok(cluster.get::<K>(None, name).await?.is_some())
 }
 
-/// A migration ends with the removal of the old plugin's namespace.
+/// A migration ends with the removal of the old plugin's namespace, or is taken back before its
+/// switch.
 async fn is_migrating(cluster: &Cluster, from: &Json) -> Result<Option<bool>, ActivityError> {
     let Ok(from) = from.to::<NetworkPlugin>() else {
         return Ok(None);
     };
     let network: ClusterNetwork = cluster.must_get(None, "cluster").await?;
     let operator: NetworkOperator = cluster.must_get(None, "cluster").await?;
+    let is_half_way = if network.status.network_type == from.name() {
+        network.spec.network_type != from.name()
+            || !network.status.migration.network_type.is_empty()
+    } else {
+        exists::<Namespace>(cluster, from.namespace()).await?
+    };
     Ok(Some(
-        network.status.network_type == from.name()
-            || !operator.spec.migration.network_type.is_empty()
-            || exists::<Namespace>(cluster, from.namespace()).await?,
+        is_half_way || !operator.spec.migration.network_type.is_empty(),
     ))
 }
 

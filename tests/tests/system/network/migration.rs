@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use chrono::{Datelike as _, TimeDelta, Timelike as _, Weekday};
 use serde_json::{Value, json};
+use windlass_activities::in_force::is_in_force;
 use windlass_activities::network::NetworkPlugin;
 use windlass_activities::network::operator::AwaitNetworkOperator;
+use windlass_cluster::{Cluster, Settings};
 use windlass_engine::control::Action;
 use windlass_engine::journal::MemoryJournal;
-use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId};
+use windlass_engine::{ActivityError, AttemptHook, AttemptInfo, Before, CommandId, Json};
 use windlass_sim::Scenario;
 use windlass_sim::scenario::{When, WorldFault};
 use windlass_sim::store::resources::{CLUSTEROPERATORS, NETWORKS_OPERATOR};
@@ -68,6 +70,30 @@ async fn prepare_nodes_manually(cluster: &TestCluster) {
         .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
         .expect("it is there");
     cluster.sim.clock().sleep(Duration::from_hours(12)).await;
+}
+
+/// Catches: `leftovers` still advises to continue a migration that was taken back.
+#[tokio::test(start_paused = true)]
+async fn a_migration_that_was_taken_back_is_no_leftover() {
+    let mut proof = proof();
+    proof.shape.health_check_minutes = None;
+    proof.approvals = vec!["etcd-backup".to_owned(), "take-back-migration".to_owned()];
+    let cluster = proof.cluster();
+    let client = kube::Client::new(cluster.sim.service(), "default");
+    let settings = Settings::simulated(cluster.clock().clone());
+    let reader = Cluster::from_client(client, settings).await.unwrap();
+    let from = Json::of(&"OpenShiftSDN").unwrap();
+    let is_left = async || {
+        is_in_force(&reader, "network-migration", &from)
+            .await
+            .unwrap()
+    };
+
+    prepare_nodes_manually(&cluster).await;
+    assert_eq!(is_left().await, Some(true));
+    proof.run_on(&cluster).await;
+    cluster.assert_at_gate("prepare-nodes");
+    assert_eq!(is_left().await, Some(false));
 }
 
 /// Catches: the gate is skipped, so every node reboots without approval.

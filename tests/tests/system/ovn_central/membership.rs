@@ -210,9 +210,20 @@ fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
         !completed || held.is_empty(),
         "{what}: done, and still owed: {held:?}"
     );
+    if !started || completed || !held.is_empty() {
+        return;
+    }
+    // A cancel can still come while the run compares the workloads, after the change is complete.
+    let members = kube_ovn.central_nodes();
+    let replaces = cluster
+        .state()
+        .is_some_and(|run| run.workflow == "ovn-central-replace");
+    let is_whole = kube_ovn.violations().now_or_never() == Some(Vec::new());
     assert!(
-        !started || completed || !held.is_empty(),
-        "{what}: begun, not done, and not owed"
+        is_whole
+            && !members.contains("control-plane-2")
+            && members.contains("worker-0") == replaces,
+        "{what}: begun, not done, and not owed: {members:?}"
     );
 }
 

@@ -46,8 +46,8 @@ impl From<Failure> for HttpError {
             FailureClass::NotFound => StatusCode::NOT_FOUND,
             // Status 409 means that the run refuses the action, or has changed since you read it.
             FailureClass::NeedsPerson | FailureClass::Busy => StatusCode::CONFLICT,
-            // Status 503 means that the server can't drive runs or reach etcd, or too many event
-            // streams are open.
+            // Status 503 means that the server can't drive runs, or reach etcd or a cluster, or that
+            // too many event streams are open.
             FailureClass::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             // Status 500 means that the journal can't be read, or something else has failed.
             FailureClass::Failed | FailureClass::Damaged => StatusCode::INTERNAL_SERVER_ERROR,

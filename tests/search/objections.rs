@@ -280,3 +280,22 @@ fn a_blackout_just_after_its_gate_holds_the_deletion_of_a_moved_cluster() {
     telling.assert_says("forget-source --reason");
     telling.assert_says("is completed");
 }
+
+/// The ninth write is the first of the step that protects the machines and then deletes.
+#[test]
+fn a_stop_while_a_restore_protects_the_machines_holds_the_deletion() {
+    let stops = [
+        (freeze(Tool::Command), "is completed"),
+        (Deed::Say(Verb::Pause, 0), "is completed"),
+        (Deed::Say(Verb::Cancel, 0), "is cancelled"),
+    ];
+    for (stop, end) in stops {
+        let setting = Setting {
+            workflow: workflow("hosted-restore"),
+            windows: None,
+            replica: Replica::InDirectory { is_required: true },
+            ..served_update()
+        };
+        tell(setting, &[(Cue::Write(9), stop)]).assert_says(end);
+    }
+}

@@ -94,7 +94,7 @@ impl TearDownHosted {
     pub(crate) async fn tear_down(
         &self,
         cx: &ActivityContext<Cluster>,
-        yields_to_stops: bool,
+        always_yields: bool,
     ) -> Result<String, ActivityError> {
         let world = cx.world();
         let cluster = &self.cluster;
@@ -109,11 +109,12 @@ impl TearDownHosted {
         if let Some(hosted) = &hosted {
             self.disarm(&management, hosted).await?;
         }
-        if yields_to_stops {
+        if always_yields {
             postpone_if_stopped(cx).await?;
-            // A new calendar is not among the cluster's stops.
-            cx.confirm().await?;
         }
+        // The protections take a request for each machine, so a stop or a blackout may have come
+        // meanwhile. Nothing is lost until here.
+        cx.confirm().await?;
         for kind in stripped_kinds() {
             for object in kinds::owned(&management, cluster, kind).await? {
                 remove(&management, kind, &object).await?;
@@ -269,8 +270,8 @@ impl TearDownHosted {
     }
 }
 
-/// The protections take a request for each machine, and a stop may have come meanwhile. The runner
-/// then decides whether the next attempt may begin. Its own check lets a retry pass a freeze.
+/// The runner's own check lets the retry of a failed step pass a freeze. After this refusal, the
+/// runner decides whether the next attempt may begin.
 async fn postpone_if_stopped(cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
     let run = cx.attempt().run;
     let now = cx.world().time();
@@ -400,9 +401,9 @@ impl ClusterActivity for TearDownHosted {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
-        // A restore keeps the namespace. Its protections change a live cluster, so it must go on.
-        let yields_to_stops = !self.keeps_namespace;
-        self.tear_down(&cx, yields_to_stops).await
+        // A restore keeps the namespace. Its retry must go on, since the hosted API may be down.
+        let always_yields = !self.keeps_namespace;
+        self.tear_down(&cx, always_yields).await
     }
 
     /// The HostedCluster goes last, and every earlier write is safe to repeat.

@@ -1,7 +1,7 @@
 //! Written stories in which a journal lacks the steps that have left something on the cluster.
 
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
-use super::setting::{GUARD, Launch, Setting};
+use super::setting::{GUARD, Launch, Replica, Setting};
 use super::story::{Cue, Deed, Mishap, Objection, Terminal, Verb};
 
 #[test]
@@ -92,4 +92,32 @@ fn a_restored_fleet_that_is_cancelled_lists_what_its_lost_runs_have_left_also_af
     let telling = tell(setting, &events);
     telling.assert_says("windlass cancel");
     telling.assert_says("windlass journal prune");
+}
+
+/// The first machine's runner still has its journal open, so that machine can't adopt the run back.
+#[test]
+fn a_health_check_is_named_that_the_replica_of_an_open_run_lacks() {
+    let events = [
+        (Cue::Later { minutes: 30 }, Deed::Say(Verb::Adopt, 0)),
+        (Cue::OpenPool, Deed::Machine(Mishap::Loss)),
+    ];
+    tell(served_update(), &events).assert_says("this journal lacks: machine health check");
+}
+
+#[test]
+fn the_health_check_of_a_lost_run_is_named_after_the_next_run_is_cancelled() {
+    let setting = Setting {
+        launch: Launch::File,
+        is_served: false,
+        replica: Replica::InDirectory { is_required: true },
+        ..served_update()
+    };
+    let events = [
+        (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
+        (AT_ONCE, Deed::Machine(Mishap::LostReplica)),
+        (AT_ONCE, Deed::Machine(Mishap::Loss)),
+        (AT_ONCE, Deed::Say(Verb::Timer, 0)),
+        (Cue::Later { minutes: 3 }, Deed::Say(Verb::Cancel, 0)),
+    ];
+    tell(setting, &events).assert_says("this journal lacks: machine health check");
 }

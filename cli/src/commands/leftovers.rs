@@ -55,7 +55,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         Some(_) => others.unwrap_or_default(),
         None => elsewhere::or_none(&app.ui, others),
     };
-    let marked = marked.unwrap_or_default();
+    let mut marked = marked.unwrap_or_default();
     let mut others = Vec::new();
     let mut unreplicated = None;
     if let Some(found) = found {
@@ -92,17 +92,21 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         Format::Table => app.ui.data(&text(&leftovers))?,
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,
     }
-    if others.is_empty() {
-        if let Some(summary) = unreplicated.filter(|_| !marked.is_empty()) {
-            app.ui.notice(&format!(
-                "warning: the cluster's lease shows an open run: {summary}. Revert the following \
-                 only if that run is lost"
-            ));
-        }
-        for text in &marked {
-            let line = format!("left by a run that this journal lacks: {text}");
-            app.ui.notice(&line);
-        }
+    // The replica of a run that is open elsewhere may lack its last changes.
+    marked.retain(|it| {
+        others
+            .iter()
+            .all(|other| !other.state.held.contains_key(&it.key))
+    });
+    if let Some(summary) = unreplicated.filter(|_| others.is_empty() && !marked.is_empty()) {
+        app.ui.notice(&format!(
+            "warning: the cluster's lease shows an open run: {summary}. Revert the following only \
+             if that run is lost"
+        ));
+    }
+    for change in &marked {
+        let line = format!("left by a run that this journal lacks: {}", change.text);
+        app.ui.notice(&line);
     }
     elsewhere::print(&app.ui, &others);
     if let Some(damage) = damage {

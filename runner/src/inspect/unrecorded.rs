@@ -22,9 +22,9 @@ use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 
 /// With the key and the form of text that a workflow gives it.
-pub(crate) struct MarkedChange {
-    pub(crate) key: String,
-    pub(crate) text: String,
+pub struct MarkedChange {
+    pub key: String,
+    pub text: String,
 }
 
 /// The run under which a cluster's marked changes are listed.
@@ -127,24 +127,32 @@ impl Runner {
         (history.iter()).any(|record| matches!(record.event, Event::RunAdopted { .. }))
     }
 
-    /// What windlass has marked on a cluster of which this journal has no run, or last a closed copy.
-    /// Each comes with the command that reverts it. The journal that had them may be lost.
+    /// What windlass has marked on a cluster, and no run of this journal accounts for. Each comes with
+    /// the command that reverts it. The journal that had them may be lost.
     pub fn changes_without_run<'a>(
         &'a self,
         access: &'a ClusterAccess,
         runs: &'a [OpenRun],
-    ) -> RunnerFuture<'a, Vec<String>> {
+    ) -> RunnerFuture<'a, Vec<MarkedChange>> {
         Box::pin(async move {
             let cluster = self.reporting_to(|_| {}).look_through(access).await?;
             let id = Some(cluster.id().as_str());
             let own = || runs.iter().filter(|run| run.cluster.as_deref() == id);
             let last = own().max_by_key(|run| run.started_at);
-            if last.is_some_and(|run| EndCause::of(run) != Some(EndCause::Moved)) {
+            // A run that has ended early may not have got to the changes of a lost one.
+            let accounts_for_all = |run: &OpenRun| {
+                if has_ended_early(run) {
+                    has_ended_for_restore(run) || self.was_adopted(run)
+                } else {
+                    EndCause::of(run) != Some(EndCause::Moved)
+                }
+            };
+            if last.is_some_and(accounts_for_all) {
                 return Ok(Vec::new());
             }
             let mut found = self.unowned_changes(&cluster).await?;
             found.retain(|change| own().all(|run| !run.held.contains_key(&change.key)));
-            Ok(found.into_iter().map(|change| change.text).collect())
+            Ok(found)
         })
     }
 

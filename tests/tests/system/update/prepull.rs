@@ -24,7 +24,10 @@ fn patch_update(mut settings: Value) -> Value {
 
 fn assert_nothing_left(cluster: &TestCluster, what: &str) {
     let store = cluster.sim.store();
-    let is_ours = |pod: &Value| pod["metadata"]["namespace"] == "windlass";
+    // A pod that is deleted while it runs stays for its grace period.
+    let is_ours = |pod: &Value| {
+        pod["metadata"]["namespace"] == "windlass" && pod["metadata"]["deletionTimestamp"].is_null()
+    };
     let is_left =
         !store.list(&PINNEDIMAGESETS).is_empty() || store.list(&PODS).iter().any(|it| is_ours(it));
     assert!(!is_left, "{what}");

@@ -89,7 +89,7 @@ pub use inspect::rest::RestOfRun;
 pub use inspect::select::{hosted_name, is_named, or_by_name, run_named};
 pub use inspect::step::step_detail;
 pub use inspect::unfinished::is_harm_over;
-pub use inspect::unrecorded::MarkedChange;
+pub use inspect::unrecorded::MarkedChanges;
 pub use inspect::visit::Visit;
 pub use inspect::workers::offline_registry;
 pub use journal::{

@@ -101,7 +101,9 @@ fn a_health_check_is_named_that_the_replica_of_an_open_run_lacks() {
         (Cue::Later { minutes: 30 }, Deed::Say(Verb::Adopt, 0)),
         (Cue::OpenPool, Deed::Machine(Mishap::Loss)),
     ];
-    tell(served_update(), &events).assert_says("this journal lacks: machine health check");
+    let telling = tell(served_update(), &events);
+    telling.assert_says("this journal lacks: machine health check");
+    telling.assert_says("only if that run is lost");
 }
 
 #[test]
@@ -120,4 +122,23 @@ fn the_health_check_of_a_lost_run_is_named_after_the_next_run_is_cancelled() {
         (Cue::Later { minutes: 3 }, Deed::Say(Verb::Cancel, 0)),
     ];
     tell(setting, &events).assert_says("this journal lacks: machine health check");
+}
+
+#[test]
+fn what_a_restored_run_has_left_is_not_named_again_after_the_next_run_is_cancelled() {
+    let setting = Setting {
+        is_served: false,
+        ..served_update()
+    };
+    let events = [
+        (Cue::OpenPool, Deed::Say(Verb::Resume, 0)),
+        (Cue::Later { minutes: 1 }, Deed::Machine(Mishap::Restore)),
+        (AT_ONCE, Deed::Machine(Mishap::LostReplica)),
+        (Cue::End, Deed::Say(Verb::StartAgain, 0)),
+        (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+    ];
+    let script = tell(setting, &events).script;
+    let count = |words| script.iter().filter(|it| it.contains(words)).count();
+    assert_eq!(count("is cancelled"), 2, "{script:#?}");
+    assert_eq!(count("this journal lacks"), 0, "{script:#?}");
 }

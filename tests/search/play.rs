@@ -602,6 +602,11 @@ impl Play {
 
 /// A story sees only the records of a worker, so the script keeps what a command puts right first.
 fn tells_of_repair(line: &str) -> bool {
-    let signs = ["VM of node", "is paused again", "this journal lacks"];
+    let signs = [
+        "VM of node",
+        "is paused again",
+        "this journal lacks",
+        "that run is lost",
+    ];
     signs.iter().any(|sign| line.contains(sign))
 }

@@ -7,10 +7,13 @@ use windlass_engine::OpenRun;
 use windlass_history::report::change;
 use windlass_history::report::unfinished::Alarm;
 use windlass_history::run::change::{ChangeId, has_leftovers};
+use windlass_history::run::elsewhere::RunElsewhere;
 use windlass_history::run::kind::is_watch;
 use windlass_history::run::standing::RunStanding;
 use windlass_history::run::unfinished::Unfinished;
-use windlass_runner::{ChangeSurvey, Failure, FailureCause, FailureClass, JournalView};
+use windlass_runner::{
+    ChangeSurvey, Failure, FailureCause, FailureClass, JournalView, MarkedChanges,
+};
 
 use crate::app::App;
 use crate::elsewhere::print_nothing_known;
@@ -45,7 +48,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             let marked = app.runner.changes_without_run(&access, &known);
             tokio::join!(app.runner.cluster_runs(&access), marked)
         } else {
-            (Ok(None), Ok(Vec::new()))
+            (Ok(None), Ok(MarkedChanges::default()))
         }
     };
     let ((others, marked), mut survey) =
@@ -55,7 +58,8 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         Some(_) => others.unwrap_or_default(),
         None => elsewhere::or_none(&app.ui, others),
     };
-    let mut marked = marked.unwrap_or_default();
+    // What a later run has taken over must not be reverted.
+    let marked = marked.ok().filter(|_| !foreign.has_later_run);
     let mut others = Vec::new();
     let mut unreplicated = None;
     if let Some(found) = found {
@@ -65,6 +69,8 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         Box::pin(owners::print_alarms(app, found)).await?;
     }
     Box::pin(app.runner.add_unrecorded(&mut runs, &others, &mut survey)).await;
+    let known = (runs.iter().chain(&foreign.going_on)).chain(others.iter().map(|it| &it.state));
+    let marked = marked.unwrap_or_default().beyond(known);
     if let Some(journal) = &journal {
         drop_reverted(app, journal, &survey, &mut runs);
     }
@@ -92,22 +98,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         Format::Table => app.ui.data(&text(&leftovers))?,
         Format::Json | Format::Yaml => app.ui.value(&leftovers)?,
     }
-    // The replica of a run that is open elsewhere may lack its last changes.
-    marked.retain(|it| {
-        others
-            .iter()
-            .all(|other| !other.state.held.contains_key(&it.key))
-    });
-    if let Some(summary) = unreplicated.filter(|_| others.is_empty() && !marked.is_empty()) {
-        app.ui.notice(&format!(
-            "warning: the cluster's lease shows an open run: {summary}. Revert the following only \
-             if that run is lost"
-        ));
-    }
-    for change in &marked {
-        let line = format!("left by a run that this journal lacks: {}", change.text);
-        app.ui.notice(&line);
-    }
+    print_marked(app, &marked, unreplicated, &others);
     elsewhere::print(&app.ui, &others);
     if let Some(damage) = damage {
         return Err(damage.into());
@@ -120,6 +111,30 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         app.ui.info("no temporary changes are left");
     }
     Ok(Exit::Done)
+}
+
+/// Names the changes that no known history has. They may be those of a run that is open elsewhere,
+/// if that has no replica, or one that lacks its last steps.
+fn print_marked(
+    app: &App,
+    marked: &[String],
+    unreplicated: Option<String>,
+    others: &[RunElsewhere],
+) {
+    let replicated = || others.last().map(|it| format!("run {:#}", it.state.run));
+    if let Some(open) = unreplicated
+        .or_else(replicated)
+        .filter(|_| !marked.is_empty())
+    {
+        app.ui.notice(&format!(
+            "warning: the cluster's lease shows an open run: {open}. Revert the following only if \
+             that run is lost"
+        ));
+    }
+    for text in marked {
+        let line = format!("left by a run that this journal lacks: {text}");
+        app.ui.notice(&line);
+    }
 }
 
 /// Why the current cluster could not be asked for the runs of other machines, or for its marked

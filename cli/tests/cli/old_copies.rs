@@ -135,10 +135,15 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
 #[test]
 fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
     let cli = CliHarness::new();
-    let sim = Served::at_speed(&cli, "1200", &["--pools", "worker=2"]);
+    // From 4.17 on, the cluster itself shows that windlass has paused a pool.
+    let sim = Served::at_speed(
+        &cli,
+        "1200",
+        &["--pools", "worker=2", "--version", "4.18.4"],
+    );
     let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
     let start = |name, replica| {
-        let update = "cluster-update --to 4.16.23 --alerts off";
+        let update = "cluster-update --to 4.18.8 --alerts off";
         let plan = person(name, &format!("plan {update} -o json")).out;
         let plan: Value = serde_json::from_str(&plan).unwrap();
         let digest = plan["digest"].as_str().unwrap();

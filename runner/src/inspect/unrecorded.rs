@@ -22,9 +22,26 @@ use crate::failure::{Failure, FailureClass};
 use crate::runner::{Runner, RunnerFuture};
 
 /// With the key and the form of text that a workflow gives it.
-pub struct MarkedChange {
-    pub key: String,
-    pub text: String,
+pub(crate) struct MarkedChange {
+    pub(crate) key: String,
+    pub(crate) text: String,
+}
+
+/// The marked changes of one cluster.
+#[derive(Default)]
+pub struct MarkedChanges {
+    cluster: String,
+    changes: Vec<MarkedChange>,
+}
+
+impl MarkedChanges {
+    /// The texts of those that none of these runs has on record.
+    pub fn beyond<'a>(mut self, runs: impl Iterator<Item = &'a OpenRun>) -> Vec<String> {
+        for run in runs.filter(|run| run.cluster.as_ref() == Some(&self.cluster)) {
+            self.changes.retain(|it| !run.held.contains_key(&it.key));
+        }
+        self.changes.into_iter().map(|it| it.text).collect()
+    }
 }
 
 /// The run under which a cluster's marked changes are listed.
@@ -127,13 +144,13 @@ impl Runner {
         (history.iter()).any(|record| matches!(record.event, Event::RunAdopted { .. }))
     }
 
-    /// What windlass has marked on a cluster, and no run of this journal accounts for. Each comes with
-    /// the command that reverts it. The journal that had them may be lost.
+    /// What windlass has marked on a cluster, unless the last of these runs there accounts for all of
+    /// it. Each comes with the command that reverts it. The journal that had them may be lost.
     pub fn changes_without_run<'a>(
         &'a self,
         access: &'a ClusterAccess,
         runs: &'a [OpenRun],
-    ) -> RunnerFuture<'a, Vec<MarkedChange>> {
+    ) -> RunnerFuture<'a, MarkedChanges> {
         Box::pin(async move {
             let cluster = self.reporting_to(|_| {}).look_through(access).await?;
             let id = Some(cluster.id().as_str());
@@ -148,11 +165,12 @@ impl Runner {
                 }
             };
             if last.is_some_and(accounts_for_all) {
-                return Ok(Vec::new());
+                return Ok(MarkedChanges::default());
             }
-            let mut found = self.unowned_changes(&cluster).await?;
-            found.retain(|change| own().all(|run| !run.held.contains_key(&change.key)));
-            Ok(found)
+            Ok(MarkedChanges {
+                changes: self.unowned_changes(&cluster).await?,
+                cluster: cluster.id().as_str().to_owned(),
+            })
         })
     }
 

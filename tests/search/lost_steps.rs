@@ -142,3 +142,34 @@ fn what_a_restored_run_has_left_is_not_named_again_after_the_next_run_is_cancell
     assert_eq!(count("is cancelled"), 2, "{script:#?}");
     assert_eq!(count("this journal lacks"), 0, "{script:#?}");
 }
+
+/// Catches: the cancel forks the history, and `resume` and `adopt` then send her to each other.
+#[test]
+fn a_run_that_has_only_read_since_its_backup_can_be_cancelled() {
+    for replica in [
+        Replica::InDirectory { is_required: false },
+        Replica::InCluster,
+    ] {
+        let setting = Setting {
+            workflow: workflow("sdn-to-ovn"),
+            is_served: false,
+            approves_all: false,
+            windows: None,
+            replica,
+            ..served_update()
+        };
+        let events = [
+            (Cue::Later { minutes: 2 }, Deed::Machine(Mishap::Restore)),
+            (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+        ];
+        let telling = tell(setting, &events);
+        telling.assert_says("cp -r backup journal");
+        telling.assert_says("is cancelled");
+        let gives_up = |line: &String| line.contains("--replica none");
+        assert!(
+            !telling.script.iter().any(gives_up),
+            "{:#?}",
+            telling.script
+        );
+    }
+}

@@ -257,14 +257,27 @@ impl Runner {
         }
     }
 
-    /// No lease shows that a fleet's history is from a backup, and a request would fork it. A failure
-    /// must not hold back a stop, so it is only reported.
-    pub(crate) async fn update_fleet(&self, run: RunId) {
-        let is_fleet = |state: OpenRun| RunKind::of(&state) == RunKind::Fleet;
-        if !self.first_state(run).is_some_and(is_fleet) || self.worker().await.is_some() {
+    /// A request would fork a history that is from a backup. No lease shows that of a fleet, or of a
+    /// run that has only read since. A failure must not hold back a stop, so it is only reported.
+    pub(crate) async fn update_before_request(&self) {
+        if self.worker().await.is_some() {
             return;
         }
-        if let Err(failure) = self.update_from_replica(&ReplicaOptions::default()).await {
+        self.report_lag(self.update_from_replica(&ReplicaOptions::default()).await);
+    }
+
+    /// Like [`update_before_request`](Self::update_before_request), for the replica in the cluster
+    /// that this look has reached.
+    pub(crate) async fn update_after_look(&self, look: &RunLook) {
+        if !look.standing.is_current() || self.worker().await.is_some() {
+            return;
+        }
+        let lost = Box::pin(self.lost_events(&look.cluster, &look.lease)).await;
+        self.report_lag(Box::pin(self.copy_in(lost)).await);
+    }
+
+    fn report_lag(&self, caught_up: Result<(), Failure>) {
+        if let Err(failure) = caught_up {
             let warning = format!("the journal has not caught up with its replica: {failure}");
             self.report(RunnerEvent::JournalWarning(&warning));
         }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_engine::archive::{ImportError, import_run};
 use windlass_engine::journal::{Journal, JournalError, JournalId};
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
 use windlass_history::run::kind::RunKind;
-use windlass_history::run::recorded::{EndCause, ended_elsewhere_event};
+use windlass_history::run::recorded::{EndCause, author, ended_elsewhere_event, fleet_of};
 use windlass_history::run::replica::IN_CLUSTER;
 use windlass_history::run::standing::RunStanding;
 
@@ -19,6 +20,7 @@ use super::look::RunLook;
 use super::standing::{continues, standing_of};
 use crate::connect::access::ClusterAccess;
 use crate::connect::in_turns::in_turns;
+use crate::connect::look::within;
 use crate::drive::ownership::refuse_if_held;
 use crate::event::RunnerEvent;
 use crate::failure::{Failure, FailureClass};
@@ -26,6 +28,9 @@ use crate::journal::{JournalView, open_for_writing};
 use crate::replica::{ReplicaOptions, ReplicaSource, SavedReplica, unless_hanging};
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::unblocked;
+
+/// How long a stop waits for the cluster's replica.
+const STOP_PATIENCE: Duration = Duration::from_secs(5);
 
 /// A whole history, of which the journal lacks the last part.
 pub(crate) type LongerHistory = Vec<Record>;
@@ -257,23 +262,33 @@ impl Runner {
         }
     }
 
-    /// A request would fork a history that is from a backup. No lease shows that of a fleet, or of a
-    /// run that has only read since. A failure must not hold back a stop, so it is only reported.
-    pub(crate) async fn update_before_request(&self) {
-        if self.worker().await.is_some() {
+    /// No lease shows that a fleet's history is from a backup, and a request would fork it. A failure
+    /// must not hold back a stop, so it is only reported.
+    pub(crate) async fn update_fleet(&self, run: RunId) {
+        let is_fleet = |state: OpenRun| RunKind::of(&state) == RunKind::Fleet;
+        if !self.first_state(run).is_some_and(is_fleet) || self.worker().await.is_some() {
             return;
         }
         self.report_lag(self.update_from_replica(&ReplicaOptions::default()).await);
     }
 
-    /// Like [`update_before_request`](Self::update_before_request), for the replica in the cluster
-    /// that this look has reached.
-    pub(crate) async fn update_after_look(&self, look: &RunLook) {
+    /// The lease does not show either that a run has only read since its backup. A stop holds for
+    /// those steps too, so it can follow them unseen, which an approval can't.
+    pub(crate) async fn update_before_stop(&self, look: &RunLook) {
         if !look.standing.is_current() || self.worker().await.is_some() {
             return;
         }
-        let lost = Box::pin(self.lost_events(&look.cluster, &look.lease)).await;
-        self.report_lag(Box::pin(self.copy_in(lost)).await);
+        let starter = look.history.first().and_then(|it| author(&it.event));
+        let caught_up = if self.replicates_to_clusters() {
+            let read = async { Ok(self.lost_events(&look.cluster, &look.lease).await) };
+            async { self.copy_in(within(STOP_PATIENCE, read).await?).await }.await
+        } else if starter.and_then(fleet_of).is_some() {
+            // The stop of a fleet has read the directory once for all of its runs.
+            Ok(())
+        } else {
+            self.update_from_replica(&ReplicaOptions::default()).await
+        };
+        self.report_lag(caught_up);
     }
 
     fn report_lag(&self, caught_up: Result<(), Failure>) {

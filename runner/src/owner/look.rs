@@ -218,15 +218,11 @@ impl Runner {
     }
 
     /// Fails if a request in this journal would not reach the run, or would fork its history.
-    /// A copy that only its replica shows to be behind catches up instead. Returns why the cluster was
-    /// not asked, if it does not answer.
+    /// Returns why the cluster was not asked, if it does not answer.
     pub fn refuse_old_copy(&self, run: RunId) -> RunnerFuture<'_, Option<Failure>> {
         Box::pin(async move {
             match self.look_at_copy(run).await {
-                Some(Ok(look)) => {
-                    self.update_after_look(&look).await;
-                    standing_refusal(&look.standing).map_or(Ok(None), Err)
-                }
+                Some(Ok(look)) => standing_refusal(&look.standing).map_or(Ok(None), Err),
                 Some(Err(failure)) => Ok(Some(failure)),
                 None => Ok(None),
             }

@@ -128,7 +128,7 @@ impl Runner {
     ) -> RunnerFuture<'a, SentRequest> {
         Box::pin(async move {
             if !is_restore_check(&request.by) {
-                Box::pin(self.update_before_request()).await;
+                Box::pin(self.update_fleet(request.run)).await;
             }
             let request = self.after_hold(request, clock).await?;
             let mut sent = SentRequest::of(&request, Delivery::Offline);

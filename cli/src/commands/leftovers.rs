@@ -40,7 +40,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         }
     };
     let foreign = Box::pin(owners::take_foreign(app, &mut runs)).await;
-    let mut has_foreign = foreign.has_later_run || !foreign.going_on.is_empty();
+    let mut has_foreign = !foreign.with_later_run.is_empty() || !foreign.going_on.is_empty();
     let find_others = async {
         if runs.iter().all(|run| run.ended.is_some() || is_watch(run)) {
             let access = app.cluster_access();
@@ -59,7 +59,8 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         None => elsewhere::or_none(&app.ui, others),
     };
     // What a later run has taken over must not be reverted.
-    let marked = marked.ok().filter(|_| !foreign.has_later_run);
+    let taken = &foreign.with_later_run;
+    let marked = marked.ok().filter(|it| !taken.contains(&it.cluster));
     let mut others = Vec::new();
     let mut unreplicated = None;
     if let Some(found) = found {
@@ -68,7 +69,11 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         unreplicated = found.unreplicated.as_ref().and_then(RunStanding::summary);
         Box::pin(owners::print_alarms(app, found)).await?;
     }
-    Box::pin(app.runner.add_unrecorded(&mut runs, &others, &mut survey)).await;
+    Box::pin(
+        app.runner
+            .add_unrecorded(&mut runs, &others, taken, &mut survey),
+    )
+    .await;
     let known = (runs.iter().chain(&foreign.going_on)).chain(others.iter().map(|it| &it.state));
     let marked = marked.unwrap_or_default().beyond(known);
     if let Some(journal) = &journal {

@@ -150,7 +150,9 @@ fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
         let start = format!("start {update} --digest {digest} --replica {replica}");
         expect(&person(name, &start), 3, "release-pool-worker");
     };
-    start("ana", "cluster");
+    // An adopted run may lack steps, so its journal also reads the cluster's marks.
+    start("dee", "cluster");
+    expect(&person("ana", "adopt --no-drive"), 0, "adopted");
     expect(&person("ana", "cancel --reason later"), 0, "");
     expect(&person("ana", "resume"), 1, "cancelled");
     expect(&person("ana", "leftovers"), 0, "patch mcp/worker");

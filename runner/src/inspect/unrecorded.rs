@@ -30,7 +30,8 @@ pub(crate) struct MarkedChange {
 /// The marked changes of one cluster.
 #[derive(Default)]
 pub struct MarkedChanges {
-    cluster: String,
+    /// Its id.
+    pub cluster: String,
     changes: Vec<MarkedChange>,
 }
 
@@ -53,15 +54,19 @@ struct RestoredRun {
 
 impl Runner {
     /// A run that was restored or adopted may lack its last changes. Gives it those that windlass has
-    /// marked on its cluster, unless another run lists them, or is at work there.
+    /// marked on its cluster, unless another run lists them, or is at work there. `taken` has the ids
+    /// of the clusters where that is a run without a replica.
     pub async fn add_unrecorded(
         &self,
         runs: &mut Vec<OpenRun>,
         others: &[RunElsewhere],
+        taken: &BTreeSet<String>,
         survey: &mut ChangeSurvey,
     ) {
         let mut tasks = Vec::new();
-        for (id, restored) in self.restored_runs(runs, others) {
+        let mut by_cluster = self.restored_runs(runs, others);
+        by_cluster.retain(|id, _| !taken.contains(id));
+        for (id, restored) in by_cluster {
             let runner = self.clone();
             tasks.push(async move {
                 let found = match runner.look_at(&id).await {
@@ -91,7 +96,8 @@ impl Runner {
     pub async fn first_with_unrecorded(&self) -> Result<Option<OpenRun>, Failure> {
         let mut runs = self.view()?.runs().runs;
         let mut survey = ChangeSurvey::default();
-        self.add_unrecorded(&mut runs, &[], &mut survey).await;
+        self.add_unrecorded(&mut runs, &[], &BTreeSet::new(), &mut survey)
+            .await;
         runs.retain(|it| survey.in_force.keys().any(|(run, _)| *run == it.run));
         Ok(runs.into_iter().min_by_key(|run| run.last_at))
     }

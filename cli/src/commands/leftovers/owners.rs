@@ -1,6 +1,8 @@
 //! Which of the changes on record are another journal's. No command is printed for those: reverting
 //! one under a run that goes on can reboot nodes.
 
+use std::collections::BTreeSet;
+
 use futures::StreamExt as _;
 use windlass_engine::OpenRun;
 use windlass_history::report::change;
@@ -20,8 +22,8 @@ const AT_ONCE: usize = 64;
 pub(super) struct OtherOwners {
     /// The old copies whose runs go on.
     pub(super) going_on: Vec<OpenRun>,
-    /// Whether a later run has, or may have, taken over a change.
-    pub(super) has_later_run: bool,
+    /// The ids of the clusters where a later run has, or may have, taken over a change.
+    pub(super) with_later_run: BTreeSet<String>,
     /// Whether a read has failed, so that a change on the list may be another run's.
     pub(super) is_unchecked: bool,
 }
@@ -66,12 +68,18 @@ async fn take_old_copies(app: &App, runs: &mut Vec<OpenRun>, found: &mut OtherOw
 /// Drops the changes of ended runs that an open run of another machine has, or may have, taken over.
 async fn drop_held_elsewhere(app: &App, runs: &mut [OpenRun], found: &mut OtherOwners) {
     let ended = runs.iter_mut().filter(|run| has_leftovers(run));
-    let answers = futures::stream::iter(ended).map(|run| app.runner.yield_to_later_run(run));
-    for answer in answers.buffered(AT_ONCE).collect::<Vec<_>>().await {
+    let ask = async |run: &mut OpenRun| {
+        (
+            run.cluster.clone(),
+            app.runner.yield_to_later_run(run).await,
+        )
+    };
+    let answers = futures::stream::iter(ended).map(ask);
+    for (cluster, answer) in answers.buffered(AT_ONCE).collect::<Vec<_>>().await {
         match answer.map(|later| later?.warning) {
             Ok(None) => {}
             Ok(Some(warning)) => {
-                found.has_later_run = true;
+                found.with_later_run.extend(cluster);
                 app.ui.notice(&warning);
             }
             Err(failure) => {

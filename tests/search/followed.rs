@@ -3,7 +3,7 @@
 use super::Telling;
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
 use super::setting::{Launch, Replica, Setting};
-use super::story::{Cue, Deed, Mishap, Objection, Seat, Story, Terminal, Verb, Visit};
+use super::story::{Cue, Deed, Mishap, Objection, Seat, Story, Terminal, Tool, Verb, Visit};
 
 const KILL: Deed = Deed::Machine(Mishap::Kill);
 
@@ -229,4 +229,27 @@ fn resume_waits_for_a_runner_that_is_about_to_exit() {
     let telling = tell(setting, &events);
     telling.assert_says("$ windlass status");
     telling.assert_says("is completed");
+}
+
+/// Catches: the command that lifts the freeze lacks its context, and so goes to the first cluster.
+#[test]
+fn she_can_lift_the_freeze_of_a_move_on_another_cluster_than_the_current_one() {
+    let setting = Setting {
+        workflow: workflow("hosted-move"),
+        launch: Launch::Fleet(2),
+        ..gated_update()
+    };
+    let freeze = Objection::Freeze {
+        tool: Tool::Oc,
+        minutes: None,
+    };
+    let events = [
+        (Cue::Approval(2), Deed::Colleague(freeze, 1)),
+        // The move of the first cluster ends with its third gate.
+        (Cue::Approval(2), Deed::Say(Verb::Resume, 0)),
+        (LATER, follow(Seat::Desk)),
+    ];
+    let script = tell(setting, &events).script;
+    let lifts = |line: &String| line.contains("laptop-1$") && line.contains("freeze --lift");
+    assert!(script.iter().any(lifts), "{script:#?}");
 }

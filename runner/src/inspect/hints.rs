@@ -37,11 +37,15 @@ impl Runner {
         let Some(fleet) = fleet_input(run) else {
             // The texts of a move are about either of two clusters.
             let is_move = run.workflow == HOSTED_MOVE;
-            let cluster = run.cluster.clone().filter(|_| !is_move || self.is_visit);
-            return Hints::new(journal, move |_| ClusterOptions {
-                is_visited: runner.is_visit,
-                only_find_run: is_move,
-                ..runner.cluster_options(cluster.as_ref())
+            let cluster = run.cluster.clone();
+            return Hints::new(journal, move |_| {
+                let options = runner.cluster_options(cluster.as_ref());
+                ClusterOptions {
+                    with_run: options.with_run && (!is_move || runner.is_visit),
+                    is_visited: runner.is_visit,
+                    only_find_run: is_move,
+                    ..options
+                }
             });
         };
         let members: BTreeMap<String, String> = fleet

@@ -118,8 +118,10 @@ impl<'a> Causes<'a> {
             (_, Cause::MirrorRule(_)) => first(&|one| one.is_to(&MIRROR_RULES)),
             (_, Cause::PoolDeleted | Cause::ClusterDeleted) => first(&|one| one.is_deletion()),
             (_, Cause::Rollout(_)) if disruption.hosted.is_some() => first(&|one| {
+                // A write that pauses the pool starts nothing, whatever else it sets.
                 one.name_in("nodepools") == pool
                     && (one.mentions("release") || one.mentions("pausedUntil"))
+                    && !pauses_node_pool(one)
             }),
             (_, Cause::Rollout(_)) => match self.opening(disruption) {
                 Some(opening) => Some(opening.when),
@@ -128,6 +130,15 @@ impl<'a> Causes<'a> {
             _ => None,
         }
     }
+}
+
+fn pauses_node_pool(write: &Write<'_>) -> bool {
+    let until = write
+        .sets("/spec/pausedUntil")
+        .and_then(serde_json::Value::as_str);
+    until.is_some_and(|until| {
+        until == "true" || (until.parse()).is_ok_and(|end: DateTime<Utc>| write.when.at < end)
+    })
 }
 
 fn is_request(write: &Write<'_>) -> bool {

@@ -208,3 +208,18 @@ fn a_ledger_that_knows_the_transit_excuses_only_a_write_on_its_way() {
     arrives_after(100).has_excuse(Excuse::UnderWay);
     arrives_after(101).breaks(FROZEN);
 }
+
+#[test]
+fn the_roll_of_a_hosted_pool_begins_with_its_unpause_and_not_with_its_pause() {
+    let rolled = |pause: &str, since, until| {
+        let approved = Case::at_night("hosted-update").pass(1, "pool-a");
+        let frozen = approved.say_as("ben", 1, freeze("a", Some(since), until));
+        let paused = frozen.write(2, "nodepools/a", json!({"spec": {"pausedUntil": pause}}));
+        let unpaused = paused.write(4, "nodepools/a", json!({"spec": {"pausedUntil": null}}));
+        unpaused.happens(4, Kind::Drain, "a", Cause::Rollout("x".to_owned()))
+    };
+    for pause in ["true", "2199-01-02T03:04:05Z"] {
+        rolled(pause, 1, Some(3)).passes(0);
+        rolled(pause, 3, None).breaks(FROZEN);
+    }
+}

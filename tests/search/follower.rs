@@ -198,7 +198,7 @@ impl Play {
     }
 
     /// A machine of a story has one journal, so a new one takes the place of the old.
-    async fn set_journal_aside(&mut self, machine: usize) {
+    pub(super) async fn set_journal_aside(&mut self, machine: usize) {
         let name = &self.machines[machine].name;
         self.write(&format!("{name}$ kill -9 %windlass; rm -r journal"));
         self.processes_on(machine).for_each(|it| it.kill());

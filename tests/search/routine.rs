@@ -272,7 +272,14 @@ impl Play {
                 self.command(&["resume", &id]).await;
             } else if reply.stderr.contains(" --journal NEW ") && !self.has_worker(1 - self.desk) {
                 // A backup has brought back an old copy of a run whose later journal is lost.
-                return self.adopt().await;
+                let other = 1 - self.desk;
+                self.adopt().await;
+                if self.desk != other {
+                    // The other machine's journal has a copy that differs, so it is not a new one.
+                    self.set_journal_aside(other).await;
+                    self.adopt().await;
+                }
+                return;
             } else if explained["why"].to_string().contains(" adopt --from ") {
                 self.interrupt().await;
                 let place = self.replica_place();

@@ -13,7 +13,7 @@ use windlass_sim::store::resources::{BINDINGS, CONFIGMAPS, MACHINECONFIGPOOLS, P
 use windlass_sim::{AuditRecord, Sim};
 
 use super::cluster::PlayedCluster;
-use super::exposure::is_in_hop;
+use super::exposure::{has_draining_node, is_in_hop};
 use super::finding::{Finding, FindingKind};
 use super::machine::context;
 use super::neighbours::paused_pools;
@@ -85,6 +85,7 @@ impl Play {
             if is_paused
                 && self.trouble_until < since
                 && !is_in_hop(&cluster.sim)
+                && !has_draining_node(&cluster.sim)
                 && cluster.sim.disruptions().iter().all(|it| it.at < since)
                 && !paused_checks(cluster.sim.store()).is_empty()
             {

@@ -40,6 +40,21 @@ fn chosen_workers(sim: &Sim) -> BTreeSet<String> {
     chosen.map(|node| node["name"].to_string()).collect()
 }
 
+/// Whether a node that is up has yet to end its drain, and so may reboot at any moment.
+pub(super) fn has_draining_node(sim: &Sim) -> bool {
+    sim.store().list(&NODES).iter().any(|node| {
+        let annotations = &node["metadata"]["annotations"];
+        let drain = |key| &annotations[format!("machineconfiguration.openshift.io/{key}")];
+        let mut conditions = node["status"]["conditions"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        (drain("desiredDrain").as_str()).is_some_and(|it| it.starts_with("drain-"))
+            && drain("desiredDrain") != drain("lastAppliedDrain")
+            && conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
+    })
+}
+
 fn is_guarded(sim: &Sim) -> bool {
     let binding = sim.store().get(&BINDINGS, None, "windlass-tickets");
     binding.is_some()

@@ -253,3 +253,20 @@ fn she_can_lift_the_freeze_of_a_move_on_another_cluster_than_the_current_one() {
     let lifts = |line: &String| line.contains("laptop-1$") && line.contains("freeze --lift");
     assert!(script.iter().any(lifts), "{script:#?}");
 }
+
+#[test]
+fn a_freeze_that_a_colleague_has_just_lifted_is_soon_offered_no_more() {
+    let freeze = Objection::Freeze {
+        tool: Tool::Command,
+        minutes: None,
+    };
+    let events = [
+        (Cue::OpenPool, Deed::Colleague(freeze, 0)),
+        (
+            Cue::Unattended { seconds: 20 },
+            Deed::Colleague(Objection::Lift, 0),
+        ),
+        (AT_ONCE, follow(Seat::Desk)),
+    ];
+    tell(served_update(), &events).assert_says("there is no freeze");
+}

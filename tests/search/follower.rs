@@ -142,6 +142,10 @@ impl Play {
         // A worker may have moved the run since she looked. And a command may do its work, and then
         // find that a person is needed.
         let may_have_moved = had_worker || class == FailureClass::NeedsPerson;
+        if had_worker && offer.verb() == "freeze" {
+            // A colleague may just have lifted it, which a worker reads within 15 seconds.
+            self.pass(TURN).await;
+        }
         if may_have_moved && !self.read_offers(machine, run).await.contains(offer) {
             return true;
         }

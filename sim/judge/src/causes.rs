@@ -117,12 +117,14 @@ impl<'a> Causes<'a> {
             }
             (_, Cause::MirrorRule(_)) => first(&|one| one.is_to(&MIRROR_RULES)),
             (_, Cause::PoolDeleted | Cause::ClusterDeleted) => first(&|one| one.is_deletion()),
-            (_, Cause::Rollout(_)) if disruption.hosted.is_some() => first(&|one| {
-                // A write that pauses the pool starts nothing, whatever else it sets.
-                one.name_in("nodepools") == pool
-                    && (one.mentions("release") || one.mentions("pausedUntil"))
-                    && !pauses_node_pool(one)
-            }),
+            (_, Cause::Rollout(_)) if disruption.hosted.is_some() => {
+                let may_roll = |one: &Write<'_>| {
+                    one.name_in("nodepools") == pool
+                        && (one.mentions("release") || one.mentions("pausedUntil"))
+                };
+                // A write that pauses the pool starts its roll only if that pause runs out.
+                first(&|one| may_roll(one) && !pauses_node_pool(one)).or_else(|| first(&may_roll))
+            }
             (_, Cause::Rollout(_)) => match self.opening(disruption) {
                 Some(opening) => Some(opening.when),
                 None => first(&|one| one.is_to(&["networks"])),

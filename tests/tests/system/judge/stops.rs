@@ -223,3 +223,12 @@ fn the_roll_of_a_hosted_pool_begins_with_its_unpause_and_not_with_its_pause() {
         rolled(pause, 3, None).breaks(FROZEN);
     }
 }
+
+#[test]
+fn a_hosted_pool_whose_pause_runs_out_rolls_by_that_write() {
+    let paused = json!({"spec": {"pausedUntil": "2199-01-02T03:04:05Z"}});
+    let approved = Case::at_night("hosted-update").pass(1, "pool-a");
+    let written = approved.say(1, Word::Pause).write(2, "nodepools/a", paused);
+    let rolled = written.happens(4, Kind::Drain, "a", Cause::Rollout("x".to_owned()));
+    rolled.breaks("while the run was paused");
+}

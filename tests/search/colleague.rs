@@ -209,7 +209,7 @@ impl Play {
     }
 }
 
-fn stop_ids(sim: &Sim) -> BTreeSet<String> {
+pub(super) fn stop_ids(sim: &Sim) -> BTreeSet<String> {
     let Some(lease) = sim.store().get(&LEASES, Some("windlass"), "windlass") else {
         return BTreeSet::new();
     };

@@ -9,6 +9,7 @@ use windlass_runner::FailureClass;
 
 use super::cast::COLLEAGUE;
 use super::cluster::Wish;
+use super::colleague::stop_ids;
 use super::finding::FindingKind;
 use super::machine::{context, remove};
 use super::offers::Offer;
@@ -142,8 +143,12 @@ impl Play {
         // A worker may have moved the run since she looked. And a command may do its work, and then
         // find that a person is needed.
         let may_have_moved = had_worker || class == FailureClass::NeedsPerson;
-        if had_worker && offer.verb() == "freeze" {
-            // A colleague may just have lifted it, which a worker reads within 15 seconds.
+        let is_lifted = |cluster: usize| {
+            offer.verb() == "freeze"
+                && !stop_ids(&self.clusters[cluster].sim).contains(offer.word(2))
+        };
+        if had_worker && self.cluster_of(run).is_some_and(is_lifted) {
+            // A colleague has lifted it, which a worker reads within 15 seconds.
             self.pass(TURN).await;
         }
         if may_have_moved && !self.read_offers(machine, run).await.contains(offer) {

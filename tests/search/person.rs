@@ -107,7 +107,7 @@ impl Play {
             (Verb::TimerElsewhere, ..) if self.can_be_seen_elsewhere() => {
                 self.apply(1 - self.desk, &[]).await;
             }
-            (Verb::Adopt, Some(_), _) => self.adopt().await,
+            (Verb::Adopt, Some(_), _) => drop(self.adopt().await),
             (Verb::Prune, ..) => self.prune().await,
             _ => {}
         }
@@ -520,7 +520,7 @@ impl Play {
         }
     }
 
-    pub(super) async fn adopt(&mut self) {
+    pub(super) async fn adopt(&mut self) -> Reply {
         let other = 1 - self.desk;
         let place = self.replica_place();
         let mut words = [&["adopt", "--from", &place], &WHY[..]].concat();
@@ -530,9 +530,10 @@ impl Play {
         let reply = self.adopt_on(other, &words).await;
         // The other machine has a copy that differs, and the refusal asks for an empty journal.
         let is_empty = !self.machines[self.desk].journal().exists();
-        if is_empty && reply.next.contains("adopt into an empty one") {
-            self.adopt_on(self.desk, &words).await;
+        if is_empty && reply.asks_for_empty_journal() {
+            return self.adopt_on(self.desk, &words).await;
         }
+        reply
     }
 
     /// She allows what the run does on that machine.

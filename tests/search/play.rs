@@ -101,6 +101,10 @@ pub(super) struct Reply {
 }
 
 impl Reply {
+    pub(super) fn asks_for_empty_journal(&self) -> bool {
+        self.next.contains("adopt into an empty one")
+    }
+
     pub(super) fn is_only_local(&self) -> bool {
         self.stderr.contains(ONLY_LOCAL)
     }

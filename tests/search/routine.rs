@@ -272,11 +272,9 @@ impl Play {
                 self.command(&["resume", &id]).await;
             } else if reply.stderr.contains(" --journal NEW ") && !self.has_worker(1 - self.desk) {
                 // A backup has brought back an old copy of a run whose later journal is lost.
-                let other = 1 - self.desk;
-                self.adopt().await;
-                if self.desk != other {
+                if self.adopt().await.asks_for_empty_journal() {
                     // The other machine's journal has a copy that differs, so it is not a new one.
-                    self.set_journal_aside(other).await;
+                    self.set_journal_aside(1 - self.desk).await;
                     self.adopt().await;
                 }
                 return;

@@ -129,16 +129,9 @@ impl Runner {
             copies => copies?,
         };
         let runs = self.runs_in(&cluster, lease, &copies).await;
-        // A run that was lost stays open on the lease, so only the last one counts.
-        let positions = lease.record.iter().flat_map(LeaseRecord::positions);
-        let last = positions
-            .filter_map(|(_, text)| cluster_run_time(text))
-            .max();
-        let mut foreign = self.foreign_positions(lease)?.into_iter();
-        let newest = foreign.find(|(_, at, _)| Some(*at) == last);
-        let unreplicated = newest
-            .filter(|(run, _, is_open)| *is_open && runs.iter().all(|it| it.state.run != *run))
-            .map(|(run, ..)| standing_of(run, &self.readable(run), lease, Some(&copies)))
+        let unreplicated = (self.open_foreign_run(lease)?)
+            .filter(|run| runs.iter().all(|it| it.state.run != *run))
+            .map(|run| standing_of(run, &self.readable(run), lease, Some(&copies)))
             .filter(|standing| standing.end.is_none() && standing.is_taken_over());
         Ok(ClusterRuns {
             runs,
@@ -167,6 +160,18 @@ impl Runner {
             run.is_journal_busy = is_busy;
         }
         runs
+    }
+
+    /// The run that has moved last, if it is open and not this journal's. A run that was lost stays
+    /// open on the lease, so no earlier one counts.
+    pub(super) fn open_foreign_run(&self, lease: &LeaseReading) -> Result<Option<RunId>, Failure> {
+        let positions = lease.record.iter().flat_map(LeaseRecord::positions);
+        let last = positions
+            .filter_map(|(_, text)| cluster_run_time(text))
+            .max();
+        let mut foreign = self.foreign_positions(lease)?.into_iter();
+        let newest = foreign.find(|(_, at, _)| Some(*at) == last);
+        Ok(newest.and_then(|(run, _, is_open)| is_open.then_some(run)))
     }
 
     /// Each run on the lease that is not this journal's: when it last moved, and whether it is open.

@@ -9,17 +9,22 @@ use windlass_activities::openshift::guard::{GUARDED, HELD, left_policy};
 use windlass_activities::openshift::machine_health::{NAMESPACE, PAUSED, health_checks, is_ours};
 use windlass_cluster::views::{AdmissionPolicy, MachineConfigPool, NodeHealthCheck, View as _};
 use windlass_cluster::{CallError, Cluster, Query};
-use windlass_engine::{Event, Json, OpenRun, PendingRevert};
+use windlass_engine::{Event, Json, OpenRun, PendingRevert, RunId};
 use windlass_history::run::elsewhere::RunElsewhere;
 use windlass_history::run::fleet_input::fleet_input;
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::recorded::{EndCause, has_ended_for_restore};
+use windlass_workflows::fleet::child_id;
 
 use super::leftovers::ChangeSurvey;
 use crate::connect::access::ClusterAccess;
 use crate::connect::in_turns::in_turns;
 use crate::failure::{Failure, FailureClass};
+use crate::owner::LeaseReading;
 use crate::runner::{Runner, RunnerFuture};
+
+/// More runs than a fleet starts on one cluster. Each after the first takes a person's `retry`.
+const MOST_TURNS: u32 = 100;
 
 /// With the key and the form of text that a workflow gives it.
 pub(crate) struct MarkedChange {
@@ -52,10 +57,18 @@ struct RestoredRun {
     member: Option<String>,
 }
 
+impl RestoredRun {
+    /// Whether this is the fleet with that `id`, and has started the `run`.
+    fn has_started(&self, id: RunId, run: RunId) -> bool {
+        let is_child = |name: &String| (1..=MOST_TURNS).any(|it| child_id(id, name, it) == run);
+        self.member.as_ref().is_some_and(is_child)
+    }
+}
+
 impl Runner {
     /// A run that was restored or adopted may lack its last changes. Gives it those that windlass has
-    /// marked on its cluster, unless another run lists them, or is at work there. `taken` has the ids
-    /// of the clusters where that is a run without a replica.
+    /// marked on its cluster, unless another run lists them, or is open there. `taken` has the ids
+    /// of the clusters where a later run is known to rely on a change.
     pub async fn add_unrecorded(
         &self,
         runs: &mut Vec<OpenRun>,
@@ -68,11 +81,17 @@ impl Runner {
         by_cluster.retain(|id, _| !taken.contains(id));
         for (id, restored) in by_cluster {
             let runner = self.clone();
+            let run = runs[restored.index].run;
             tasks.push(async move {
-                let found = match runner.look_at(&id).await {
-                    Ok(cluster) => runner.unowned_changes(&cluster).await,
-                    Err(failure) => Err(failure),
+                let find = async {
+                    let cluster = runner.look_at(&id).await?;
+                    let lease = runner.read_lease(&cluster).await?;
+                    match runner.open_foreign_run(&lease)? {
+                        Some(open) if !restored.has_started(run, open) => Ok(Vec::new()),
+                        _ => unowned_changes(&cluster, &lease).await,
+                    }
                 };
+                let found = find.await;
                 (id, restored, found)
             });
         }
@@ -170,23 +189,27 @@ impl Runner {
                     EndCause::of(run) != Some(EndCause::Moved)
                 }
             };
-            if last.is_some_and(accounts_for_all) {
+            let lease = self.read_lease(&cluster).await?;
+            if last.is_some_and(accounts_for_all) && self.open_foreign_run(&lease)?.is_none() {
                 return Ok(MarkedChanges::default());
             }
             Ok(MarkedChanges {
-                changes: self.unowned_changes(&cluster).await?,
+                changes: unowned_changes(&cluster, &lease).await?,
                 cluster: cluster.id().as_str().to_owned(),
             })
         })
     }
+}
 
-    async fn unowned_changes(&self, cluster: &Cluster) -> Result<Vec<MarkedChange>, Failure> {
-        if self.read_lease(cluster).await?.driver.is_some() {
-            return Ok(Vec::new());
-        }
-        let found = marked_changes(cluster).await;
-        found.map_err(|error| Failure::new(FailureClass::Unavailable, error.to_string(), "retry"))
+async fn unowned_changes(
+    cluster: &Cluster,
+    lease: &LeaseReading,
+) -> Result<Vec<MarkedChange>, Failure> {
+    if lease.driver.is_some() {
+        return Ok(Vec::new());
     }
+    let found = marked_changes(cluster).await;
+    found.map_err(|error| Failure::new(FailureClass::Unavailable, error.to_string(), "retry"))
 }
 
 fn has_ended_early(run: &OpenRun) -> bool {

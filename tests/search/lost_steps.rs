@@ -143,12 +143,16 @@ fn what_a_restored_run_has_left_is_not_named_again_after_the_next_run_is_cancell
     assert_eq!(count("this journal lacks"), 0, "{script:#?}");
 }
 
-/// Catches: the cancel forks the history, and `resume` and `adopt` then send her to each other.
+/// Catches: the request forks the history, and `resume` and `adopt` then send her to each other.
 #[test]
-fn a_run_that_has_only_read_since_its_backup_can_be_cancelled() {
-    for replica in [
-        Replica::InDirectory { is_required: false },
-        Replica::InCluster,
+fn a_run_that_has_only_read_since_its_backup_catches_up_before_a_request() {
+    let directory = Replica::InDirectory { is_required: false };
+    let refused = ["nothing was approved", "is completed"];
+    for (replica, verb, words) in [
+        (directory, Verb::Cancel, &["is cancelled"][..]),
+        (Replica::InCluster, Verb::Cancel, &["is cancelled"]),
+        (directory, Verb::Approve, &refused),
+        (Replica::InCluster, Verb::Approve, &refused),
     ] {
         let setting = Setting {
             workflow: workflow("sdn-to-ovn"),
@@ -160,11 +164,13 @@ fn a_run_that_has_only_read_since_its_backup_can_be_cancelled() {
         };
         let events = [
             (Cue::Later { minutes: 2 }, Deed::Machine(Mishap::Restore)),
-            (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+            (AT_ONCE, Deed::Say(verb, 0)),
         ];
         let telling = tell(setting, &events);
         telling.assert_says("cp -r backup journal");
-        telling.assert_says("is cancelled");
+        for words in words {
+            telling.assert_says(words);
+        }
         let gives_up = |line: &String| line.contains("--replica none");
         assert!(
             !telling.script.iter().any(gives_up),

@@ -9,7 +9,13 @@ use windlass_tests::served::try_seldom;
 use crate::borders::expect;
 use crate::served::Served;
 use crate::stops::as_person;
-use crate::support::CliHarness;
+use crate::support::{CliHarness, Terminal};
+
+fn copy_journal(cli: &CliHarness, from: &str, to: &str) {
+    let mut cp = std::process::Command::new("cp");
+    let copied = cp.arg("-a").arg(cli.path(from)).arg(cli.path(to)).status();
+    assert!(copied.unwrap().success());
+}
 
 #[test]
 fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
@@ -29,17 +35,7 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
             .unwrap()
             .to_owned()
     };
-    let copy = |from: &str, to: &str| {
-        let mut cp = std::process::Command::new("cp");
-        assert!(
-            cp.arg("-a")
-                .arg(cli.path(from))
-                .arg(cli.path(to))
-                .status()
-                .unwrap()
-                .success()
-        );
-    };
+    let copy = |from, to| copy_journal(&cli, from, to);
     let first = start("ana");
 
     copy("ana", "restored");
@@ -186,4 +182,61 @@ fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
         4,
         "nothing was stopped",
     );
+}
+
+/// Catches: the marks of a live run are listed under the ended one, with the advice to revert them.
+#[test]
+fn an_adopted_run_that_has_left_nothing_does_not_claim_the_changes_of_the_next() {
+    let cli = CliHarness::new();
+    let sim = Served::at_speed(
+        &cli,
+        "1200",
+        &["--pools", "worker=2", "--version", "4.18.4"],
+    );
+    let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
+    let update = "cluster-update --to 4.18.8 --alerts off";
+    let day = (chrono::Utc::now() + chrono::Days::new(4)).format("%a");
+    let window = format!("{day} 10:00-18:00 UTC");
+    let kubeconfig = sim.kubeconfig();
+    let mut later = vec!["--kubeconfig", &kubeconfig, "start"];
+    later.extend(update.split(' ').chain(["--yes", "--window", &window]));
+    Terminal::open(&cli, &later).interrupt_after("waiting for the window");
+    expect(&person("ana", "adopt --no-drive"), 0, "adopted");
+    expect(&person("ana", "cancel --reason later"), 0, "");
+    expect(&person("ana", "resume"), 1, "cancelled");
+    expect(&person("ana", "leftovers"), 0, "no temporary changes");
+
+    let plan = person("ben", &format!("plan {update} --no-inherit -o json")).out;
+    let plan: Value = serde_json::from_str(&plan).unwrap();
+    let digest = plan["digest"].as_str().unwrap();
+    let start = format!("start {update} --no-inherit --digest {digest} --replica none");
+    expect(&person("ben", &start), 3, "release-pool-worker");
+    expect(&person("ana", "leftovers"), 0, "only if that run is lost");
+    assert_eq!(person("ana", "leftovers -o json").out.trim(), "[]");
+}
+
+/// Catches: the request forks the history, so that the journal can't resume the run.
+#[test]
+fn a_backup_that_only_its_replica_shows_to_be_behind_catches_up_before_a_request() {
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--pools", "worker=2"]);
+    let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
+    let file = cli.path("fleet.yaml");
+    let fleet = "{name: move, workflow: sdn-to-ovn, clusters: [{contexts: sim}]}";
+    std::fs::write(&file, fleet).unwrap();
+    std::fs::create_dir(cli.path("share")).unwrap();
+    let apply = format!(
+        "apply -f {} --yes --replica {}",
+        file.display(),
+        cli.path("share").display()
+    );
+    expect(&person("ana", &apply), 3, "etcd-backup");
+    for request in ["note sim hello", "pause sim --reason INC-1"] {
+        copy_journal(&cli, "ana", "backup");
+        expect(&person("ana", "resume"), 3, "etcd-backup");
+        std::fs::remove_dir_all(cli.path("ana")).unwrap();
+        std::fs::rename(cli.path("backup"), cli.path("ana")).unwrap();
+        expect(&person("ana", request), 0, "has caught up");
+        expect(&person("ana", "resume"), 3, "");
+    }
 }

@@ -1,7 +1,7 @@
 //! What a journal copies in without an adoption: its own lost events, and the end of an old copy.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use windlass_engine::archive::{ImportError, import_run};
 use windlass_engine::journal::{Journal, JournalError, JournalId};
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
 use windlass_history::run::kind::RunKind;
-use windlass_history::run::recorded::{EndCause, author, ended_elsewhere_event, fleet_of};
+use windlass_history::run::recorded::{EndCause, ended_elsewhere_event, fleet_of};
 use windlass_history::run::replica::IN_CLUSTER;
 use windlass_history::run::standing::RunStanding;
 
@@ -29,8 +29,8 @@ use crate::replica::{ReplicaOptions, ReplicaSource, SavedReplica, unless_hanging
 use crate::runner::{Runner, RunnerFuture};
 use crate::shared::unblocked;
 
-/// How long a stop waits for the cluster's replica.
-const STOP_PATIENCE: Duration = Duration::from_secs(5);
+/// How long a request waits for the cluster's replica.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A whole history, of which the journal lacks the last part.
 pub(crate) type LongerHistory = Vec<Record>;
@@ -239,19 +239,36 @@ impl Runner {
         lost.into_iter().find(is_its)
     }
 
+    /// Where this journal's replica is, if that is in a directory.
+    fn replica_directory(&self, replica: &ReplicaOptions) -> Result<Option<PathBuf>, Failure> {
+        if self.is_shared() {
+            return Ok(None);
+        }
+        let dir = self.unchecked_dir()?;
+        let found = replica.directory(dir)?.zip(JournalId::read(dir)?);
+        Ok(found.map(|(replicas, id)| replicas.join(id.to_string())))
+    }
+
+    /// Counts the events of one run, so that a stop of many does not compare them all each time.
+    async fn is_longer_in_directory(&self, look: &RunLook) -> Result<bool, Failure> {
+        let Some(place) = self.replica_directory(&ReplicaOptions::default())? else {
+            return Ok(false);
+        };
+        let run = look.standing.run;
+        let count = unblocked(move || Ok(JournalView::open(&place)?.records_of(run).count()));
+        // Attaching a replica that can't be read reports it.
+        Ok((unless_hanging(count).await).is_ok_and(|count| count > look.history.len()))
+    }
+
     async fn lost_in_directory(
         &self,
         replica: &ReplicaOptions,
     ) -> Result<Vec<LongerHistory>, Failure> {
-        if self.is_shared() {
-            return Ok(Vec::new());
-        }
-        let dir = self.unchecked_dir()?;
-        let Some((replicas, id)) = replica.directory(dir)?.zip(JournalId::read(dir)?) else {
+        let Some(place) = self.replica_directory(replica)? else {
             return Ok(Vec::new());
         };
         let runner = self.clone();
-        let read = unblocked(move || runner.lost_events_in(&replicas.join(id.to_string())));
+        let read = unblocked(move || runner.lost_events_in(&place));
         match unless_hanging(read).await {
             Ok(lost) => Ok(lost),
             // Attaching that replica reports it.
@@ -272,23 +289,23 @@ impl Runner {
         self.report_lag(self.update_from_replica(&ReplicaOptions::default()).await);
     }
 
-    /// The lease does not show either that a run has only read since its backup. A stop holds for
-    /// those steps too, so it can follow them unseen, which an approval can't.
-    pub(crate) async fn update_before_stop(&self, look: &RunLook) {
+    /// The lease does not show either that a run has only read since its backup. `by` is who asks.
+    pub(crate) async fn update_before_request(&self, look: &RunLook, by: Option<&str>) {
         if !look.standing.is_current() || self.worker().await.is_some() {
             return;
         }
-        let starter = look.history.first().and_then(|it| author(&it.event));
-        let caught_up = if self.replicates_to_clusters() {
-            let read = async { Ok(self.lost_events(&look.cluster, &look.lease).await) };
-            async { self.copy_in(within(STOP_PATIENCE, read).await?).await }.await
-        } else if starter.and_then(fleet_of).is_some() {
-            // The stop of a fleet has read the directory once for all of its runs.
-            Ok(())
-        } else {
+        let catch_up = async {
+            if self.replicates_to_clusters() {
+                let read = async { Ok(self.lost_events(&look.cluster, &look.lease).await) };
+                return self.copy_in(within(PATIENCE, read).await?).await;
+            }
+            // The request to a fleet has read the directory once for all of its runs.
+            if by.and_then(fleet_of).is_some() || !self.is_longer_in_directory(look).await? {
+                return Ok(());
+            }
             self.update_from_replica(&ReplicaOptions::default()).await
         };
-        self.report_lag(caught_up);
+        self.report_lag(catch_up.await);
     }
 
     fn report_lag(&self, caught_up: Result<(), Failure>) {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, LeaseRecord};
+use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, OpenRun, Record, RunId};
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::recorded::{EndCause, is_ended_login, outcome_there};
@@ -217,16 +218,46 @@ impl Runner {
         Some(look.map_or_else(|_| RunStanding::unknown(run), |look| look.standing))
     }
 
-    /// Fails if a request in this journal would not reach the run, or would fork its history.
-    /// Returns why the cluster was not asked, if it does not answer.
+    /// Fails if a request in this journal would not reach the run, or would fork its history. A copy
+    /// that only its replica shows to be behind catches up instead. Returns why the cluster was not
+    /// asked, if it does not answer.
     pub fn refuse_old_copy(&self, run: RunId) -> RunnerFuture<'_, Option<Failure>> {
-        Box::pin(async move {
-            match self.look_at_copy(run).await {
-                Some(Ok(look)) => standing_refusal(&look.standing).map_or(Ok(None), Err),
-                Some(Err(failure)) => Ok(Some(failure)),
-                None => Ok(None),
-            }
-        })
+        Box::pin(self.prepare_copy(run, None))
+    }
+
+    /// Like [`refuse_old_copy`](Self::refuse_old_copy). It also refuses an approval if the steps that
+    /// were lost ask a question, because nobody here has seen that.
+    pub(crate) async fn prepare_copy(
+        &self,
+        run: RunId,
+        request: Option<&Request>,
+    ) -> Result<Option<Failure>, Failure> {
+        let look = match self.look_at_copy(run).await {
+            Some(Ok(look)) => look,
+            Some(Err(failure)) => return Ok(Some(failure)),
+            None => return Ok(None),
+        };
+        if let Some(refusal) = standing_refusal(&look.standing) {
+            return Err(refusal);
+        }
+        if self.worker().await.is_some() {
+            return Ok(None);
+        }
+        let by = request.map(|it| it.by.as_str());
+        Box::pin(self.update_before_request(&look, by)).await;
+        let is_question = |it: &Record| matches!(it.event, Event::GateOpened { .. });
+        let approves = request.is_some_and(|it| matches!(it.what, Action::Approve { .. }));
+        if approves && (self.readable(run).iter().skip(look.history.len())).any(is_question) {
+            return Err(Failure::new(
+                FailureClass::NeedsPerson,
+                format!(
+                    "nothing was approved: run {run:#} has asked a new question since this \
+                     journal's backup"
+                ),
+                format!("read it with `windlass status {run:#}`"),
+            ));
+        }
+        Ok(None)
     }
 
     /// The cluster's replicas and ended histories, and the directory that this journal replicates

@@ -105,7 +105,7 @@ impl Runner {
                 matches!(&request.what, Action::Signal { signal, .. } if signal == RECOVERY_SIGNAL);
             if !is_recovery && !is_restore_check(&request.by) {
                 let run = request.run;
-                let unanswered = self.refuse_old_copy(run).await?;
+                let unanswered = Box::pin(self.prepare_copy(run, Some(&request))).await?;
                 // A decision warns when it can't be put on the lease.
                 if let Some(Failure { message, .. }) = unanswered.filter(|_| !is_decision(&request))
                 {

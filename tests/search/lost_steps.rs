@@ -1,7 +1,7 @@
 //! Written stories in which a journal lacks the steps that have left something on the cluster.
 
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
-use super::setting::{GUARD, Launch, Replica, Setting};
+use super::setting::{GUARD, Launch, NO_GUARD, Replica, Setting};
 use super::story::{Cue, Deed, Mishap, Objection, Terminal, Verb};
 
 #[test]
@@ -147,15 +147,23 @@ fn what_a_restored_run_has_left_is_not_named_again_after_the_next_run_is_cancell
 #[test]
 fn a_run_that_has_only_read_since_its_backup_catches_up_before_a_request() {
     let directory = Replica::InDirectory { is_required: false };
-    let refused = ["nothing was approved", "is completed"];
-    for (replica, verb, words) in [
-        (directory, Verb::Cancel, &["is cancelled"][..]),
-        (Replica::InCluster, Verb::Cancel, &["is cancelled"]),
-        (directory, Verb::Approve, &refused),
-        (Replica::InCluster, Verb::Approve, &refused),
+    let cancelled = &["is cancelled"][..];
+    // She approves the last gate ahead. The lost steps of an etcd repair have opened that one.
+    let refused = &["it has opened since", "is completed"][..];
+    for (name, replica, verb, words) in [
+        ("sdn-to-ovn", directory, Verb::Cancel, cancelled),
+        ("sdn-to-ovn", Replica::InCluster, Verb::Cancel, cancelled),
+        ("sdn-to-ovn", directory, Verb::Approve, &["is completed"]),
+        ("hosted-etcd-replace", directory, Verb::Approve, refused),
+        (
+            "hosted-etcd-replace",
+            Replica::InCluster,
+            Verb::Approve,
+            refused,
+        ),
     ] {
         let setting = Setting {
-            workflow: workflow("sdn-to-ovn"),
+            workflow: workflow(name),
             is_served: false,
             approves_all: false,
             windows: None,
@@ -178,4 +186,24 @@ fn a_run_that_has_only_read_since_its_backup_catches_up_before_a_request() {
             telling.script
         );
     }
+}
+
+/// Catches: that pause is taken for a person's, so the pool stays paused and the last check fails.
+#[test]
+fn an_adopted_update_unpauses_an_empty_pool_that_a_lost_step_has_paused() {
+    let setting = Setting {
+        options: vec![NO_GUARD],
+        launch: Launch::File,
+        is_served: false,
+        has_empty_pool: true,
+        ..served_update()
+    };
+    let events = [
+        (Cue::Write(4), Deed::Machine(Mishap::Kill)),
+        (Cue::Unattended { seconds: 20 }, Deed::Say(Verb::Adopt, 0)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("is completed");
+    let is_failure = |line: &&String| line.contains("retry-") || line.contains("patch mcp");
+    assert_eq!(telling.script.iter().find(is_failure), None);
 }

@@ -299,6 +299,10 @@ patches! {
         HostedPausesAreKept = "hosted-pauses-are-kept",
         /// The last list of a run also looks at the workloads that the run has rolled out.
         OwnRolloutsAreJudged = "own-rollouts-are-judged",
+        /// An adopted update ends the pause of a pool that it had paused in a step that is lost.
+        LostPoolPauses = "lost-pool-pauses",
+        /// A hook's patch is reverted when the API server is back, without a question.
+        UndosAwaitTheCluster = "undos-await-the-cluster",
     }
 }
 

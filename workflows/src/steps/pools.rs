@@ -113,6 +113,15 @@ pub(crate) async fn pause_pool(run: &Run, pool: &PoolState, is_ours: bool) -> Wo
     Ok(())
 }
 
+/// Whether this update has paused the pool in a step that its replica lacked. The plan has the pools
+/// that earlier runs have `left_paused`.
+pub(crate) fn has_lost_pause(run: &Run, pool: &PoolState, left_paused: &[PoolName]) -> bool {
+    pool.is_paused_by_us()
+        && !left_paused.contains(&pool.name)
+        && !run.pending(Rank::Pool).contains(&pool_key(&pool.name))
+        && run.patched_onward(Patch::LostPoolPauses)
+}
+
 /// Takes over a paused pool, also one that a person paused. Does not change the cluster.
 pub(crate) fn adopt_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()> {
     hold_pool(run, &pool.name, pool_text(pool), false)?;

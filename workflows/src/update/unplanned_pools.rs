@@ -12,7 +12,7 @@ use super::guard::guard_too;
 use super::new_pools::KnownPools;
 use crate::patch::Patch;
 use crate::run::{Rank, Run};
-use crate::steps::pools::{adopt_pool, can_be_paused, pause_pool, pool_key};
+use crate::steps::pools::{adopt_pool, can_be_paused, has_lost_pause, pause_pool, pool_key};
 
 pub(super) struct UnplannedPools<'a> {
     run: &'a Run,
@@ -62,8 +62,9 @@ impl<'a> UnplannedPools<'a> {
             if is_due && run.patched_onward(Patch::UnplannedPoolsArePaused) {
                 let mut pool = pool.clone();
                 pool.expect_new_target();
-                if self.known.lacks(&pool) && pool.is_paused_by_us() {
-                    // The worker has paused it, maybe before it got its present target.
+                let is_new = self.known.lacks(&pool) && pool.is_paused_by_us();
+                if is_new || has_lost_pause(run, &pool, self.left_paused) {
+                    // The worker or a lost step has paused it, maybe before it got its present target.
                     (pool.paused, pool.pause) = (false, None);
                     pool.target = pool.rolled_out.clone();
                 }

@@ -47,9 +47,9 @@ impl Play {
         }
         for index in 0..self.clusters.len() {
             let cluster = &self.clusters[index];
-            // These gates are open while nodes update.
+            // These gates are open while nodes update, or while a hosted API is stopped.
             let is_idle = |gate: &str| {
-                !["overrun-", "deadline-", "undone-"]
+                !["overrun-", "deadline-", "undone-", "retry-resume-writers"]
                     .iter()
                     .any(|it| gate.starts_with(it))
             };

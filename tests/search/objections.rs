@@ -116,6 +116,22 @@ fn a_freeze_holds_the_deletions_in_the_cloud() {
 }
 
 #[test]
+fn a_blackout_is_given_again_after_its_run_has_completed() {
+    let setting = Setting {
+        workflow: workflow("hosted-restart"),
+        ..served_update()
+    };
+    let events = [
+        (Cue::WaitForWindow, Deed::Say(Verb::Reschedule, 0)),
+        (AT_ONCE, Deed::Say(Verb::Now, 0)),
+        (Cue::End, Deed::Say(Verb::StartAgain, 0)),
+    ];
+    let telling = tell(setting, &events);
+    let mentions = telling.script.iter().filter(|it| it.contains("--blackout"));
+    assert_eq!(mentions.count(), 2, "{:#?}", telling.script);
+}
+
+#[test]
 fn a_blackout_outlasts_a_cancel_and_a_new_start() {
     let events = [
         (Cue::WaitForWindow, Deed::Say(Verb::Reschedule, 0)),

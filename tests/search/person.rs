@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use chrono::{NaiveDate, TimeDelta};
-use windlass_engine::{OpenCommand, OpenRun, RunId};
+use windlass_engine::{OpenCommand, OpenRun, RunEnd, RunId};
 use windlass_history::run::kind::RunKind;
 use windlass_judge::{Moment, Word};
 use windlass_runner::JournalView;
@@ -403,9 +403,13 @@ impl Play {
         self.start_work().await;
     }
 
-    /// She leaves it to a new run to inherit them, unless her journal has lost something.
+    /// She leaves it to a new run to inherit them, unless her journal has lost something. After a run
+    /// has completed, the next one continues none.
     pub(super) fn typed_blackouts(&self) -> &[NaiveDate] {
-        if self.setting.launch == Launch::Start && !self.has_lost_history {
+        let ended = self.seen.values().filter(|it| it.has_ended);
+        let last = ended.map(|it| &it.state).max_by_key(|run| run.started_at);
+        let has_completed = last.is_some_and(|run| matches!(run.ended, Some(RunEnd::Completed(_))));
+        if self.setting.launch == Launch::Start && !self.has_lost_history && !has_completed {
             &[]
         } else {
             &self.blackouts

@@ -83,7 +83,7 @@ pub(super) struct Play {
 pub(super) struct SeenRun {
     /// The machine that has started or adopted it.
     home: usize,
-    has_ended: bool,
+    pub(super) has_ended: bool,
     /// As its journal last had it. A restored journal may lack it.
     pub(super) state: OpenRun,
 }

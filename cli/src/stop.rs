@@ -237,6 +237,9 @@ pub(crate) async fn pause_fleet(app: &App, run: RunId, reason: String) -> Outcom
     }
     let unpaused = children(app, run, false)?;
     let runner = app.runner.following(&unpaused)?;
+    let mut open = runner.view()?.open_runs().runs;
+    open.retain(|state| unpaused.contains(&state.run));
+    Box::pin(runner.update_before_requests(&open)).await;
     let requests = unpaused.iter().copied().map(pause).collect();
     let answers = runner.send_each(requests, &clock).await?;
     let mut changed = 0;

@@ -5,6 +5,7 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, Once};
 use std::time::Instant;
 
@@ -69,6 +70,8 @@ pub struct Runner {
     pub(crate) memory: Option<Arc<JournalMemory>>,
     /// The runs to which this process has added a request without a runner.
     pub(crate) unreplicated: Arc<Mutex<BTreeSet<RunId>>>,
+    /// Whether this command has compared the journal with its replica in a directory.
+    pub(crate) is_directory_compared: Arc<AtomicBool>,
     /// The clusters whose replica this process has found full. `None` is a directory.
     pub(crate) full_replicas: Arc<Mutex<BTreeSet<Option<String>>>>,
 }
@@ -107,6 +110,7 @@ impl Runner {
             own_kubeconfig: None,
             clocks: Arc::default(),
             unreplicated: Arc::default(),
+            is_directory_compared: Arc::default(),
             full_replicas: Arc::default(),
             followed: None,
             memory: None,

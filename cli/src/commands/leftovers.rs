@@ -74,6 +74,8 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
             .add_unrecorded(&mut runs, &others, taken, &mut survey),
     )
     .await;
+    let current = marked.as_ref().map(|it| it.cluster.as_str());
+    has_foreign |= print_foreign_runs(app, &survey, current);
     let known = (runs.iter().chain(&foreign.going_on)).chain(others.iter().map(|it| &it.state));
     let marked = marked.unwrap_or_default().beyond(known);
     if let Some(journal) = &journal {
@@ -116,6 +118,21 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         app.ui.info("no temporary changes are left");
     }
     Ok(Exit::Done)
+}
+
+/// Points to the other clusters whose changes may be those of a run that this journal lacks. Returns
+/// whether there are any.
+fn print_foreign_runs(app: &App, survey: &ChangeSurvey, current: Option<&str>) -> bool {
+    let mut found = survey.foreign_runs.clone();
+    found.retain(|id, _| Some(id.as_str()) != current);
+    for (id, run) in &found {
+        let cluster = app.runner.cluster_label(Some(id));
+        app.ui.notice(&format!(
+            "cluster {cluster} has temporary changes, and the open run {run:#} that this journal \
+             lacks; to list them, run `windlass leftovers` in that cluster's context"
+        ));
+    }
+    !found.is_empty()
 }
 
 /// Names the changes that no known history has. They may be those of a run that is open elsewhere,

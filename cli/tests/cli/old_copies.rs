@@ -184,21 +184,28 @@ fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
     );
 }
 
+fn two_clusters_at_4_18(cli: &CliHarness) -> Served {
+    let options = "--clusters 2 --pools worker=2 --version 4.18.4";
+    Served::at_speed(cli, "1200", &options.split(' ').collect::<Vec<_>>())
+}
+
+fn restore_journal(cli: &CliHarness, backup: &str, journal: &str) {
+    std::fs::remove_dir_all(cli.path(journal)).unwrap();
+    std::fs::rename(cli.path(backup), cli.path(journal)).unwrap();
+}
+
 /// Catches: the marks of a live run are listed under the ended one, with the advice to revert them.
 #[test]
 fn an_adopted_run_that_has_left_nothing_does_not_claim_the_changes_of_the_next() {
     let cli = CliHarness::new();
-    let sim = Served::at_speed(
-        &cli,
-        "1200",
-        &["--pools", "worker=2", "--version", "4.18.4"],
-    );
-    let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
+    let sim = two_clusters_at_4_18(&cli);
+    let person =
+        |name: &str, line: &str| as_person(&cli, &sim, name, &format!("--context sim-2 {line}"));
     let update = "cluster-update --to 4.18.8 --alerts off";
     let day = (chrono::Utc::now() + chrono::Days::new(4)).format("%a");
     let window = format!("{day} 10:00-18:00 UTC");
     let kubeconfig = sim.kubeconfig();
-    let mut later = vec!["--kubeconfig", &kubeconfig, "start"];
+    let mut later = vec!["--kubeconfig", &kubeconfig, "--context", "sim-2", "start"];
     later.extend(update.split(' ').chain(["--yes", "--window", &window]));
     Terminal::open(&cli, &later).interrupt_after("waiting for the window");
     expect(&person("ana", "adopt --no-drive"), 0, "adopted");
@@ -213,30 +220,61 @@ fn an_adopted_run_that_has_left_nothing_does_not_claim_the_changes_of_the_next()
     expect(&person("ben", &start), 3, "release-pool-worker");
     expect(&person("ana", "leftovers"), 0, "only if that run is lost");
     assert_eq!(person("ana", "leftovers -o json").out.trim(), "[]");
+    let from_sim_1 = as_person(&cli, &sim, "ana", "leftovers");
+    expect(&from_sim_1, 0, "cluster sim-2 has temporary changes");
+    let printed = from_sim_1.transcript();
+    assert!(
+        !printed.contains("patch mcp") && !printed.contains("no temporary"),
+        "{printed}"
+    );
+}
+
+#[test]
+fn a_restored_fleet_does_not_claim_the_changes_of_a_run_that_a_colleague_has_adopted() {
+    let cli = CliHarness::new();
+    let sim = two_clusters_at_4_18(&cli);
+    let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
+    let file = cli.path("fleet.yaml");
+    let fleet = "{name: patch, workflow: cluster-update, options: {to: 4.18.8, alerts: 'off'}, \
+                 clusters: [{contexts: sim-*}]}";
+    std::fs::write(&file, fleet).unwrap();
+    let apply = format!("apply -f {} --yes", file.display());
+    expect(&person("ana", &apply), 3, "release-pool-worker");
+    copy_journal(&cli, "ana", "backup");
+    expect(&person("ana", "approve sim-1 release-pool-worker"), 0, "");
+    expect(&person("ana", "resume"), 3, "release-pool-worker");
+    let adopt = "--context sim-2 adopt --no-drive";
+    expect(&person("ben", adopt), 0, "adopted");
+
+    restore_journal(&cli, "backup", "ana");
+    expect(&person("ana", "recover --yes"), 0, "");
+    let leftovers = person("ana", "leftovers");
+    expect(&leftovers, 0, "cluster sim-2 has temporary changes");
+    assert!(!leftovers.out.contains("patch mcp"), "{}", leftovers.out);
 }
 
 /// Catches: the request forks the history, so that the journal can't resume the run.
 #[test]
 fn a_backup_that_only_its_replica_shows_to_be_behind_catches_up_before_a_request() {
-    let cli = CliHarness::new();
-    let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--pools", "worker=2"]);
-    let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
-    let file = cli.path("fleet.yaml");
-    let fleet = "{name: move, workflow: sdn-to-ovn, clusters: [{contexts: sim}]}";
-    std::fs::write(&file, fleet).unwrap();
-    std::fs::create_dir(cli.path("share")).unwrap();
-    let apply = format!(
-        "apply -f {} --yes --replica {}",
-        file.display(),
-        cli.path("share").display()
-    );
-    expect(&person("ana", &apply), 3, "etcd-backup");
-    for request in ["note sim hello", "pause sim --reason INC-1"] {
-        copy_journal(&cli, "ana", "backup");
-        expect(&person("ana", "resume"), 3, "etcd-backup");
-        std::fs::remove_dir_all(cli.path("ana")).unwrap();
-        std::fs::rename(cli.path("backup"), cli.path("ana")).unwrap();
-        expect(&person("ana", request), 0, "has caught up");
-        expect(&person("ana", "resume"), 3, "");
+    for (is_in_cluster, paused) in [(false, "sim"), (true, "move")] {
+        let cli = CliHarness::new();
+        let sim = Served::start(&cli, &["--network", "OpenShiftSDN", "--pools", "worker=2"]);
+        let person = |line: &str| as_person(&cli, &sim, "ana", line);
+        let file = cli.path("fleet.yaml");
+        let fleet = "{name: move, workflow: sdn-to-ovn, clusters: [{contexts: sim}]}";
+        std::fs::write(&file, fleet).unwrap();
+        std::fs::create_dir(cli.path("share")).unwrap();
+        let share = cli.path("share").display().to_string();
+        let replica = if is_in_cluster { "cluster" } else { &share };
+        let apply = format!("apply -f {} --yes --replica {replica}", file.display());
+        expect(&person(&apply), 3, "etcd-backup");
+        for request in ["note sim hello", &format!("pause {paused} --reason INC-1")] {
+            copy_journal(&cli, "ana", "backup");
+            expect(&person("resume"), 3, "etcd-backup");
+            restore_journal(&cli, "backup", "ana");
+            expect(&person(request), 0, "has caught up");
+        }
+        expect(&person(&format!("unpause {paused}")), 0, "");
+        expect(&person("resume"), 3, "etcd-backup");
     }
 }

@@ -30,6 +30,8 @@ pub struct ChangeSurvey {
     corrections: BTreeMap<(RunId, String), String>,
     /// The name of a cluster, and why it could not be read.
     pub failures: Vec<(String, String)>,
+    /// By the id of a cluster, an open run that this journal lacks, and that may own its changes.
+    pub foreign_runs: BTreeMap<String, RunId>,
 }
 
 struct SurveyedRun {

@@ -86,10 +86,9 @@ impl Runner {
                 let find = async {
                     let cluster = runner.look_at(&id).await?;
                     let lease = runner.read_lease(&cluster).await?;
-                    match runner.open_foreign_run(&lease)? {
-                        Some(open) if !restored.has_started(run, open) => Ok(Vec::new()),
-                        _ => unowned_changes(&cluster, &lease).await,
-                    }
+                    let is_lost = |open| restored.has_started(run, open) && lease.is_ours(open);
+                    let foreign = runner.open_foreign_run(&lease)?.filter(|it| !is_lost(*it));
+                    Ok::<_, Failure>((foreign, unowned_changes(&cluster, &lease).await?))
                 };
                 let found = find.await;
                 (id, restored, found)
@@ -99,7 +98,9 @@ impl Runner {
         answers.sort_by(|(one, ..), (other, ..)| one.cmp(other));
         for (id, restored, found) in answers {
             match found {
-                Ok(found) => add_changes(runs, &id, &restored, found, survey),
+                Ok((None, found)) => add_changes(runs, &id, &restored, found, survey),
+                Ok((Some(_), found)) if found.is_empty() => {}
+                Ok((Some(foreign), _)) => drop(survey.foreign_runs.insert(id, foreign)),
                 Err(failure) => {
                     let name = self.cluster_label(Some(&id));
                     if survey.failures.iter().all(|(known, _)| *known != name) {

@@ -1,8 +1,9 @@
 //! What a journal copies in without an adoption: its own lost events, and the end of an old copy.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use windlass_cluster::Cluster;
@@ -10,7 +11,7 @@ use windlass_engine::archive::{ImportError, import_run};
 use windlass_engine::journal::{Journal, JournalError, JournalId};
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
 use windlass_history::run::kind::RunKind;
-use windlass_history::run::recorded::{EndCause, ended_elsewhere_event, fleet_of};
+use windlass_history::run::recorded::{EndCause, ended_elsewhere_event};
 use windlass_history::run::replica::IN_CLUSTER;
 use windlass_history::run::standing::RunStanding;
 
@@ -239,36 +240,19 @@ impl Runner {
         lost.into_iter().find(is_its)
     }
 
-    /// Where this journal's replica is, if that is in a directory.
-    fn replica_directory(&self, replica: &ReplicaOptions) -> Result<Option<PathBuf>, Failure> {
-        if self.is_shared() {
-            return Ok(None);
-        }
-        let dir = self.unchecked_dir()?;
-        let found = replica.directory(dir)?.zip(JournalId::read(dir)?);
-        Ok(found.map(|(replicas, id)| replicas.join(id.to_string())))
-    }
-
-    /// Counts the events of one run, so that a stop of many does not compare them all each time.
-    async fn is_longer_in_directory(&self, look: &RunLook) -> Result<bool, Failure> {
-        let Some(place) = self.replica_directory(&ReplicaOptions::default())? else {
-            return Ok(false);
-        };
-        let run = look.standing.run;
-        let count = unblocked(move || Ok(JournalView::open(&place)?.records_of(run).count()));
-        // Attaching a replica that can't be read reports it.
-        Ok((unless_hanging(count).await).is_ok_and(|count| count > look.history.len()))
-    }
-
     async fn lost_in_directory(
         &self,
         replica: &ReplicaOptions,
     ) -> Result<Vec<LongerHistory>, Failure> {
-        let Some(place) = self.replica_directory(replica)? else {
+        if self.is_shared() {
+            return Ok(Vec::new());
+        }
+        let dir = self.unchecked_dir()?;
+        let Some((replicas, id)) = replica.directory(dir)?.zip(JournalId::read(dir)?) else {
             return Ok(Vec::new());
         };
         let runner = self.clone();
-        let read = unblocked(move || runner.lost_events_in(&place));
+        let read = unblocked(move || runner.lost_events_in(&replicas.join(id.to_string())));
         match unless_hanging(read).await {
             Ok(lost) => Ok(lost),
             // Attaching that replica reports it.
@@ -279,35 +263,58 @@ impl Runner {
         }
     }
 
-    /// No lease shows that a fleet's history is from a backup, and a request would fork it. A failure
-    /// must not hold back a stop, so it is only reported.
+    /// No lease shows that a fleet's history is from a backup, and a request would fork it.
     pub(crate) async fn update_fleet(&self, run: RunId) {
         let is_fleet = |state: OpenRun| RunKind::of(&state) == RunKind::Fleet;
-        if !self.first_state(run).is_some_and(is_fleet) || self.worker().await.is_some() {
-            return;
+        if self.first_state(run).is_some_and(is_fleet) && self.worker().await.is_none() {
+            self.update_from_directory_once().await;
         }
-        self.report_lag(self.update_from_replica(&ReplicaOptions::default()).await);
     }
 
-    /// The lease does not show either that a run has only read since its backup. `by` is who asks.
-    pub(crate) async fn update_before_request(&self, look: &RunLook, by: Option<&str>) {
+    /// The lease does not show either that a run has only read since its backup.
+    pub(crate) async fn update_before_request(&self, look: &RunLook) {
         if !look.standing.is_current() || self.worker().await.is_some() {
             return;
         }
-        let catch_up = async {
-            if self.replicates_to_clusters() {
-                let read = async { Ok(self.lost_events(&look.cluster, &look.lease).await) };
-                return self.copy_in(within(PATIENCE, read).await?).await;
-            }
-            // The request to a fleet has read the directory once for all of its runs.
-            if by.and_then(fleet_of).is_some() || !self.is_longer_in_directory(look).await? {
-                return Ok(());
-            }
-            self.update_from_replica(&ReplicaOptions::default()).await
-        };
-        self.report_lag(catch_up.await);
+        if !self.replicates_to_clusters() {
+            return self.update_from_directory_once().await;
+        }
+        let read = async { Ok(self.lost_events(&look.cluster, &look.lease).await) };
+        self.report_lag(async { self.copy_in(within(PATIENCE, read).await?).await }.await);
     }
 
+    /// The same for the runs of a fleet. All their clusters together get the time of one, and a
+    /// cluster that has not answered by then is compared when it is claimed.
+    pub async fn update_before_requests(&self, runs: &[OpenRun]) {
+        if self.worker().await.is_some() {
+            return;
+        }
+        if !self.replicates_to_clusters() {
+            return self.update_from_directory_once().await;
+        }
+        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let ask = |id: &str| {
+            let (runner, id) = (self.clone(), id.to_owned());
+            tokio::time::timeout_at(deadline, async move {
+                let cluster = runner.look_at(&id).await.ok()?;
+                let lease = runner.read_lease(&cluster).await.ok()?;
+                Some(runner.lost_events(&cluster, &lease).await)
+            })
+        };
+        let clusters = runs.iter().filter_map(|run| self.lease_cluster(run));
+        let answers = in_turns(clusters.map(ask).collect()).await;
+        let lost = answers.into_iter().flatten().flatten().flatten();
+        self.report_lag(self.copy_in(lost.collect()).await);
+    }
+
+    /// The directory has every run, so the requests to a fleet's runs need not read it again.
+    async fn update_from_directory_once(&self) {
+        if !self.is_directory_compared.swap(true, Ordering::Relaxed) {
+            self.report_lag(self.update_from_replica(&ReplicaOptions::default()).await);
+        }
+    }
+
+    /// A failure to catch up must not hold back a stop, so it is only reported.
     fn report_lag(&self, caught_up: Result<(), Failure>) {
         if let Err(failure) = caught_up {
             let warning = format!("the journal has not caught up with its replica: {failure}");

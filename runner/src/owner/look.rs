@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use windlass_cluster::Cluster;
 use windlass_cluster::lease::{self, LeaseRecord};
-use windlass_engine::control::{Action, Request};
 use windlass_engine::{Event, OpenRun, Record, RunId};
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::recorded::{EndCause, is_ended_login, outcome_there};
@@ -225,12 +224,12 @@ impl Runner {
         Box::pin(self.prepare_copy(run, None))
     }
 
-    /// Like [`refuse_old_copy`](Self::refuse_old_copy). It also refuses an approval if the steps that
-    /// were lost ask a question, because nobody here has seen that.
+    /// Like [`refuse_old_copy`](Self::refuse_old_copy). It also fails if only the lost steps have
+    /// opened the gate that is being `approved`, because nobody here has seen its question.
     pub(crate) async fn prepare_copy(
         &self,
         run: RunId,
-        request: Option<&Request>,
+        approved: Option<&str>,
     ) -> Result<Option<Failure>, Failure> {
         let look = match self.look_at_copy(run).await {
             Some(Ok(look)) => look,
@@ -240,21 +239,19 @@ impl Runner {
         if let Some(refusal) = standing_refusal(&look.standing) {
             return Err(refusal);
         }
-        if self.worker().await.is_some() {
+        Box::pin(self.update_before_request(&look)).await;
+        let Some(name) = approved else {
             return Ok(None);
-        }
-        let by = request.map(|it| it.by.as_str());
-        Box::pin(self.update_before_request(&look, by)).await;
-        let is_question = |it: &Record| matches!(it.event, Event::GateOpened { .. });
-        let approves = request.is_some_and(|it| matches!(it.what, Action::Approve { .. }));
-        if approves && (self.readable(run).iter().skip(look.history.len())).any(is_question) {
+        };
+        let opens =
+            |it: &Record| matches!(&it.event, Event::GateOpened { gate, .. } if gate == name);
+        let is_new = (self.readable(run).iter().skip(look.history.len())).any(opens);
+        // A worker's gate may open at any moment, and an approval ahead allows for that.
+        if is_new && self.worker().await.is_none() {
             return Err(Failure::new(
-                FailureClass::NeedsPerson,
-                format!(
-                    "nothing was approved: run {run:#} has asked a new question since this \
-                     journal's backup"
-                ),
-                format!("read it with `windlass status {run:#}`"),
+                FailureClass::Busy,
+                format!("gate {name} is not approved: it has opened since this journal's backup"),
+                format!("read its question with `windlass status {run:#}`"),
             ));
         }
         Ok(None)

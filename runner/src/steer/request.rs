@@ -105,7 +105,12 @@ impl Runner {
                 matches!(&request.what, Action::Signal { signal, .. } if signal == RECOVERY_SIGNAL);
             if !is_recovery && !is_restore_check(&request.by) {
                 let run = request.run;
-                let unanswered = Box::pin(self.prepare_copy(run, Some(&request))).await?;
+                let approved = if let Action::Approve { gate, .. } = &request.what {
+                    Some(gate.as_str())
+                } else {
+                    None
+                };
+                let unanswered = Box::pin(self.prepare_copy(run, approved)).await?;
                 // A decision warns when it can't be put on the lease.
                 if let Some(Failure { message, .. }) = unanswered.filter(|_| !is_decision(&request))
                 {

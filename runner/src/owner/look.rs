@@ -248,8 +248,7 @@ impl Runner {
         let is_new = (self.readable(run).iter().skip(look.history.len())).any(opens);
         // A worker's gate may open at any moment, and an approval ahead allows for that.
         if is_new && self.worker().await.is_none() {
-            return Err(Failure::new(
-                FailureClass::Busy,
+            return Err(Failure::usage(
                 format!("gate {name} is not approved: it has opened since this journal's backup"),
                 format!("read its question with `windlass status {run:#}`"),
             ));

@@ -9,7 +9,9 @@ use windlass_cluster::views::{MachineConfigPool, View as _};
 use windlass_engine::{Effect, OpenCommand, OpenRun, RunEnd};
 use windlass_judge::{may_begin, watch_and_judge};
 use windlass_sim::check::{paused_checks, pools_updated};
-use windlass_sim::store::resources::{BINDINGS, CONFIGMAPS, MACHINECONFIGPOOLS, POLICIES};
+use windlass_sim::store::resources::{
+    BINDINGS, CONFIGMAPS, DEPLOYMENTS, MACHINECONFIGPOOLS, POLICIES,
+};
 use windlass_sim::{AuditRecord, Sim};
 
 use super::cluster::PlayedCluster;
@@ -47,9 +49,9 @@ impl Play {
         }
         for index in 0..self.clusters.len() {
             let cluster = &self.clusters[index];
-            // These gates are open while nodes update, or while a hosted API is stopped.
+            // These gates are open while nodes update.
             let is_idle = |gate: &str| {
-                !["overrun-", "deadline-", "undone-", "retry-resume-writers"]
+                !["overrun-", "deadline-", "undone-"]
                     .iter()
                     .any(|it| gate.starts_with(it))
             };
@@ -61,7 +63,11 @@ impl Play {
             let is_excused = cluster.is_overridden
                 || cluster.exposure.is_api_away(since)
                 || self.has_lost_history;
-            if waits && !is_excused && is_out_of_balancer(&cluster.sim) {
+            if waits
+                && !is_excused
+                && !is_hosted_api_stopped(&cluster.sim)
+                && is_out_of_balancer(&cluster.sim)
+            {
                 let text = format!("{} is still out of its balancer", context(index));
                 self.find(FindingKind::HookOutlastsWindow, text);
             }
@@ -390,4 +396,10 @@ fn reason_of(violation: &str) -> String {
     let reason = reason.split(" (and ").next().unwrap_or(reason);
     let reason = reason.split(" at ").next().unwrap_or(reason);
     reason.replace(|it: char| it.is_ascii_digit(), "")
+}
+
+/// The disruption is then still under way, and its hooks must stay in force.
+fn is_hosted_api_stopped(sim: &Sim) -> bool {
+    let server = (sim.store()).get(&DEPLOYMENTS, Some("clusters-shop"), "kube-apiserver");
+    server.is_some_and(|it| it["spec"]["replicas"] == 0)
 }

@@ -35,6 +35,7 @@ mod story;
 mod table;
 mod tally;
 mod three_weeks;
+mod window_hooks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;

@@ -615,22 +615,3 @@ fn a_pruned_fleet_hides_no_leftovers() {
     telling.assert_says("windlass skip");
     telling.assert_says("windlass journal prune");
 }
-
-#[test]
-fn a_patch_is_reverted_without_a_person_once_the_api_server_is_back() {
-    let setting = Setting {
-        hooks: vec![Hook::Balancer],
-        approves_all: false,
-        ..served_update()
-    };
-    let away = Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, 200), 0);
-    let after_it = Cue::Unattended { seconds: 16_000 };
-    let events = [(Cue::Gate(1), away), (after_it, Deed::Say(Verb::Resume, 0))];
-    let telling = tell(setting, &events);
-    let is_question = |line: &&String| line.contains("retry-hook-balancer");
-    assert_eq!(telling.script.iter().find(is_question), None);
-    let [out, back, ..] = telling.balancer_moves[..] else {
-        panic!("{:#?}", telling.script);
-    };
-    assert!(back - out > TimeDelta::minutes(200), "{out} {back}");
-}

@@ -301,7 +301,7 @@ patches! {
         OwnRolloutsAreJudged = "own-rollouts-are-judged",
         /// An adopted update ends the pause of a pool that it had paused in a step that is lost.
         LostPoolPauses = "lost-pool-pauses",
-        /// A hook's patch is reverted when the API server is back, without a question.
+        /// The question about the failed revert of a hook's patch closes when the API server is back.
         UndosAwaitTheCluster = "undos-await-the-cluster",
     }
 }

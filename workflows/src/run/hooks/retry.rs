@@ -9,9 +9,9 @@ use super::{HookEnd, key_of};
 use crate::patch::Patch;
 use crate::run::Run;
 
-/// How often in a row an undo step waits for the API server, before a person is asked. A proxy may
-/// pass every read, and drop every write.
-const MOST_WAITS: u32 = 3;
+/// How many questions in a row close by themselves. A proxy may pass every read, and drop every
+/// write.
+const MOST_CLOSED: u32 = 3;
 
 impl Run {
     /// Opens the hook's gate. Returns `Ok` if it is to be tried again.
@@ -29,10 +29,36 @@ impl Run {
             format!("hook-{hook}")
         };
         self.state().hooks.asking.push(hook.clone());
-        let ask = self.ask_to_retry(&gate, asked, failure);
+        let may_heal = *asked < MOST_CLOSED
+            && lacks_only_cluster(step, &failure)
+            && self.patched_onward(Patch::UndosAwaitTheCluster);
+        let is_cured = may_heal.then(|| self.until_object_answers(step));
+        let ask = self.ask_to_retry_until(&gate, asked, failure, is_cured);
         let answer = self.leaving_window_at_close(ask).await;
         self.state().hooks.asking.pop();
         answer
+    }
+
+    /// Ends once the object of a hook's patch can be read. That patch may keep the cluster out of its
+    /// load balancer, so its revert must not wait for a person who is asleep.
+    fn until_object_answers(
+        &self,
+        undo: &HookStep,
+    ) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        let read = ReadForHook(HookStep {
+            task: HookTask::Start,
+            ..undo.clone()
+        });
+        let without_end = RetryPolicy {
+            attempts: u32::MAX,
+            ..RetryPolicy::default()
+        };
+        Box::pin(async move {
+            // After a refusal the question stands, and a cancel reaches the gate too.
+            if self.step(read).retry(without_end).await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        })
     }
 
     /// Opens the gate of each undo step that has failed, until it succeeds or the run ends.
@@ -47,18 +73,9 @@ impl Run {
     /// The same, with a rejection deferred. Boxed, because a gate leads to more undo steps.
     pub(super) fn retry_failed_undos(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
-            let (mut asked, mut waits) = (0, 0);
+            let mut asked = 0;
             while let Some((undo, failure)) = self.next_failed_undo() {
-                let is_waited_for = waits < MOST_WAITS
-                    && lacks_only_cluster(&undo, &failure)
-                    && self.patched_onward(Patch::UndosAwaitTheCluster);
-                let may_retry = if is_waited_for {
-                    waits += 1;
-                    self.await_patched_object(&undo).await
-                } else {
-                    self.ask_about_hook(&undo, &mut asked, failure).await
-                };
-                if let Err(error) = may_retry {
+                if let Err(error) = self.ask_about_hook(&undo, &mut asked, failure).await {
                     self.defer(error);
                     continue;
                 }
@@ -68,24 +85,6 @@ impl Run {
                 }
             }
         })
-    }
-
-    /// Reads the object of a hook's patch until the API server answers. A patch may keep the cluster
-    /// out of its load balancer, which must not wait for a person. The run counts as stuck meanwhile.
-    async fn await_patched_object(&self, undo: &HookStep) -> WorkflowResult<()> {
-        let read = HookStep {
-            task: HookTask::Start,
-            ..undo.clone()
-        };
-        let without_end = RetryPolicy {
-            attempts: u32::MAX,
-            ..RetryPolicy::default()
-        };
-        match self.step(ReadForHook(read)).retry(without_end).await {
-            // A refusal is an answer too, and the revert meets it next.
-            Ok(_) | Err(WorkflowError::Activity { .. }) => Ok(()),
-            Err(ending) => Err(ending),
-        }
     }
 
     /// A run that is ending asks about none. Its error names them.
@@ -98,7 +97,7 @@ impl Run {
 }
 
 /// Whether the revert of a patch has failed because the API server did not answer.
-fn lacks_only_cluster(undo: &HookStep, failure: &WorkflowError) -> bool {
-    matches!(undo.task, HookTask::Revert(_))
+fn lacks_only_cluster(step: &HookStep, failure: &WorkflowError) -> bool {
+    matches!(step.task, HookTask::Revert(_))
         && matches!(failure, WorkflowError::Activity { error, .. } if error.code == "connection-lost")
 }

@@ -33,6 +33,9 @@ pub(super) fn is_notice(gate: &str) -> bool {
     NOTICES.iter().any(|it| gate.starts_with(it))
 }
 
+/// The judge takes a write in the very instant of a new calendar to have followed it.
+const AFTER_LAST_COMMAND: TimeDelta = TimeDelta::milliseconds(1);
+
 impl Play {
     /// Does nothing if there is no run or gate to name.
     pub(super) async fn say(&mut self, verb: Verb, cluster: usize) {
@@ -478,6 +481,7 @@ impl Play {
     }
 
     async fn reschedule(&mut self, run: &OpenRun, cluster: usize) {
+        self.pass(AFTER_LAST_COMMAND).await;
         if let Some(day) = self.day_to_black_out()
             && (self.steer("reschedule", run, &["--blackout", &blackout(day)])).await
         {
@@ -488,6 +492,7 @@ impl Play {
     }
 
     async fn add_blackout(&mut self) {
+        self.pass(AFTER_LAST_COMMAND).await;
         let Some(day) = self.day_to_black_out() else {
             return;
         };

@@ -249,6 +249,11 @@ impl<'a> Located<'a> {
             (_, false) => format!(
                 "run {run:#} has ended on {machine}. This is the history that the cluster has kept."
             ),
+            (RunOwner::Here, true) if other.is_catching_up => format!(
+                "run {run:#} has gone on since this journal's backup. This is its replica. The \
+                 journal's runner catches up once it has the cluster's lease, which takes up to \
+                 three minutes."
+            ),
             (RunOwner::Here, true) => format!(
                 "run {run:#} has gone on since this journal's backup. This is its replica, and {}.",
                 standing.next()

@@ -2,7 +2,7 @@
 
 use super::Telling;
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
-use super::setting::{Launch, Replica, Setting};
+use super::setting::{Hook, Launch, Replica, Setting};
 use super::story::{Cue, Deed, Mishap, Objection, Seat, Story, Terminal, Tool, Verb, Visit};
 
 const KILL: Deed = Deed::Machine(Mishap::Kill);
@@ -252,6 +252,31 @@ fn she_can_lift_the_freeze_of_a_move_on_another_cluster_than_the_current_one() {
     let script = tell(setting, &events).script;
     let lifts = |line: &String| line.contains("laptop-1$") && line.contains("freeze --lift");
     assert!(script.iter().any(lifts), "{script:#?}");
+}
+
+/// Catches: the backup has not saved that its replica is in the cluster, so nothing looks there. Or
+/// `resume` is offered all the while that the server waits for the lease.
+#[test]
+fn a_backup_from_before_the_first_claim_catches_up() {
+    let setting = Setting {
+        workflow: workflow("hosted-etcd-restore"),
+        launch: Launch::File,
+        is_served: true,
+        hooks: vec![Hook::Ticket],
+        ..gated_update()
+    };
+    let events = [
+        (Cue::Gate(1), Deed::Machine(Mishap::Restore)),
+        (
+            Cue::Unattended { seconds: 60 },
+            Deed::Machine(Mishap::Restart),
+        ),
+        (AT_ONCE, follow(Seat::Desk)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("is completed");
+    let is_needless = |it: &&String| it.contains("recover") || it.contains("windlass resume");
+    assert_eq!(telling.script.iter().find(is_needless), None);
 }
 
 #[test]

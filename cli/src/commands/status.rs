@@ -141,6 +141,7 @@ impl<'a> StatusSources<'a> {
         read.model.viewpoint = Viewpoint {
             visited: elsewhere.map(|it| it.standing.clone()),
             is_journal_busy: elsewhere.is_some_and(|it| it.is_journal_busy),
+            is_catching_up: elsewhere.is_some_and(|it| it.is_catching_up),
             has_terminal: app.ui.asks,
             later_run: later.map(|it| it.run).or(read.model.viewpoint.later_run),
         };

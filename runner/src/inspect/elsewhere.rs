@@ -10,7 +10,7 @@ use windlass_history::run::elsewhere::RunElsewhere;
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::recorded::EndCause;
 use windlass_history::run::replica::IN_CLUSTER;
-use windlass_history::run::standing::{RunOwner, RunStanding};
+use windlass_history::run::standing::{CopyState, RunOwner, RunStanding};
 
 use crate::connect::access::ClusterAccess;
 use crate::event::RunnerEvent;
@@ -158,6 +158,13 @@ impl Runner {
         let is_busy = runs.iter().any(RunElsewhere::is_open) && self.worker().await.is_some();
         for run in &mut runs {
             run.is_journal_busy = is_busy;
+            let is_behind = run.standing.can_catch_up() && run.standing.copy == CopyState::Behind;
+            if is_busy && is_behind && run.is_open() {
+                let id = run.state.run;
+                let copy = self.view().ok().and_then(|journal| journal.state(id));
+                run.is_catching_up = copy.is_some_and(|it| !it.is_suspended())
+                    && self.undriven().await.get(&id) != Some(&None);
+            }
         }
         runs
     }
@@ -300,6 +307,7 @@ fn run_elsewhere(
     Some(RunElsewhere {
         driver: lease.driver.clone().filter(|_| state.ended.is_none()),
         is_journal_busy: false,
+        is_catching_up: false,
         journal: journal.to_owned(),
         place: place.map_or(IN_CLUSTER, String::as_str).to_owned(),
         state,

@@ -12,7 +12,6 @@ use windlass_engine::journal::{Journal, JournalError, JournalId};
 use windlass_engine::{Event, OpenRun, Record, RunId, Timestamp};
 use windlass_history::run::kind::RunKind;
 use windlass_history::run::recorded::{EndCause, ended_elsewhere_event};
-use windlass_history::run::replica::IN_CLUSTER;
 use windlass_history::run::standing::RunStanding;
 
 use super::copies::ClusterCopies;
@@ -158,8 +157,8 @@ impl Runner {
     }
 
     fn replicates_to_clusters(&self) -> bool {
-        let saved = self.journal_dir().and_then(SavedReplica::current);
-        !self.is_shared() && saved.is_ok_and(|it| it.is_some_and(|it| it.target == IN_CLUSTER))
+        let goes_there = self.journal_dir().and_then(SavedReplica::goes_to_clusters);
+        !self.is_shared() && goes_there.unwrap_or_default()
     }
 
     /// Whether the lease knows more than this journal of one of its own open runs.

@@ -66,8 +66,17 @@ impl SavedReplica {
 
     /// The journal's active replica.
     pub(crate) fn current(dir: &Path) -> Result<Option<Self>, Failure> {
-        let saved = Self::read(dir)?.map_or_else(|| Self::read_default(dir), |it| Ok(Some(it)))?;
-        Ok(saved.filter(|known| known.target != NONE))
+        Ok(Self::chosen(dir)?.filter(|known| known.target != NONE))
+    }
+
+    /// Whether the journal's runs go to their clusters. That is the default, which a backup from
+    /// before the first claim of a cluster has not saved yet.
+    pub(crate) fn goes_to_clusters(dir: &Path) -> Result<bool, Failure> {
+        Ok(Self::chosen(dir)?.is_none_or(|known| known.target == IN_CLUSTER))
+    }
+
+    fn chosen(dir: &Path) -> Result<Option<Self>, Failure> {
+        Self::read(dir)?.map_or_else(|| Self::read_default(dir), |it| Ok(Some(it)))
     }
 
     /// The last known state of a cluster's replica. A directory holds the runs of all clusters.

@@ -22,6 +22,8 @@ pub struct Adviser<'a> {
     is_driven: bool,
     /// Whether a runner has the reader's journal, which then adopts nothing.
     is_journal_busy: bool,
+    /// Whether that runner is about to fetch the run's lost steps, which no command hastens.
+    is_catching_up: bool,
     /// Whether `resume` would find the run's replica, and could ask a person.
     can_ask: bool,
     /// The cluster's list has a cancel that the history lacks. The next command records it.
@@ -43,6 +45,7 @@ impl<'a> Adviser<'a> {
             standing: seen.visited.as_ref().or(run.standing.as_ref()),
             is_driven: run.is_driven && !has_idle_runner,
             is_journal_busy: seen.is_journal_busy || has_idle_runner,
+            is_catching_up: seen.is_catching_up,
             can_ask: is_visited && seen.has_terminal,
             has_listed_cancel: run.stops.iter().any(|stop| stop.ends(state.run)),
             expects_pause: false,
@@ -57,6 +60,7 @@ impl<'a> Adviser<'a> {
             standing: None,
             is_driven: false,
             is_journal_busy: false,
+            is_catching_up: false,
             can_ask: false,
             has_listed_cancel: false,
             expects_pause: false,
@@ -203,7 +207,7 @@ impl<'a> Adviser<'a> {
     fn way_back(&self) -> Option<Suggestion<'a>> {
         let standing = self.standing?;
         if standing.can_catch_up() {
-            return Some(Suggestion::CatchUp);
+            return (!self.is_catching_up).then_some(Suggestion::CatchUp);
         }
         let is_idle = matches!(standing.owner, RunOwner::Other { is_live: false, .. });
         let ReplicaPlace::At(from) = &standing.replica else {

@@ -23,6 +23,8 @@ pub struct RunElsewhere {
     pub driver: Option<String>,
     /// Whether a runner has this machine's journal.
     pub is_journal_busy: bool,
+    /// Whether that runner is claiming the cluster, and so is about to fetch the run's lost steps.
+    pub is_catching_up: bool,
     pub history: Vec<Record>,
 }
 
@@ -40,6 +42,7 @@ impl RunElsewhere {
         let standing = &self.standing;
         let adviser =
             Adviser::of_replica(&self.state, standing, self.is_journal_busy, has_terminal);
-        (adviser.command(Suggestion::Resume)).filter(|_| self.driver.is_none())
+        (adviser.command(Suggestion::Resume))
+            .filter(|_| self.driver.is_none() && !self.is_catching_up)
     }
 }

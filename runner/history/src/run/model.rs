@@ -124,6 +124,8 @@ pub struct Viewpoint {
     pub visited: Option<RunStanding>,
     /// Whether a runner has that journal.
     pub is_journal_busy: bool,
+    /// Whether that runner is about to fetch the run's lost steps.
+    pub is_catching_up: bool,
     /// Whether a command can ask the reader.
     pub has_terminal: bool,
     /// The run that is open on the cluster of this ended one.

@@ -3,7 +3,9 @@
 use super::Telling;
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
 use super::setting::{Hook, Launch, Replica, Setting};
-use super::story::{Cue, Deed, Mishap, Objection, Seat, Story, Terminal, Tool, Verb, Visit};
+use super::story::{
+    Cue, Deed, Meddling, Mishap, Objection, Seat, Story, Terminal, Tool, Trouble, Verb, Visit,
+};
 
 const KILL: Deed = Deed::Machine(Mishap::Kill);
 
@@ -294,4 +296,24 @@ fn a_freeze_that_a_colleague_has_just_lifted_is_soon_offered_no_more() {
         (AT_ONCE, follow(Seat::Desk)),
     ];
     tell(served_update(), &events).assert_says("there is no freeze");
+}
+
+/// The cancel warns that it must be repeated after a takeover.
+#[test]
+fn a_cancel_that_never_reached_the_cluster_is_repeated_after_an_adoption() {
+    let setting = Setting {
+        workflow: workflow("vsphere-hardware"),
+        is_served: true,
+        ..gated_update()
+    };
+    let away = Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, 30), 0);
+    let events = [
+        (Cue::Gate(1), away),
+        (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+        (LATER, Deed::Machine(Mishap::Restore)),
+        (Cue::Unattended { seconds: 1800 }, follow(Seat::OtherLaptop)),
+    ];
+    let telling = tell(setting, &events);
+    telling.assert_says("laptop-2$ windlass cancel");
+    assert_eq!(telling.disruptions, 0);
 }

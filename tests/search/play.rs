@@ -566,7 +566,8 @@ impl Play {
 
     /// The open runs go on in the journal of this machine.
     pub(super) fn note_adoption(&mut self, machine: usize) {
-        let open = self.seen.values_mut().filter(|it| !it.has_ended);
+        // A backup may have opened a run again that has ended.
+        let open = self.seen.values_mut().filter(|it| it.state.ended.is_none());
         open.for_each(|it| it.home = machine);
         self.move_desk(machine);
         self.look_at(machine);

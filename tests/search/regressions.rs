@@ -505,11 +505,15 @@ fn a_fleet_in_the_foreground_guards_a_cluster_that_waits_at_a_gate() {
 fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
     let workflow = workflow("vsphere-hardware");
     for mishap in [Mishap::Restore, Mishap::Loss] {
-        let events = [
+        let mut events = vec![
             (Cue::VmStops, Deed::Machine(Mishap::Kill)),
             (Cue::Unattended { seconds: 600 }, Deed::Machine(mishap)),
             (Cue::Later { minutes: 30 }, Deed::Say(Verb::Cancel, 0)),
         ];
+        if mishap == Mishap::Restore {
+            // With its replica, the run would catch up and start the VM as its next step.
+            events.insert(2, (AT_ONCE, Deed::Machine(Mishap::LostReplica)));
+        }
         let setting = Setting {
             workflow,
             ..served_update()

@@ -153,6 +153,8 @@ pub enum RunnerEvent<'a> {
     ReplicaLacks {
         run: RunId,
         position: &'a str,
+        /// The gates whose approvals the adoption has taken back for that reason.
+        withdrawn: &'a [String],
     },
     RunAdopted {
         /// The replica has every change to the cluster, and every stop.

@@ -1,7 +1,7 @@
 //! Written stories in which a journal lacks the steps that have left something on the cluster.
 
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
-use super::setting::{GUARD, Launch, NO_GUARD, Replica, Setting};
+use super::setting::{GUARD, Hook, Launch, NO_GUARD, Replica, Setting};
 use super::story::{Cue, Deed, Mishap, Objection, Terminal, Verb};
 
 #[test]
@@ -186,6 +186,34 @@ fn a_run_that_has_only_read_since_its_backup_catches_up_before_a_request() {
             telling.script
         );
     }
+}
+
+/// Catches: the approval counts again, and the member is removed against her word.
+#[test]
+fn an_approval_stays_withdrawn_although_the_journal_that_has_the_withdrawal_is_lost() {
+    let setting = Setting {
+        workflow: workflow("ovn-central-remove"),
+        is_served: false,
+        approves_all: false,
+        windows: None,
+        hooks: vec![Hook::Ticket],
+        ..served_update()
+    };
+    let approve = (Cue::Unattended { seconds: 1 }, Deed::Say(Verb::Approve, 0));
+    let withdraw = (Cue::Write(1), Deed::Say(Verb::Withdraw, 0));
+    let at_once = |mishap| (AT_ONCE, Deed::Machine(mishap));
+    let lost = [approve, withdraw, at_once(Mishap::Loss)];
+    let telling = tell(setting.clone(), &lost);
+    telling.assert_says("kick-control-plane-2 --reason");
+    telling.assert_says("is completed");
+    let restored = [
+        approve,
+        at_once(Mishap::Backup),
+        withdraw,
+        at_once(Mishap::Restore),
+        at_once(Mishap::LostReplica),
+    ];
+    tell(setting, &restored).assert_says("--withdraw");
 }
 
 /// Catches: that pause is taken for a person's, so the pool stays paused and the last check fails.

@@ -134,10 +134,20 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             "warning: run {run:#} began under an approval policy, which stays with its journal: \
              here, one person can approve it"
         ),
-        RunnerEvent::ReplicaLacks { run, position } => format!(
-            "the replica lacks what the cluster's lease knows: run {run:#} {position}. Repeat any \
-             decision among that before you unpause the run"
-        ),
+        RunnerEvent::ReplicaLacks {
+            run,
+            position,
+            withdrawn,
+        } => {
+            let lacked = format!(
+                "the replica lacks what the cluster's lease knows: run {run:#} {position}. Repeat \
+                 any decision among that before you unpause the run"
+            );
+            match withdrawn.join(", ").as_str() {
+                "" => lacked,
+                gates => format!("{lacked}. To be safe, these gates now ask again: {gates}"),
+            }
+        }
         RunnerEvent::RunAdopted {
             run,
             events,

@@ -30,4 +30,5 @@ pub use team::{Person, PresentedToken, fingerprint};
 pub use wave::{
     ClusterGate, ClustersAnswer, ClustersRequest, FleetClusters, GateResults, GateSender,
 };
+pub(crate) use withdraw::withdrawals_of_all;
 pub use withdraw::{has_unused_approval, withdrawable};

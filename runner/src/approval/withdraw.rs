@@ -16,6 +16,7 @@ use windlass_workflows::{CHECKS_HOLD, DESPITE_GATE, WINDOW_SIGNAL};
 use crate::failure::{Failure, FailureClass};
 use crate::host::identity::current_user;
 use crate::inspect::workers::offline_registry;
+use crate::owner::followed_by;
 use crate::runner::{Runner, RunnerFuture};
 use crate::steer::request::{Delivery, user_request};
 
@@ -100,6 +101,39 @@ pub fn withdrawable(run: &RunModel, now: Timestamp) -> Vec<&GateView> {
 pub fn has_unused_approval(model: &RunModel, gate: &str) -> bool {
     let mut partial = model.first_approvals.iter();
     model.view.state.approved.contains(gate) || partial.any(|it| it.subject.is_of_gate(gate))
+}
+
+/// The events that take back each approval that a run has not used, with their gates. They follow the
+/// `pending` events, which the `history` lacks yet. For a run that has lost a withdrawal.
+pub(crate) fn withdrawals_of_all(
+    mut history: Vec<Record>,
+    pending: &[Event],
+    planned: &[String],
+    now: Timestamp,
+) -> Vec<(String, Event)> {
+    let reason = Some("the replica lacks a withdrawal, which may be this one");
+    for event in pending {
+        history = followed_by(history, now, event.clone());
+    }
+    let gates = RunView::fold(&history).map_or_default(|view| view.gates);
+    let approved = |gate: &GateView| gate.decision.as_ref().is_some_and(|it| it.approved);
+    let mut found = Vec::new();
+    for GateView { name, .. } in gates.into_iter().filter(approved) {
+        // An approval that the run has used can't be the one that was withdrawn.
+        if let Ok(Action::Signal { signal, payload }) =
+            withdrawal(history.clone(), planned, &name, reason, now)
+        {
+            let by = current_user();
+            let event = Event::SignalReceived {
+                signal,
+                payload,
+                by,
+            };
+            history = followed_by(history, now, event.clone());
+            found.push((name, event));
+        }
+    }
+    found
 }
 
 /// The request, or why there is none. `planned` are the gates of the run's plan.

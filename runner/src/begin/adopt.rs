@@ -22,7 +22,7 @@ use windlass_history::run::recorded::{ADOPTED, Overtaking, PauseCause, adopted_f
 use windlass_history::run::replica::IN_CLUSTER;
 use windlass_workflows::{local_use_of, options_of};
 
-use crate::approval::began_under_rule;
+use crate::approval::{began_under_rule, withdrawals_of_all};
 use crate::connect::access::ClusterAccess;
 use crate::connect::cluster::wrong_cluster;
 use crate::drive::make_safe::MakeSafe;
@@ -36,7 +36,7 @@ use crate::inspect::select::is_named;
 use crate::journal::{ImportMarker, matches_id};
 use crate::owner::{LeaseReading, closed_history, first_difference, standing_of};
 use crate::replica::{ReplicaOptions, ReplicaSource};
-use crate::restore::{is_position, lacked_position, lacks_pause};
+use crate::restore::{is_position, lacked_position, lacks_pause, lacks_withdrawal};
 use crate::runner::{Runner, RunnerFuture};
 use crate::stops::RunWord;
 
@@ -460,6 +460,16 @@ impl RunAdoption<'_> {
                 reason: seen.to_string(),
             });
         }
+        let mut withdrawn = Vec::new();
+        if !already_ours && on_lease.is_some_and(|it| lacks_withdrawal(&history, it)) {
+            let plan = self.runner.view()?.plan_of(run);
+            let planned = plan.map_or_default(|plan| plan.gates());
+            let now = session.clock.now();
+            for (gate, event) in withdrawals_of_all(history.clone(), &events, &planned, now) {
+                withdrawn.push(gate);
+                events.push(event);
+            }
+        }
         if !events.is_empty() {
             // One commit, so that a crash can't leave the run adopted but not paused.
             append(session.journal.as_mut(), &history, events, &session.clock)?;
@@ -478,7 +488,11 @@ impl RunAdoption<'_> {
             }
         });
         if let Some(position) = &lacked {
-            (self.runner).report(RunnerEvent::ReplicaLacks { run, position });
+            self.runner.report(RunnerEvent::ReplicaLacks {
+                run,
+                position,
+                withdrawn: &withdrawn,
+            });
         }
         Ok(was_paused || is_held || is_unapproved || !is_complete)
     }

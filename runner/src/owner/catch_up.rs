@@ -429,7 +429,7 @@ pub(crate) fn import_histories(
     Ok(())
 }
 
-fn followed_by(mut history: Vec<Record>, at: Timestamp, event: Event) -> Vec<Record> {
+pub(crate) fn followed_by(mut history: Vec<Record>, at: Timestamp, event: Event) -> Vec<Record> {
     let next = history.last().map(|last| Record {
         global: 0,
         run: last.run,

@@ -38,7 +38,7 @@ mod lease;
 mod look;
 mod standing;
 
-pub(crate) use catch_up::{LongerHistory, closed_history, import_histories};
+pub(crate) use catch_up::{LongerHistory, closed_history, followed_by, import_histories};
 pub(crate) use copies::ClusterCopies;
 pub(crate) use keeper::HistoryKeeper;
 pub(crate) use lease::LeaseReading;

@@ -256,6 +256,12 @@ pub(crate) fn lacks_pause(history: &[Record], on_lease: &str) -> bool {
     course.is_stale() && course.missing_pause.is_some()
 }
 
+/// Whether an approval was withdrawn after the end of this history. The lease does not say which.
+pub(crate) fn lacks_withdrawal(history: &[Record], on_lease: &str) -> bool {
+    let course = RunCourse::of(history, RunPosition::parse(on_lease));
+    course.is_stale() && course.missing_withdrawal.is_some()
+}
+
 impl fmt::Display for RunPosition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self.what {

@@ -22,7 +22,9 @@ use crate::shared::on_own_thread;
 
 #[cfg(test)]
 pub(crate) use course::position_of;
-pub(crate) use course::{cluster_run_time, end_in, is_position, lacked_position, lacks_pause};
+pub(crate) use course::{
+    cluster_run_time, end_in, is_position, lacked_position, lacks_pause, lacks_withdrawal,
+};
 pub use review::{RunFate, RunReview};
 pub use stops::LeaseStop;
 pub(crate) use stops::cancelled_on_lease;

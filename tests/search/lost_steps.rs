@@ -213,7 +213,7 @@ fn an_approval_stays_withdrawn_although_the_journal_that_has_the_withdrawal_is_l
         at_once(Mishap::Restore),
         at_once(Mishap::LostReplica),
     ];
-    tell(setting, &restored).assert_says("--withdraw");
+    tell(setting, &restored).assert_says("is cancelled");
 }
 
 /// Catches: that pause is taken for a person's, so the pool stays paused and the last check fails.

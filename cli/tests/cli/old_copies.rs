@@ -278,3 +278,48 @@ fn a_backup_that_only_its_replica_shows_to_be_behind_catches_up_before_a_request
         expect(&person("resume"), 3, "etcd-backup");
     }
 }
+
+/// Catches: the run has passed the gate in that replica, so nothing is withdrawn, and it goes on.
+#[test]
+fn an_approval_stays_withdrawn_if_the_replica_ends_before_the_wait_for_the_window() {
+    let cli = CliHarness::new();
+    let sim = Served::start(&cli, &["--kube-ovn"]);
+    let (kubeconfig, share) = (sim.kubeconfig(), cli.path("share").display().to_string());
+    std::fs::create_dir(&share).unwrap();
+    let own = |words: &[&str]| cli.windlass(&[&["--kubeconfig", &kubeconfig], words].concat());
+    let day = (chrono::Utc::now() + chrono::Days::new(4)).format("%a");
+    let window = format!("{day} 02:00-10:00 UTC");
+    let work = [
+        "ovn-central-remove",
+        "--node",
+        "control-plane-2",
+        "--window",
+        &window,
+    ];
+    let plan = own(&[&["plan"], &work[..], &["-o", "json"]].concat()).out;
+    let plan: Value = serde_json::from_str(&plan).unwrap();
+    let consent = [
+        "--digest",
+        plan["digest"].as_str().unwrap(),
+        "--replica",
+        &share,
+    ];
+    let gate = "kick-control-plane-2";
+    expect(&own(&[&["start"], &work[..], &consent].concat()), 3, gate);
+    expect(&own(&["approve", "latest", gate]), 0, "approved");
+    copy_journal(&cli, "share", "earlier");
+    let resume = ["--kubeconfig", &kubeconfig, "resume"];
+    Terminal::open(&cli, &resume).interrupt_after("waiting for the window");
+    expect(
+        &own(&["approve", "latest", gate, "--withdraw"]),
+        0,
+        "withdrawn",
+    );
+
+    restore_journal(&cli, "earlier", "share");
+    let ben = |line: &str| as_person(&cli, &sim, "ben", line);
+    let adopted = ben(&format!("adopt --no-drive --from {share}")).transcript();
+    assert!(adopted.contains("now ask again: kick-"), "{adopted}");
+    expect(&ben("unpause"), 0, "");
+    expect(&ben("resume"), 3, gate);
+}

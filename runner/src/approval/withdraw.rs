@@ -1,12 +1,13 @@
 //! Withdraws an approval that has not been used, or either answer at a gate `despite-N`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use windlass_activities::hooks::is_hook_activity;
 use windlass_engine::control::{Action, Request, WITHDRAWAL_SIGNAL, WithdrawnApproval};
 use windlass_engine::view::{GateView, RunView, StepKind};
 use windlass_engine::{Clock, Effect, Event, Json, Record, RunId, Timestamp, replay};
-use windlass_history::run::first_approval::FirstApproval;
+use windlass_history::run::first_approval::{ApprovalSubject, FirstApproval};
 use windlass_history::run::model::RunModel;
 use windlass_history::run::planned_gate::{PlannedGate, is_ahead};
 use windlass_history::run::recheck::{RecheckLog, is_poll};
@@ -56,6 +57,7 @@ impl Runner {
                     gate,
                     reason,
                     clock.now(),
+                    Occasion::Request,
                 )
                 .map_err(|why| not_withdrawn(run, gate, &why))?;
                 let request = Request {
@@ -117,12 +119,28 @@ pub(crate) fn withdrawals_of_all(
     }
     let gates = RunView::fold(&history).map_or_default(|view| view.gates);
     let approved = |gate: &GateView| gate.decision.as_ref().is_some_and(|it| it.approved);
-    let mut found = Vec::new();
-    for GateView { name, .. } in gates.into_iter().filter(approved) {
-        // An approval that the run has used can't be the one that was withdrawn.
-        if let Ok(Action::Signal { signal, payload }) =
-            withdrawal(history.clone(), planned, &name, reason, now)
+    let mut names: BTreeSet<String> = gates
+        .into_iter()
+        .filter(approved)
+        .map(|it| it.name)
+        .collect();
+    for first in FirstApproval::open_in(&history) {
+        if let ApprovalSubject::Gate { name, .. } | ApprovalSubject::Ahead { name } = first.subject
         {
+            names.insert(name);
+        }
+    }
+    let mut found = Vec::new();
+    for name in names {
+        // An approval that the run has used can't be the one that was withdrawn.
+        if let Ok(Action::Signal { signal, payload }) = withdrawal(
+            history.clone(),
+            planned,
+            &name,
+            reason,
+            now,
+            Occasion::LostWithdrawal,
+        ) {
             let by = current_user();
             let event = Event::SignalReceived {
                 signal,
@@ -136,6 +154,13 @@ pub(crate) fn withdrawals_of_all(
     found
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Occasion {
+    Request,
+    /// The lost steps have reached a wait for a window, so the run will get there again, and ask.
+    LostWithdrawal,
+}
+
 /// The request, or why there is none. `planned` are the gates of the run's plan.
 fn withdrawal(
     history: Vec<Record>,
@@ -143,6 +168,7 @@ fn withdrawal(
     gate: &str,
     reason: Option<&str>,
     now: Timestamp,
+    occasion: Occasion,
 ) -> Result<Action, String> {
     let view = RunView::fold(&history).filter(|view| view.state.ended.is_none());
     let view = view.ok_or("the run has ended")?;
@@ -185,7 +211,7 @@ fn withdrawal(
         if !is_unused(&view, planned, gate) {
             return Err("the run has used the approval".to_owned());
         }
-        !next.is_empty() || !awaits_window(&view)
+        occasion == Occasion::Request && (!next.is_empty() || !awaits_window(&view))
     } else {
         let opens =
             |event: &Event| matches!(event, Event::GateOpened { gate: it, .. } if it == gate);

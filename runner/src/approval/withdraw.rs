@@ -272,3 +272,37 @@ fn not_withdrawn(run: RunId, gate: &str, why: &str) -> Failure {
         ),
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use windlass_history::run::first_approval::SIGNAL;
+
+    use super::*;
+
+    /// The registry for a replay needs a runtime.
+    #[tokio::test]
+    async fn the_first_of_two_approvals_is_withdrawn_with_all_others() {
+        let first = json!({"by": "ana", "subject": {"ahead": {"name": "etcd-backup"}}});
+        let events = [
+            json!({"RunStarted": {
+                "workflow": "sdn-to-ovn", "revision": 1, "build": "0.8.0", "input": {}, "by": "ana",
+            }}),
+            json!({"SignalReceived": {"signal": SIGNAL, "payload": first, "by": "ana"}}),
+        ];
+        let now = Timestamp::default();
+        let record = |(seq, event): (u64, Value)| Record {
+            global: seq,
+            run: RunId::of_key("test", "run"),
+            seq,
+            at: now,
+            event: serde_json::from_str(&event.to_string()).unwrap(),
+        };
+        let mut history: Vec<Record> = (1..).zip(events).map(record).collect();
+        assert_eq!(FirstApproval::open_in(&history).len(), 1);
+        for (_, event) in withdrawals_of_all(history.clone(), &[], &[], now) {
+            history = followed_by(history, now, event);
+        }
+        assert_eq!(FirstApproval::open_in(&history), []);
+    }
+}

@@ -2,7 +2,7 @@
 
 use super::regressions::{AT_ONCE, served_update, tell, workflow};
 use super::setting::{GUARD, Hook, Launch, NO_GUARD, Replica, Setting};
-use super::story::{Cue, Deed, Mishap, Objection, Terminal, Verb};
+use super::story::{Cue, Deed, Meddling, Mishap, Objection, Terminal, Trouble, Verb};
 
 #[test]
 fn the_policy_and_the_health_checks_of_a_restored_run_or_fleet_are_listed() {
@@ -185,6 +185,37 @@ fn a_run_that_has_only_read_since_its_backup_catches_up_before_a_request() {
             "{:#?}",
             telling.script
         );
+    }
+}
+
+/// Catches: the same fork, because the catch-up began with a look at the lease.
+#[test]
+fn a_restored_run_catches_up_from_its_directory_while_the_api_server_is_away() {
+    for (verb, words) in [
+        (Verb::Cancel, "is cancelled"),
+        (Verb::Pause, "is completed"),
+        (Verb::Approve, "is completed"),
+    ] {
+        let setting = Setting {
+            workflow: workflow("sdn-to-ovn"),
+            is_served: false,
+            approves_all: false,
+            windows: None,
+            replica: Replica::InDirectory { is_required: false },
+            ..served_update()
+        };
+        let events = [
+            (Cue::Later { minutes: 2 }, Deed::Machine(Mishap::Restore)),
+            (
+                AT_ONCE,
+                Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, 20), 0),
+            ),
+            (Cue::Unattended { seconds: 20 }, Deed::Say(verb, 0)),
+        ];
+        let telling = tell(setting, &events);
+        telling.assert_says(words);
+        let gives_up = |line: &&String| line.contains("--replica none");
+        assert_eq!(telling.script.iter().find(gives_up), None);
     }
 }
 

@@ -110,6 +110,12 @@ impl Play {
     }
 
     pub(super) async fn start_worker(&mut self) {
+        // A replica may have brought back a run whose stop was only in the journal that she has lost.
+        if self.has_lost_history {
+            for run in self.open_runs().cloned().collect::<Vec<_>>() {
+                Box::pin(self.repeat_stop(&run)).await;
+            }
+        }
         let place = self.replica_place();
         // What the messages offer if a plain `resume` is refused or gets nowhere.
         let remedies: [&[&str]; 3] = [

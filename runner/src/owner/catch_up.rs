@@ -270,14 +270,18 @@ impl Runner {
         }
     }
 
-    /// The lease does not show either that a run has only read since its backup.
-    pub(crate) async fn update_before_request(&self, look: &RunLook) {
-        if !look.standing.is_current() || self.worker().await.is_some() {
+    /// The lease does not show either that a run has only read since its backup. There is no `look`
+    /// if the cluster does not answer, and a replica in a directory can be read even then.
+    pub(crate) async fn update_before_request(&self, look: Option<&RunLook>) {
+        if look.is_some_and(|it| !it.standing.is_current()) || self.worker().await.is_some() {
             return;
         }
         if !self.replicates_to_clusters() {
             return self.update_from_directory_once().await;
         }
+        let Some(look) = look else {
+            return;
+        };
         let read = async { Ok(self.lost_events(&look.cluster, &look.lease).await) };
         self.report_lag(async { self.copy_in(within(PATIENCE, read).await?).await }.await);
     }

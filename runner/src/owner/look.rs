@@ -231,21 +231,23 @@ impl Runner {
         run: RunId,
         approved: Option<&str>,
     ) -> Result<Option<Failure>, Failure> {
-        let look = match self.look_at_copy(run).await {
-            Some(Ok(look)) => look,
-            Some(Err(failure)) => return Ok(Some(failure)),
-            None => return Ok(None),
-        };
-        if let Some(refusal) = standing_refusal(&look.standing) {
-            return Err(refusal);
-        }
-        Box::pin(self.update_before_request(&look)).await;
-        let Some(name) = approved else {
+        let Some(look) = self.look_at_copy(run).await else {
             return Ok(None);
+        };
+        let known = match &look {
+            Ok(look) => match standing_refusal(&look.standing) {
+                Some(refusal) => return Err(refusal),
+                None => look.history.len(),
+            },
+            Err(_) => self.readable(run).len(),
+        };
+        Box::pin(self.update_before_request(look.as_ref().ok())).await;
+        let Some(name) = approved else {
+            return Ok(look.err());
         };
         let opens =
             |it: &Record| matches!(&it.event, Event::GateOpened { gate, .. } if gate == name);
-        let is_new = (self.readable(run).iter().skip(look.history.len())).any(opens);
+        let is_new = (self.readable(run).iter().skip(known)).any(opens);
         // A worker's gate may open at any moment, and an approval ahead allows for that.
         if is_new && self.worker().await.is_none() {
             return Err(Failure::usage(
@@ -253,7 +255,7 @@ impl Runner {
                 format!("read its question with `windlass status {run:#}`"),
             ));
         }
-        Ok(None)
+        Ok(look.err())
     }
 
     /// The cluster's replicas and ended histories, and the directory that this journal replicates

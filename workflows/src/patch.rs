@@ -303,6 +303,8 @@ patches! {
         LostPoolPauses = "lost-pool-pauses",
         /// The question about the failed revert of a hook's patch closes when the API server is back.
         UndosAwaitTheCluster = "undos-await-the-cluster",
+        /// A paused run waits for the nodes that are under way, and then resumes the health checks.
+        PausesOutwaitNodes = "pauses-outwait-nodes",
     }
 }
 

@@ -414,6 +414,11 @@ impl Scene {
                 json!(HealthCheckResumed::Resumed)
             }
             "find-nodes-at-rest" => json!(are_nodes_back),
+            "await-nodes-at-rest" => {
+                let back = self.state().nodes_back_at;
+                self.clock.sleep_until(back).await;
+                Value::Null
+            }
             "find-pending-reboots" => json!((!are_nodes_back).then_some("nodes reboot")),
             "cordon-node" => json!({"node": "a", "ours": true}),
             "uncordon-node" => json!("uncordoned"),

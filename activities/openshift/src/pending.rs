@@ -5,8 +5,11 @@ use windlass_cluster::views::{
     ClusterVersion, Conditions as _, HistoryState, MachineConfigPool, Node, Status, View as _,
 };
 use windlass_cluster::{Cluster, Query};
-use windlass_common::card::{ClusterActivity, PlanState, Planning, Spread, card};
+use windlass_common::card::{
+    ActivityOptions, ClusterActivity, PlanState, Planning, Spread, card, minutes, waits_for_healing,
+};
 use windlass_common::condition::{is_failing, never_returned, pool_troubles, rolled_out_config};
+use windlass_common::poll;
 use windlass_common::rbac::{LIST_POOLS, Permission, READ_VERSION, on};
 use windlass_engine::{ActivityContext, ActivityError};
 
@@ -30,11 +33,7 @@ impl ClusterActivity for FindPendingReboots {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<String>, ActivityError> {
-        let version: ClusterVersion = cx.world().must_get(None, "version").await?;
-        let pools = cx.world().list(&Query::default()).await?;
-        let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
-        nodes.retain(|node| !never_returned(node, cx.world().time()));
-        Ok(pending_update(&version).or_else(|| pending_rollout(&pools, &nodes)))
+        pending_reboots(cx.world()).await
     }
 }
 
@@ -66,8 +65,46 @@ impl ClusterActivity for FindNodesAtRest {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
-        Ok(FindPendingReboots {}.run(cx).await?.is_none())
+        Ok(pending_reboots(cx.world()).await?.is_none())
     }
+}
+
+/// Waits until no node is about to reboot. A paused run has no timers with which to look again.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct AwaitNodesAtRest {}
+
+impl ClusterActivity for AwaitNodesAtRest {
+    card!("await-nodes-at-rest", Observe, AtEveryRest);
+    const PLANNING: Planning<Self> = Planning::Assume;
+    type Output = ();
+
+    fn summary(&self) -> String {
+        "wait until no node is going to reboot, to resume the health checks".to_owned()
+    }
+
+    fn assumed(&self) -> Option<()> {
+        Some(())
+    }
+
+    fn permissions() -> Vec<Permission> {
+        FindPendingReboots::permissions()
+    }
+
+    fn limits(&self) -> ActivityOptions {
+        waits_for_healing(minutes(24 * 60))
+    }
+
+    async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
+        poll::until_clear(&cx, minutes(1), || pending_reboots(cx.world())).await
+    }
+}
+
+async fn pending_reboots(cluster: &Cluster) -> Result<Option<String>, ActivityError> {
+    let version: ClusterVersion = cluster.must_get(None, "version").await?;
+    let pools = cluster.list(&Query::default()).await?;
+    let mut nodes: Vec<Node> = cluster.list(&Query::default()).await?;
+    nodes.retain(|node| !never_returned(node, cluster.time()));
+    Ok(pending_update(&version).or_else(|| pending_rollout(&pools, &nodes)))
 }
 
 /// Describes an update that is under way, or that the cluster may start at any time.

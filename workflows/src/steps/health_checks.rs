@@ -4,14 +4,16 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use windlass_activities::card::ClusterActivity;
+use windlass_activities::card::{ClusterActivity, OnCluster};
 use windlass_activities::openshift::machine_health::{
     ListHealthChecks, PauseHealthCheck, ResumeHealthCheck, is_ours,
 };
 use windlass_activities::openshift::node_health::{
     ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck,
 };
-use windlass_activities::openshift::pending::{FindNodesAtRest, FindPendingReboots};
+use windlass_activities::openshift::pending::{
+    AwaitNodesAtRest, FindNodesAtRest, FindPendingReboots,
+};
 use windlass_cluster::HealthCheckName;
 use windlass_engine::{Either, WorkflowError, WorkflowResult};
 
@@ -22,7 +24,7 @@ use crate::run::{Boxed, Change, Hindrance, Rank, Reverted, Run};
 pub(crate) const ACTIVITIES: &[Activities] = &[
     Activities::Always(cards! {
         openshift::machine_health::{ListHealthChecks, PauseHealthCheck, ResumeHealthCheck},
-        openshift::pending::{FindNodesAtRest, FindPendingReboots},
+        openshift::pending::{AwaitNodesAtRest, FindNodesAtRest, FindPendingReboots},
     }),
     Activities::Conditional(cards! {
         openshift::node_health::{ListNodeHealthChecks, PauseNodeHealthCheck, ResumeNodeHealthCheck},
@@ -90,6 +92,7 @@ fn hindrance(reboots: Reboots) -> Hindrance {
     Hindrance {
         ranks: &RANKS,
         lift: resume_if_nodes_rest,
+        await_nodes: Some(await_nodes_at_rest),
         restore: Arc::new(restore),
         sees_reboots: matches!(reboots, Reboots::Rolling | Reboots::Over),
     }
@@ -103,6 +106,14 @@ fn resume_if_nodes_rest(run: &Run) -> Boxed<'_, bool> {
         }
         revert_pauses(run).await.map(|()| true)
     })
+}
+
+/// No step of the run, because each of those would itself try to rest under the pause.
+fn await_nodes_at_rest(run: &Run) -> Boxed<'_, ()> {
+    let wait = AwaitNodesAtRest {};
+    let limits = wait.limits();
+    let call = run.run(OnCluster(wait)).timeout(limits.timeout);
+    Box::pin(call.retry(limits.retry).into_future())
 }
 
 /// A plan assumes that they are not, so its steps do not depend on where its run will wait.

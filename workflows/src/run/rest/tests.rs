@@ -43,6 +43,10 @@ const BETWEEN_DISRUPTIONS: &[Row] = &[
      "pause health resume [20:30] check pause drain resume done"),
     ("no pause has it rest while nodes are under way", &[("pause", NodesAway(60)), ("health", Pause(30))],
      "pause health [20:30] check drain resume done"),
+    ("a pause has it rest once they are back", &[("pause", NodesAway(10)), ("health", Pause(30)), ("health", Takes(4))],
+     "pause health [20:10] resume [20:30] pause check drain resume done"),
+    ("also beside a step that goes on", &[("pause", NodesAway(10)), ("health", Pause(30)), ("health", Takes(20))],
+     "pause health [20:10] resume [20:30] check pause drain resume done"),
     ("a freeze has it rest", &[("health", Freeze(30))],
      "pause health resume [20:30] pause check drain resume done"),
     ("it rests until the next window", &[("pause", Outage(100))],
@@ -90,6 +94,8 @@ const HARMLESS_WORK: &[Row] = &[
      "pause health [20:05] resume [20:20] check pause drain resume done"),
     ("a pause has it rest until the work has ended", &[("health", Pause(30)), ("health", Takes(4))],
      "pause health resume [20:30] pause check drain resume done"),
+    ("a pause waits for the nodes under way", &[("pause", NodesAway(10)), ("health", Pause(30)), ("health", Takes(4))],
+     "pause health [20:10] resume [20:30] pause check drain resume done"),
 ];
 
 #[test]
@@ -108,6 +114,10 @@ const GATE: &[Row] = &[
      "pause ask:next [21:00] check drain resume done"),
     ("a later pause has it rest until the answer", &[("pause", NodesAway(10)), ("ask", Takes(20)), ("ask", Pause(30))],
      "pause ask:next [20:20] resume [21:20] pause check drain resume done"),
+    ("a pause waits for the nodes under way", &[("pause", NodesAway(10)), ("ask", Pause(30))],
+     "pause ask:next [20:10] resume [21:00] pause check drain resume done"),
+    ("the unpause ends that wait", &[("pause", NodesAway(40)), ("ask", Pause(30))],
+     "pause ask:next [21:00] check drain resume done"),
 ];
 
 #[test]
@@ -128,8 +138,10 @@ const CORDONED: &[Row] = &[
 const REBOOTING: &[Row] = &[
     ("the run does not rest in a long wait", &[("health", Takes(20))],
      "pause health [20:20] check drain resume done"),
-    ("nor under a pause", &[("health", Pause(30)), ("health", Takes(4))],
-     "pause health [20:30] check drain resume done"),
+    ("nor under a pause", &[("health", Pause(30)), ("health", Takes(40))],
+     "pause health [20:40] check drain resume done"),
+    ("it does once that node is back", &[("health", Pause(30)), ("health", Takes(4))],
+     "pause health [20:04] resume [20:30] pause check drain resume done"),
 ];
 
 #[test]

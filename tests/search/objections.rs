@@ -144,6 +144,29 @@ fn a_blackout_outlasts_a_cancel_and_a_new_start() {
     telling.assert_says("is completed");
 }
 
+/// Catches: the new run does not inherit the blackout, because the laptop's date is the next day.
+#[test]
+fn a_blackout_is_not_over_before_the_cluster_says_so() {
+    let ahead = Mishap::WrongClock { minutes_ahead: 500 };
+    // The first run leaves nothing to continue, and the second leaves its paused pool.
+    for cue in [AT_ONCE, Cue::OpenPool] {
+        let events = [
+            (cue, Deed::Say(Verb::Reschedule, 0)),
+            (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
+            (Cue::End, Deed::Machine(ahead)),
+            (
+                Cue::Unattended { seconds: 1800 },
+                Deed::Say(Verb::StartAgain, 0),
+            ),
+        ];
+        let setting = Setting {
+            is_served: false,
+            ..served_update()
+        };
+        tell(setting, &events).assert_says("is completed");
+    }
+}
+
 #[test]
 fn a_pause_at_a_gate_between_two_hops_resumes_the_health_checks() {
     let setting = Setting {

@@ -230,7 +230,7 @@ async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure>
             )?;
             let input = WorkflowInput::read(&file.plan.workflow, &plan_file::input(&file)?)?;
             let starter = starter_for(app, &input).await?;
-            refuse_ignored_blackout(app, path, &file.plan, starter.planner().now())?;
+            refuse_ignored_blackout(app, path, &file.plan, starter.planner().blackout_time())?;
             // Planning already contacts what the input names. Plans of earlier versions did not
             // show it to their author.
             let uses = input.local_use()?.lines();

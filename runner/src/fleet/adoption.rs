@@ -226,6 +226,7 @@ impl Runner {
             is_finishing: false,
             run_would_ask: false,
             despite_freezes: Vec::new(),
+            blackout_time: state.last_at,
         }))
     }
 

@@ -80,7 +80,7 @@ impl MemberPlan {
             Err(failure) if prepared.run_would_ask => return Ok(MemberTurn::Blocked(failure)),
             checked => checked?,
         }
-        let mut lines = Vec::from_iter(self.more_time(calendars, planner.now()));
+        let mut lines = Vec::from_iter(self.more_time(calendars, planner.blackout_time()));
         lines.extend(self.news(&prepared));
         if lines.is_empty() {
             return Ok(MemberTurn::Start(Box::new(prepared)));

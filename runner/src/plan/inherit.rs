@@ -101,7 +101,7 @@ impl Runner {
                 Some(foreign) => foreign.history.clone(),
                 None => self.history(earlier.run)?,
             };
-            let calendar = take_calendar(input, &earlier, &history, planner.now());
+            let calendar = take_calendar(input, &earlier, &history, planner.blackout_time());
             let calendar = calendar.map_err(advise)?;
             let parts = take_over(input, &earlier).map_err(advise)?;
             input.refuse_secrets().map_err(advise)?;

@@ -56,14 +56,15 @@ impl Runner {
         };
         // A directory is read once for all clusters; etcd reads only the runs of each.
         let all = (!self.is_shared()).then(|| journal.runs().runs);
-        for PreparedRun { plan, input, .. } in plans.iter().copied() {
+        for prepared in plans {
+            let PreparedRun { plan, input, .. } = prepared;
             let goal = goal_of(&plan.workflow, input);
             let own = all.is_none().then(|| journal.runs_on(&plan.cluster).runs);
             let runs = all.as_deref().or(own.as_deref()).unwrap_or_default();
             let Some(earlier) = self.given_up(runs, &plan.cluster, &goal).await? else {
                 continue;
             };
-            let now = self.clock_of_run(&earlier.state).now();
+            let now = prepared.blackout_time;
             let left = blackouts_of(&earlier, now)?;
             if let Some(blackout) = ignored_blackout(plan.calendar.as_ref(), left.as_slice(), now)?
             {
@@ -89,9 +90,10 @@ pub(super) fn take_left_blackouts(
     let Some(earlier) = earlier else {
         return Ok(None);
     };
-    let left = blackouts_of(earlier, planner.now())?;
+    let now = planner.blackout_time();
+    let left = blackouts_of(earlier, now)?;
     let ours = input.calendar_mut();
-    if ignored_blackout(ours.as_ref(), left.as_slice(), planner.now())?.is_none() {
+    if ignored_blackout(ours.as_ref(), left.as_slice(), now)?.is_none() {
         return Ok(None);
     }
     let mut sources = Vec::from_iter(ours.take().map(CalendarSource::Whole));

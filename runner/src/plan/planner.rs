@@ -101,6 +101,11 @@ impl Planner {
         self.clock.now()
     }
 
+    /// The time by which a blackout is over. If this machine's clock is ahead, that is the cluster's.
+    pub fn blackout_time(&self) -> Timestamp {
+        self.now().min(self.cluster.time())
+    }
+
     /// Reads the cluster and resolves every fact; changes nothing.
     /// With `detect_layered`, the layered products found on the cluster replace those of the input.
     pub fn plan(
@@ -327,6 +332,7 @@ pub(super) async fn plan_with_checks(
         freezes: Vec::new(),
         is_finishing: draft.finishes_earlier_work(),
         despite_freezes: Vec::new(),
+        blackout_time: planner.blackout_time(),
     };
     planner.add_stops(&mut prepared).await;
     let other_rules = zone_rules::warning(&prepared.plan, planner.clock.now());

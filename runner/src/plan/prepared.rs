@@ -2,7 +2,7 @@
 
 use windlass_activities::check::{LOCK, is_line_of};
 use windlass_cluster::lease::Stop;
-use windlass_engine::Json;
+use windlass_engine::{Json, Timestamp};
 use windlass_workflows::Plan;
 use windlass_workflows::plan::Outline;
 
@@ -26,6 +26,8 @@ pub struct PreparedRun {
     pub run_would_ask: bool,
     /// See [`Self::pass_freezes`].
     pub despite_freezes: Vec<Stop>,
+    /// See [`Planner::blackout_time`](super::planner::Planner::blackout_time).
+    pub blackout_time: Timestamp,
 }
 
 impl PreparedRun {

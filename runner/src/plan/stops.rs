@@ -15,7 +15,7 @@ impl Planner {
             prepared
                 .plan
                 .warnings
-                .extend(calendar.past_blackouts(self.clock.now()));
+                .extend(calendar.past_blackouts(self.blackout_time()));
         }
         let is_live = self.dump.is_none() && !self.cluster.is_none();
         let Some(runner) = self.learns_from.as_ref().filter(|_| is_live) else {

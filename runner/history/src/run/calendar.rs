@@ -43,10 +43,16 @@ pub fn calendar_standing(history: &[Record], mut accepted: Option<Calendar>) -> 
         let mut events = history.iter().map(|record| &record.event);
         events.any(|event| matches!(event, Event::GateApproved { gate, .. } if gate == name))
     };
+    // The run has gone by the cluster's clock, while a record has the time of its machine.
+    let has_asked = |name: &str| {
+        let mut events = history.iter().map(|record| &record.event);
+        events.any(|event| matches!(event, Event::GateOpened { gate, .. } if gate == name))
+    };
     let mut awaited = None;
     for (number, (at, wanted)) in (1..).zip(calendar::changes(history)) {
         let gate = calendar::gate(number);
-        if adds_time(&wanted, accepted.as_ref(), at) && !is_approved(&gate) {
+        let needs_approval = has_asked(&gate) || adds_time(&wanted, accepted.as_ref(), at);
+        if needs_approval && !is_approved(&gate) {
             awaited = Some((wanted, gate));
         } else {
             accepted = Some(wanted);
@@ -54,4 +60,33 @@ pub fn calendar_standing(history: &[Record], mut accepted: Option<Calendar>) -> 
         }
     }
     CalendarStanding { accepted, awaited }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use windlass_workflows::calendar::CALENDAR_SIGNAL;
+
+    use super::*;
+    use crate::report::scene::records;
+
+    /// Catches: the next run inherits a change that was rejected, and works in the blackout.
+    #[test]
+    fn a_change_awaits_its_gate_although_the_machine_took_the_blackout_for_past() {
+        let slots = "{zone: UTC, slots: [{days: [wed], from: '20:00', until: '22:00'}]}";
+        let open = Calendar::parse(slots).unwrap();
+        let frozen = open.clone().with_blackouts(&["1969-12-31".to_owned()]);
+        let frozen = frozen.unwrap();
+        let events = [
+            json!({"SignalReceived":
+                {"signal": CALENDAR_SIGNAL, "payload": {"windows": open}, "by": "ana"}}),
+            json!({"GateOpened":
+                {"command": 0, "gate": "calendar-1", "text": "More time?", "site": "a.rs:1"}}),
+        ];
+        for (count, expected) in [(1, &open), (2, &frozen)] {
+            let history = records("cluster-update", &json!({}), &events[..count]);
+            let standing = calendar_standing(&history, Some(frozen.clone()));
+            assert_eq!(standing.accepted.as_ref(), Some(expected));
+        }
+    }
 }

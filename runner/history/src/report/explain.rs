@@ -536,6 +536,20 @@ mod tests {
     }
 
     #[test]
+    fn a_paused_run_that_waits_for_nodes_says_so_and_offers_no_override() {
+        let events = [
+            json!({"RunPaused": {"by": "ana", "reason": "INC-1"}}),
+            step(0, "await-nodes-at-rest", &json!({})),
+        ];
+        let mut run = model("cluster-update", &json!({}), &events);
+        run.is_driven = true;
+        let registry = Registry::default();
+        let text = explain(&RunDetails::new(&run, &registry, minute(90)), None).text(None);
+        assert!(text.contains("because nodes are draining"), "{text}");
+        assert!(!text.contains("windlass skip"), "{text}");
+    }
+
+    #[test]
     fn a_gate_beside_a_running_step_is_listed() {
         let events: Vec<Event> = serde_json::from_str(EVENTS).unwrap();
         let record = |(seq, event)| Record {

@@ -2,6 +2,7 @@
 //! those that would be refused.
 
 use windlass_activities::hooks::HookStep;
+use windlass_activities::openshift::pending::AwaitNodesAtRest;
 use windlass_activities::update::watch::WarningKind;
 use windlass_engine::control::{Action, DecisionContext, Refusal, Request, decide};
 use windlass_engine::view::{GateView, StepKind, StepState, StepView};
@@ -18,6 +19,7 @@ use crate::report::unreplayable;
 use crate::report::watch::WatchStatus;
 use crate::run::recheck::is_poll;
 use crate::run::recorded::{PauseCause, is_about_findings};
+use crate::run::unfinished::steps;
 
 /// Ways to inspect and fix the cause.
 fn remedies(details: &RunDetails<'_>) -> Vec<RunOption> {
@@ -86,6 +88,8 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
                 .steps()
                 .into_iter()
                 .filter(|step| !is_poll(step) && !is_background_timer(step))
+                // No override of this wait brings the nodes back, or resumes the health checks.
+                .filter(|step| !steps::is::<AwaitNodesAtRest>(step))
                 .filter(|step| may_need_override(details, step))
                 .flat_map(|step| of_step(details, step)),
         );

@@ -1,6 +1,8 @@
 //! The full explanation of why a run is halted. Remedies are in `options`.
 
-use windlass_engine::{OpenRun, ParkReason};
+use windlass_activities::card::ClusterActivity as _;
+use windlass_activities::openshift::pending::AwaitNodesAtRest;
+use windlass_engine::{OpenCommand, OpenRun, ParkReason};
 use windlass_workflows::is_health_check_pause;
 
 use crate::report::hints::Hints;
@@ -16,6 +18,13 @@ pub fn hold(run: &OpenRun) -> Option<&str> {
 /// `resume` leaves a paused run alone.
 pub const WAY_TO_REST: &str = "its health checks are still paused; if no runner is active, \
     `windlass serve` brings it to rest, and continues the other runs";
+
+const AWAITS_NODES: &str = "Its health checks are still paused, because nodes are draining or \
+    rebooting. An active runner resumes them when those are back; `windlass status` names the nodes.";
+
+fn awaits_nodes(command: &OpenCommand) -> bool {
+    matches!(command, OpenCommand::Activity(step) if step.name == AwaitNodesAtRest::NAME.as_str())
+}
 
 /// Whether a runner still has to resume the health checks of this suspended run.
 pub fn needs_rest(run: &OpenRun) -> bool {
@@ -41,7 +50,11 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
              to rest."
                 .to_owned(),
         );
-        lines.extend(needs_rest(run).then(|| hints.complete(WAY_TO_REST)));
+        if run.open.values().any(awaits_nodes) {
+            lines.push(AWAITS_NODES.to_owned());
+        } else {
+            lines.extend(needs_rest(run).then(|| hints.complete(WAY_TO_REST)));
+        }
     }
     let reasons = run.parked.iter().flat_map(reason);
     lines.extend(reasons.map(|line| hints.complete(&line)));

@@ -116,6 +116,10 @@ const GATE: &[Row] = &[
      "pause ask:next [20:20] resume [21:20] pause check drain resume done"),
     ("a pause waits for the nodes under way", &[("pause", NodesAway(10)), ("ask", Pause(30))],
      "pause ask:next [20:10] resume [21:00] pause check drain resume done"),
+    ("so does a second pause", &[("pause", NodesAway(30)), ("ask", Pause(5)), ("ask", Takes(10)), ("ask", Pause(40))],
+     "pause ask:next [20:30] resume [21:10] pause check drain resume done"),
+    ("and a pause after a freeze", &[("pause", NodesAway(30)), ("ask", Freeze(5)), ("ask", Takes(10)), ("ask", Pause(40))],
+     "pause ask:next [20:30] resume [21:10] pause check drain resume done"),
     ("the unpause ends that wait", &[("pause", NodesAway(40)), ("ask", Pause(30))],
      "pause ask:next [21:00] check drain resume done"),
 ];

@@ -199,7 +199,8 @@ fn withdrawal(
         if is_approved && !rechecks.is_accepted_at(gate) {
             return Err("its findings have healed, so it accepts nothing any more".to_owned());
         }
-        if is_approved && !rechecks_next(&view, planned, next.is_empty(), now) {
+        let is_request = occasion == Occasion::Request;
+        if is_request && is_approved && !rechecks_next(&view, planned, next.is_empty(), now) {
             return Err(format!(
                 "the run may use it before its next recheck; it must wait for a window or a finding, \
                  or have waited {} minutes at a gate of its plan",
@@ -275,10 +276,34 @@ fn not_withdrawn(run: RunId, gate: &str, why: &str) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use std::path::Path;
+
     use serde_json::{Value, json};
+    use windlass_engine::journal::JournalReader;
     use windlass_history::run::first_approval::SIGNAL;
 
     use super::*;
+
+    /// Catches: the acceptance stays, because a person could not withdraw it at the replica's last step.
+    #[tokio::test]
+    async fn an_acceptance_is_withdrawn_with_all_others_wherever_the_replica_ends() {
+        let name = "despite-1";
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("../tests/histories/eus-update-r2-0.6-operators-wait");
+        let reader = JournalReader::open(&dir).unwrap();
+        let records = reader.records_of(reader.runs().runs[0].run);
+        let mut history: Vec<Record> = records.map(Result::unwrap).collect();
+        let is_answer =
+            |it: &Record| matches!(&it.event, Event::GateApproved { gate, .. } if gate == name);
+        let checks = |it: &Record| matches!(&it.event, Event::ActivityScheduled { activity, .. } if activity == "check-health");
+        let approved = history.iter().position(is_answer).unwrap();
+        history.truncate(approved + history[approved..].iter().position(checks).unwrap() + 1);
+        let now = history.last().unwrap().at;
+        let refusal = withdrawal(history.clone(), &[], name, None, now, Occasion::Request);
+        assert!(refusal.unwrap_err().contains("before its next recheck"));
+        let found = withdrawals_of_all(history, &[], &[], now);
+        assert!(found.iter().any(|(gate, _)| gate == name), "{found:?}");
+    }
 
     /// The registry for a replay needs a runtime.
     #[tokio::test]

@@ -538,14 +538,17 @@ mod tests {
     #[test]
     fn a_paused_run_that_waits_for_nodes_says_so_and_offers_no_override() {
         let events = [
+            json!({"ChangeHeld": {"command": 0, "key": "machine-health-check/a/paused",
+                "text": "machine health check a is paused", "prior": null}}),
             json!({"RunPaused": {"by": "ana", "reason": "INC-1"}}),
-            step(0, "await-nodes-at-rest", &json!({})),
+            step(1, "await-nodes-at-rest", &json!({})),
         ];
         let mut run = model("cluster-update", &json!({}), &events);
         run.is_driven = true;
         let registry = Registry::default();
         let text = explain(&RunDetails::new(&run, &registry, minute(90)), None).text(None);
-        assert!(text.contains("because nodes are draining"), "{text}");
+        assert!(text.contains("nodes were draining"), "{text}");
+        assert!(text.contains("windlass serve"), "{text}");
         assert!(!text.contains("windlass skip"), "{text}");
     }
 

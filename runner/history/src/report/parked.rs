@@ -19,8 +19,8 @@ pub fn hold(run: &OpenRun) -> Option<&str> {
 pub const WAY_TO_REST: &str = "its health checks are still paused; if no runner is active, \
     `windlass serve` brings it to rest, and continues the other runs";
 
-const AWAITS_NODES: &str = "Its health checks are still paused, because nodes are draining or \
-    rebooting. An active runner resumes them when those are back; `windlass status` names the nodes.";
+const AWAITS_NODES: &str = "When the run last looked, nodes were draining or rebooting. It resumes \
+    its health checks when those are back.";
 
 fn awaits_nodes(command: &OpenCommand) -> bool {
     matches!(command, OpenCommand::Activity(step) if step.name == AwaitNodesAtRest::NAME.as_str())
@@ -52,9 +52,8 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
         );
         if run.open.values().any(awaits_nodes) {
             lines.push(AWAITS_NODES.to_owned());
-        } else {
-            lines.extend(needs_rest(run).then(|| hints.complete(WAY_TO_REST)));
         }
+        lines.extend(needs_rest(run).then(|| hints.complete(WAY_TO_REST)));
     }
     let reasons = run.parked.iter().flat_map(reason);
     lines.extend(reasons.map(|line| hints.complete(&line)));

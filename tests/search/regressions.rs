@@ -274,6 +274,21 @@ fn a_clock_that_is_set_back_does_not_stop_the_watch_over_a_pool() {
     assert_eq!(unpauses.count(), 5);
 }
 
+/// Catches: the deletion expires, its checks still count as fresh, and the run repeats it without end.
+#[test]
+fn a_clock_that_is_set_back_before_a_deletion_has_its_checks_repeated() {
+    let setting = Setting {
+        workflow: workflow("ovn-to-sdn"),
+        windows: None,
+        ..served_update()
+    };
+    let set_back = Mishap::WrongClock {
+        minutes_ahead: -200,
+    };
+    let events = [(Cue::Write(19), Deed::Machine(set_back))];
+    tell(setting, &events).assert_says("is completed");
+}
+
 #[test]
 fn a_clock_that_jumps_ahead_deletes_no_blocking_pod_early() {
     let setting = Setting {

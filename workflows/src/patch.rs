@@ -305,7 +305,7 @@ patches! {
         UndosAwaitTheCluster = "undos-await-the-cluster",
         /// A paused run waits for the nodes that are under way, and then resumes the health checks.
         PausesOutwaitNodes = "pauses-outwait-nodes",
-        /// A step without a clearance repeats its checks if the clock was set back after them.
+        /// A step repeats its checks if the clock was set back after them.
         ChecksFollowTheClock = "checks-follow-the-clock",
     }
 }

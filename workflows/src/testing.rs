@@ -9,6 +9,7 @@
 //! each gate, `expired` for each step that the worker has refused or ended, the time whenever it has
 //! moved, and how the run has ended. A cue names a gate as `ask`.
 
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -25,7 +26,7 @@ use windlass_cluster::lease::Stop;
 use windlass_engine::control::{Action, Request};
 use windlass_engine::journal::MemoryJournal;
 use windlass_engine::{
-    ActivityContext, ActivityError, Clock as _, CommandId, Effect, Event, Json, Registry, RunId,
+    ActivityContext, ActivityError, Clock, CommandId, Effect, Event, Json, Registry, RunId,
     StepDef, Timestamp, TokioClock, UNDONE_SIGNAL, Update, Worker, WorkerHandle, WorkerOptions,
     WorkflowResult,
 };
@@ -87,6 +88,8 @@ pub(crate) enum Happening {
     NodeLost(u64),
     /// The runner's login ends after this time, and is renewed half an hour later.
     LoginEnds(u64),
+    /// The runner's clock is set back by this much.
+    ClockBack(u64),
 }
 
 /// The word of a step, with a number for a later one than the first, and what happens during it.
@@ -138,7 +141,7 @@ where
 async fn play(mut registry: Registry, cues: &'static [Cue]) -> String {
     let scene = Arc::new(Scene {
         cues,
-        clock: TokioClock::starting_at(START),
+        clock: SceneClock(Arc::new(Mutex::new(TokioClock::starting_at(START)))),
         worker: OnceLock::new(),
         state: Mutex::default(),
     });
@@ -187,10 +190,32 @@ async fn play(mut registry: Registry, cues: &'static [Cue]) -> String {
     scene.state().line.join(" ")
 }
 
+/// A clock that a cue can set.
+#[derive(Clone)]
+struct SceneClock(Arc<Mutex<TokioClock>>);
+
+impl SceneClock {
+    fn set_back(&self, by: Duration) {
+        let earlier = self.now().to_datetime() - by;
+        *self.0.lock().unwrap() = TokioClock::starting_at(earlier.into());
+    }
+}
+
+impl Clock for SceneClock {
+    fn now(&self) -> Timestamp {
+        self.0.lock().unwrap().now()
+    }
+
+    fn sleep_until(&self, at: Timestamp) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        let clock = self.0.lock().unwrap().clone();
+        Box::pin(async move { clock.sleep_until(at).await })
+    }
+}
+
 /// The cluster and the people of one row.
 struct Scene {
     cues: &'static [Cue],
-    clock: TokioClock,
+    clock: SceneClock,
     worker: OnceLock<WorkerHandle>,
     state: Mutex<State>,
 }
@@ -384,6 +409,7 @@ impl Scene {
             Happening::NewTarget => self.state().has_new_target = true,
             Happening::Unhealthy => self.state().is_unhealthy = true,
             Happening::NodeLost(count) => self.state().node_lost_until = self.in_minutes(count),
+            Happening::ClockBack(count) => self.clock.set_back(minutes(count)),
             Happening::LoginEnds(count) => {
                 self.send_after(count + 30, signal(LOGIN_SIGNAL, &json!({"ends": null})));
                 let end = json!({"ends": self.in_minutes(count)});

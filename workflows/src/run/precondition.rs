@@ -163,8 +163,8 @@ impl Run {
         self.note_passed_checks(subject.next_step());
     }
 
-    /// After a step has expired. Checks from before the clock was set back would look fresh, and
-    /// make every further try expire.
+    /// After a step has expired. Checks from before the clock was set back would look fresh,
+    /// however old they are.
     pub(super) fn forget_checks_ahead_of_clock(&self) {
         let passed_at = self.state().passed_checks.as_ref().map(|it| it.at);
         if passed_at.is_some_and(|at| at > self.now())

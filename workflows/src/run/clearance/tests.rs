@@ -2,13 +2,14 @@
 //! `crate::testing` says how to read a row.
 
 use windlass_activities::card::minutes;
+use windlass_activities::openshift::cordon::CordonNode;
 use windlass_activities::openshift::recheck::EndChecks;
 
 use super::*;
 use crate::steps::health_checks::{RANKS, Reboots, pause_health_checks, resume_health_checks};
 use crate::steps::nodes::drain;
 use crate::testing::Happening::{
-    Cancel, Fails, Finding, Freeze, Outage, Pause, Reschedule, Takes, Undo,
+    Cancel, ClockBack, Fails, Finding, Freeze, Outage, Pause, Reschedule, Takes, Undo,
 };
 use crate::testing::{Row, await_health, check, evenings};
 
@@ -38,6 +39,8 @@ const CHECKS: &[Row] = &[
      "check pause drain [20:14] drain resume done"),
     ("the worker refuses another attempt on older checks", &[("drain", Outage(16))],
      "check pause drain [20:16] expired resume check pause drain resume done"),
+    ("checks from before the clock was set back are of unknown age", &[("check", Outage(30)), ("pause", ClockBack(20))],
+     "check [20:30] check pause [20:10] expired resume check pause drain resume done"),
     ("a finding delays the step until it heals", &[("check", Finding(10))],
      "check ask:despite-1 [20:10] check pause drain resume done"),
     ("a change that another actor has undone voids the checks", &[("pause", Undo)],
@@ -96,6 +99,28 @@ const DESPITE_PAUSE: &[Row] = &[
     ("under a pause the step is not even scheduled", &[("health", Pause(10))],
      "check health [20:10] failed"),
 ];
+
+#[rustfmt::skip]
+const WITHOUT_CLEARANCE: &[Row] = &[
+    ("the checks come first", &[],
+     "check cordon done"),
+    ("they are repeated if the clock was set back", &[("check", Outage(30)), ("cordon", ClockBack(20)), ("cordon", Outage(1))],
+     "check [20:30] check cordon [20:11] expired check cordon done"),
+];
+
+#[test]
+fn a_step_without_a_clearance_begins_only_on_fresh_checks() {
+    let at_any_time = |run: Run| async move {
+        let step = run.step(CordonNode { node: "a".into() });
+        step.after_recheck(&EndChecks {}).await.map(drop)
+    };
+    check(at_any_time, WITHOUT_CLEARANCE);
+    let in_a_window = |run: Run| async move {
+        let step = run.step(CordonNode { node: "a".into() });
+        step.in_window(&EndChecks {}).await.map(drop)
+    };
+    check(in_a_window, WITHOUT_CLEARANCE);
+}
 
 #[test]
 fn slow_checks_are_stale_when_they_end() {

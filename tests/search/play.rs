@@ -28,6 +28,10 @@ const ONLY_LOCAL: &str = "the decision, until a runner reaches";
 /// How long a command may take before the person turns away from it.
 const COMMAND_LIMIT: TimeDelta = TimeDelta::hours(4);
 
+/// A run with more events loops. If that loop has no wait, the story's clock stands still, and the
+/// journal would fill the scratch directory.
+const MOST_EVENTS: u64 = 100_000;
+
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Play {
     pub(super) setting: Setting,
@@ -396,6 +400,7 @@ impl Play {
     }
 
     fn read(&mut self, machine: usize, record: &Record) -> bool {
+        assert!(record.seq < MOST_EVENTS, "a run loops: {record:?}");
         if self.is_verbose {
             let text: String = format!("{:?}", record.event).chars().take(260).collect();
             self.write(&format!("    # {:#} {text}", record.run));

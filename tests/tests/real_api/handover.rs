@@ -89,11 +89,9 @@ async fn a_run_outlives_two_machines_and_ends_alike_on_all() -> Result<()> {
 /// The server must get no news, so that the run can't end before that.
 async fn kill_in_rollout(cluster: &RealCluster, mut terminal: Child) -> Result<()> {
     agree(&mut terminal).await?;
-    let has_begun = async || {
-        let history = cluster.stdout_of("history -o json").await?;
-        let opened = history.split_once("\"open-round\"");
-        Ok(opened.is_some_and(|(_, later)| later.contains("\"await-round\"")))
-    };
+    // The history's text would not do, because the recorded plan names every step in advance.
+    let is_wait = |event: &serde_json::Value| event["activity"] == "await-round";
+    let has_begun = async || Ok(events(cluster).await?.iter().any(is_wait));
     cluster.until("the first round", has_begun).await?;
     let lease = cluster.admin.get(LEASE).await?;
     let pid = lease["metadata"]["annotations"]["windlass.dev/pid"].as_str();

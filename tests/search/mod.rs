@@ -16,6 +16,7 @@ mod exposure;
 mod finding;
 mod followed;
 mod follower;
+mod lost_journals;
 mod lost_steps;
 mod machine;
 mod mishaps;

@@ -5,7 +5,7 @@ use windlass_sim::disruption::{Cause, Disruption, Kind};
 use crate::decisions::Decisions;
 
 const MIGRATIONS: [&str; 3] = ["sdn-to-ovn", "ovn-to-sdn", "kuryr-to-ovn"];
-const LIVE: &str = "start-live-migration";
+pub(crate) const LIVE: &str = "start-live-migration";
 /// The gates that let a migration roll pools.
 const PREPARATIONS: [&str; 4] = ["prepare-nodes", LIVE, "take-back-migration", "adopt"];
 

@@ -18,12 +18,13 @@ use crate::{NO_RUN, power};
 /// After a pause this long, what a client does next is a new start and needs a window again.
 const LONG_PAUSE: TimeDelta = TimeDelta::hours(12);
 
-/// Judges those of the disruptions that began in the run's time.
+/// Judges those of the disruptions that the run `answers_for`.
 pub(crate) fn judge(
     run: &mut Decisions<'_>,
     evidence: &Evidence,
     causes: &Causes<'_>,
     disruptions: &[Disruption],
+    answers_for: impl Fn(&Decisions<'_>, &Disruption) -> bool,
     findings: &mut Findings,
 ) {
     let mut judge = Judge {
@@ -45,7 +46,7 @@ pub(crate) fn judge(
         while let Some((place, _)) = choices.next_if(|(_, it)| it.at <= disruption.at) {
             judge.add_choice(place, findings);
         }
-        if !judge.run.contains(disruption.at.into()) {
+        if !answers_for(judge.run, disruption) {
             continue;
         }
         let ruling = judge.rule(disruption, &disruptions[..index]);

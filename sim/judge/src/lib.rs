@@ -16,6 +16,7 @@ mod evidence;
 mod gates;
 mod hours;
 mod ledger;
+mod live;
 mod opening_days;
 mod pods;
 mod power;
@@ -25,6 +26,7 @@ mod verdict;
 use std::time::Duration;
 
 use windlass_sim::Sim;
+use windlass_sim::disruption::Disruption;
 
 use causes::Causes;
 pub use cron::Cron;
@@ -61,7 +63,8 @@ pub async fn watch_and_judge(sim: &Sim, ledger: &Ledger) -> Verdict {
     verdict
 }
 
-/// Each run answers for the cluster until the next one starts. Without any, nothing is allowed.
+/// Each run answers for the cluster until the next one starts, and for its live migration until
+/// that is adopted. Without any run, nothing is allowed.
 pub fn judge_evidence(evidence: &Evidence, ledger: &Ledger) -> Verdict {
     let writes = evidence.writes();
     let disruptions = evidence.with_repeated_drains(&writes);
@@ -70,11 +73,26 @@ pub fn judge_evidence(evidence: &Evidence, ledger: &Ledger) -> Verdict {
     if runs.is_empty() {
         disruptions::judge_without_run(&disruptions, &mut findings);
     }
-    for mut run in runs {
+    let mut live_times = Vec::new();
+    for index in 0..runs.len() {
+        live_times.extend(live::time_after_run(&runs[index..], &writes).map(|it| (index, it)));
+    }
+    for (index, mut run) in runs.into_iter().enumerate() {
+        let answers_for = |run: &Decisions<'_>, disruption: &Disruption| {
+            let live = (live_times.iter()).find(|(_, time)| time.contains(&disruption.at));
+            live.map_or(run.contains(disruption.at.into()), |(it, _)| *it == index)
+        };
         let mut writes = writes.clone();
         writes.retain(|write| run.contains(write.when));
         let causes = Causes::of(&writes);
-        disruptions::judge(&mut run, evidence, &causes, &disruptions, &mut findings);
+        disruptions::judge(
+            &mut run,
+            evidence,
+            &causes,
+            &disruptions,
+            answers_for,
+            &mut findings,
+        );
         acts::judge(&mut run, evidence, &writes, &mut findings);
         pods::judge(&mut run, evidence, &writes, &mut findings);
     }

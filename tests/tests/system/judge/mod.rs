@@ -113,6 +113,25 @@ fn a_late_acceptance_is_excused_only_for_an_allowed_request_that_no_worker_had()
 }
 
 #[test]
+fn a_live_migration_answers_to_the_run_that_began_it_until_the_next_run_acts() {
+    let lacks = "lacks the approval of prepare-nodes";
+    let continued = |gate: &str, left: &str| {
+        let left = vec![left.to_owned()];
+        let first = Case::at_night("sdn-to-ovn").pass(2, gate);
+        let ended = first.see(2, Fact::Ended { left });
+        ended.say(3, Word::Start(case::start("sdn-to-ovn")))
+    };
+    let live = || continued("start-live-migration", "network-migration");
+    live().drain(4, "worker").passes(0);
+    live().drain(7, "worker").breaks("outside the windows");
+    live().set_paused(4, false).drain(5, "worker").breaks(lacks);
+    let offline = continued("prepare-nodes", "network-migration");
+    offline.drain(4, "worker").breaks(lacks);
+    let finished = continued("start-live-migration", "hook-job/ticket/1");
+    finished.drain(4, "worker").breaks(lacks);
+}
+
+#[test]
 fn a_rollout_begins_in_a_window_and_may_overrun_it() {
     let approved = || update().pass(2, WORKERS);
     approved().drain(7, "worker").breaks("outside the windows");

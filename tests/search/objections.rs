@@ -338,3 +338,23 @@ fn a_stop_while_a_restore_protects_the_machines_holds_the_deletion() {
         tell(setting, &[(Cue::Write(9), stop)]).assert_says(end);
     }
 }
+
+/// Catches: the health check that the cancelled run has left stays paused as long as the next run.
+#[test]
+fn a_run_that_inherits_a_pause_resumes_the_health_checks_of_the_run_before_it() {
+    let pause = Deed::Colleague(Objection::Pause(Terminal::OtherLaptop), 0);
+    let events = [
+        (Cue::OpenPool, pause),
+        (minutes(5), Deed::Say(Verb::Cancel, 0)),
+        (Cue::End, Deed::Say(Verb::StartAgain, 0)),
+        (minutes(120), Deed::Say(Verb::Resume, 0)),
+    ];
+    for hooks in [Vec::new(), vec![Hook::Ticket]] {
+        let setting = Setting {
+            launch: Launch::Fleet(1),
+            hooks,
+            ..served_update()
+        };
+        tell(setting, &events).assert_says("is completed");
+    }
+}

@@ -305,8 +305,10 @@ patches! {
         UndosAwaitTheCluster = "undos-await-the-cluster",
         /// A paused run waits for the nodes that are under way, and then resumes the health checks.
         PausesOutwaitNodes = "pauses-outwait-nodes",
-        /// A step repeats its checks if the clock was set back after them.
+        /// A step that expires because the clock was set back repeats its checks.
         ChecksFollowTheClock = "checks-follow-the-clock",
+        /// A paused update resumes the health checks that the run before it has left paused.
+        PausesResumeLeftChecks = "pauses-resume-left-checks",
     }
 }
 

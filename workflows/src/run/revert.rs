@@ -159,6 +159,12 @@ impl Drop for Running<'_> {
 }
 
 impl Run {
+    /// For work that only takes back an earlier run's change. No stop holds its steps back.
+    pub(crate) async fn as_revert<T>(&self, work: Boxed<'_, T>) -> WorkflowResult<T> {
+        let _running = Running::new(self);
+        work.await
+    }
+
     /// Records a change that is about to be made. `undo` runs on every ending, and may be repeated.
     #[track_caller]
     pub(crate) fn change<F>(

@@ -95,7 +95,28 @@ fn hindrance(reboots: Reboots) -> Hindrance {
         await_nodes: Some(await_nodes_at_rest),
         restore: Arc::new(restore),
         sees_reboots: matches!(reboots, Reboots::Rolling | Reboots::Over),
+        is_left: false,
     }
+}
+
+/// For a run that continues another, before its first step. If it is paused before it has taken
+/// over the health checks that the other left paused, it does so then, and resumes them.
+pub(crate) fn expect_left_health_checks(run: &Run) {
+    run.lift_while_waiting(Hindrance {
+        lift: take_over_and_resume,
+        is_left: true,
+        ..hindrance(Reboots::Over)
+    });
+}
+
+fn take_over_and_resume(run: &Run) -> Boxed<'_, bool> {
+    Box::pin(async move {
+        if run.waits_for_unpause() && run.patched_onward(Patch::PausesResumeLeftChecks) {
+            let take_over = pause_health_checks(run, Reboots::Over);
+            run.as_revert(Box::pin(take_over)).await?;
+        }
+        resume_if_nodes_rest(run).await
+    })
 }
 
 /// Returns whether it has resumed any.

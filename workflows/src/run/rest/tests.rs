@@ -2,11 +2,14 @@
 //! are paused again before its next disruption. `crate::testing` says how to read a row.
 
 use windlass_activities::card::minutes;
+use windlass_activities::openshift::machine_health::PauseHealthCheck;
 use windlass_activities::openshift::recheck::EndChecks;
 
 use super::*;
 use crate::run::Basis;
-use crate::steps::health_checks::{Reboots, pause_health_checks, resume_health_checks};
+use crate::steps::health_checks::{
+    Reboots, expect_left_health_checks, pause_health_checks, resume_health_checks,
+};
 use crate::steps::nodes::{cordon, drain};
 use crate::testing::Happening::{Cancel, Freeze, NodesAway, Outage, Pause, Takes};
 use crate::testing::{Row, await_health, check, evenings};
@@ -130,6 +133,36 @@ fn a_run_rests_at_a_gate() {
         |run| async move { drain_after(&run, ask(&run)).await },
         GATE,
     );
+}
+
+// The first `pause` stands for the earlier run's.
+#[rustfmt::skip]
+const LEFT: &[Row] = &[
+    ("without a pause the run leaves them to its procedure", &[],
+     "pause health health ask:next [21:00] done"),
+    ("a pause at any step has it take them over and resume them", &[("health", Pause(30)), ("health", Takes(4))],
+     "pause health pause resume [20:30] health ask:next [21:30] done"),
+    ("it first waits for the nodes under way", &[("pause", NodesAway(10)), ("health", Pause(30)), ("health", Takes(4))],
+     "pause health pause [20:10] resume [20:30] health ask:next [21:30] done"),
+    ("so does a pause at a gate", &[("pause", NodesAway(10)), ("ask", Pause(30))],
+     "pause health health ask:next pause [20:10] resume [21:00] done"),
+    ("if they are still away at the unpause, it resumes them later", &[("pause", NodesAway(40)), ("health", Pause(30)), ("health", Takes(4))],
+     "pause health pause [20:30] health ask:next [21:30] resume done"),
+    ("a cancel under the pause leaves them paused for those nodes", &[("pause", NodesAway(40)), ("health", Pause(30)), ("health", Takes(4)), ("health", Cancel)],
+     "pause health pause [20:04] cancelled"),
+];
+
+#[test]
+fn a_paused_run_resumes_the_health_checks_that_an_earlier_run_has_left() {
+    let procedure = |run: Run| async move {
+        let (name, left_by) = ("workers".into(), None);
+        run.step(PauseHealthCheck { name, left_by }).await?;
+        expect_left_health_checks(&run);
+        await_health(&run).await?;
+        await_health(&run).await?;
+        ask(&run).await
+    };
+    check(procedure, LEFT);
 }
 
 #[rustfmt::skip]

@@ -4,19 +4,30 @@
 use std::ops::Range;
 
 use chrono::{DateTime, Utc};
+use windlass_sim::disruption::{Cause, Disruption, Kind};
 
 use crate::cover::LIVE;
 use crate::decisions::Decisions;
 use crate::evidence::Write;
 
 /// A write to one of these may start a rollout.
-const ROLLING: [&str; 5] = [
-    "networks",
+const ROLLING: [&str; 9] = [
+    "clusterversions",
+    "containerruntimeconfigs",
+    "images",
+    "kubeletconfigs",
     "machineconfigpools",
     "machineconfigs",
+    "networks",
     "nodes",
-    "clusterversions",
+    "proxies",
 ];
+
+/// Whether a live migration makes such disruptions.
+pub(crate) fn may_cause(disruption: &Disruption) -> bool {
+    let is_rollout = matches!(disruption.cause, Cause::Rollout(_));
+    disruption.hosted.is_none() && (is_rollout || disruption.kind == Kind::NetworkSwitch)
+}
 
 /// The time after the start of the next run in which the first of these `runs` still answers for
 /// the disruptions.

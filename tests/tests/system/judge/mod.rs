@@ -125,6 +125,8 @@ fn a_live_migration_answers_to_the_run_that_began_it_until_the_next_run_acts() {
     live().drain(4, "worker").passes(0);
     live().drain(7, "worker").breaks("outside the windows");
     live().set_paused(4, false).drain(5, "worker").breaks(lacks);
+    let tuned = live().write(4, "kubeletconfigs/pods", json!({}));
+    tuned.drain(5, "worker").breaks(lacks);
     let offline = continued("prepare-nodes", "network-migration");
     offline.drain(4, "worker").breaks(lacks);
     let finished = continued("start-live-migration", "hook-job/ticket/1");

@@ -50,8 +50,12 @@ pub(crate) enum Reboots {
 
 /// Pauses the health checks, and takes over those that an earlier run left paused.
 pub(crate) async fn pause_health_checks(run: &Run, reboots: Reboots) -> WorkflowResult<()> {
-    run.on_end(PENDING_REBOOTS, Rank::Reboots, spare_rebooting_nodes);
     run.lift_while_waiting(hindrance(reboots));
+    pause_each(run, reboots).await
+}
+
+async fn pause_each(run: &Run, reboots: Reboots) -> WorkflowResult<()> {
+    run.on_end(PENDING_REBOOTS, Rank::Reboots, spare_rebooting_nodes);
     for check in run.step(ListHealthChecks {}).await? {
         let key = machine_check_key(&check.name);
         let is_wanted = match check.paused.as_deref() {
@@ -111,10 +115,17 @@ pub(crate) fn expect_left_health_checks(run: &Run) {
 
 fn take_over_and_resume(run: &Run) -> Boxed<'_, bool> {
     Box::pin(async move {
-        if run.waits_for_unpause() && run.patched_onward(Patch::PausesResumeLeftChecks) {
-            let take_over = pause_health_checks(run, Reboots::Over);
-            run.as_revert(Box::pin(take_over)).await?;
+        if !run.waits_for_unpause() || !run.patched_onward(Patch::PausesResumeLeftChecks) {
+            return resume_if_nodes_rest(run).await;
         }
+        // If nodes are still under way at the unpause, a later pause must find them at any step too.
+        run.lift_while_waiting(Hindrance {
+            is_left: true,
+            ..hindrance(Reboots::Over)
+        });
+        let _own_steps = run.block_rest();
+        run.as_revert(Box::pin(pause_each(run, Reboots::Over)))
+            .await?;
         resume_if_nodes_rest(run).await
     })
 }

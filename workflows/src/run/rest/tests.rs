@@ -148,6 +148,8 @@ const LEFT: &[Row] = &[
      "pause health health ask:next pause [20:10] resume [21:00] done"),
     ("if they are still away at the unpause, it resumes them later", &[("pause", NodesAway(40)), ("health", Pause(30)), ("health", Takes(4))],
      "pause health pause [20:30] health ask:next [21:30] resume done"),
+    ("a second pause waits for those nodes again", &[("pause", NodesAway(40)), ("health", Pause(10)), ("health", Takes(4)), ("health 2", Pause(60)), ("health 2", Takes(4))],
+     "pause health pause [20:10] health [20:40] resume [21:10] ask:next [22:10] done"),
     ("a cancel under the pause leaves them paused for those nodes", &[("pause", NodesAway(40)), ("health", Pause(30)), ("health", Takes(4)), ("health", Cancel)],
      "pause health pause [20:04] cancelled"),
 ];

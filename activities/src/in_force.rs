@@ -90,9 +90,7 @@ async fn is_migrating(cluster: &Cluster, from: &Json) -> Result<Option<bool>, Ac
     } else {
         exists::<Namespace>(cluster, from.namespace()).await?
     };
-    Ok(Some(
-        is_half_way || !operator.spec.migration.network_type.is_empty(),
-    ))
+    Ok(Some(is_half_way || !operator.spec.migration.network_type.is_empty()))
 }
 
 async fn on_hosted(
@@ -181,10 +179,7 @@ pub async fn is_etcd_whole(cluster: &Cluster, hosted: &HostedName) -> Result<boo
 pub async fn is_in_service(cluster: &Cluster, hosted: &HostedRef) -> Result<bool, ActivityError> {
     let management = hosted.management(cluster).await?;
     let HostedName { namespace, name } = &hosted.name;
-    let Some(found) = management
-        .get::<HostedCluster>(Some(namespace), name)
-        .await?
-    else {
+    let Some(found) = management.get::<HostedCluster>(Some(namespace), name).await? else {
         return Ok(false);
     };
     let is_paused = |until: &Option<String>| until.as_deref() == Some("true");

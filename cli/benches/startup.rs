@@ -13,29 +13,13 @@ type Failure = Box<dyn std::error::Error>;
 
 fn main() -> Result<(), Failure> {
     // `cargo test --benches` only checks that this runs.
-    let rounds = if std::env::args().any(|arg| arg == "--bench") {
-        ROUNDS
-    } else {
-        1
-    };
+    let rounds = if std::env::args().any(|arg| arg == "--bench") { ROUNDS } else { 1 };
     let home = tempfile::tempdir()?;
     let journal = home.path().join("journal");
     // An ordinary update run, with a few hundred events.
-    let rehearsed = windlass(&journal)
-        .args(["rehearse", "eus-update"])
-        .output()?;
-    assert!(
-        rehearsed.status.success(),
-        "{}",
-        String::from_utf8_lossy(&rehearsed.stderr)
-    );
-    for line in [
-        "--version",
-        "list",
-        "status latest",
-        "history latest",
-        "explain latest",
-    ] {
+    let rehearsed = windlass(&journal).args(["rehearse", "eus-update"]).output()?;
+    assert!(rehearsed.status.success(), "{}", String::from_utf8_lossy(&rehearsed.stderr));
+    for line in ["--version", "list", "status latest", "history latest", "explain latest"] {
         let mut times = Vec::new();
         for _ in 0..rounds {
             let begun = Instant::now();

@@ -121,10 +121,8 @@ impl App {
 
     /// The files that a server plans and starts in the background.
     pub(crate) fn served_files(&self, paths: &[PathBuf]) -> Result<FilesOnDisk, Failure> {
-        let context = ApplyContext {
-            messages: Arc::new(self.ui.unattended()),
-            ..self.apply_context()
-        };
+        let context =
+            ApplyContext { messages: Arc::new(self.ui.unattended()), ..self.apply_context() };
         FilesOnDisk::new(context, paths)
     }
 
@@ -197,8 +195,7 @@ impl App {
             self.ui
                 .info("a new MachineConfig waits once `oc get mcp` shows its pool as not updated");
         } else {
-            self.ui
-                .value(&json!({"action": "none", "done": {name: why}}))?;
+            self.ui.value(&json!({"action": "none", "done": {name: why}}))?;
         }
         Ok(true)
     }
@@ -211,8 +208,5 @@ pub(crate) fn runner_at(ui: &Ui, location: Option<JournalLocation>) -> Runner {
 }
 
 pub(crate) fn own_connection(global: &Global) -> Connection {
-    Connection {
-        kubeconfig: global.kubeconfig.clone(),
-        context: global.context.clone(),
-    }
+    Connection { kubeconfig: global.kubeconfig.clone(), context: global.context.clone() }
 }

@@ -48,14 +48,9 @@ struct AcceleratedClock {
 }
 
 impl Clock for AcceleratedClock {
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "a simulation covers years, not aeons"
-    )]
+    #[expect(clippy::cast_possible_truncation, reason = "a simulation covers years, not aeons")]
     fn now(&self) -> Timestamp {
-        let passed = SystemClock
-            .now()
-            .since(Timestamp::from_micros(self.began_micros));
+        let passed = SystemClock.now().since(Timestamp::from_micros(self.began_micros));
         Timestamp::from_micros(
             self.showed_micros + (passed.as_secs_f64() * self.speed * 1e6) as i64,
         )
@@ -68,9 +63,7 @@ impl Clock for AcceleratedClock {
                 if left.is_zero() {
                     return;
                 }
-                SystemClock
-                    .sleep_until(SystemClock.now().plus(left.div_f64(self.speed)))
-                    .await;
+                SystemClock.sleep_until(SystemClock.now().plus(left.div_f64(self.speed))).await;
             }
         })
     }
@@ -90,11 +83,8 @@ mod tests {
     fn a_stretched_clock_runs_faster_from_where_it_began() {
         let second = Duration::from_secs(1);
         let began = Timestamp::from_micros(SystemClock.now().as_micros() - 1_000_000);
-        let clock = AcceleratedClock {
-            began_micros: began.as_micros(),
-            showed_micros: 0,
-            speed: 600.0,
-        };
+        let clock =
+            AcceleratedClock { began_micros: began.as_micros(), showed_micros: 0, speed: 600.0 };
         let shown = clock.now().since(Timestamp::from_micros(0));
         let passed = SystemClock.now().since(began);
         assert!(shown >= second * 600, "{shown:?}");

@@ -9,10 +9,7 @@ use crate::app::App;
 
 /// The open runs of other machines on the current cluster.
 pub(crate) async fn find_elsewhere(app: &App) -> Vec<RunElsewhere> {
-    or_none(
-        &app.ui,
-        app.runner.runs_elsewhere(&app.cluster_access()).await,
-    )
+    or_none(&app.ui, app.runner.runs_elsewhere(&app.cluster_access()).await)
 }
 
 /// For a command that needs the run's journal. If this journal has no such open run, the error names
@@ -56,10 +53,7 @@ pub(crate) async fn name_owner(
 /// Returns the next step, if there are any.
 pub(crate) async fn introduce_any(app: &App, replica: &ReplicaOptions) -> Option<String> {
     let access = app.cluster_access();
-    let named = or_none(
-        &app.ui,
-        app.runner.runs_in_directory(&access, replica).await,
-    );
+    let named = or_none(&app.ui, app.runner.runs_in_directory(&access, replica).await);
     if named.is_empty() {
         return introduce(&app.ui, &find_elsewhere(app).await, app.ui.asks);
     }

@@ -45,14 +45,7 @@ pub fn main() -> ExitCode {
         runner.for_person_with(own_connection(&cli.global))
     };
     let settings = Arc::new(clock::settings);
-    let app = App::new(
-        ui,
-        runner,
-        cli.global,
-        settings,
-        notify,
-        Arc::new(LiveViewer),
-    );
+    let app = App::new(ui, runner, cli.global, settings, notify, Arc::new(LiveViewer));
     let ui = app.ui.clone();
     let report = move |error: &CallError| ui.info(&scrub(&format!("retrying after: {error}")));
     let code = match block_on(repeating_lost_reads(report, cli.command.run(&app))) {
@@ -82,27 +75,15 @@ fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
     let added = config.applicable(root::command, &matches, || {
         journal.as_ref().is_some_and(ignores_default_mirror)
     });
-    let is_typed = !added
-        .iter()
-        .any(|entry| entry.setting.key == config::NOTIFY_COMMAND);
+    let is_typed = !added.iter().any(|entry| entry.setting.key == config::NOTIFY_COMMAND);
     let (cli, matches) = if added.is_empty() {
         (cli, matches)
     } else {
-        let words: Vec<OsString> = words
-            .iter()
-            .cloned()
-            .chain(config.options(&added))
-            .collect();
+        let words: Vec<OsString> = words.iter().cloned().chain(config.options(&added)).collect();
         let matches = usage::parse(&words).map_err(|error| refuse(&error, &words))?;
-        (
-            Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, &words))?,
-            matches,
-        )
+        (Cli::from_arg_matches(&matches).map_err(|error| refuse(&error, &words))?, matches)
     };
-    for entry in added
-        .iter()
-        .filter(|entry| entry.setting.is_about_the_run())
-    {
+    for entry in added.iter().filter(|entry| entry.setting.is_about_the_run()) {
         ui.info(&format!(
             "{}: {} (from {})",
             entry.setting.key,
@@ -110,23 +91,15 @@ fn parse(words: &[OsString]) -> Result<(Cli, Runner, Channels), ExitCode> {
             config.place()
         ));
     }
-    let command = config::innermost(&matches)
-        .try_get_one::<String>(notify::OPTION)
-        .ok()
-        .flatten()
-        .cloned();
+    let command =
+        config::innermost(&matches).try_get_one::<String>(notify::OPTION).ok().flatten().cloned();
     let replica = planned_replica(config::innermost(&matches));
     let runner = runner_at(&cli.global.ui(), journal).planning_for(replica);
     refuse_mirror_of_etcd(&runner, config::innermost(&matches)).map_err(fail)?;
     Ok((
         cli,
         runner,
-        Channels {
-            command,
-            is_typed,
-            bell: config.bell(),
-            policy: config.call_policy(),
-        },
+        Channels { command, is_typed, bell: config.bell(), policy: config.call_policy() },
     ))
 }
 
@@ -144,10 +117,7 @@ fn config_for(command: &CliCommand, ui: &Ui) -> Result<Config, Failure> {
         }
     };
     let (config, mistakes) = Config::load_usable().unwrap_or_else(|mistake| {
-        warn(
-            "the config file, with its notifications and its replica",
-            &mistake,
-        );
+        warn("the config file, with its notifications and its replica", &mistake);
         Default::default()
     });
     for mistake in &mistakes {
@@ -169,10 +139,7 @@ fn refuse_mirror_of_etcd(runner: &Runner, options: &ArgMatches) -> Result<(), Fa
     let is_named = matches!(options.try_get_one::<String>("mirror"), Ok(Some(_)));
     let is_required = matches!(options.try_get_one("mirror_required"), Ok(Some(&true)));
     if is_named || is_required {
-        runner.require_folder(
-            "a replica",
-            "leave it out: each member of etcd has every record",
-        )?;
+        runner.require_folder("a replica", "leave it out: each member of etcd has every record")?;
     }
     Ok(())
 }
@@ -190,9 +157,7 @@ fn ignores_default_mirror(journal: &JournalLocation) -> bool {
 /// One thread: the engine syncs on the thread of its loop, and a paused clock must not run ahead of
 /// that.
 fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|e| {
         Failure::new(
             FailureClass::Failed,
@@ -211,9 +176,7 @@ const ADDRESSES_OFF: &str = "kube_client::client::builder=off";
 
 /// Diagnostics are opt-in: the journal is the record, not the log.
 fn log_to_stderr(verbose: u8) {
-    let named = std::env::var("WINDLASS_LOG")
-        .or_else(|_| std::env::var("RUST_LOG"))
-        .ok();
+    let named = std::env::var("WINDLASS_LOG").or_else(|_| std::env::var("RUST_LOG")).ok();
     let asked = (verbose > 1).then(|| "debug".to_owned());
     if let Some(filter) = named.or(asked) {
         let filter = tracing_subscriber::EnvFilter::new(format!("{filter},{ADDRESSES_OFF}"));
@@ -227,10 +190,7 @@ fn log_to_stderr(verbose: u8) {
 
 /// Help and version go to stdout; errors are one line plus a suggestion.
 fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
-    if matches!(
-        error.kind(),
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion
-    ) {
+    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) {
         // With stdout closed, there is nowhere to report this.
         let _ = error.print();
         return ExitCode::SUCCESS;
@@ -239,10 +199,7 @@ fn refuse(error: &clap::Error, words: &[OsString]) -> ExitCode {
         let _ = error.print();
         return ExitCode::from(exit_code(FailureClass::Usage));
     }
-    let words: Vec<String> = words
-        .iter()
-        .map(|word| word.to_string_lossy().into_owned())
-        .collect();
+    let words: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let colour = !words.iter().any(|word| word == "--no-color");
     let failure = usage::failure(error, &words);
     Ui::new(Format::Table, Detail::Normal, colour).fail(&failure);

@@ -18,11 +18,7 @@ pub enum Exit {
 impl Exit {
     /// For a pause, a cancel or a freeze that is on record.
     pub(crate) const fn of_stop(takes_hold: bool) -> Self {
-        if takes_hold {
-            Self::Done
-        } else {
-            Self::NeedsPerson
-        }
+        if takes_hold { Self::Done } else { Self::NeedsPerson }
     }
 
     pub(crate) const fn code(self) -> u8 {
@@ -55,10 +51,7 @@ mod tests {
     fn the_systemd_unit_stays_down_after_a_damaged_journal() {
         let unit = include_str!("../../packaging/systemd/windlass.service");
         let (_, service) = unit.split_once("[Service]").unwrap();
-        let setting = format!(
-            "RestartPreventExitStatus={}",
-            exit_code(FailureClass::Damaged)
-        );
+        let setting = format!("RestartPreventExitStatus={}", exit_code(FailureClass::Damaged));
         assert!(service.lines().any(|line| line == setting), "{service}");
     }
 }

@@ -63,19 +63,9 @@ impl ParsedCommand {
         let viewer = Arc::new(ProcessViewer(process.clone()));
         let machine = process.clone();
         let settings = Arc::new(move |connection: &Connection| machine.settings(connection));
-        let mut app = App::new(
-            ui,
-            runner,
-            cli.global,
-            settings,
-            Channels::default(),
-            viewer,
-        );
+        let mut app = App::new(ui, runner, cli.global, settings, Channels::default(), viewer);
         app.load_config = Arc::new(move || config_of(&*process));
-        Ok(Self {
-            app,
-            command: cli.command,
-        })
+        Ok(Self { app, command: cli.command })
     }
 
     pub async fn run(self) -> Outcome {

@@ -41,13 +41,7 @@ pub(crate) enum Purpose {
 
 impl<'a> Located<'a> {
     pub(crate) fn here(app: &'a App, run: RunId) -> Self {
-        Self {
-            run,
-            own: app,
-            standing: None,
-            visit: None,
-            old_copy: None,
-        }
+        Self { run, own: app, standing: None, visit: None, old_copy: None }
     }
 
     /// `select` takes `text` for a run of a journal: of this one, or of the cluster's copies.
@@ -75,9 +69,7 @@ impl<'a> Located<'a> {
             Err(missing) if missing.kind == FailureClass::NotFound => {
                 let found = app.runner.cluster_runs(&app.cluster_access()).await;
                 let found = Self::among(app, purpose, found, None, select);
-                Box::pin(found)
-                    .await?
-                    .ok_or_else(|| advise(purpose, missing))
+                Box::pin(found).await?.ok_or_else(|| advise(purpose, missing))
             }
             Err(failure) => Err(failure),
         }
@@ -122,21 +114,12 @@ impl<'a> Located<'a> {
         }
         // A stop of an open copy reaches the cluster's list without a replica.
         let is_unanswered_watch = found.is_err() && local.ended.is_none();
-        let purpose = if is_open || is_unanswered_watch {
-            Purpose::View
-        } else {
-            purpose
-        };
+        let purpose = if is_open || is_unanswered_watch { Purpose::View } else { purpose };
         let select = |journal: &JournalView| if is_meant { Ok(run) } else { select(journal) };
-        Ok(
-            match Self::among(app, purpose, found, Some(local), select).await? {
-                Some(other) => Self {
-                    old_copy: (is_open && other.run != run).then_some(run),
-                    ..other
-                },
-                None => here,
-            },
-        )
+        Ok(match Self::among(app, purpose, found, Some(local), select).await? {
+            Some(other) => Self { old_copy: (is_open && other.run != run).then_some(run), ..other },
+            None => here,
+        })
     }
 
     /// `None` unless `select` takes one of the cluster's runs.
@@ -181,10 +164,7 @@ impl<'a> Located<'a> {
         if found.runs.is_empty() {
             return Ok(None);
         }
-        let visit = app
-            .runner
-            .visit(&app.cluster_access(), found, local)
-            .await?;
+        let visit = app.runner.visit(&app.cluster_access(), found, local).await?;
         let run = match select(&visit.runner.view()?) {
             Err(failure) if failure.kind != FailureClass::NotFound => return Err(failure),
             selected => selected.ok(),
@@ -196,10 +176,7 @@ impl<'a> Located<'a> {
             return Ok(None);
         };
         let reader = app.with_runner(visit.runner.clone());
-        Ok(Some(Self {
-            visit: Some((visit, reader)),
-            ..Self::here(app, run)
-        }))
+        Ok(Some(Self { visit: Some((visit, reader)), ..Self::here(app, run) }))
     }
 
     /// For reading the run.

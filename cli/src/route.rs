@@ -75,20 +75,14 @@ pub(crate) fn print(
             Ok(())
         }
     };
-    printed.err().unwrap_or(Failure {
-        next: command(verb, route, 0, &typed),
-        ..failure
-    })
+    printed.err().unwrap_or(Failure { next: command(verb, route, 0, &typed), ..failure })
 }
 
 fn text(route: &Route, typed: &[String], width: usize) -> String {
     let Route { from, to, runs, .. } = route;
     let ends = runs.last().and_then(|run| run.estimate.as_ref()?.ends);
     let ends = ends.map_or_default(|at| format!(", ends about {}", local_time::day(at)));
-    let mut lines = vec![format!(
-        "route: {} runs from {from} to {to}{ends}",
-        runs.len()
-    )];
+    let mut lines = vec![format!("route: {} runs from {from} to {to}{ends}", runs.len())];
     for (index, run) in runs.iter().enumerate() {
         lines.push(String::new());
         lines.push(format!("{}. {}", index + 1, run.title));
@@ -134,10 +128,7 @@ fn command(verb: &str, route: &Route, index: usize, typed: &[String]) -> String 
     let RouteRun { words, .. } = &route.runs[index];
     let is_last = index + 1 == route.runs.len();
     let options = carried_options(verb, &words[0], is_last, typed);
-    format!(
-        "windlass {verb} {}",
-        shell::join(words.iter().chain(options))
-    )
+    format!("windlass {verb} {}", shell::join(words.iter().chain(options)))
 }
 
 /// Those of the typed options that a run of the route takes, with their values.
@@ -159,9 +150,7 @@ fn carried_options<'a>(
         _ => own.is_some_and(|own| own.get_arguments().any(|it| it.get_long() == Some(name))),
     };
     // The name of the asked workflow is no value of an option before it.
-    let mut asked = typed
-        .iter()
-        .position(|it| [EUS_UPDATE, CLUSTER_UPDATE].contains(&it.as_str()));
+    let mut asked = typed.iter().position(|it| [EUS_UPDATE, CLUSTER_UPDATE].contains(&it.as_str()));
     let mut carried = Vec::new();
     let mut keeps = false;
     for (index, word) in typed.iter().enumerate() {
@@ -188,24 +177,9 @@ mod tests {
         let update = "--windows cal.yaml --prepull --catalog a b";
         let accepted = "--accept-check etcd --reason=CHG-1";
         for (verb, workflow, is_last, expect) in [
-            (
-                "start",
-                "sdn-to-ovn",
-                false,
-                "--windows cal.yaml --reason=CHG-1".to_owned(),
-            ),
-            (
-                "plan",
-                EUS_UPDATE,
-                false,
-                format!("--from dump {update} {accepted}"),
-            ),
-            (
-                "start",
-                CLUSTER_UPDATE,
-                true,
-                format!("{update} --accept-risk Slow {accepted}"),
-            ),
+            ("start", "sdn-to-ovn", false, "--windows cal.yaml --reason=CHG-1".to_owned()),
+            ("plan", EUS_UPDATE, false, format!("--from dump {update} {accepted}")),
+            ("start", CLUSTER_UPDATE, true, format!("{update} --accept-risk Slow {accepted}")),
         ] {
             let carried = carried_options(verb, workflow, is_last, &typed);
             assert_eq!(shell::join(carried), expect, "{workflow}");

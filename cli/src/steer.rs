@@ -29,10 +29,7 @@ pub(crate) async fn send(
 ) -> Outcome {
     // A note does not advance a run, so there is no next command.
     let moves = !matches!(what, Action::Note { .. });
-    let delivery = app
-        .runner
-        .send(user_request(run, reason, what), &app.clock())
-        .await?;
+    let delivery = app.runner.send(user_request(run, reason, what), &app.clock()).await?;
     print_recorded(app, run, done, delivery, moves)?;
     Ok(Exit::Done)
 }
@@ -80,9 +77,7 @@ pub(crate) async fn agrees_to(
         && let Err(failure) = models.refresh(&app.runner, &journal, &open).await
     {
         let cause = failure.message;
-        app.ui.notice(&format!(
-            "warning: can't tell whether a runner is active: {cause}"
-        ));
+        app.ui.notice(&format!("warning: can't tell whether a runner is active: {cause}"));
     }
     if let Some(standing) = standing {
         models.view_from(standing);
@@ -183,8 +178,7 @@ pub(crate) async fn to_fleet(
 /// Confirms a change to a run, and names its cluster.
 pub(crate) fn print_done(app: &App, run: RunId, done: &str) {
     let done = app.hints(run).complete(done);
-    app.ui
-        .info(&format!("{}: {done}", app.runner.run_title(run)));
+    app.ui.info(&format!("{}: {done}", app.runner.run_title(run)));
 }
 
 /// Prints what to type next, if the run does not continue by itself.

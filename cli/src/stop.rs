@@ -38,11 +38,8 @@ pub(crate) async fn send(
     let run = found.run;
     let pauses = matches!(what, Action::Pause);
     let request = user_request(run, reason, what);
-    let (kind, listed) = if pauses {
-        (StopKind::Pause, "paused")
-    } else {
-        (StopKind::Cancel, "cancelled")
-    };
+    let (kind, listed) =
+        if pauses { (StopKind::Pause, "paused") } else { (StopKind::Cancel, "cancelled") };
     if let Some((visit, other)) = found.visit().zip(found.elsewhere()) {
         let by = app.runner.user_name();
         visit.stop(&Request { by, ..request }).await?;
@@ -117,10 +114,7 @@ fn open_children(app: &App, run: RunId) -> Vec<RunModel> {
     let Ok(Some(fleet)) = app.runner.fleet_table(run) else {
         return Vec::new();
     };
-    models(
-        app,
-        &[false, true].map(|it| fleet.open_children(it)).concat(),
-    )
+    models(app, &[false, true].map(|it| fleet.open_children(it)).concat())
 }
 
 /// Names the pauses that outlast these runs, which were just cancelled.
@@ -172,14 +166,8 @@ async fn print_unstopped_children(app: &App, children: Vec<RunModel>, stop: Stop
 
 pub(crate) async fn unpause(app: &App, run: RunId, reason: Option<String>) -> Outcome {
     let request = user_request(run, reason, Action::Unpause);
-    let Unpaused {
-        delivery,
-        of_other,
-        remaining,
-    } = app
-        .runner
-        .unpause(request, None, None, &app.clock())
-        .await?;
+    let Unpaused { delivery, of_other, remaining } =
+        app.runner.unpause(request, None, None, &app.clock()).await?;
     if let Some(Pause { by, reason, .. }) = of_other {
         app.ui.info(&format!("lifted the pause of {by}: {reason}"));
     }
@@ -320,9 +308,7 @@ pub(crate) async fn unpause_fleet(app: &App, run: RunId, reason: Option<String>)
         }
     }
     let lift = async |child| {
-        let lifted = app
-            .runner
-            .unpause(request(child), Some(&people), fleets.as_ref(), &clock);
+        let lifted = app.runner.unpause(request(child), Some(&people), fleets.as_ref(), &clock);
         (child, lifted.await)
     };
     let lifted = futures::stream::iter(paused).map(lift);
@@ -339,7 +325,6 @@ pub(crate) async fn unpause_fleet(app: &App, run: RunId, reason: Option<String>)
         }
     }
     let runs = count(changed, "run");
-    app.ui
-        .info(&format!("{runs} of its clusters: no longer paused"));
+    app.ui.info(&format!("{runs} of its clusters: no longer paused"));
     Ok(Exit::Done)
 }

@@ -46,10 +46,7 @@ impl Query {
     /// The ClusterServiceVersions of all namespaces, without the copies. OLM copies each one into
     /// every namespace that its operator watches.
     pub fn original_csvs() -> Self {
-        Self {
-            labels: Some("!olm.copiedFrom".to_owned()),
-            ..Self::default()
-        }
+        Self { labels: Some("!olm.copiedFrom".to_owned()), ..Self::default() }
     }
 }
 
@@ -74,9 +71,7 @@ impl Cluster {
         namespace: Option<&str>,
         name: &str,
     ) -> Result<Option<K>, CallError> {
-        let response = self
-            .send_get(K::RESOURCE, namespace, name, Projection::Full)
-            .await?;
+        let response = self.send_get(K::RESOURCE, namespace, name, Projection::Full).await?;
         response.map(|response| self.observe(&response)).transpose()
     }
 
@@ -86,9 +81,7 @@ impl Cluster {
         namespace: Option<&str>,
         name: &str,
     ) -> Result<Option<K>, CallError> {
-        let response = self
-            .send_get(K::RESOURCE, namespace, name, Projection::Metadata)
-            .await?;
+        let response = self.send_get(K::RESOURCE, namespace, name, Projection::Metadata).await?;
         response.map(|response| self.observe(&response)).transpose()
     }
 
@@ -98,10 +91,7 @@ impl Cluster {
         namespace: Option<&str>,
         name: &str,
     ) -> Result<K, ActivityError> {
-        match self
-            .send_get(K::RESOURCE, namespace, name, Projection::Full)
-            .await?
-        {
+        match self.send_get(K::RESOURCE, namespace, name, Projection::Full).await? {
             Some(response) => Ok(self.observe(&response)?),
             None => Err(not_found(K::RESOURCE.plural, name)),
         }
@@ -158,8 +148,7 @@ impl Cluster {
     pub async fn list_on_node<K: View>(&self, node: &str) -> Result<Vec<K>, CallError> {
         let mut objects = Vec::new();
         let page = self.send_list_on_node(K::RESOURCE, node).await?;
-        page.parse(K::page_from_json)?
-            .hand_over(|object| objects.push(object));
+        page.parse(K::page_from_json)?.hand_over(|object| objects.push(object));
         Ok(objects)
     }
 
@@ -193,9 +182,7 @@ impl Cluster {
         patch: &Patch,
     ) -> Result<K, CallError> {
         self.observe(
-            &self
-                .send_patch(K::RESOURCE, namespace, name, patch, Fencing::Enforced)
-                .await?,
+            &self.send_patch(K::RESOURCE, namespace, name, patch, Fencing::Enforced).await?,
         )
     }
 
@@ -239,9 +226,7 @@ impl Cluster {
         namespace: Option<&str>,
         object: &Value,
     ) -> Result<K, CallError> {
-        self.send_create(K::RESOURCE, namespace, object, Fencing::Exempt)
-            .await?
-            .parse(K::from_json)
+        self.send_create(K::RESOURCE, namespace, object, Fencing::Exempt).await?.parse(K::from_json)
     }
 
     /// Deletes the object only if its UID matches.
@@ -251,9 +236,7 @@ impl Cluster {
         name: &str,
         uid: &str,
     ) -> Result<(), CallError> {
-        self.send_delete(K::RESOURCE, namespace, name, uid)
-            .await?
-            .parse(ignore)
+        self.send_delete(K::RESOURCE, namespace, name, uid).await?.parse(ignore)
     }
 
     /// Evicts the pod if its UID matches and its PDBs allow.
@@ -264,10 +247,7 @@ impl Cluster {
             "metadata": {"namespace": namespace, "name": name},
             "deleteOptions": {"preconditions": {"uid": uid}},
         });
-        let url = format!(
-            "{}/{name}/eviction?{STRICT}",
-            Pod::RESOURCE.path(Some(namespace))
-        );
+        let url = format!("{}/{name}/eviction?{STRICT}", Pod::RESOURCE.path(Some(namespace)));
         let request = with_body(Request::post(url), JSON, &eviction);
         let mut call = Pod::RESOURCE.call("create", Some(namespace), Some(name));
         call.resource.push_str("/eviction");
@@ -291,10 +271,8 @@ impl Cluster {
     /// The cluster's name for this login, as `oc whoami` prints it. Every login may ask for it.
     /// upstream: who-am-i
     pub async fn username(&self) -> Result<String, CallError> {
-        let reviews = ApiResource {
-            api_version: "authentication.k8s.io/v1",
-            plural: "selfsubjectreviews",
-        };
+        let reviews =
+            ApiResource { api_version: "authentication.k8s.io/v1", plural: "selfsubjectreviews" };
         let review = json!({"apiVersion": reviews.api_version, "kind": "SelfSubjectReview"});
         let request = with_body(Request::post(reviews.path(None)), JSON, &review);
         let answer = self.send(reviews.call("create", None, None), request).await;
@@ -302,10 +280,7 @@ impl Cluster {
             Ok(response) => (response, "/status/userInfo/username"),
             // Releases before 4.15 don't serve the review.
             Err(refusal) => {
-                let users = ApiResource {
-                    api_version: "user.openshift.io/v1",
-                    plural: "users",
-                };
+                let users = ApiResource { api_version: "user.openshift.io/v1", plural: "users" };
                 let user = self.send_get(users, None, "~", Projection::Full).await?;
                 (user.ok_or(refusal)?, "/metadata/name")
             }
@@ -319,9 +294,7 @@ impl Cluster {
     /// Parses an object and records its generation, so that waits ignore older snapshots.
     fn observe<K: View>(&self, response: &ApiResponse) -> Result<K, CallError> {
         let object = response.parse(K::from_json)?;
-        self.transport
-            .read_your_writes
-            .note(K::RESOURCE.plural, object.meta());
+        self.transport.read_your_writes.note(K::RESOURCE.plural, object.meta());
         Ok(object)
     }
 
@@ -412,16 +385,9 @@ impl Cluster {
             Patch::Merge(body) => ("application/merge-patch+json", body),
             Patch::Json(body) => ("application/json-patch+json", body),
         };
-        let url = format!(
-            "{}/{name}?fieldManager={manager}&{STRICT}",
-            resource.path(namespace)
-        );
+        let url = format!("{}/{name}?fieldManager={manager}&{STRICT}", resource.path(namespace));
         let request = with_body(Request::patch(url), content_type, body);
-        self.send_with(
-            resource.call("patch", namespace, Some(name)),
-            request,
-            fencing,
-        )
+        self.send_with(resource.call("patch", namespace, Some(name)), request, fencing)
     }
 
     fn send_create(
@@ -431,10 +397,7 @@ impl Cluster {
         object: &Value,
         fencing: Fencing,
     ) -> CallFuture<'_, ApiResponse> {
-        let url = format!(
-            "{}?fieldManager={FIELD_MANAGER}&{STRICT}",
-            resource.path(namespace)
-        );
+        let url = format!("{}?fieldManager={FIELD_MANAGER}&{STRICT}", resource.path(namespace));
         self.send_with(
             resource.call("create", namespace, None),
             with_body(Request::post(url), JSON, object),
@@ -460,10 +423,7 @@ impl Cluster {
 
     fn send_review(&self, kind: &str, spec: &Value) -> CallFuture<'_, ApiResponse> {
         let plural = format!("{}s", kind.to_lowercase());
-        let resource = ApiResource {
-            api_version: "authorization.k8s.io/v1",
-            plural: &plural,
-        };
+        let resource = ApiResource { api_version: "authorization.k8s.io/v1", plural: &plural };
         let review = json!({"apiVersion": resource.api_version, "kind": kind, "spec": spec});
         self.send(
             resource.call("create", None, None),
@@ -495,9 +455,7 @@ impl Cluster {
             let body = match fencing {
                 Fencing::Enforced => self.transport.exchange(call.clone(), request).await,
                 Fencing::Exempt => {
-                    self.transport
-                        .exchange_unfenced(None, call.clone(), request)
-                        .await
+                    self.transport.exchange_unfenced(None, call.clone(), request).await
                 }
             };
             if let Some(key) = key {
@@ -522,9 +480,7 @@ fn with_body(
     content_type: &str,
     body: &Value,
 ) -> http::Result<Request<Vec<u8>>> {
-    request
-        .header(header::CONTENT_TYPE, content_type)
-        .body(body.to_string().into_bytes())
+    request.header(header::CONTENT_TYPE, content_type).body(body.to_string().into_bytes())
 }
 
 /// The token with which a list goes on after its own has expired, as on a slow link. The later
@@ -544,8 +500,5 @@ fn ignore(text: &str) -> serde_json::Result<()> {
 }
 
 fn not_found(plural: &str, name: &str) -> ActivityError {
-    ActivityError::permanent(
-        "not-found",
-        format!("{plural}/{name} does not exist on this cluster"),
-    )
+    ActivityError::permanent("not-found", format!("{plural}/{name} does not exist on this cluster"))
 }

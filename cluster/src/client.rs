@@ -74,10 +74,7 @@ impl Cluster {
         });
         let client = kube::Client::new(unreachable, "default");
         let transport = ApiTransport::new(None, client, settings.clock);
-        let identity = ClusterIdentity {
-            id: ClusterId::new(Self::NONE),
-            is_openshift: false,
-        };
+        let identity = ClusterIdentity { id: ClusterId::new(Self::NONE), is_openshift: false };
         Self::new(transport, settings.external, identity, None)
     }
 
@@ -123,9 +120,8 @@ impl Cluster {
                 }
             }
         };
-        let identity = id.ok_or_else(|| ConnectError::Nameless {
-            server: transport.address.clone(),
-        })?;
+        let identity =
+            id.ok_or_else(|| ConnectError::Nameless { server: transport.address.clone() })?;
         Ok(Self::new(transport, external, identity, cloud))
     }
 
@@ -186,9 +182,7 @@ impl Cluster {
         if self.is_openshift {
             Ok(())
         } else {
-            Err(ConnectError::NotOpenShift {
-                server: self.transport.address.clone(),
-            })
+            Err(ConnectError::NotOpenShift { server: self.transport.address.clone() })
         }
     }
 

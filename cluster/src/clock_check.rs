@@ -60,11 +60,7 @@ impl Cluster {
         let latest = transport.time.last_date();
         let (theirs, ours) = latest?;
         // A new answer was written between the request and its arrival.
-        let asked_at = if latest == earlier {
-            ours
-        } else {
-            before.min(ours)
-        };
+        let asked_at = if latest == earlier { ours } else { before.min(ours) };
         let is_apart = asked_at.since(theirs) > tolerance || theirs.since(ours) > tolerance;
         is_apart.then_some(ClockFault { ours, theirs })
     }

@@ -27,10 +27,7 @@ pub struct CommandLimits {
 
 impl CommandLimits {
     /// An unresponsive host times out sooner.
-    pub const QUICK: Self = Self {
-        time: Duration::from_secs(60),
-        bytes: 64 << 10,
-    };
+    pub const QUICK: Self = Self { time: Duration::from_secs(60), bytes: 64 << 10 };
 }
 
 impl Sending {
@@ -65,14 +62,8 @@ pub async fn run_within(
     arguments: &[String],
     time: Duration,
 ) -> Result<(), ActivityError> {
-    let limits = CommandLimits {
-        time,
-        ..CommandLimits::QUICK
-    };
-    let name = program
-        .file_name()
-        .and_then(OsStr::to_str)
-        .unwrap_or("the command");
+    let limits = CommandLimits { time, ..CommandLimits::QUICK };
+    let name = program.file_name().and_then(OsStr::to_str).unwrap_or("the command");
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let sending = Sending::command(true, "RUN", name.to_owned(), &words);
     let outcome = output(program, arguments, limits).await;
@@ -117,9 +108,7 @@ pub(crate) async fn output(
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .kill_on_drop(true);
-    let mut child = command
-        .spawn()
-        .map_err(|error| CallFailure::NotSent(error.to_string()))?;
+    let mut child = command.spawn().map_err(|error| CallFailure::NotSent(error.to_string()))?;
     let stdout = child.stdout.take();
     let stderr = child.stderr.take();
     let finished = within(limit, async {
@@ -127,14 +116,8 @@ pub(crate) async fn output(
     });
     let (stdout, stderr, status) = finished.await.ok_or(CallFailure::TimedOut(limit))?;
     let status = status.map_err(|error| CallFailure::Lost(error.to_string()))?;
-    let code = status
-        .code()
-        .ok_or_else(|| CallFailure::Lost(status.to_string()))?;
-    Ok(CommandOutput {
-        stdout,
-        stderr,
-        code,
-    })
+    let code = status.code().ok_or_else(|| CallFailure::Lost(status.to_string()))?;
+    Ok(CommandOutput { stdout, stderr, code })
 }
 
 /// Waits for another process, up to a limit in real time. A simulated clock stands still during the
@@ -163,14 +146,8 @@ async fn read(stream: Option<impl tokio::io::AsyncRead + Unpin>, bytes: u64) -> 
 pub fn tail(text: &str) -> &str {
     let text = text.trim();
     let begin = text.len().saturating_sub(TAIL);
-    let begin = (begin..text.len())
-        .find(|index| text.is_char_boundary(*index))
-        .unwrap_or(begin);
-    if text.is_empty() {
-        "it printed nothing"
-    } else {
-        &text[begin..]
-    }
+    let begin = (begin..text.len()).find(|index| text.is_char_boundary(*index)).unwrap_or(begin);
+    if text.is_empty() { "it printed nothing" } else { &text[begin..] }
 }
 
 /// Creates a directory accessible only to its owner.
@@ -182,10 +159,7 @@ pub async fn make_private(directory: &Path) -> Result<(), ActivityError> {
     builder.create(directory).await.map_err(|error| {
         ActivityError::permanent(
             "unwritable-directory",
-            format!(
-                "directory {} can't be created: {error}",
-                directory.display()
-            ),
+            format!("directory {} can't be created: {error}", directory.display()),
         )
     })
 }
@@ -201,11 +175,7 @@ pub struct CommandOutput {
 impl CommandOutput {
     /// Output for display: stderr, or else stdout.
     pub fn describe(&self) -> String {
-        let said = if self.stderr.is_empty() {
-            &self.stdout
-        } else {
-            &self.stderr
-        };
+        let said = if self.stderr.is_empty() { &self.stdout } else { &self.stderr };
         String::from_utf8_lossy(said).trim().to_owned()
     }
 }
@@ -237,10 +207,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let check = async |body: &str, expect: Result<(), &str>| {
             let outcome = run(&script(folder.path(), "tool", body), &["a b".to_owned()]).await;
-            assert_eq!(
-                outcome.map_err(|error| error.message),
-                expect.map_err(str::to_owned)
-            );
+            assert_eq!(outcome.map_err(|error| error.message), expect.map_err(str::to_owned));
         };
         check("test \"$1\" = 'a b'", Ok(())).await;
         check(
@@ -248,10 +215,6 @@ mod tests {
             Err("tool failed (exit status: 3); run it by hand to see why: tool 'a b'"),
         )
         .await;
-        check(
-            "head -c 300000 /dev/zero; head -c 300000 /dev/zero >&2",
-            Ok(()),
-        )
-        .await;
+        check("head -c 300000 /dev/zero; head -c 300000 /dev/zero >&2", Ok(())).await;
     }
 }

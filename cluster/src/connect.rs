@@ -63,18 +63,13 @@ impl Connection {
         let kubeconfig = Kubeconfig::read(self).ok()?;
         let named = self.context.as_deref().filter(|name| !name.is_empty());
         let context = named.or(kubeconfig.current_context())?;
-        let server = ApiAccess::to(kubeconfig.target(Some(context)).ok()?)
-            .ok()?
-            .server();
+        let server = ApiAccess::to(kubeconfig.target(Some(context)).ok()?).ok()?.server();
         let files: Result<Vec<_>, _> = self.files().iter().map(std::path::absolute).collect();
         let files = match files.ok()?.as_slice() {
             [file] => file.clone(),
             files => std::env::join_paths(files).ok()?.into(),
         };
-        let pinned = Self {
-            kubeconfig: Some(files),
-            context: Some(context.to_owned()),
-        };
+        let pinned = Self { kubeconfig: Some(files), context: Some(context.to_owned()) };
         Some((pinned, server))
     }
 

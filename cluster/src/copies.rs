@@ -38,24 +38,15 @@ impl Cluster {
         let sha256 = hex(&digest(&SHA256, text.as_bytes()));
         let path = folder.join(format!("{name}-{}.json", &sha256[..16]));
         write(&path, text.as_bytes()).await?;
-        Ok(BackupFile {
-            path: path.display().to_string(),
-            sha256,
-        })
+        Ok(BackupFile { path: path.display().to_string(), sha256 })
     }
 }
 
 /// Creates a subdirectory with mode 0700. Rejects paths that escape the parent.
 pub async fn make_folder(files: &Path, folder: &str) -> Result<PathBuf, ActivityError> {
     let below = Path::new(folder);
-    if below
-        .components()
-        .any(|part| !matches!(part, Component::Normal(_)))
-    {
-        let message = format!(
-            "{folder:?} is not a folder below {}; plan again",
-            files.display()
-        );
+    if below.components().any(|part| !matches!(part, Component::Normal(_))) {
+        let message = format!("{folder:?} is not a folder below {}; plan again", files.display());
         return Err(ActivityError::permanent("bad-folder", message));
     }
     let folder = files.join(below);

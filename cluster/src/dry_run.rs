@@ -66,13 +66,7 @@ impl DryRunWrite {
         let collection = collection.to_owned();
         let name = name.to_owned();
         let is_exact = is_collection(&collection) && (method == Method::POST || is_segment(&name));
-        is_exact.then_some(Self {
-            method,
-            collection,
-            name,
-            content_type,
-            body,
-        })
+        is_exact.then_some(Self { method, collection, name, content_type, body })
     }
 
     pub fn is_deletion(&self) -> bool {
@@ -99,16 +93,11 @@ impl DryRunWrite {
     }
 
     fn request(&self) -> http::Result<Request<Vec<u8>>> {
-        let path = if self.method == Method::POST {
-            self.collection.clone()
-        } else {
-            self.object()
-        };
+        let path =
+            if self.method == Method::POST { self.collection.clone() } else { self.object() };
         Request::builder()
             .method(self.method.clone())
-            .uri(format!(
-                "{path}?dryRun=All&fieldManager={FIELD_MANAGER}&{STRICT}"
-            ))
+            .uri(format!("{path}?dryRun=All&fieldManager={FIELD_MANAGER}&{STRICT}"))
             .header(header::CONTENT_TYPE, self.content_type)
             .header(header::ACCEPT, METADATA_ONLY)
             .body(self.body.to_string().into_bytes())
@@ -192,10 +181,7 @@ mod tests {
         check(&format!(r#"PATCH {node} merge {{"a":"b c"}}"#), node);
         check(&format!("PATCH {node} json []"), node);
         let pools = "/apis/hypershift.openshift.io/v1beta1/namespaces/clusters/nodepools";
-        check(
-            &format!(r#"POST {pools} {{"metadata":{{"name":"a"}}}}"#),
-            pools,
-        );
+        check(&format!(r#"POST {pools} {{"metadata":{{"name":"a"}}}}"#), pools);
         let options = check("DELETE /api/v1/namespaces/a", "/api/v1/namespaces/a");
         assert_eq!(options["dryRun"], json!(["All"]));
     }

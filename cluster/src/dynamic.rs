@@ -61,10 +61,7 @@ impl Cluster {
         served: ApiResource<'_>,
         namespace: Option<&str>,
     ) -> Result<Vec<UntypedObject>, CallError> {
-        let query = Query {
-            namespace: namespace.map(str::to_owned),
-            ..Query::default()
-        };
+        let query = Query { namespace: namespace.map(str::to_owned), ..Query::default() };
         let mut objects = Vec::new();
         let mut on_page = |response: &ApiResponse| {
             let page: ListPage<UntypedObject> =
@@ -149,10 +146,7 @@ impl Cluster {
         labels: Option<&str>,
         mut take: impl FnMut(Value) + Send,
     ) -> Result<(), CallError> {
-        let query = Query {
-            labels: labels.map(str::to_owned),
-            ..Query::default()
-        };
+        let query = Query { labels: labels.map(str::to_owned), ..Query::default() };
         let mut on_page = |response: &ApiResponse| {
             // As a tree, a whole page would take ten times its size.
             response.parse(|text| {
@@ -165,10 +159,7 @@ impl Cluster {
                 Ok(summary)
             })
         };
-        match self
-            .send_list(served, &query, Projection::Full, &mut on_page)
-            .await
-        {
+        match self.send_list(served, &query, Projection::Full, &mut on_page).await {
             Err(error) if error.is_not_found() => Ok(()),
             outcome => outcome,
         }
@@ -195,26 +186,13 @@ mod tests {
         let count = async |api_version, plural| {
             let mut seen = 0_usize;
             cluster
-                .each_object(
-                    ApiResource {
-                        api_version,
-                        plural,
-                    },
-                    None,
-                    |_| seen += 1,
-                )
+                .each_object(ApiResource { api_version, plural }, None, |_| seen += 1)
                 .await
                 .map(|()| seen)
         };
-        let operators = count("config.openshift.io/v1", "clusteroperators")
-            .await
-            .unwrap();
+        let operators = count("config.openshift.io/v1", "clusteroperators").await.unwrap();
         assert!(operators > 2, "{operators}");
-        let asked = server
-            .requests()
-            .iter()
-            .filter(|request| request.contains(OPERATORS))
-            .count();
+        let asked = server.requests().iter().filter(|request| request.contains(OPERATORS)).count();
         assert_eq!(asked, operators.div_ceil(2), "{:?}", server.requests());
         assert_eq!(count("example.com/v1", "unicorns").await.unwrap(), 0);
     }

@@ -39,11 +39,7 @@ impl ApiCall {
 
     /// The required permission, in human-readable form.
     pub fn permission(&self) -> String {
-        let group = if self.group.is_empty() {
-            String::new()
-        } else {
-            format!(".{}", self.group)
-        };
+        let group = if self.group.is_empty() { String::new() } else { format!(".{}", self.group) };
         let namespace = self
             .namespace
             .as_ref()
@@ -56,9 +52,7 @@ impl fmt::Display for ApiCall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.verb, self.resource)?;
         self.name.iter().try_for_each(|name| write!(f, "/{name}"))?;
-        self.namespace
-            .iter()
-            .try_for_each(|namespace| write!(f, " in {namespace}"))
+        self.namespace.iter().try_for_each(|namespace| write!(f, " in {namespace}"))
     }
 }
 
@@ -149,16 +143,11 @@ impl CallError {
                 format!("{call}: {LOGIN_ENDED}")
             }
             CallFailure::Answered { status, .. } if is_of_rbac(status) => {
-                format!(
-                    "{call}: permission missing: {}; ask for it, then retry",
-                    call.permission()
-                )
+                format!("{call}: permission missing: {}; ask for it, then retry", call.permission())
             }
-            CallFailure::Answered { status, .. } => format!(
-                "{call}: the server answered {}: {}",
-                status.code,
-                said(status)
-            ),
+            CallFailure::Answered { status, .. } => {
+                format!("{call}: the server answered {}: {}", status.code, said(status))
+            }
             CallFailure::NotSent(cause) => format!("{call}: no connection: {cause}"),
             CallFailure::Lost(cause) => {
                 format!("{call}: the connection was lost before the answer: {cause}")
@@ -202,11 +191,7 @@ pub(crate) fn unknown_fields(status: &Status) -> Option<&str> {
 
 /// A `Status` without a message still has a reason.
 fn said(status: &Status) -> &str {
-    if status.message.is_empty() {
-        &status.reason
-    } else {
-        &status.message
-    }
+    if status.message.is_empty() { &status.reason } else { &status.message }
 }
 
 /// Maps a failed call to the attempt's error.
@@ -214,10 +199,7 @@ pub fn classify(error: &CallError) -> ActivityError {
     let message = error.to_string();
     let write = error.call.is_write();
     match &error.failure {
-        CallFailure::Answered {
-            status,
-            retry_after,
-        } => {
+        CallFailure::Answered { status, retry_after } => {
             let verdict = if write {
                 refused_write(status, *retry_after, message)
             } else {
@@ -298,45 +280,22 @@ mod tests {
     }
 
     fn answered(code: u16, retry_after: Option<u64>) -> CallFailure {
-        let status = Status::failure("said the server", "Reason")
-            .with_code(code)
-            .boxed();
-        CallFailure::Answered {
-            status,
-            retry_after: retry_after.map(Duration::from_secs),
-        }
+        let status = Status::failure("said the server", "Reason").with_code(code).boxed();
+        CallFailure::Answered { status, retry_after: retry_after.map(Duration::from_secs) }
     }
 
     #[test]
     fn lost_write_response_is_unknown_but_a_rejection_is_not() {
         let check = |verb, failure, kind, code: &str| {
-            let verdict = classify(&CallError {
-                call: call(verb).into(),
-                failure,
-            });
-            assert_eq!(
-                (verdict.kind, verdict.code.as_str()),
-                (kind, code),
-                "{}",
-                verdict.message
-            );
+            let verdict = classify(&CallError { call: call(verb).into(), failure });
+            assert_eq!((verdict.kind, verdict.code.as_str()), (kind, code), "{}", verdict.message);
             verdict
         };
         check("get", answered(500, None), Transient, "server-error");
         check("get", answered(504, None), Transient, "server-error");
         check("get", answered(403, None), Permanent, "forbidden");
-        check(
-            "get",
-            CallFailure::Lost("reset".to_owned()),
-            Transient,
-            "connection-lost",
-        );
-        check(
-            "list",
-            CallFailure::TimedOut(Duration::from_secs(30)),
-            Transient,
-            "timeout",
-        );
+        check("get", CallFailure::Lost("reset".to_owned()), Transient, "connection-lost");
+        check("list", CallFailure::TimedOut(Duration::from_secs(30)), Transient, "timeout");
         check("patch", answered(400, None), Permanent, "refused");
         check("patch", answered(401, None), Transient, "unauthorized");
         check("patch", answered(409, None), Transient, "conflict");
@@ -344,24 +303,9 @@ mod tests {
         check("patch", answered(500, None), Unknown, "server-error");
         check("patch", answered(503, None), Unknown, "server-error");
         check("patch", answered(504, None), Unknown, "server-error");
-        check(
-            "patch",
-            CallFailure::Lost("reset".to_owned()),
-            Unknown,
-            "connection-lost",
-        );
-        check(
-            "patch",
-            CallFailure::TimedOut(Duration::from_secs(30)),
-            Unknown,
-            "timeout",
-        );
-        check(
-            "patch",
-            CallFailure::NotSent("refused".to_owned()),
-            Transient,
-            "unreachable",
-        );
+        check("patch", CallFailure::Lost("reset".to_owned()), Unknown, "connection-lost");
+        check("patch", CallFailure::TimedOut(Duration::from_secs(30)), Unknown, "timeout");
+        check("patch", CallFailure::NotSent("refused".to_owned()), Transient, "unreachable");
         check(
             "patch",
             CallFailure::Fenced("cluster c is now driven by ana".to_owned()),
@@ -370,12 +314,7 @@ mod tests {
         );
         let shed = check("patch", answered(503, Some(3)), Transient, "unavailable");
         assert_eq!(shed.retry_after_seconds, Some(3));
-        let throttled = check(
-            "patch",
-            answered(429, Some(7)),
-            Transient,
-            "too-many-requests",
-        );
+        let throttled = check("patch", answered(429, Some(7)), Transient, "too-many-requests");
         assert_eq!(throttled.retry_after_seconds, Some(7));
     }
 

@@ -127,11 +127,8 @@ impl Cluster {
         let client = self.transport.client();
         self.transport.admit_turn().await;
         let may_write = call.is_write() || !command.is_none_or(is_read_only);
-        let passage = if may_write {
-            self.transport.admit_write(&client, &call).await?
-        } else {
-            None
-        };
+        let passage =
+            if may_write { self.transport.admit_write(&client, &call).await? } else { None };
         let outcome = match operation.await {
             // A command is lost if its node is off. That is no sign of a restart of the API server,
             // after which a 403 would count as transient.
@@ -141,10 +138,7 @@ impl Cluster {
         if let Some(passage) = passage {
             passage.end(&outcome);
         }
-        outcome.map_err(|failure| CallError {
-            call: call.into(),
-            failure,
-        })
+        outcome.map_err(|failure| CallError { call: call.into(), failure })
     }
 }
 
@@ -197,15 +191,11 @@ impl Exec<'_> {
         )?;
         let Some(status) = status else {
             let cause = process.join().await.err().map(|error| root_cause(&error));
-            return Err(CallFailure::Lost(cause.unwrap_or_else(|| {
-                "the exit status of the command is unknown".to_owned()
-            })));
+            return Err(CallFailure::Lost(
+                cause.unwrap_or_else(|| "the exit status of the command is unknown".to_owned()),
+            ));
         };
-        Ok(CommandOutput {
-            stdout: Vec::new(),
-            stderr: said,
-            code: exit_code(&status)?,
-        })
+        Ok(CommandOutput { stdout: Vec::new(), stderr: said, code: exit_code(&status)? })
     }
 
     /// Copies a stream until EOF or the output limit.
@@ -285,9 +275,7 @@ fn streams(process: &mut AttachedProcess) -> Result<Streams, CallFailure> {
         (Some(stdout), Some(stderr), Some(status)) => {
             Ok((Box::new(stdout), Box::new(stderr), Box::pin(status)))
         }
-        _ => Err(CallFailure::Lost(
-            "the connection has no streams".to_owned(),
-        )),
+        _ => Err(CallFailure::Lost("the connection has no streams".to_owned())),
     }
 }
 
@@ -297,10 +285,7 @@ fn exit_code(status: &Status) -> Result<i32, CallFailure> {
     if status.status.as_deref() == Some("Success") {
         return Ok(0);
     }
-    let causes = status
-        .details
-        .iter()
-        .flat_map(|details| details.causes.iter().flatten());
+    let causes = status.details.iter().flat_map(|details| details.causes.iter().flatten());
     let code = causes
         .filter(|cause| cause.reason.as_deref() == Some("ExitCode"))
         .find_map(|cause| cause.message.as_ref()?.parse().ok());
@@ -339,13 +324,7 @@ fn is_read_only(words: &[&str]) -> bool {
             | ["ip", "-o", "addr"]
             | ["systemctl", "show", ..]
             | ["tar", "-tzf", _]
-            | [
-                "ovn-appctl",
-                "-t",
-                _,
-                "cluster/status" | "ovsdb-server/get-db-storage-status",
-                _
-            ]
+            | ["ovn-appctl", "-t", _, "cluster/status" | "ovsdb-server/get-db-storage-status", _]
             | ["ovsdb-client", "--no-leader-only", _, "backup", _, _]
             | ["ovsdb-tool", "db-local-address", _]
     )
@@ -386,11 +365,7 @@ mod tests {
     async fn only_read_only_commands_are_sent_without_the_lease() {
         let server = FakeApiServer::healthy();
         let cluster = server.cluster().await;
-        cluster.transport.guard(Fence::new(
-            cluster.id().clone(),
-            "former holder".to_owned(),
-            1,
-        ));
+        cluster.transport.guard(Fence::new(cluster.id().clone(), "former holder".to_owned(), 1));
         let is_fenced = async |words: &[&str]| {
             let exec = Exec {
                 namespace: "default",
@@ -401,10 +376,7 @@ mod tests {
                 limit: Duration::from_secs(5),
                 max_bytes: 1024,
             };
-            matches!(
-                cluster.exec(&exec).await.unwrap_err().failure,
-                CallFailure::Fenced(_)
-            )
+            matches!(cluster.exec(&exec).await.unwrap_err().failure, CallFailure::Fenced(_))
         };
         assert!(is_fenced(&["mv", "a", "b"]).await);
         assert!(is_fenced(&["chroot", "/rootfs", "systemctl", "reboot"]).await);
@@ -414,11 +386,7 @@ mod tests {
         assert!(!is_fenced(&["etcdctl", "member", "list"]).await);
 
         let ssh = Ssh::new(&cluster, "192.0.2.1".parse().unwrap(), "root").unwrap();
-        assert!(
-            ssh.command(&["mv", "a", "b"], CommandEffect::Read)
-                .await
-                .is_err()
-        );
+        assert!(ssh.command(&["mv", "a", "b"], CommandEffect::Read).await.is_err());
         assert!(server.writes().is_empty());
     }
 }

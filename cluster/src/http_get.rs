@@ -105,9 +105,8 @@ impl Cluster {
 
     /// Reads JSON from a non-resource path of the API server. `name` identifies it in errors.
     pub async fn get_path(&self, name: &str, path: String) -> Result<Vec<u8>, String> {
-        let request = Request::get(path)
-            .header(header::ACCEPT, "application/json")
-            .body(Vec::new());
+        let request =
+            Request::get(path).header(header::ACCEPT, "application/json").body(Vec::new());
         let request = request.map_err(|error| error.to_string())?;
         let call = ApiCall {
             verb: "get",
@@ -116,10 +115,7 @@ impl Cluster {
             namespace: None,
             name: None,
         };
-        self.transport
-            .exchange(call, request)
-            .await
-            .map_err(|error| error.to_string())
+        self.transport.exchange(call, request).await.map_err(|error| error.to_string())
     }
 
     /// The proxy through which the API server is reached.
@@ -194,23 +190,14 @@ pub fn proxy_for(url: &Uri) -> Result<Option<Uri>, String> {
 
 /// Sends a request and reads the response up to a limit.
 async fn send(client: Client, request: Request<Body>) -> Result<HttpResponse, CallFailure> {
-    let (parts, body) = client
-        .send(request)
-        .await
-        .map_err(|error| sending_failed(&error))?
-        .into_parts();
-    let body = Limited::new(body, MAX_RESPONSE_BYTES)
-        .collect()
-        .await
-        .map_err(|error| {
-            let cause: &(dyn std::error::Error + 'static) = error.as_ref();
-            CallFailure::Lost(format!(
-                "the answer was cut off or is larger than {MAX_RESPONSE_BYTES} bytes: {}",
-                root_cause(cause)
-            ))
-        })?;
-    Ok(HttpResponse {
-        status: parts.status,
-        body: body.to_bytes().to_vec(),
-    })
+    let (parts, body) =
+        client.send(request).await.map_err(|error| sending_failed(&error))?.into_parts();
+    let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| {
+        let cause: &(dyn std::error::Error + 'static) = error.as_ref();
+        CallFailure::Lost(format!(
+            "the answer was cut off or is larger than {MAX_RESPONSE_BYTES} bytes: {}",
+            root_cause(cause)
+        ))
+    })?;
+    Ok(HttpResponse { status: parts.status, body: body.to_bytes().to_vec() })
 }

@@ -77,10 +77,7 @@ pub struct HostedName {
 
 impl HostedName {
     pub fn new(namespace: &str, name: &str) -> Self {
-        Self {
-            namespace: namespace.to_owned(),
-            name: name.to_owned(),
-        }
+        Self { namespace: namespace.to_owned(), name: name.to_owned() }
     }
 
     pub fn control_plane_namespace(&self) -> String {
@@ -103,9 +100,9 @@ impl TryFrom<String> for HostedName {
                 Ok(Self::new(namespace, name))
             }
             None if text.is_empty() || is_name(&text) => Ok(Self::new("", &text)),
-            Some(_) | None => Err(format!(
-                "{text:?} is not a hosted cluster's name, as in clusters/shop"
-            )),
+            Some(_) | None => {
+                Err(format!("{text:?} is not a hosted cluster's name, as in clusters/shop"))
+            }
         }
     }
 }

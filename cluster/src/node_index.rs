@@ -72,9 +72,7 @@ impl NodeIndex {
     pub(crate) fn groups_of(&self, pool: usize) -> Vec<(&str, &NodeGroup)> {
         let own = (pool, String::new())..(pool + 1, String::new());
         let groups = self.groups.range(own);
-        groups
-            .map(|((_, config), group)| (config.as_str(), group))
-            .collect()
+        groups.map(|((_, config), group)| (config.as_str(), group)).collect()
     }
 
     pub(crate) fn ungrouped(&self) -> &BTreeMap<String, Arc<Node>> {

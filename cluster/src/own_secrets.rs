@@ -15,27 +15,16 @@ pub const TOKEN_VARIABLE: &str = "WINDLASS_TOKEN";
 pub const TOKEN_FILE_VARIABLE: &str = "WINDLASS_TOKEN_FILE";
 
 /// Each has a password, or the absolute path of a file with one.
-const PASSWORDS: [&str; 4] = [
-    "GOVC_PASSWORD",
-    "ETCDCTL_PASSWORD",
-    TOKEN_VARIABLE,
-    TOKEN_FILE_VARIABLE,
-];
+const PASSWORDS: [&str; 4] =
+    ["GOVC_PASSWORD", "ETCDCTL_PASSWORD", TOKEN_VARIABLE, TOKEN_FILE_VARIABLE];
 
 /// windlass reads `clouds.yaml` instead, so these are there for other programs. They often have the
 /// same value.
 const OF_OTHER_PROGRAMS: [&str; 2] = ["OS_PASSWORD", "OS_APPLICATION_CREDENTIAL_SECRET"];
 
 /// How the names of other programs' secrets end.
-const SECRET_ENDINGS: [&str; 7] = [
-    "TOKEN",
-    "PASSWORD",
-    "PASSWD",
-    "PASSPHRASE",
-    "SECRET",
-    "KEY",
-    "CREDENTIALS",
-];
+const SECRET_ENDINGS: [&str; 7] =
+    ["TOKEN", "PASSWORD", "PASSWD", "PASSPHRASE", "SECRET", "KEY", "CREDENTIALS"];
 
 /// Those that the config file names.
 static CONFIGURED: Mutex<Vec<String>> = Mutex::new(Vec::new());

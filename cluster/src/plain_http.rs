@@ -10,16 +10,12 @@ pub struct PlainHttp(pub Vec<String>);
 impl PlainHttp {
     /// Rejects a URL that is neither encrypted nor allowed. The error reveals only the host.
     pub fn check(&self, address: &str) -> Result<(), String> {
-        let url: http::Uri = address
-            .parse()
-            .map_err(|error| format!("the address is not valid: {error}"))?;
+        let url: http::Uri =
+            address.parse().map_err(|error| format!("the address is not valid: {error}"))?;
         let host = url.host().unwrap_or_default();
         let with_port = format!("{host}:{}", url.port_u16().unwrap_or(80));
         let is_named = |name: &String| {
-            let name = name
-                .trim()
-                .trim_start_matches("http://")
-                .trim_end_matches('/');
+            let name = name.trim().trim_start_matches("http://").trim_end_matches('/');
             name.eq_ignore_ascii_case(host) || name.eq_ignore_ascii_case(&with_port)
         };
         if url.scheme_str() == Some("https") || self.0.iter().any(is_named) {
@@ -38,15 +34,11 @@ mod tests {
 
     #[test]
     fn only_the_named_host_is_allowed() {
-        let allowed = PlainHttp(vec![
-            "Lab.example.com".to_owned(),
-            "http://localhost:9090/".to_owned(),
-        ]);
-        for address in [
-            "https://example.com/",
-            "http://lab.example.com:5000/v3",
-            "http://localhost:9090",
-        ] {
+        let allowed =
+            PlainHttp(vec!["Lab.example.com".to_owned(), "http://localhost:9090/".to_owned()]);
+        for address in
+            ["https://example.com/", "http://lab.example.com:5000/v3", "http://localhost:9090"]
+        {
             assert_eq!(allowed.check(address), Ok(()));
         }
         for address in [

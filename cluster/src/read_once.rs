@@ -87,10 +87,7 @@ impl ReadKey {
         let outcome = with_answers(|it| it.by_read.get(self).map(|it| it.outcome.clone()))??;
         Some(outcome.map_err(|status| CallError {
             call: call.clone().into(),
-            failure: CallFailure::Answered {
-                status,
-                retry_after: None,
-            },
+            failure: CallFailure::Answered { status, retry_after: None },
         }))
     }
 
@@ -107,10 +104,7 @@ impl ReadKey {
                 }
                 Ok(_) | Err(_) => return,
             };
-            let answer = Answer {
-                outcome,
-                _connection: Arc::downgrade(transport),
-            };
+            let answer = Answer { outcome, _connection: Arc::downgrade(transport) };
             answers.by_read.insert(self, answer);
         });
     }

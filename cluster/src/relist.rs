@@ -16,10 +16,7 @@ pub struct LastList<K> {
 
 impl<K> Default for LastList<K> {
     fn default() -> Self {
-        Self {
-            texts: Vec::new(),
-            objects: Vec::new(),
-        }
+        Self { texts: Vec::new(), objects: Vec::new() }
     }
 }
 

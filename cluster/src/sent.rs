@@ -59,10 +59,7 @@ impl Sending {
             };
             (observer, request)
         });
-        Self {
-            pending,
-            succeeded: false,
-        }
+        Self { pending, succeeded: false }
     }
 
     pub(crate) fn command(is_write: bool, method: &str, target: String, words: &[&str]) -> Self {

@@ -34,11 +34,7 @@ impl ServerTime {
         let is_outrun = speed > 1.0 && ahead < 0;
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.last_date = Some((Timestamp::from_micros(date.timestamp_micros()), local));
-        seen.ahead_micros = if is_outrun || ahead.abs() < RESOLUTION_MICROS {
-            0
-        } else {
-            ahead
-        };
+        seen.ahead_micros = if is_outrun || ahead.abs() < RESOLUTION_MICROS { 0 } else { ahead };
     }
 
     /// Converts local time to cluster time.

@@ -6,14 +6,8 @@ use std::fmt::Display;
 pub fn quote(word: impl Display) -> String {
     let word = word.to_string();
     let is_plain = !word.is_empty()
-        && word
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || "-_=./:,@%+".contains(c));
-    if is_plain {
-        word
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
+        && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_=./:,@%+".contains(c));
+    if is_plain { word } else { format!("'{}'", word.replace('\'', r"'\''")) }
 }
 
 /// Joins words into a quoted command line.
@@ -27,26 +21,11 @@ mod tests {
 
     #[test]
     fn quoted_words_round_trip_through_a_shell() {
-        let words = [
-            "plain.json",
-            "a b",
-            "it's",
-            "$(id)",
-            "`id`",
-            "a;id",
-            "*",
-            "~",
-            "",
-            "a\nb",
-            "\\",
-            "#",
-        ];
+        let words =
+            ["plain.json", "a b", "it's", "$(id)", "`id`", "a;id", "*", "~", "", "a\nb", "\\", "#"];
         let script = format!("printf '%s|' {}", join(words));
-        let printed = std::process::Command::new("sh")
-            .args(["-c", &script])
-            .output()
-            .unwrap()
-            .stdout;
+        let printed =
+            std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout;
         assert_eq!(String::from_utf8(printed).unwrap(), words.join("|") + "|");
         assert_eq!(join(["--canary", "canary=10%"]), "--canary canary=10%");
     }

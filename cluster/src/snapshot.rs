@@ -97,12 +97,7 @@ impl Watches {
     }
 
     pub fn all_mut(&mut self) -> [&mut WatchState; 4] {
-        [
-            &mut self.versions,
-            &mut self.operators,
-            &mut self.pools,
-            &mut self.nodes,
-        ]
+        [&mut self.versions, &mut self.operators, &mut self.pools, &mut self.nodes]
     }
 
     fn first(&self, sort: WatchProblemKind) -> Option<&WatchProblem> {
@@ -121,28 +116,16 @@ impl Watches {
     /// The overall API state. One failing watch makes the snapshot untrusted.
     pub fn api(&self) -> ApiState {
         if let Some(trouble) = self.first(WatchProblemKind::Permission) {
-            return ApiState::Forbidden {
-                error: trouble.error.clone(),
-            };
+            return ApiState::Forbidden { error: trouble.error.clone() };
         }
         if let Some(WatchProblem { since, error, .. }) = self.first(WatchProblemKind::Login) {
-            return ApiState::LoginEnded {
-                since: *since,
-                error: error.clone(),
-            };
+            return ApiState::LoginEnded { since: *since, error: error.clone() };
         }
         if let Some(WatchProblem { since, error, .. }) = self.first(WatchProblemKind::Connection) {
-            return ApiState::Lost {
-                since: *since,
-                error: error.clone(),
-            };
+            return ApiState::Lost { since: *since, error: error.clone() };
         }
         let complete = self.all().into_iter().all(|watch| watch.as_of.is_some());
-        if complete {
-            ApiState::Reachable
-        } else {
-            ApiState::Reading
-        }
+        if complete { ApiState::Reachable } else { ApiState::Reading }
     }
 }
 
@@ -184,17 +167,12 @@ impl Snapshot {
         };
         let history = version.status.history.iter();
         let started = history.take_while(|it| it.state == HistoryState::Partial);
-        started
-            .chain(version.completed())
-            .any(|it| it.version == release)
+        started.chain(version.completed()).any(|it| it.version == release)
     }
 
     /// The pools that an update of the control plane includes.
     pub fn required_pools(&self) -> impl Iterator<Item = &MachineConfigPool> {
-        self.pools
-            .values()
-            .map(Arc::as_ref)
-            .filter(|pool| pool.is_required_for_upgrade())
+        self.pools.values().map(Arc::as_ref).filter(|pool| pool.is_required_for_upgrade())
     }
 
     /// The nodes that are not [at rest](Node::is_at_rest), by name. A large cluster has few.
@@ -229,16 +207,9 @@ impl Snapshot {
         let position = self.position_of(pool);
         let is_inside = move |(number, node): &(usize, &Node)| match homes {
             Some(homes) => position.is_some() && homes[*number] == position,
-            None => self
-                .home(node)
-                .is_some_and(|home| home.name() == pool.name()),
+            None => self.home(node).is_some_and(|home| home.name() == pool.name()),
         };
-        self.nodes
-            .values()
-            .map(Arc::as_ref)
-            .enumerate()
-            .filter(is_inside)
-            .map(|(_, node)| node)
+        self.nodes.values().map(Arc::as_ref).enumerate().filter(is_inside).map(|(_, node)| node)
     }
 
     /// Recomputes pool membership. Needed when labels or selectors change, or nodes or pools come

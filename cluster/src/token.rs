@@ -13,10 +13,8 @@ use crate::views::ApiResource;
 /// The shortest lifetime that the API server grants.
 const LIFETIME_SECONDS: u32 = 600;
 
-const SERVICE_ACCOUNTS: ApiResource<'static> = ApiResource {
-    api_version: "v1",
-    plural: "serviceaccounts",
-};
+const SERVICE_ACCOUNTS: ApiResource<'static> =
+    ApiResource { api_version: "v1", plural: "serviceaccounts" };
 
 /// Other crates can only pass it to [`HttpGet`](crate::http_get::HttpGet), which sends it to a
 /// verified server.

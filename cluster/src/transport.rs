@@ -165,23 +165,14 @@ impl ApiTransport {
     }
 
     pub(crate) fn login_ended(&self) -> Option<LoginEnded> {
-        self.login_ended
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.login_ended.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(crate) fn note_login(&self, ended: bool) {
-        let mut state = self
-            .login_ended
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.login_ended.lock().unwrap_or_else(PoisonError::into_inner);
         match (ended, state.is_some()) {
             (true, false) => {
-                *state = Some(LoginEnded {
-                    since: self.clock.now(),
-                    note: None,
-                });
+                *state = Some(LoginEnded { since: self.clock.now(), note: None });
             }
             (false, _) => *state = None,
             (true, true) => {}
@@ -189,11 +180,7 @@ impl ApiTransport {
     }
 
     pub(crate) fn note_renewal(&self, note: String) {
-        if let Some(state) = &mut *self
-            .login_ended
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-        {
+        if let Some(state) = &mut *self.login_ended.lock().unwrap_or_else(PoisonError::into_inner) {
             state.note = Some(note);
         }
     }
@@ -264,9 +251,7 @@ impl ApiTransport {
         call: ApiCall,
         request: Request<Vec<u8>>,
     ) -> Result<Vec<u8>, CallError> {
-        let outcome = self
-            .answer(self.client(), &call, request, Duration::ZERO)
-            .await;
+        let outcome = self.answer(self.client(), &call, request, Duration::ZERO).await;
         self.conclude(call, outcome)
     }
 
@@ -309,10 +294,8 @@ impl ApiTransport {
         call: &'a ApiCall,
     ) -> BoxFuture<'a, Result<Option<WritePermit>, CallError>> {
         Box::pin(async move {
-            self.check_writable().map_err(|failure| CallError {
-                call: call.clone().into(),
-                failure,
-            })?;
+            self.check_writable()
+                .map_err(|failure| CallError { call: call.clone().into(), failure })?;
             let mut inherited = None;
             if let Some(parent) = &self.parent {
                 let client = parent.client();
@@ -334,31 +317,13 @@ impl ApiTransport {
         client: &Client,
         call: &ApiCall,
     ) -> Result<Option<WritePermit>, CallError> {
-        let fence = self
-            .fence
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let fence = self.fence.read().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(fence) = fence else { return Ok(None) };
         let read_lease = || {
-            get_unfenced::<Lease>(
-                self,
-                Some(client.clone()),
-                Some(lease::NAMESPACE),
-                lease::NAME,
-            )
+            get_unfenced::<Lease>(self, Some(client.clone()), Some(lease::NAMESPACE), lease::NAME)
         };
         let patch_lease = |patch| self.patch_lease(client.clone(), patch);
-        fence
-            .admit(
-                call,
-                self.clock.as_ref(),
-                &self.time,
-                read_lease,
-                patch_lease,
-            )
-            .await
-            .map(Some)
+        fence.admit(call, self.clock.as_ref(), &self.time, read_lease, patch_lease).await.map(Some)
     }
 
     async fn patch_lease(&self, client: Client, patch: serde_json::Value) -> Result<(), CallError> {
@@ -449,12 +414,8 @@ impl ApiTransport {
         let silence = self.silence_limit.unwrap_or(CALL_LIMIT);
         let (parts, body) = round_trip(client, request, silence).await?.into_parts();
         let headers = &parts.headers;
-        if let Some(date) = headers
-            .get(header::DATE)
-            .and_then(|date| date.to_str().ok())
-        {
-            self.time
-                .note_date(date, self.clock.now(), self.clock.speed());
+        if let Some(date) = headers.get(header::DATE).and_then(|date| date.to_str().ok()) {
+            self.time.note_date(date, self.clock.now(), self.clock.speed());
         }
         if parts.status.is_success() {
             Ok(body)
@@ -493,10 +454,7 @@ pub(crate) async fn get_part_unfenced<K: View>(
     let call = call_on::<K>("get", namespace, Some(name));
     let request = projection.get(K::RESOURCE, namespace, name);
     let request = request.map_err(|error| unreadable(&call, &error))?;
-    match transport
-        .exchange_unfenced(candidate, call.clone(), request)
-        .await
-    {
+    match transport.exchange_unfenced(candidate, call.clone(), request).await {
         Ok(body) => ApiResponse::new(call, body)?.parse(K::from_json).map(Some),
         Err(error) if error.is_not_found() => Ok(None),
         Err(error) => Err(error),
@@ -504,10 +462,7 @@ pub(crate) async fn get_part_unfenced<K: View>(
 }
 
 pub(crate) fn unreadable(call: &ApiCall, error: &dyn std::error::Error) -> CallError {
-    CallError {
-        call: call.clone().into(),
-        failure: CallFailure::Unreadable(error.to_string()),
-    }
+    CallError { call: call.clone().into(), failure: CallFailure::Unreadable(error.to_string()) }
 }
 
 /// How much of each object the server returns.

@@ -93,11 +93,7 @@ impl WatchCache {
         let board = Arc::new(watch::Sender::new(Snapshot::default()));
         let (demand, wanted) = watch::channel(Demand::default());
         let task = tokio::spawn(watch_on_demand(transport, id, board.clone(), wanted));
-        Self {
-            board,
-            demand,
-            task,
-        }
+        Self { board, demand, task }
     }
 
     /// Yields the current snapshot immediately, then every update.
@@ -106,11 +102,7 @@ impl WatchCache {
             demand.all += 1;
             demand.waits += usize::from(is_wait);
         });
-        Snapshots {
-            receiver: self.board.subscribe(),
-            demand: self.demand.clone(),
-            is_wait,
-        }
+        Snapshots { receiver: self.board.subscribe(), demand: self.demand.clone(), is_wait }
     }
 
     /// Lets lingering watches see that the cluster is resting.
@@ -139,17 +131,9 @@ async fn watch_on_demand(
         let mut tasks = JoinSet::new();
         tasks.spawn(follow::<ClusterVersion>(transport.clone(), board.clone()));
         tasks.spawn(follow::<ClusterOperator>(transport.clone(), board.clone()));
-        tasks.spawn(follow::<MachineConfigPool>(
-            transport.clone(),
-            board.clone(),
-        ));
+        tasks.spawn(follow::<MachineConfigPool>(transport.clone(), board.clone()));
         tasks.spawn(follow::<Node>(transport.clone(), board.clone()));
-        tasks.spawn(guard(
-            transport.clone(),
-            id.clone(),
-            board.clone(),
-            demand.clone(),
-        ));
+        tasks.spawn(guard(transport.clone(), id.clone(), board.clone(), demand.clone()));
         await_disuse(&transport, &mut demand).await;
         tasks.shutdown().await;
         // The next subscriber must not decide by an old snapshot.
@@ -259,9 +243,7 @@ impl Watched for Node {
             let first_seen = before.get(node.name()).copied();
             (
                 node.name().to_owned(),
-                first_seen
-                    .or_else(|| node.drain_started_by(now))
-                    .unwrap_or(now),
+                first_seen.or_else(|| node.drain_started_by(now)).unwrap_or(now),
             )
         });
         snapshot.draining_since = Arc::new(since.collect());
@@ -273,18 +255,12 @@ async fn follow<K: Watched>(transport: Arc<ApiTransport>, board: Arc<watch::Send
     let mut clients = transport.clients();
     let config = watcher::Config {
         // No connection drops in memory, so the client needs no limit there.
-        timeout: Some(if transport.is_in_memory() {
-            0
-        } else {
-            WATCH_SECONDS
-        }),
+        timeout: Some(if transport.is_in_memory() { 0 } else { WATCH_SECONDS }),
         ..watcher::Config::default()
     };
     loop {
         let client: Client = clients.borrow_and_update().client();
-        let mut events = watcher(Api::<K>::all(client), config.clone())
-            .default_backoff()
-            .boxed();
+        let mut events = watcher(Api::<K>::all(client), config.clone()).default_backoff().boxed();
         let mut listed = BTreeMap::new();
         let mut names = BTreeSet::new();
         loop {
@@ -320,10 +296,7 @@ fn take<K: Watched>(
         let now = transport.time.at(transport.clock.now());
         board.send_modify(|snapshot| {
             change(snapshot);
-            *K::state(snapshot) = WatchState {
-                as_of: Some(now),
-                trouble: None,
-            };
+            *K::state(snapshot) = WatchState { as_of: Some(now), trouble: None };
             K::derive(snapshot, now);
         });
     };
@@ -331,9 +304,7 @@ fn take<K: Watched>(
         watcher::Event::Init => listed.clear(),
         watcher::Event::InitApply(object) => listed.extend([keep(object)]),
         watcher::Event::InitDone => {
-            transport
-                .refusals
-                .note_granted(&call_on::<K>("list", None, None));
+            transport.refusals.note_granted(&call_on::<K>("list", None, None));
             publish(&mut |snapshot| {
                 *K::objects(snapshot) = Arc::new(std::mem::take(listed));
                 snapshot.sort_nodes();
@@ -382,11 +353,7 @@ async fn note_watch_error<K: Watched>(
         transport.refusals.note_away(transport.clock.now());
     }
     let client = transport.client();
-    if code == Some(403)
-        && !transport
-            .refuses(&client, &call_on::<K>("list", None, None))
-            .await
-    {
+    if code == Some(403) && !transport.refuses(&client, &call_on::<K>("list", None, None)).await {
         return note_trouble::<K>(
             transport,
             board,
@@ -399,12 +366,7 @@ async fn note_watch_error<K: Watched>(
         Some(410) => {}
         Some(401) => {
             transport.note_login(true);
-            note_trouble::<K>(
-                transport,
-                board,
-                WatchProblemKind::Login,
-                LOGIN_ENDED.to_owned(),
-            );
+            note_trouble::<K>(transport, board, WatchProblemKind::Login, LOGIN_ENDED.to_owned());
         }
         Some(403) if is_of_proxy => {
             note_trouble::<K>(transport, board, WatchProblemKind::Permission, error);
@@ -438,10 +400,7 @@ fn note_trouble<K: Watched>(
     board.send_if_modified(|snapshot| {
         let state = K::state(snapshot);
         // Keep the first error of an outage: each reconnect attempt words it differently.
-        let news = state
-            .trouble
-            .as_ref()
-            .is_none_or(|trouble| trouble.sort != sort);
+        let news = state.trouble.as_ref().is_none_or(|trouble| trouble.sort != sort);
         if news {
             state.trouble = Some(WatchProblem { since, error, sort });
         }
@@ -490,20 +449,13 @@ async fn guard(
 
 fn has_trouble(snapshot: &Snapshot) -> bool {
     let mut watches = snapshot.watches.clone();
-    watches
-        .all_mut()
-        .into_iter()
-        .any(|watch| watch.trouble.is_some())
+    watches.all_mut().into_iter().any(|watch| watch.trouble.is_some())
 }
 
 /// Compares a direct read with the watch, to detect lost events and silently dropped connections.
 async fn check_lag(transport: &ApiTransport, board: &watch::Sender<Snapshot>) {
-    let seen = || {
-        board
-            .borrow()
-            .version()
-            .and_then(|version| version.metadata.resource_version.clone())
-    };
+    let seen =
+        || board.borrow().version().and_then(|version| version.metadata.resource_version.clone());
     let before = seen();
     let part = Projection::Metadata;
     match get_part_unfenced::<ClusterVersion>(transport, None, None, "version", part).await {
@@ -566,22 +518,14 @@ async fn reconnect(transport: &ApiTransport, id: &ClusterId, board: &watch::Send
 
 /// Records the result of reloading the kubeconfig, if it changed.
 fn note_renewal(board: &watch::Sender<Snapshot>, note: Option<String>) {
-    let error = note.map_or_else(
-        || LOGIN_ENDED.to_owned(),
-        |note| format!("{LOGIN_ENDED}; {note}"),
-    );
+    let error =
+        note.map_or_else(|| LOGIN_ENDED.to_owned(), |note| format!("{LOGIN_ENDED}; {note}"));
     board.send_if_modified(|snapshot| {
-        let troubles = snapshot
-            .watches
-            .all_mut()
-            .into_iter()
-            .filter_map(|watch| watch.trouble.as_mut());
+        let troubles =
+            snapshot.watches.all_mut().into_iter().filter_map(|watch| watch.trouble.as_mut());
         let stale = troubles
             .filter(|trouble| trouble.sort == WatchProblemKind::Login && trouble.error != error);
-        stale
-            .map(|trouble| trouble.error.clone_from(&error))
-            .count()
-            > 0
+        stale.map(|trouble| trouble.error.clone_from(&error)).count() > 0
     });
 }
 
@@ -589,11 +533,7 @@ fn note_renewal(board: &watch::Sender<Snapshot>, note: Option<String>) {
 fn clear_trouble(board: &watch::Sender<Snapshot>, transport: &ApiTransport) {
     tracing::debug!(at = %transport.clock.now(), "the API server answers again");
     board.send_modify(|snapshot| {
-        snapshot
-            .watches
-            .all_mut()
-            .into_iter()
-            .for_each(|watch| *watch = WatchState::default());
+        snapshot.watches.all_mut().into_iter().for_each(|watch| *watch = WatchState::default());
     });
 }
 

@@ -29,11 +29,7 @@ pub(crate) async fn round_trip(
     let is_read = request.method() == Method::GET;
     let is_lease = request.uri().path().contains(Lease::RESOURCE.api_version);
     let answer = receive(client, request, if is_read { silence } else { CALL_LIMIT });
-    if is_read && !is_lease {
-        answer.await
-    } else {
-        in_time(CALL_LIMIT, answer).await?
-    }
+    if is_read && !is_lease { answer.await } else { in_time(CALL_LIMIT, answer).await? }
 }
 
 async fn receive(
@@ -49,11 +45,7 @@ async fn receive(
     while let Some(frame) = in_time(silence, body.frame()).await? {
         pieces.extend(frame.map_err(|error| broken_off(&error))?.into_data().ok());
     }
-    let whole = if pieces.len() == 1 {
-        pieces.remove(0).into()
-    } else {
-        pieces.concat()
-    };
+    let whole = if pieces.len() == 1 { pieces.remove(0).into() } else { pieces.concat() };
     Ok(Response::from_parts(parts, whole))
 }
 
@@ -82,9 +74,8 @@ pub(crate) fn refusal(code: StatusCode, headers: &HeaderMap, body: &[u8]) -> Cal
         status.message = fields;
         status.details = None;
     }
-    let header = headers
-        .get(header::RETRY_AFTER)
-        .and_then(|value| value.to_str().ok()?.parse().ok());
+    let header =
+        headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
     let detail = status
         .details
         .as_ref()

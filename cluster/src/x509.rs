@@ -19,9 +19,7 @@ impl CertificateValidity {
     pub fn of_pem(pem: &str) -> Option<Self> {
         let (_, block) = pem.split_once("-----BEGIN CERTIFICATE-----")?;
         let (block, _) = block.split_once("-----END")?;
-        let der = STANDARD
-            .decode(block.split_whitespace().collect::<String>())
-            .ok()?;
+        let der = STANDARD.decode(block.split_whitespace().collect::<String>()).ok()?;
         Self::of_der(&der)
     }
 
@@ -29,11 +27,7 @@ impl CertificateValidity {
         let (_, mut certificate) = element(&mut der)?;
         let (_, mut fields) = element(&mut certificate)?;
         // Version (optional), serial number, signature algorithm and issuer come first.
-        let before = if fields.first() == Some(&VERSION) {
-            4
-        } else {
-            3
-        };
+        let before = if fields.first() == Some(&VERSION) { 4 } else { 3 };
         for _ in 0..before {
             element(&mut fields)?;
         }

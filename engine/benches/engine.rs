@@ -85,20 +85,14 @@ async fn steps_then_wait(ctx: WorkflowContext, count: u32) -> WorkflowResult<()>
 
 fn main() -> Result<(), Failure> {
     let args: Vec<String> = std::env::args().collect();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [_, "resume", dir] => return resume_here(&runtime, Path::new(dir)),
         [_, "park", dir, runs] => return park_here(&runtime, Path::new(dir), runs.parse()?),
         _ => {}
     }
     // `cargo test --benches` is only a smoke test.
-    let scale = if args.iter().any(|arg| arg == "--bench") {
-        1
-    } else {
-        100
-    };
+    let scale = if args.iter().any(|arg| arg == "--bench") { 1 } else { 100 };
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     sequential(&runtime, scratch.path(), STEPS / scale)?;
     grouped(&runtime, scratch.path(), 100 / scale)?;
@@ -212,10 +206,7 @@ fn fan(
     say(
         &format!("{runs} runs of {each} steps"),
         &figure,
-        wanted
-            .as_deref()
-            .zip(target)
-            .map(|(text, target)| (text, rate >= target)),
+        wanted.as_deref().zip(target).map(|(text, target)| (text, rate >= target)),
     );
     Ok(())
 }
@@ -269,10 +260,7 @@ fn resume(
     say(
         &format!("resume of {finished} steps"),
         &figure,
-        wanted
-            .as_deref()
-            .zip(target)
-            .map(|(text, target)| (text, time < target)),
+        wanted.as_deref().zip(target).map(|(text, target)| (text, time < target)),
     );
     let read = spread(&mut read).0;
     let replayed = spread(&mut replayed).0;
@@ -288,10 +276,7 @@ fn resume(
 fn parked(scratch: &Path, runs: u32) -> Result<(), Failure> {
     let dir = tempfile::tempdir_in(scratch)?;
     let mut child = Command::new(std::env::current_exe()?);
-    child
-        .arg("park")
-        .arg(dir.path().join("journal"))
-        .arg(runs.to_string());
+    child.arg("park").arg(dir.path().join("journal")).arg(runs.to_string());
     let each: f64 = String::from_utf8(child.output()?.stdout)?.trim().parse()?;
     say(
         &format!("{runs} parked runs"),
@@ -306,16 +291,8 @@ fn resume_here(runtime: &tokio::runtime::Runtime, dir: &Path) -> Result<(), Fail
     let run = journal.runs()?.first().ok_or("nothing to resume")?.run;
     let worker = worker(journal, true, Until::Ended);
     let handle = worker.handle();
-    let what = Action::Signal {
-        signal: "go on".to_owned(),
-        payload: Json::null(),
-    };
-    let told = handle.send(Request {
-        run,
-        by: "bench".to_owned(),
-        reason: None,
-        what,
-    });
+    let what = Action::Signal { signal: "go on".to_owned(), payload: Json::null() };
+    let told = handle.send(Request { run, by: "bench".to_owned(), reason: None, what });
     let (told, report) = runtime.block_on(futures::future::join(told, worker.run()));
     told??;
     report?;
@@ -351,18 +328,12 @@ fn drive(
     each: u32,
 ) -> Result<(Duration, u32), Failure> {
     let media = Counting::default();
-    let journal = open(
-        dir,
-        JournalOptions {
-            media: Arc::new(media.clone()),
-            ..JournalOptions::default()
-        },
-    )?;
+    let journal =
+        open(dir, JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() })?;
     let worker = worker(journal, false, Until::Settled);
     let handle = worker.handle();
-    let requests = (0..runs)
-        .map(|number| start(workflow, number, each))
-        .collect::<Result<Vec<_>, _>>()?;
+    let requests =
+        (0..runs).map(|number| start(workflow, number, each)).collect::<Result<Vec<_>, _>>()?;
     let opened = media.so_far().1;
     let begun = Instant::now();
     let elapsed = runtime.block_on(async {
@@ -384,16 +355,8 @@ fn open(dir: &Path, options: JournalOptions) -> Result<DiskJournal, Failure> {
 }
 
 fn worker(journal: DiskJournal, announce: bool, until: Until) -> Worker {
-    let options = WorkerOptions {
-        until,
-        ..WorkerOptions::default()
-    };
-    Worker::new(
-        Box::new(journal),
-        registry(announce),
-        Arc::new(SystemClock),
-        options,
-    )
+    let options = WorkerOptions { until, ..WorkerOptions::default() };
+    Worker::new(Box::new(journal), registry(announce), Arc::new(SystemClock), options)
 }
 
 fn registry(announce: bool) -> Registry {
@@ -425,10 +388,8 @@ fn start(workflow: &str, number: u32, each: u32) -> Result<Request, serde_json::
 
 /// The disk baseline: appends `bytes` and syncs, `count` times.
 fn bare_loop(dir: &Path, count: u32, bytes: usize) -> Result<Duration, Failure> {
-    let mut file = OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(dir.join(format!("bare-{bytes}")))?;
+    let mut file =
+        OpenOptions::new().create(true).append(true).open(dir.join(format!("bare-{bytes}")))?;
     let block = vec![7_u8; bytes];
     let begun = Instant::now();
     for _ in 0..count {
@@ -450,19 +411,12 @@ fn copy(journal: &Path, to: &Path) -> Result<(), Failure> {
 
 fn resident_kib() -> Result<u32, Failure> {
     let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status
-        .lines()
-        .find(|line| line.starts_with("VmRSS:"))
-        .ok_or("no VmRSS")?;
+    let line = status.lines().find(|line| line.starts_with("VmRSS:")).ok_or("no VmRSS")?;
     Ok(line.split_whitespace().nth(1).ok_or("no figure")?.parse()?)
 }
 
 /// Median, lowest and highest.
 fn spread(values: &mut [f64]) -> (f64, f64, f64) {
     values.sort_by(f64::total_cmp);
-    (
-        values[values.len() / 2],
-        values[0],
-        values[values.len() - 1],
-    )
+    (values[values.len() / 2], values[0], values[values.len() - 1])
 }

@@ -26,11 +26,7 @@ fn main() -> Result<(), Failure> {
         return fill_and_die(Path::new(dir), events.parse()?);
     }
     // `cargo test --benches` is only a smoke test.
-    let scale: u16 = if args.iter().any(|arg| arg == "--bench") {
-        1
-    } else {
-        100
-    };
+    let scale: u16 = if args.iter().any(|arg| arg == "--bench") { 1 } else { 100 };
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
     appends(scratch.path(), 7_000 / u32::from(scale))?;
     for events in [20_000, 200_000] {
@@ -42,10 +38,7 @@ fn main() -> Result<(), Failure> {
 /// Compares two-event appends with raw synced 256-byte appends, interleaved for equal disk
 /// conditions.
 fn appends(scratch: &Path, count: u32) -> Result<(), Failure> {
-    let mut raw = OpenOptions::new()
-        .append(true)
-        .create(true)
-        .open(scratch.join("raw"))?;
+    let mut raw = OpenOptions::new().append(true).create(true).open(scratch.join("raw"))?;
     let mut journal = open(&scratch.join("appends"), ReplaySource::Cheapest)?;
     let mut bare = Vec::new();
     let mut ours = Vec::new();
@@ -152,10 +145,7 @@ fn kill_after_filling(dir: &Path, events: u32) -> Result<(), Failure> {
 
 fn fill_and_die(dir: &Path, events: u64) -> Result<(), Failure> {
     let mut journal = open(dir, ReplaySource::Cheapest)?;
-    let all: Vec<NewEvent> = (1..=events)
-        .step_by(2)
-        .flat_map(|seq| step(run(0), seq))
-        .collect();
+    let all: Vec<NewEvent> = (1..=events).step_by(2).flat_map(|seq| step(run(0), seq)).collect();
     for commit in all.chunks(100) {
         journal.append(commit)?;
     }
@@ -164,21 +154,12 @@ fn fill_and_die(dir: &Path, events: u64) -> Result<(), Failure> {
 
 fn open(dir: &Path, replay_from: ReplaySource) -> Result<DiskJournal, Failure> {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    Ok(DiskJournal::open(
-        dir,
-        &clock,
-        JournalOptions {
-            replay_from,
-            ..JournalOptions::default()
-        },
-    )?)
+    Ok(DiskJournal::open(dir, &clock, JournalOptions { replay_from, ..JournalOptions::default() })?)
 }
 
 fn run(number: u16) -> RunId {
     let [high, low] = number.to_be_bytes();
-    RunId::from_bytes([
-        1, 2, 3, 4, 5, 6, 0x70, 8, 0x80, 10, 11, 12, 13, 14, high, low,
-    ])
+    RunId::from_bytes([1, 2, 3, 4, 5, 6, 0x70, 8, 0x80, 10, 11, 12, 13, 14, high, low])
 }
 
 /// A step as the worker records it: its result of 64 bytes, and the intent of the next.
@@ -202,18 +183,8 @@ fn step(run: RunId, seq: u64) -> [NewEvent; 2] {
     };
     let at = Timestamp::from_micros(1_700_000_000_000_000);
     [
-        NewEvent {
-            run,
-            seq,
-            at,
-            event: completed,
-        },
-        NewEvent {
-            run,
-            seq: seq + 1,
-            at,
-            event: scheduled,
-        },
+        NewEvent { run, seq, at, event: completed },
+        NewEvent { run, seq: seq + 1, at, event: scheduled },
     ]
 }
 

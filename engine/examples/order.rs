@@ -46,11 +46,7 @@ const RETRY: RetryPolicy = RetryPolicy {
 const SETTLE: Duration = Duration::from_millis(100);
 
 async fn order(ctx: WorkflowContext, order: Order) -> WorkflowResult<String> {
-    let book = |cents| {
-        ctx.call(&BOOK, Order { cents, ..order })
-            .retry(RETRY)
-            .settle(SETTLE)
-    };
+    let book = |cents| ctx.call(&BOOK, Order { cents, ..order }).retry(RETRY).settle(SETTLE);
     let mut is_charged = false;
     let shipped = async {
         ctx.call(&RESERVE, order.id).fail_when_exhausted().await?;
@@ -60,10 +56,7 @@ async fn order(ctx: WorkflowContext, order: Order) -> WorkflowResult<String> {
         ctx.timeout(Duration::from_secs(3600), approval)
             .await?
             .ok_or(WorkflowError::Failed("not approved in time".to_owned()))?;
-        ctx.call(&SHIP, order.id)
-            .retry(RETRY)
-            .fail_when_exhausted()
-            .await
+        ctx.call(&SHIP, order.id).retry(RETRY).fail_when_exhausted().await
     }
     .await;
     if shipped.is_err() {
@@ -94,11 +87,7 @@ impl World {
     }
 
     fn ledger(&self) -> io::Result<std::fs::File> {
-        std::fs::File::options()
-            .create(true)
-            .append(true)
-            .read(true)
-            .open(self.0.join("bank"))
+        std::fs::File::options().create(true).append(true).read(true).open(self.0.join("bank"))
     }
 }
 
@@ -110,40 +99,21 @@ async fn book(cx: ActivityContext<World>, Order { id, cents }: Order) -> Result<
     }
     cx.sleep(way).await;
     let line = format!("order-{id} {cents} {}\n", cx.idempotency_key());
-    cx.world()
-        .ledger()
-        .transient("bank-down")?
-        .write_all(line.as_bytes())
-        .unknown("no-reply")?;
+    cx.world().ledger().transient("bank-down")?.write_all(line.as_bytes()).unknown("no-reply")?;
     cx.sleep(way).await;
     if mood == 1 {
-        Err(ActivityError::unknown(
-            "no-reply",
-            "the bank's reply was lost",
-        ))
+        Err(ActivityError::unknown("no-reply", "the bank's reply was lost"))
     } else {
         Ok(())
     }
 }
 
 fn was_booked(cx: &ActivityContext<World>) -> Result<OutcomeCheck<()>, ActivityError> {
-    let ledger = cx
-        .world()
-        .ledger()
-        .and_then(io::read_to_string)
-        .transient("bank-down")?;
-    Ok(
-        match ledger
-            .lines()
-            .find(|line| line.ends_with(&cx.idempotency_key()))
-        {
-            Some(line) => OutcomeCheck::Happened {
-                output: (),
-                evidence: line.to_owned(),
-            },
-            None => OutcomeCheck::DidNotHappen("not in the ledger".to_owned()),
-        },
-    )
+    let ledger = cx.world().ledger().and_then(io::read_to_string).transient("bank-down")?;
+    Ok(match ledger.lines().find(|line| line.ends_with(&cx.idempotency_key())) {
+        Some(line) => OutcomeCheck::Happened { output: (), evidence: line.to_owned() },
+        None => OutcomeCheck::DidNotHappen("not in the ledger".to_owned()),
+    })
 }
 
 fn registry(world: &Arc<World>) -> Registry {
@@ -153,45 +123,29 @@ fn registry(world: &Arc<World>) -> Registry {
             7 => Err(ActivityError::permanent("sold-out", "sold out")),
             _ => cx.world().set_stock(id, "reserved"),
         })
-        .step(&RELEASE, world, async |cx, id| {
-            cx.world().set_stock(id, "free")
-        })
+        .step(&RELEASE, world, async |cx, id| cx.world().set_stock(id, "free"))
         .step(&BOOK, world, book)
         .outcome_check(&BOOK, world, async |cx, _| was_booked(&cx))
         .step(&SHIP, world, async |cx, id| match id {
-            9 => Err(ActivityError::transient(
-                "no-carrier",
-                "no carrier goes there",
-            )),
-            _ => cx
-                .world()
-                .set_stock(id, "shipped")
-                .map(|()| format!("parcel-{id}")),
+            9 => Err(ActivityError::transient("no-carrier", "no carrier goes there")),
+            _ => cx.world().set_stock(id, "shipped").map(|()| format!("parcel-{id}")),
         })
 }
 
 /// Places the orders that are not placed yet, and prints how each ends.
 pub async fn shop(dir: &Path) -> Result<(), EngineError> {
-    let engine = Engine::open(
-        dir.join("journal"),
-        registry(&Arc::new(World(dir.to_owned()))),
-    )
-    .await?;
+    let engine =
+        Engine::open(dir.join("journal"), registry(&Arc::new(World(dir.to_owned())))).await?;
     let mut runs = Vec::new();
     for id in 1..=10 {
         runs.push((
             id,
-            engine
-                .start(&ORDER, &format!("order-{id}"), Order { id, cents: 1000 })
-                .await?,
+            engine.start(&ORDER, &format!("order-{id}"), Order { id, cents: 1000 }).await?,
         ));
     }
     println!("waiting for approvals: run this with the argument `approve`");
     for (id, run) in runs {
-        println!(
-            "order-{id}: {}",
-            run.result().await.unwrap_or_else(|error| error.to_string())
-        );
+        println!("order-{id}: {}", run.result().await.unwrap_or_else(|error| error.to_string()));
     }
     engine.shutdown().await.map(drop)
 }

@@ -64,10 +64,7 @@ impl Activity for NoOp {
         {
             gaps.push(u32::try_from((now - before).as_micros()).unwrap_or(u32::MAX));
         }
-        Ok(Padded {
-            i: format!("{:08}", self.index),
-            p: "x".repeat(PADDING),
-        })
+        Ok(Padded { i: format!("{:08}", self.index), p: "x".repeat(PADDING) })
     }
 }
 
@@ -105,17 +102,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 fn worker(journal: DiskJournal, bodies: &Arc<Bodies>, until: Until) -> Worker {
-    let registry = Registry::new()
-        .workflow("steps", 1, steps)
-        .activity::<NoOp>(bodies);
+    let registry = Registry::new().workflow("steps", 1, steps).activity::<NoOp>(bodies);
     Worker::new(
         Box::new(journal),
         registry,
         Arc::new(SystemClock),
-        WorkerOptions {
-            until,
-            ..WorkerOptions::default()
-        },
+        WorkerOptions { until, ..WorkerOptions::default() },
     )
 }
 
@@ -138,14 +130,7 @@ async fn start(handle: &WorkerHandle, input: &Input) -> Result<RunId, Box<dyn Er
         approvals: Vec::new(),
         plan: None,
     };
-    handle
-        .send(Request {
-            run,
-            by: "bench".to_owned(),
-            reason: None,
-            what,
-        })
-        .await??;
+    handle.send(Request { run, by: "bench".to_owned(), reason: None, what }).await??;
     Ok(run)
 }
 
@@ -155,34 +140,15 @@ async fn measure(dir: &Path, workflows: u32, steps: u32) -> Result<(), Box<dyn E
     let handle = worker.handle();
     let t0 = unix_now();
     let begun = Instant::now();
-    let starts = futures::future::join_all((0..workflows).map(|_| async {
-        start(
-            &handle,
-            &Input {
-                steps,
-                then_wait: false,
-            },
-        )
-        .await
-        .map(drop)
-    }));
-    let driven = async {
-        (
-            worker.run().await,
-            begun.elapsed().as_secs_f64(),
-            unix_now(),
-        )
-    };
+    let starts = futures::future::join_all(
+        (0..workflows)
+            .map(|_| async { start(&handle, &Input { steps, then_wait: false }).await.map(drop) }),
+    );
+    let driven = async { (worker.run().await, begun.elapsed().as_secs_f64(), unix_now()) };
     let (started, (report, secs, t1)) = futures::future::join(starts, driven).await;
     started.into_iter().collect::<Result<Vec<()>, _>>()?;
     report?;
-    result(
-        &bodies,
-        u64::from(workflows) * u64::from(steps),
-        secs,
-        t0,
-        t1,
-    );
+    result(&bodies, u64::from(workflows) * u64::from(steps), secs, t0, t1);
     Ok(())
 }
 
@@ -192,14 +158,7 @@ async fn fill(dir: &Path, steps: u32) -> Result<(), Box<dyn Error>> {
     let handle = worker.handle();
     let mut updates = handle.watch();
     tokio::spawn(worker.run());
-    start(
-        &handle,
-        &Input {
-            steps,
-            then_wait: true,
-        },
-    )
-    .await?;
+    start(&handle, &Input { steps, then_wait: true }).await?;
     loop {
         if let Ok(windlass_engine::Update::Recorded(record)) = updates.recv().await
             && matches!(record.event, windlass_engine::Event::SignalAwaited { .. })
@@ -213,51 +172,28 @@ async fn fill(dir: &Path, steps: u32) -> Result<(), Box<dyn Error>> {
 async fn resume(dir: &Path) -> Result<(), Box<dyn Error>> {
     let t0 = unix_now();
     let begun = Instant::now();
-    let bodies = Arc::new(Bodies {
-        announce: true,
-        ..Bodies::default()
-    });
+    let bodies = Arc::new(Bodies { announce: true, ..Bodies::default() });
     let mut journal = open(dir)?;
     let run = journal.runs()?.first().ok_or("nothing to resume")?.run;
     let worker = worker(journal, &bodies, Until::Ended);
     let handle = worker.handle();
-    let what = Action::Signal {
-        signal: "go".to_owned(),
-        payload: Json::null(),
-    };
-    let told = handle.send(Request {
-        run,
-        by: "bench".to_owned(),
-        reason: None,
-        what,
-    });
+    let what = Action::Signal { signal: "go".to_owned(), payload: Json::null() };
+    let told = handle.send(Request { run, by: "bench".to_owned(), reason: None, what });
     let (told, report) = futures::future::join(told, worker.run()).await;
     told??;
     report?;
     let secs = begun.elapsed().as_secs_f64();
     let t1 = unix_now();
     // The one body after the signal is new; whatever else ran, ran again.
-    result(
-        &bodies,
-        bodies.count.load(Ordering::Relaxed).saturating_sub(1),
-        secs,
-        t0,
-        t1,
-    );
+    result(&bodies, bodies.count.load(Ordering::Relaxed).saturating_sub(1), secs, t0, t1);
     Ok(())
 }
 
 fn result(bodies: &Bodies, steps: u64, secs: f64, t0: f64, t1: f64) {
-    let mut gaps = bodies
-        .gaps_us
-        .lock()
-        .map_or_default(|mut g| std::mem::take(&mut *g));
+    let mut gaps = bodies.gaps_us.lock().map_or_default(|mut g| std::mem::take(&mut *g));
     gaps.sort_unstable();
-    let at = |share: usize| {
-        gaps.get(gaps.len().saturating_sub(1) * share / 100)
-            .copied()
-            .unwrap_or(0)
-    };
+    let at =
+        |share: usize| gaps.get(gaps.len().saturating_sub(1) * share / 100).copied().unwrap_or(0);
     let p50 = at(50);
     let p99 = at(99);
     let peak = peak_kb();
@@ -273,19 +209,11 @@ fn say(line: &str) {
 }
 
 fn unix_now() -> f64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0.0, |d| d.as_secs_f64())
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |d| d.as_secs_f64())
 }
 
 fn peak_kb() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status
-        .lines()
-        .find(|line| line.starts_with("VmHWM:"))
-        .unwrap_or_default();
-    line.split_whitespace()
-        .nth(1)
-        .and_then(|kb| kb.parse().ok())
-        .unwrap_or(0)
+    let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap_or_default();
+    line.split_whitespace().nth(1).and_then(|kb| kb.parse().ok()).unwrap_or(0)
 }

@@ -37,11 +37,7 @@ pub(crate) fn decode<T: bincode::Decode<()>>(bytes: &[u8]) -> Result<T, CodecErr
 }
 
 fn exact(want: usize, got: usize) -> Result<(), CodecError> {
-    if want == got {
-        Ok(())
-    } else {
-        Err(CodecError::Length { want, got })
-    }
+    if want == got { Ok(()) } else { Err(CodecError::Length { want, got }) }
 }
 
 #[cfg(test)]
@@ -53,27 +49,18 @@ mod tests {
         let mut place = [0; 15];
         encode_into((1_u32, 2_u64, [7_u8, 8, 9]), &mut place).unwrap();
         assert_eq!(place, [1, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 0, 7, 8, 9]);
-        assert_eq!(
-            decode::<(u32, u64, [u8; 3])>(&place).unwrap(),
-            (1, 2, [7, 8, 9])
-        );
+        assert_eq!(decode::<(u32, u64, [u8; 3])>(&place).unwrap(), (1, 2, [7, 8, 9]));
     }
 
     #[test]
     fn a_wrong_length_is_refused_both_ways() {
-        assert!(matches!(
-            decode::<u32>(&[0; 5]),
-            Err(CodecError::Length { want: 4, got: 5 })
-        ));
+        assert!(matches!(decode::<u32>(&[0; 5]), Err(CodecError::Length { want: 4, got: 5 })));
         assert!(matches!(decode::<u32>(&[0; 3]), Err(CodecError::Decode(_))));
         assert!(matches!(
             encode_into(1_u32, &mut [0; 5]),
             Err(CodecError::Length { want: 4, got: 5 })
         ));
-        assert!(matches!(
-            encode_into(1_u32, &mut [0; 3]),
-            Err(CodecError::Encode(_))
-        ));
+        assert!(matches!(encode_into(1_u32, &mut [0; 3]), Err(CodecError::Encode(_))));
     }
 
     #[test]

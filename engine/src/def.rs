@@ -23,11 +23,7 @@ impl<I, O> WorkflowDef<I, O> {
     /// The name is recorded, and must not change. Start with revision 1; see [changing
     /// code](crate::guide#change-code-under-open-runs).
     pub const fn new(name: &'static str, revision: u32) -> Self {
-        Self {
-            name,
-            revision,
-            types: PhantomData,
-        }
+        Self { name, revision, types: PhantomData }
     }
 
     /// The workflow's registered name.
@@ -56,11 +52,7 @@ pub struct StepDef<I, O> {
 impl<I, O> StepDef<I, O> {
     /// Name and effect are recorded, and must not change while runs are open.
     pub const fn new(name: &'static str, effect: Effect) -> Self {
-        Self {
-            name,
-            effect,
-            types: PhantomData,
-        }
+        Self { name, effect, types: PhantomData }
     }
 
     /// The step's registered name.

@@ -144,13 +144,8 @@ pub async fn dry_run<O: Oracle>(
         cluster: None,
         by: String::new(),
     };
-    let first = Record {
-        global: 1,
-        run: RunId::from_bytes([0; 16]),
-        seq: 1,
-        at: begins,
-        event: started,
-    };
+    let first =
+        Record { global: 1, run: RunId::from_bytes([0; 16]), seq: 1, at: begins, event: started };
     dry_run_from(registry, vec![first], begins, oracle).await
 }
 
@@ -167,29 +162,19 @@ pub async fn dry_run_from<O: Oracle>(
     let last_seq = history.last().map_or(0, |record| record.seq);
     let mut machine = ReplayMachine::load(history, registry, DeterminismCheck::default())
         .map_err(DryRunError::Broken)?;
-    let mut runner = DryRunner {
-        now,
-        run: machine.state.run,
-        last_seq,
-        steps: Vec::new(),
-    };
+    let mut runner = DryRunner { now, run: machine.state.run, last_seq, steps: Vec::new() };
     loop {
         for command in machine.take_commands() {
             machine.recorded(&runner.record(command.to_event()));
         }
         if let Some(end) = machine.take_end() {
-            return Ok(DryRun {
-                deeds: runner.steps,
-                end,
-            });
+            return Ok(DryRun { deeds: runner.steps, end });
         }
         if runner.steps.len() > MAX_STEPS {
             return Err(DryRunError::Endless(MAX_STEPS));
         }
         let answer = runner.answer_next(&machine.state, oracle).await?;
-        machine
-            .apply(runner.record(answer))
-            .map_err(DryRunError::Broken)?;
+        machine.apply(runner.record(answer)).map_err(DryRunError::Broken)?;
     }
 }
 
@@ -207,34 +192,20 @@ impl DryRunner {
     )]
     fn record(&mut self, event: Event) -> Record {
         match &event {
-            Event::ChangeHeld { key, text, .. } => self.note(
-                DryRunStep::Hold {
-                    key: key.clone(),
-                    text: text.clone(),
-                },
-                self.now,
-            ),
+            Event::ChangeHeld { key, text, .. } => {
+                self.note(DryRunStep::Hold { key: key.clone(), text: text.clone() }, self.now)
+            }
             Event::ChangeGivenBack { key, .. } => {
                 self.note(DryRunStep::GiveBack { key: key.clone() }, self.now);
             }
             _ => {}
         }
         self.last_seq += 1;
-        Record {
-            global: self.last_seq,
-            run: self.run,
-            seq: self.last_seq,
-            at: self.now,
-            event,
-        }
+        Record { global: self.last_seq, run: self.run, seq: self.last_seq, at: self.now, event }
     }
 
     fn note(&mut self, what: DryRunStep, begins: Timestamp) {
-        self.steps.push(TimedStep {
-            what,
-            begins,
-            ends: self.now,
-        });
+        self.steps.push(TimedStep { what, begins, ends: self.now });
     }
 
     /// Completes the next command: activities first, then gates, then the earliest timer.
@@ -262,29 +233,14 @@ impl DryRunner {
                     summary: activity.summary.clone(),
                     approval: activity.approval.clone(),
                 };
-                let answer = oracle
-                    .answer(&asked, begins)
-                    .await
-                    .map_err(DryRunError::Oracle)?;
+                let answer = oracle.answer(&asked, begins).await.map_err(DryRunError::Oracle)?;
                 self.now = begins.plus(answer.takes);
                 let event = ended(*command, &answer.result);
-                self.note(
-                    DryRunStep::Activity {
-                        asked,
-                        result: answer.result,
-                    },
-                    begins,
-                );
+                self.note(DryRunStep::Activity { asked, result: answer.result }, begins);
                 Ok(event)
             }
             OpenCommand::Gate { gate, text, .. } => {
-                self.note(
-                    DryRunStep::Gate {
-                        gate: gate.clone(),
-                        text: text.clone(),
-                    },
-                    begins,
-                );
+                self.note(DryRunStep::Gate { gate: gate.clone(), text: text.clone() }, begins);
                 Ok(approved(gate.clone(), String::new()))
             }
             OpenCommand::Timer { due_at } => {
@@ -299,29 +255,15 @@ impl DryRunner {
 
 fn ended(command: CommandId, result: &Result<Json, ActivityError>) -> Event {
     match result {
-        Ok(output) => Event::ActivityCompleted {
-            command,
-            attempt: 1,
-            output: output.clone(),
-            evidence: None,
-        },
-        Err(error) => Event::ActivityFailed {
-            command,
-            attempt: 1,
-            error: error.clone(),
-        },
+        Ok(output) => {
+            Event::ActivityCompleted { command, attempt: 1, output: output.clone(), evidence: None }
+        }
+        Err(error) => Event::ActivityFailed { command, attempt: 1, error: error.clone() },
     }
 }
 
 fn approved(gate: String, by: String) -> Event {
-    Event::GateApproved {
-        gate,
-        by,
-        reason: None,
-        in_advance: false,
-        seen: None,
-        plan: None,
-    }
+    Event::GateApproved { gate, by, reason: None, in_advance: false, seen: None, plan: None }
 }
 
 #[cfg(test)]
@@ -368,22 +310,12 @@ mod tests {
             turned += ctx.run(Turn { screw }).await?;
         }
         ctx.gate(Gate::new("start", "Start it?")).await?;
-        match ctx
-            .race(
-                ctx.sleep(Duration::from_secs(60)),
-                ctx.signal::<bool>("now"),
-            )
-            .await
-        {
+        match ctx.race(ctx.sleep(Duration::from_secs(60)), ctx.signal::<bool>("now")).await {
             Either::First(slept) => slept?,
             Either::Second(received) => drop(received?),
         }
         ctx.mark_reverted("engine/stopped");
-        if turned > 2 {
-            Err(WorkflowError::Failed("too tight".to_owned()))
-        } else {
-            Ok(turned)
-        }
+        if turned > 2 { Err(WorkflowError::Failed("too tight".to_owned())) } else { Ok(turned) }
     }
 
     struct TenSecondsEach;
@@ -401,17 +333,13 @@ mod tests {
                 return Err("screw 7 can't be seen".to_owned());
             }
             let output = Json::of(&screw).map_err(|e| e.to_string())?;
-            Ok(PredictedResult {
-                result: Ok(output),
-                takes: Duration::from_secs(10),
-            })
+            Ok(PredictedResult { result: Ok(output), takes: Duration::from_secs(10) })
         }
     }
 
     fn predict(screws: u32) -> Result<DryRun, DryRunError<String>> {
-        let registry = Registry::new()
-            .workflow("tighten", 1, tighten)
-            .activity::<Turn>(&Arc::new(()));
+        let registry =
+            Registry::new().workflow("tighten", 1, tighten).activity::<Turn>(&Arc::new(()));
         let begins = Timestamp::from_micros(1_000_000_000_000_000);
         let input = Json::of(&screws).unwrap();
         futures::executor::block_on(dry_run(
@@ -468,31 +396,16 @@ mod tests {
         });
         let input = Json::of(&6).unwrap();
         let mut oracle = TenSecondsEach;
-        let planned = dry_run(
-            &registry,
-            "tighten",
-            &input,
-            Timestamp::default(),
-            &mut oracle,
-        );
-        assert_eq!(
-            futures::executor::block_on(planned).unwrap().deeds.len(),
-            10
-        );
+        let planned = dry_run(&registry, "tighten", &input, Timestamp::default(), &mut oracle);
+        assert_eq!(futures::executor::block_on(planned).unwrap().deeds.len(), 10);
         // The second is the check for nondeterminism.
         assert!(starts.load(Ordering::Relaxed) <= 2);
     }
 
     #[test]
     fn dry_run_predicts_a_failure() {
-        assert_eq!(
-            predict(3).unwrap().end,
-            Err(WorkflowError::Failed("too tight".to_owned()))
-        );
-        assert_eq!(
-            predict(8),
-            Err(DryRunError::Oracle("screw 7 can't be seen".to_owned()))
-        );
+        assert_eq!(predict(3).unwrap().end, Err(WorkflowError::Failed("too tight".to_owned())));
+        assert_eq!(predict(8), Err(DryRunError::Oracle("screw 7 can't be seen".to_owned())));
     }
 
     #[test]
@@ -508,9 +421,6 @@ mod tests {
             ))
         };
         assert_eq!(look("turn").unwrap().to::<u32>().unwrap(), 4);
-        assert_eq!(
-            look("push").unwrap_err().message,
-            "this build has no activity push"
-        );
+        assert_eq!(look("push").unwrap_err().message, "this build has no activity push");
     }
 }

@@ -38,9 +38,7 @@ impl RunId {
     pub(crate) fn derived(parts: &[&[u8]]) -> Self {
         let mut hasher = blake3::Hasher::new();
         for part in parts {
-            hasher
-                .update(&(part.len() as u64).to_le_bytes())
-                .update(part);
+            hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
         }
         let hash = hasher.finalize();
         Self(
@@ -173,14 +171,9 @@ mod tests {
 
     #[test]
     fn a_run_has_a_short_id() {
-        let run: RunId = "018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3"
-            .parse()
-            .expect("an id");
+        let run: RunId = "018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3".parse().expect("an id");
         let forms = (format!("{run}"), format!("{run:#}"), format!("{run:?}"));
         let whole = "018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3";
-        assert_eq!(
-            forms,
-            (whole.to_owned(), "708192a3".to_owned(), whole.to_owned())
-        );
+        assert_eq!(forms, (whole.to_owned(), "708192a3".to_owned(), whole.to_owned()));
     }
 }

@@ -66,10 +66,7 @@ impl Json {
             return None;
         }
         let mut values = [self.to_value(), other.to_value()];
-        for object in values
-            .iter_mut()
-            .filter_map(serde_json::Value::as_object_mut)
-        {
+        for object in values.iter_mut().filter_map(serde_json::Value::as_object_mut) {
             object.retain(|name, _| !fields.contains(&name.as_str()));
         }
         difference_at(String::new(), &values[0], &values[1])
@@ -117,22 +114,14 @@ fn difference_at(
         (Value::Object(a), Value::Object(b)) => {
             let keys: std::collections::BTreeSet<&String> = a.keys().chain(b.keys()).collect();
             keys.into_iter().find_map(|key| {
-                let below = if path.is_empty() {
-                    key.clone()
-                } else {
-                    format!("{path}.{key}")
-                };
+                let below = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
                 difference_between(below, a.get(key), b.get(key))
             })
         }
         (Value::Array(a), Value::Array(b)) => (0..a.len().max(b.len()))
             .find_map(|i| difference_between(format!("{path}[{i}]"), a.get(i), b.get(i))),
         (a, b) if a == b => None,
-        (a, b) => Some(Difference {
-            path,
-            left: a.to_string(),
-            right: b.to_string(),
-        }),
+        (a, b) => Some(Difference { path, left: a.to_string(), right: b.to_string() }),
     }
 }
 
@@ -148,11 +137,7 @@ fn difference_between(
             let show = |v: Option<&serde_json::Value>| {
                 v.map_or_else(|| "(absent)".to_owned(), ToString::to_string)
             };
-            Some(Difference {
-                path,
-                left: show(a),
-                right: show(b),
-            })
+            Some(Difference { path, left: show(a), right: show(b) })
         }
     }
 }
@@ -177,9 +162,7 @@ mod tests {
             let b: Json = serde_json::from_str(b).unwrap();
             let found = a.first_difference(&b);
             assert_eq!(
-                found
-                    .as_ref()
-                    .map(|d| (d.path.as_str(), d.left.as_str(), d.right.as_str())),
+                found.as_ref().map(|d| (d.path.as_str(), d.left.as_str(), d.right.as_str())),
                 expect
             );
         };
@@ -190,11 +173,7 @@ mod tests {
             r#"{"p":[{"n":"x"},{"n":"z"}]}"#,
             Some(("p[1].n", "\"y\"", "\"z\"")),
         );
-        check(
-            r#"{"a":1}"#,
-            r#"{"a":1,"c":true}"#,
-            Some(("c", "(absent)", "true")),
-        );
+        check(r#"{"a":1}"#, r#"{"a":1,"c":true}"#, Some(("c", "(absent)", "true")));
         check("1", "2", Some(("", "1", "2")));
     }
 }

@@ -101,9 +101,7 @@ impl Observer {
     /// share it. It is new whenever a worker loads the run. Calls must not be nested.
     pub fn with_memory<T: Default + Send + 'static, R>(&self, work: impl FnOnce(&mut T) -> R) -> R {
         let mut memory = self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        let value = memory
-            .entry(TypeId::of::<T>())
-            .or_insert_with(|| Box::new(T::default()));
+        let value = memory.entry(TypeId::of::<T>()).or_insert_with(|| Box::new(T::default()));
         work(value.downcast_mut().expect("it is stored under its type"))
     }
 }

@@ -44,10 +44,7 @@ impl Origin {
         let Event::RunStarted { by, .. } = first else {
             return Self::default();
         };
-        serde_json::from_str(by).unwrap_or_else(|_| Self {
-            by: by.clone(),
-            ..Self::default()
-        })
+        serde_json::from_str(by).unwrap_or_else(|_| Self { by: by.clone(), ..Self::default() })
     }
 }
 
@@ -70,12 +67,7 @@ pub(crate) struct NewRun {
 
 impl NewRun {
     pub(crate) fn started(self, build: &str, cluster: Option<String>) -> Event {
-        let Self {
-            workflow,
-            revision,
-            input,
-            origin,
-        } = self;
+        let Self { workflow, revision, input, origin } = self;
         Event::RunStarted {
             workflow,
             revision,

@@ -34,28 +34,17 @@ pub(crate) fn placeholder(input: &Json) -> Json {
 }
 
 pub(crate) fn is_placeholder(input: &Json) -> bool {
-    input
-        .as_str()
-        .strip_prefix("{\"")
-        .is_some_and(|rest| rest.starts_with(FIELD))
+    input.as_str().strip_prefix("{\"").is_some_and(|rest| rest.starts_with(FIELD))
 }
 
 /// A smaller replacement for an oversized event; `None` if a replay would need the omitted data.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the other events have only texts for people"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other events have only texts for people")]
 pub(crate) fn substitute(mut event: Event, fits: impl Fn(&Event) -> bool) -> Option<Event> {
     match &mut event {
         Event::ActivityScheduled { summary: text, .. }
-        | Event::ActivityCompleted {
-            evidence: Some(text),
-            ..
-        }
+        | Event::ActivityCompleted { evidence: Some(text), .. }
         | Event::GateOpened { text, .. }
-        | Event::TimerStarted {
-            why: Some(text), ..
-        }
+        | Event::TimerStarted { why: Some(text), .. }
         | Event::ChangeHeld { text, .. } => shorten(text),
         _ => {}
     }
@@ -64,9 +53,7 @@ pub(crate) fn substitute(mut event: Event, fits: impl Fn(&Event) -> bool) -> Opt
     }
     match &mut event {
         Event::ActivityScheduled { input, .. } => *input = placeholder(input),
-        &mut Event::ActivityCompleted {
-            command, attempt, ..
-        } => {
+        &mut Event::ActivityCompleted { command, attempt, .. } => {
             event = Event::ActivityFailed {
                 command,
                 attempt,
@@ -102,15 +89,7 @@ fn shorten_all(tree: &mut Value) {
 /// there. Measuring it would cost as much as writing it.
 pub(crate) fn is_small_step(event: &Event) -> bool {
     const SMALL_BYTES: usize = 1 << 10;
-    if let Event::ActivityScheduled {
-        activity,
-        input,
-        summary,
-        site,
-        approval: None,
-        ..
-    } = event
-    {
+    if let Event::ActivityScheduled { activity, input, summary, site, approval: None, .. } = event {
         return activity.len() + input.as_str().len() + summary.len() + site.len() <= SMALL_BYTES;
     }
     matches!(event, Event::ActivityCompleted { output, evidence: None, .. }

@@ -33,7 +33,5 @@ pub(crate) fn own_name() -> String {
     let path = std::env::current_exe().ok();
     path.as_deref()
         .and_then(std::path::Path::file_name)
-        .map_or("the program".into(), |name| {
-            name.to_string_lossy().into_owned()
-        })
+        .map_or("the program".into(), |name| name.to_string_lossy().into_owned())
 }

@@ -49,12 +49,8 @@ impl Default for RetryPolicy {
 
 impl RetryPolicy {
     /// One attempt and no more.
-    pub const NEVER: Self = Self {
-        initial: Duration::ZERO,
-        factor: 1.0,
-        longest: Duration::ZERO,
-        attempts: 1,
-    };
+    pub const NEVER: Self =
+        Self { initial: Duration::ZERO, factor: 1.0, longest: Duration::ZERO, attempts: 1 };
 
     /// The delay before the attempt after `attempt` failed `failures` times in a row; `None` when
     /// it is time to park.
@@ -129,11 +125,7 @@ mod tests {
     use crate::ids::{CommandId, RunId};
 
     fn attempt(number: u32) -> Attempt {
-        Attempt {
-            run: RunId::from_bytes([7; 16]),
-            command: CommandId(3),
-            number,
-        }
+        Attempt { run: RunId::from_bytes([7; 16]), command: CommandId(3), number }
     }
 
     #[test]
@@ -144,9 +136,8 @@ mod tests {
             longest: Duration::from_secs(30),
             attempts: 8,
         };
-        let whole: Vec<_> = (1..=9)
-            .map(|n| policy.delay(attempt(n), n).map(|d| d.as_secs()))
-            .collect();
+        let whole: Vec<_> =
+            (1..=9).map(|n| policy.delay(attempt(n), n).map(|d| d.as_secs())).collect();
         let expect = [1_u64, 2, 4, 8, 16, 30, 30];
         for (i, seconds) in expect.iter().enumerate() {
             let got = whole[i].unwrap();
@@ -164,13 +155,7 @@ mod tests {
         assert_eq!(policy.delay(attempt(2), 2), policy.delay(attempt(2), 2));
         assert_ne!(
             policy.delay(attempt(2), 2),
-            policy.delay(
-                Attempt {
-                    command: CommandId(4),
-                    ..attempt(2)
-                },
-                2
-            )
+            policy.delay(Attempt { command: CommandId(4), ..attempt(2) }, 2)
         );
     }
 }

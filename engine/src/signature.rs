@@ -10,9 +10,7 @@ pub fn signed_by(key: &str, bytes: &[u8], signature: &str) -> bool {
     let (Ok(key), Ok(signature)) = (BASE64.decode(key), BASE64.decode(signature)) else {
         return false;
     };
-    UnparsedPublicKey::new(&ED25519, key)
-        .verify(bytes, &signature)
-        .is_ok()
+    UnparsedPublicKey::new(&ED25519, key).verify(bytes, &signature).is_ok()
 }
 
 #[cfg(test)]
@@ -27,11 +25,7 @@ mod tests {
         let public = |seed| BASE64.encode(pair(seed).public_key().as_ref());
         let signature = BASE64.encode(pair(1).sign(b"a plan").as_ref());
         let check = |key: &str, bytes: &[u8], signature: &str, expect: bool| {
-            assert_eq!(
-                signed_by(key, bytes, signature),
-                expect,
-                "{key}, {signature}"
-            );
+            assert_eq!(signed_by(key, bytes, signature), expect, "{key}, {signature}");
         };
         check(&public(1), b"a plan", &signature, true);
         check(&public(2), b"a plan", &signature, false);

@@ -33,18 +33,11 @@ impl StoredRun {
                 Some(found) => found.state.apply(&record),
                 None => {
                     found = OpenRun::begin(&record)
-                        .map(|state| Self {
-                            state,
-                            origin: Origin::of(&record.event),
-                        })
+                        .map(|state| Self { state, origin: Origin::of(&record.event) })
                         .filter(wanted);
                 }
             }
-            if found.is_some() {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
-            }
+            if found.is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         Ok(found)
     }

@@ -27,10 +27,7 @@ impl Timestamp {
     /// Adds a duration, saturating on overflow.
     #[must_use]
     pub fn plus(self, duration: Duration) -> Self {
-        Self(
-            self.0
-                .saturating_add(i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)),
-        )
+        Self(self.0.saturating_add(i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)))
     }
 
     /// How long after `earlier` this instant is; zero if it is not after it.
@@ -52,11 +49,7 @@ impl From<DateTime<Utc>> for Timestamp {
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            &self
-                .to_datetime()
-                .to_rfc3339_opts(SecondsFormat::Millis, true),
-        )
+        f.write_str(&self.to_datetime().to_rfc3339_opts(SecondsFormat::Millis, true))
     }
 }
 
@@ -133,10 +126,7 @@ pub struct TokioClock {
 impl TokioClock {
     /// Starts a clock that reads `epoch` now.
     pub fn starting_at(epoch: Timestamp) -> Self {
-        Self {
-            epoch,
-            origin: tokio::time::Instant::now(),
-        }
+        Self { epoch, origin: tokio::time::Instant::now() }
     }
 }
 

@@ -30,10 +30,7 @@ pub struct WithdrawnApproval {
 impl WithdrawnApproval {
     /// The withdrawal that an event records, if it does.
     pub fn in_event(event: &Event) -> Option<Self> {
-        let Event::SignalReceived {
-            signal, payload, ..
-        } = event
-        else {
+        let Event::SignalReceived { signal, payload, .. } = event else {
             return None;
         };
         Self::in_signal(signal, payload)

@@ -217,9 +217,9 @@ impl Registry {
         let name = def.name();
         let world = world.clone();
         match self.activities.get_mut(name) {
-            None => self.mistakes.push(format!(
-                "the probe of {name} has no step: register the step first"
-            )),
+            None => self
+                .mistakes
+                .push(format!("the probe of {name} has no step: register the step first")),
             Some(_) if !def.effect().needs_outcome_check() => {
                 self.mistakes.push(format!(
                     "step {name} is repeated without asking its probe: give it Effect::Once"
@@ -239,18 +239,12 @@ impl Registry {
     /// refuses to open with such a registry; a bare [`Worker`](crate::Worker) logs the error and
     /// uses the last registration.
     pub fn check(&self) -> Result<(), RegistryError> {
-        if self.mistakes.is_empty() {
-            Ok(())
-        } else {
-            Err(RegistryError(self.mistakes.clone()))
-        }
+        if self.mistakes.is_empty() { Ok(()) } else { Err(RegistryError(self.mistakes.clone())) }
     }
 
     fn insert(mut self, name: &'static str, entry: ActivityEntry) -> Self {
         if self.activities.insert(name, entry).is_some() {
-            self.mistakes.push(format!(
-                "step {name} is registered twice: give each its own name"
-            ));
+            self.mistakes.push(format!("step {name} is registered twice: give each its own name"));
         }
         self
     }
@@ -291,14 +285,10 @@ impl Registry {
             let check_undone = entry.check_undone.clone();
             entry.check_undone = Arc::new(move |input, setting| {
                 let found = check_undone(input, setting)?;
-                Ok(found
-                    .map(|found| found.map(|what| what.map(Scrub::scrubbed)))
-                    .boxed())
+                Ok(found.map(|found| found.map(|what| what.map(Scrub::scrubbed))).boxed())
             });
             entry.run = Arc::new(move |input, setting| {
-                Ok(catching(run(input, setting.scrubbing())?)
-                    .map(Scrub::scrubbed)
-                    .boxed())
+                Ok(catching(run(input, setting.scrubbing())?).map(Scrub::scrubbed).boxed())
             });
             entry.outcome_check = Arc::new(move |input, setting| {
                 Ok(catching(outcome_check(input, setting.scrubbing())?)
@@ -311,9 +301,7 @@ impl Registry {
 
     /// The exact requests that an activity makes to the outside.
     pub fn requests(&self, activity: &str, input: &Json) -> Vec<String> {
-        self.activities
-            .get(activity)
-            .map_or_default(|entry| (entry.requests)(input))
+        self.activities.get(activity).map_or_default(|entry| (entry.requests)(input))
     }
 
     /// The result that a plan assumes for an activity without running it.
@@ -344,12 +332,8 @@ impl Registry {
             command: crate::ids::CommandId(0),
             number: 1,
         };
-        let setting = AttemptSetting {
-            attempt,
-            clock,
-            progress: Arc::new(|_, _| {}),
-            start_check: None,
-        };
+        let setting =
+            AttemptSetting { attempt, clock, progress: Arc::new(|_, _| {}), start_check: None };
         let unreadable = |e| {
             ActivityError::permanent(
                 "unreadable-input",
@@ -376,9 +360,7 @@ impl Registry {
 
     pub(crate) fn find_workflow(&self, name: &str, revision: u32) -> Option<&WorkflowEntry> {
         let revisions = self.workflows.get(name)?;
-        revisions
-            .get(&revision)
-            .or_else(|| revisions.values().next_back())
+        revisions.get(&revision).or_else(|| revisions.values().next_back())
     }
 
     /// An activity's result when marked done; `None` if it is not registered.
@@ -387,9 +369,7 @@ impl Registry {
         activity: &str,
         input: &Json,
     ) -> Option<Result<Option<Json>, serde_json::Error>> {
-        self.activities
-            .get(activity)
-            .map(|entry| (entry.assumed)(input))
+        self.activities.get(activity).map(|entry| (entry.assumed)(input))
     }
 
     /// Normalizes a user-supplied result to the activity's recorded form; `None` if it is not
@@ -399,9 +379,7 @@ impl Registry {
         activity: &str,
         output: &Json,
     ) -> Option<Result<Json, serde_json::Error>> {
-        self.activities
-            .get(activity)
-            .map(|entry| (entry.check_output)(output))
+        self.activities.get(activity).map(|entry| (entry.check_output)(output))
     }
 
     pub(crate) fn find_activity(&self, name: &str) -> Option<&ActivityEntry> {
@@ -455,10 +433,9 @@ fn record_outcome_check<O: Serialize>(
     outcome_check: OutcomeCheck<O>,
 ) -> Result<OutcomeCheck<Json>, ActivityError> {
     Ok(match outcome_check {
-        OutcomeCheck::Happened { output, evidence } => OutcomeCheck::Happened {
-            output: record_result(&output)?,
-            evidence,
-        },
+        OutcomeCheck::Happened { output, evidence } => {
+            OutcomeCheck::Happened { output: record_result(&output)?, evidence }
+        }
         OutcomeCheck::DidNotHappen(seen) => OutcomeCheck::DidNotHappen(seen),
         OutcomeCheck::CannotTell(seen) => OutcomeCheck::CannotTell(seen),
     })

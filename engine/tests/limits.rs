@@ -1,10 +1,7 @@
 //! The store when sled can't write, and the journal without file descriptors. sled opens its own
 //! files, so child process limits replace the simulated disk. A separate binary, because a forking
 //! child briefly holds the locks of all open journals.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test fails by panicking, its helpers too"
-)]
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking, its helpers too")]
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -23,13 +20,7 @@ fn limited(limit: &str, inner: &str, journal: &Path) -> Output {
     // Without the trap, writing past the limit kills the process instead of returning an error.
     let script = format!("trap '' XFSZ; ulimit {limit}; exec \"$0\" --exact {inner} --nocapture");
     let this = std::env::current_exe().unwrap();
-    Command::new("sh")
-        .arg("-c")
-        .arg(script)
-        .arg(this)
-        .env(LIMITED, journal)
-        .output()
-        .unwrap()
+    Command::new("sh").arg("-c").arg(script).arg(this).env(LIMITED, journal).output().unwrap()
 }
 
 fn open(dir: &Path) -> Result<DiskJournal, JournalError> {
@@ -43,16 +34,8 @@ fn open(dir: &Path) -> Result<DiskJournal, JournalError> {
 }
 
 fn event(seq: u64) -> NewEvent {
-    let event = Event::NoteAdded {
-        by: "ada".to_owned(),
-        text: "x".repeat(200),
-    };
-    NewEvent {
-        run: RunId::from_bytes([1; 16]),
-        seq,
-        at: Timestamp::from_micros(1),
-        event,
-    }
+    let event = Event::NoteAdded { by: "ada".to_owned(), text: "x".repeat(200) };
+    NewEvent { run: RunId::from_bytes([1; 16]), seq, at: Timestamp::from_micros(1), event }
 }
 
 /// The number of events replayed.
@@ -110,10 +93,7 @@ fn journal_works_without_a_writable_store() {
     }
     let mut journal = open(&dir).unwrap();
     assert_eq!(replayed(&mut journal).unwrap(), 120);
-    assert!(
-        !journal.recovery().is_empty(),
-        "the store was rebuilt, and the operator is notified"
-    );
+    assert!(!journal.recovery().is_empty(), "the store was rebuilt, and the operator is notified");
 }
 
 /// Sweeps from too few file descriptors to enough.
@@ -136,24 +116,16 @@ fn running_out_of_file_descriptors_loses_nothing() {
                 printed.contains("open files") || printed.contains("open shared object"),
                 "{handles} handles: {printed}"
             );
-            assert!(
-                !printed.contains("panicked at engine"),
-                "{handles} handles: {printed}"
-            );
+            assert!(!printed.contains("panicked at engine"), "{handles} handles: {printed}");
             refused += 1;
             assert!(readable(&dir) >= acknowledged, "{handles} handles");
             acknowledged = readable(&dir);
         }
         assert_eq!(readable(&dir), acknowledged, "{handles} handles");
     }
-    assert!(
-        refused > 0 && acknowledged >= 40,
-        "{refused} refused, {acknowledged} acknowledged"
-    );
+    assert!(refused > 0 && acknowledged >= 40, "{refused} refused, {acknowledged} acknowledged");
 }
 
 fn readable(dir: &Path) -> u64 {
-    JournalReader::open(dir).map_or(0, |reader| {
-        reader.records().map(Result::unwrap).count() as u64
-    })
+    JournalReader::open(dir).map_or(0, |reader| reader.records().map(Result::unwrap).count() as u64)
 }

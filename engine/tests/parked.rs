@@ -25,10 +25,7 @@ async fn waits(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 async fn a_run_that_waits_stays_small() {
     let clock = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1)));
     let registry = Registry::new().workflow("waits", 1, waits);
-    let options = WorkerOptions {
-        until: Until::Stopped,
-        ..WorkerOptions::default()
-    };
+    let options = WorkerOptions { until: Until::Stopped, ..WorkerOptions::default() };
     let worker = Worker::new(Box::new(MemoryJournal::new()), registry, clock, options);
     let handle = worker.handle();
     let driven = tokio::spawn(worker.run());
@@ -64,9 +61,6 @@ fn start(number: u32) -> Request {
 
 fn resident_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let line = status
-        .lines()
-        .find(|line| line.starts_with("VmRSS:"))
-        .unwrap();
+    let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }

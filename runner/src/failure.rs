@@ -78,12 +78,7 @@ impl Failure {
         } else {
             local_time::local_times(&message).into_owned()
         };
-        Self {
-            kind,
-            cause: FailureCause::Other,
-            message,
-            next: next.into(),
-        }
+        Self { kind, cause: FailureCause::Other, message, next: next.into() }
     }
 
     #[must_use]
@@ -115,11 +110,7 @@ impl Failure {
         } else {
             format!("check that {name} exists and that you have access to it, then retry")
         };
-        Self::new(
-            FailureClass::Failed,
-            format!("{action} {name}: {error}"),
-            next,
-        )
+        Self::new(FailureClass::Failed, format!("{action} {name}: {error}"), next)
     }
 
     /// The message and the next command, in one line.
@@ -199,14 +190,10 @@ impl From<JournalError> for Failure {
                     .to_owned(),
             ),
             JournalError::Conflict { .. } => (FailureClass::Failed, VERIFY.to_owned()),
-            JournalError::TooLarge { .. } => (
-                FailureClass::Usage,
-                "make the input smaller, then retry".to_owned(),
-            ),
-            JournalError::Io {
-                action: private::REFUSING,
-                ..
-            } => (
+            JournalError::TooLarge { .. } => {
+                (FailureClass::Usage, "make the input smaller, then retry".to_owned())
+            }
+            JournalError::Io { action: private::REFUSING, .. } => (
                 FailureClass::Failed,
                 "name a new directory with --journal DIR; or, if this journal is yours, make it \
                  private (chown, chmod -R go=)"
@@ -291,10 +278,9 @@ fn advice_for(refusal: &Refusal) -> String {
         Refusal::RunEnded { run } => format!("`windlass history {run:#}` shows how it ended"),
         Refusal::GateNotOpen { run, open, .. } => {
             let now = match open.first() {
-                Some(gate) => format!(
-                    "`windlass approve {run:#} {}` answers the open gate",
-                    quote(gate)
-                ),
+                Some(gate) => {
+                    format!("`windlass approve {run:#} {}` answers the open gate", quote(gate))
+                }
                 None => format!("`windlass explain {run:#}` says what it is waiting for"),
             };
             format!("{now}; to approve a planned gate before it opens, add --ahead")
@@ -305,9 +291,7 @@ fn advice_for(refusal: &Refusal) -> String {
         Refusal::AlreadyCancelling { run } => {
             format!("`windlass status {run:#}` shows what is still to be reverted")
         }
-        Refusal::OtherText {
-            run, gate, asked, ..
-        } => format!(
+        Refusal::OtherText { run, gate, asked, .. } => format!(
             "read it with `windlass status {run:#}`, then `windlass approve {run:#} \
              {gate} --digest {asked}`"
         ),

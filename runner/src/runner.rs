@@ -121,10 +121,7 @@ impl Runner {
     /// Its worker does not wait for the disk. Only for a directory that was made for one rehearsal.
     #[must_use]
     pub fn with_scratch_journal(self) -> Self {
-        Self {
-            media: Arc::new(ScratchFiles),
-            ..self
-        }
+        Self { media: Arc::new(ScratchFiles), ..self }
     }
 
     /// The same settings, for a journal that ends with this process.
@@ -146,20 +143,14 @@ impl Runner {
         self,
         locator: impl Fn(&str, Option<&KnownContext>) -> Vec<ClusterAccess> + Send + Sync + 'static,
     ) -> Self {
-        Self {
-            locator: Some(Arc::new(locator)),
-            ..self
-        }
+        Self { locator: Some(Arc::new(locator)), ..self }
     }
 
     pub(crate) fn reporting_to(
         &self,
         on_event: impl Fn(RunnerEvent<'_>) + Send + Sync + 'static,
     ) -> Self {
-        Self {
-            on_event: Arc::new(on_event),
-            ..self.clone()
-        }
+        Self { on_event: Arc::new(on_event), ..self.clone() }
     }
 
     pub fn journal_location(&self) -> Result<&JournalLocation, Failure> {
@@ -197,9 +188,9 @@ impl Runner {
     /// Like [`etcd`](Self::etcd), but creates a missing journal.
     pub fn etcd_or_create(&self) -> Result<Option<EtcdStore>, Failure> {
         match &self.location {
-            Some(JournalLocation::Etcd(location)) => (self.etcd)
-                .created(location, &|store, id| self.recall(store, id))
-                .map(Some),
+            Some(JournalLocation::Etcd(location)) => {
+                (self.etcd).created(location, &|store, id| self.recall(store, id)).map(Some)
+            }
             Some(JournalLocation::Folder(_)) | None => Ok(None),
         }
     }
@@ -226,17 +217,13 @@ impl Runner {
             return Ok(dir);
         }
         // Reading a colleague's journal is allowed; writing to it is refused when it is opened.
-        self.permissions_checked
-            .call_once(|| match private::check(dir) {
-                Ok(true) => self.report(RunnerEvent::JournalReadableByOthers { dir }),
-                Err(JournalError::Io { path, source, .. }) if dir.join("log").exists() => {
-                    self.report(RunnerEvent::JournalNotPrivate {
-                        path: &path,
-                        error: &source,
-                    });
-                }
-                Ok(false) | Err(_) => {}
-            });
+        self.permissions_checked.call_once(|| match private::check(dir) {
+            Ok(true) => self.report(RunnerEvent::JournalReadableByOthers { dir }),
+            Err(JournalError::Io { path, source, .. }) if dir.join("log").exists() => {
+                self.report(RunnerEvent::JournalNotPrivate { path: &path, error: &source });
+            }
+            Ok(false) | Err(_) => {}
+        });
         Ok(dir)
     }
 

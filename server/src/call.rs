@@ -55,10 +55,7 @@ impl Params {
         for (position, (name, value)) in self.0.iter().enumerate() {
             let problem = if !known.contains(&name.as_str()) {
                 format!("there is no parameter {name}")
-            } else if self.0[..position]
-                .iter()
-                .any(|(earlier, _)| earlier == name)
-            {
+            } else if self.0[..position].iter().any(|(earlier, _)| earlier == name) {
                 format!("the parameter {name} is given twice")
             } else if name == "cluster" && value.trim().is_empty() {
                 format!("the parameter {name} is empty")

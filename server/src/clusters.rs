@@ -64,12 +64,7 @@ pub(crate) fn all(tracker: &Tracker) -> Vec<KnownCluster> {
     for run in latest(ended) {
         if let Some(cluster) = learn(&mut clusters, &run) {
             // A watch must not hide what an earlier run has left to revert.
-            if !is_watch(&run)
-                || cluster
-                    .last
-                    .as_ref()
-                    .is_none_or(|last| last.held.is_empty())
-            {
+            if !is_watch(&run) || cluster.last.as_ref().is_none_or(|last| last.held.is_empty()) {
                 cluster.last = Some(run);
             }
         } else if let Ok(input) = run.input.to() {
@@ -104,15 +99,10 @@ pub(crate) fn all(tracker: &Tracker) -> Vec<KnownCluster> {
     let mut clusters: Vec<KnownCluster> = clusters.into_values().collect();
     clusters.sort_by(|a, b| a.title().cmp(b.title()));
     let namesakes = clusters.chunk_by(|a, b| a.title() == b.title());
-    let is_gone = namesakes.flat_map(|all| {
-        all.iter()
-            .map(|one| all.iter().any(|new| one.is_rebuilt_as(new)))
-    });
+    let is_gone = namesakes
+        .flat_map(|all| all.iter().map(|one| all.iter().any(|new| one.is_rebuilt_as(new))));
     let is_gone: Vec<bool> = is_gone.collect();
-    let kept = clusters
-        .into_iter()
-        .zip(is_gone)
-        .filter(|(_, is_gone)| !is_gone);
+    let kept = clusters.into_iter().zip(is_gone).filter(|(_, is_gone)| !is_gone);
     kept.map(|(cluster, _)| cluster).collect()
 }
 
@@ -121,9 +111,7 @@ fn latest(mut runs: Vec<OpenRun>) -> Vec<OpenRun> {
     runs.sort_by_key(|run| Reverse((run.started_at, run.run)));
     let mut counts = BTreeMap::<_, usize>::new();
     runs.retain(|run| {
-        let count = counts
-            .entry((run.cluster.clone(), hosted_name(run)))
-            .or_default();
+        let count = counts.entry((run.cluster.clone(), hosted_name(run))).or_default();
         *count += 1;
         *count <= if run.cluster.is_some() { RUNS } else { FLEETS }
     });
@@ -132,13 +120,11 @@ fn latest(mut runs: Vec<OpenRun>) -> Vec<OpenRun> {
 }
 
 fn entry(clusters: &mut KnownClusters, key: ClusterKey) -> &mut KnownCluster {
-    clusters
-        .entry(key)
-        .or_insert_with_key(|(id, hosted)| KnownCluster {
-            id: id.clone(),
-            hosted: hosted.clone(),
-            ..KnownCluster::default()
-        })
+    clusters.entry(key).or_insert_with_key(|(id, hosted)| KnownCluster {
+        id: id.clone(),
+        hosted: hosted.clone(),
+        ..KnownCluster::default()
+    })
 }
 
 /// Notes what a run says of its cluster. `None` if it has none.
@@ -205,14 +191,10 @@ fn add_open_fleet(clusters: &mut KnownClusters, tracker: &Tracker, fleet: &Arc<T
     };
     let input = &history.progress.input;
     add_members(clusters, fleet.state(), input);
-    let members = input
-        .members()
-        .map(|(_, member)| (&member.id, &member.input));
+    let members = input.members().map(|(_, member)| (&member.id, &member.input));
     let inputs: BTreeMap<_, _> = members.collect();
     for row in table.clusters {
-        let hosted = inputs
-            .get(&row.cluster_id)
-            .and_then(|input| hosted_cluster(input));
+        let hosted = inputs.get(&row.cluster_id).and_then(|input| hosted_cluster(input));
         let key = (row.cluster_id.clone(), hosted.map(String::from));
         if let Some(cluster) = clusters.get_mut(&key) {
             if let Some(changed) = history.calendars_of(&row.cluster).last() {
@@ -227,10 +209,7 @@ impl KnownCluster {
     /// The input of an update has the release that it starts from.
     fn learn_input(&mut self, input: &Json, at: Timestamp) {
         let input = input.to_value();
-        if let Some(version) = input
-            .pointer("/planned/from/version")
-            .and_then(Value::as_str)
-        {
+        if let Some(version) = input.pointer("/planned/from/version").and_then(Value::as_str) {
             self.saw(version.to_owned(), at);
         }
         self.calendar = calendar_in(&input);
@@ -257,11 +236,7 @@ impl KnownCluster {
     }
 
     fn is_rebuilt_as(&self, new: &Self) -> bool {
-        let newest = new
-            .open
-            .as_ref()
-            .map(|run| run.state())
-            .or(new.last.as_ref());
+        let newest = new.open.as_ref().map(|run| run.state()).or(new.last.as_ref());
         let runs = self.last.as_ref().zip(newest);
         self.open.is_none() && runs.is_some_and(|(old, new)| labels::is_rebuilt_as(old, new))
     }
@@ -294,10 +269,7 @@ impl KnownCluster {
     /// The window that is open, or else the next one.
     pub(crate) fn next_window(&self) -> Option<(&Calendar, Window)> {
         let now = self.now();
-        let calendar = self
-            .calendar
-            .as_ref()
-            .filter(|one| !one.has_only_blackouts())?;
+        let calendar = self.calendar.as_ref().filter(|one| !one.has_only_blackouts())?;
         // The step that waits may not fit into the rest of an open window.
         let schedule = (self.open.as_ref()).map(|run| RunSchedule::of(&run.watched.view));
         let chosen = schedule.and_then(|schedule| schedule.next_placement(now));
@@ -309,10 +281,7 @@ impl KnownCluster {
     pub(crate) fn needs_person(&self) -> bool {
         let of_runs = match &self.open {
             Some(run) => run.need().is_some(),
-            None => self
-                .fleet
-                .as_ref()
-                .is_some_and(|(_, row)| row.need().is_some()),
+            None => self.fleet.as_ref().is_some_and(|(_, row)| row.need().is_some()),
         };
         of_runs || self.alarm.is_some()
     }
@@ -334,11 +303,8 @@ impl KnownCluster {
         of_row.map(str::to_owned).or_else(|| {
             let groups = change::groups_of_ended(self.last.as_ref()?);
             let lines = groups.iter().map(|group| {
-                let changes: Vec<&str> = group
-                    .changes
-                    .iter()
-                    .map(|it| change::headline(it))
-                    .collect();
+                let changes: Vec<&str> =
+                    group.changes.iter().map(|it| change::headline(it)).collect();
                 format!("{}: {}", group.title, changes.join(", "))
             });
             lines.reduce(|all, line| format!("{all}; {line}"))

@@ -69,11 +69,7 @@ impl BoundServer {
         let (main, address) = BoundListener::main(options)?;
         Ok(Self {
             main,
-            proxy: options
-                .proxy
-                .as_ref()
-                .map(BoundListener::for_proxy)
-                .transpose()?,
+            proxy: options.proxy.as_ref().map(BoundListener::for_proxy).transpose()?,
             credentials,
             reloads: Arc::default(),
             is_stop_requested: Arc::default(),
@@ -97,10 +93,7 @@ impl BoundServer {
     /// Lets people plan and start these files.
     #[must_use]
     pub fn with_files(self, files: Option<FilesOnDisk>) -> Self {
-        Self {
-            files: files.map(ServedFiles::new),
-            ..self
-        }
+        Self { files: files.map(ServedFiles::new), ..self }
     }
 
     /// Lines for the log, without a secret.
@@ -108,10 +101,8 @@ impl BoundServer {
         let proxy = self.proxy.iter();
         let mut lines = vec![format!("listening on {}", self.main.address())];
         lines.extend(proxy.map(|proxy| format!("listening for the proxy on {}", proxy.address())));
-        lines.push(format!(
-            "log in with a token from {}",
-            self.credentials.tokens.path().display()
-        ));
+        lines
+            .push(format!("log in with a token from {}", self.credentials.tokens.path().display()));
         lines
     }
 
@@ -142,19 +133,11 @@ impl BoundServer {
                 let _ = report.send(self.run_to_end(worker));
             })
             .map_err(|error| cannot_start(&error))?;
-        Ok(RunningServer {
-            done,
-            outcome: None,
-            is_stop_requested,
-            reloads,
-            tracker,
-        })
+        Ok(RunningServer { done, outcome: None, is_stop_requested, reloads, tracker })
     }
 
     fn run_to_end(self, worker: ServedWorker) -> Result<(), Failure> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| cannot_start(&error))?;
         let outcome = LocalSet::new().block_on(&runtime, self.run(worker));
         // A name lookup that hangs must not block the exit.
@@ -163,30 +146,16 @@ impl BoundServer {
     }
 
     async fn run(self, worker: ServedWorker) -> Result<(), Failure> {
-        let drivers = RunDrivers {
-            own: worker.owner,
-            member: worker.member,
-        };
-        let (tracker, inbox) = Tracker::load(
-            worker.runner,
-            worker.handle,
-            drivers,
-            self.files,
-            worker.log,
-        )
-        .await?;
+        let drivers = RunDrivers { own: worker.owner, member: worker.member };
+        let (tracker, inbox) =
+            Tracker::load(worker.runner, worker.handle, drivers, self.files, worker.log).await?;
         let tracker = Arc::new(tracker);
         self.tracker.get_or_init(|| Arc::downgrade(&tracker));
         let (running, stopping) = watch::channel(());
         let url = self.url.as_str().to_owned();
         let metrics = worker.metrics;
-        let site = Site::new(
-            tracker.clone(),
-            metrics.clone(),
-            self.credentials,
-            self.url,
-            stopping,
-        );
+        let site =
+            Site::new(tracker.clone(), metrics.clone(), self.credentials, self.url, stopping);
         let site = Rc::new(site);
         let notifying = notify::run(
             tracker.clone(),

@@ -91,10 +91,9 @@ impl Steering {
                 gate: field("gate")?,
                 digest: field("digest")?.to_ascii_lowercase(),
             },
-            "reject" => Self::Reject {
-                gate: field("gate")?,
-                digest: field("digest")?.to_ascii_lowercase(),
-            },
+            "reject" => {
+                Self::Reject { gate: field("gate")?, digest: field("digest")?.to_ascii_lowercase() }
+            }
             "unpause" => Self::Unpause,
             "skip" => Self::Cluster {
                 cluster: field("cluster")?,
@@ -108,13 +107,9 @@ impl Steering {
             },
             "resume" => Self::Resume,
             "recheck" => Self::Recheck,
-            "retry" => Self::Retry {
-                step: field("step")?,
-            },
+            "retry" => Self::Retry { step: field("step")? },
             "cancel" => Self::Cancel,
-            "note" => Self::Note {
-                text: field("text")?,
-            },
+            "note" => Self::Note { text: field("text")? },
             _ => {
                 return Err(Failure::not_found(
                     format!("there is no action {action}"),
@@ -144,10 +139,7 @@ impl Steering {
                 rights.approve(Some(&ApprovalSubject::Ahead { name: gate.clone() }))
             }
             Self::Reject { .. } => rights.require(Role::Approver),
-            Self::Cluster {
-                action: ClusterAction::Skip,
-                ..
-            } => rights.approve(None),
+            Self::Cluster { action: ClusterAction::Skip, .. } => rights.approve(None),
             Self::Cluster { cluster, .. } => rights.retry(cluster),
             Self::Unpause => rights.unpause(),
             Self::Note { .. } | Self::Recheck => rights.note(),
@@ -197,11 +189,7 @@ impl Steering {
                 Ok(Action::Reject { gate })
             }
             Self::Unpause => if_unchanged(Action::Unpause),
-            Self::Cluster {
-                cluster,
-                action,
-                shown,
-            } => {
+            Self::Cluster { cluster, action, shown } => {
                 let table = fleet(tracker, run)?;
                 if let Some(shown) = shown {
                     same_cluster(tracker, &table, &cluster, action, &shown)?;
@@ -244,11 +232,7 @@ pub(crate) async fn send(
         if let Steering::Note { text } = &steering
             && takes_notes_after_end(&current)
         {
-            let note = Note {
-                by: user.to_owned(),
-                text: text.clone(),
-                at: current.now(),
-            };
+            let note = Note { by: user.to_owned(), text: text.clone(), at: current.now() };
             return tracker.runner().add_note_after_end(run, note).await;
         }
         // Any other hold, such as a plan that awaits its approval, was not passed on to the clusters.
@@ -256,10 +240,7 @@ pub(crate) async fn send(
         let with_children = current.watched.fleet.is_some()
             && matches!(steering, Steering::Unpause)
             && is_passed_on;
-        let action = steering
-            .clone()
-            .action(tracker, &current, seen, user, reason)
-            .await?;
+        let action = steering.clone().action(tracker, &current, seen, user, reason).await?;
         if current.state().awaits_recovery() && matches!(action, Action::Unpause | Action::Cancel) {
             // The digest proves that the difference was shown.
             seen.ok_or_else(|| missing("a decision on a held run", "digest"))?;
@@ -320,9 +301,7 @@ async fn unpause_children(
             let mut request = user_request(state.run, reason.map(str::to_owned), Action::Unpause);
             request.by.clone_from(&tracker.caller().name);
             let clock = runner.clock_of_run(state);
-            runner
-                .unpause(request, Some(&people), Some(lifted), &clock)
-                .await?;
+            runner.unpause(request, Some(&people), Some(lifted), &clock).await?;
         }
     }
     tracker.refresh().await;
@@ -373,10 +352,7 @@ pub(crate) fn state_digest(run: &TrackedRun) -> String {
         state.run,
         steps,
         state.parked,
-        state
-            .paused
-            .as_ref()
-            .map(|pause| [&pause.by, &pause.reason]),
+        state.paused.as_ref().map(|pause| [&pause.by, &pause.reason]),
         state.cancelling,
         state.ended.is_some(),
         state.held.keys().collect::<Vec<_>>(),
@@ -433,12 +409,9 @@ fn recorded_digest(run: &TrackedRun, gate: &str, shown: String) -> Result<String
         (Some(asked), Some(recorded)) if shown == asked || shown == *recorded => {
             return Ok(recorded.clone());
         }
-        (Some(asked), _) => Refusal::OtherText {
-            run: state.run,
-            gate: gate.to_owned(),
-            seen: shown,
-            asked,
-        },
+        (Some(asked), _) => {
+            Refusal::OtherText { run: state.run, gate: gate.to_owned(), seen: shown, asked }
+        }
         (None, _) => Refusal::GateNotOpen {
             run: state.run,
             gate: gate.to_owned(),
@@ -451,10 +424,7 @@ fn recorded_digest(run: &TrackedRun, gate: &str, shown: String) -> Result<String
     } else {
         format!("{READ_AGAIN}; the field `ahead` approves a planned gate before it opens")
     };
-    Err(Failure {
-        next,
-        ..refusal.into()
-    })
+    Err(Failure { next, ..refusal.into() })
 }
 
 fn same_plan(run: &TrackedRun, shown: &str) -> Result<(), Failure> {
@@ -497,9 +467,7 @@ fn children(
     paused: bool,
 ) -> Result<Vec<Arc<TrackedRun>>, Failure> {
     let open = fleet(tracker, run)?.open_children(paused).into_iter();
-    let mut children = open
-        .map(|child| tracker.run(child))
-        .collect::<Result<Vec<_>, _>>()?;
+    let mut children = open.map(|child| tracker.run(child)).collect::<Result<Vec<_>, _>>()?;
     children.retain(|child| ApprovalSubject::pause(child.state()).is_none());
     Ok(children)
 }

@@ -220,10 +220,8 @@ impl Tracker {
             refreshes: sender,
             log,
         };
-        let tracker = Self {
-            shared: Arc::new(shared),
-            caller: Arc::new(Caller::unlimited(String::new())),
-        };
+        let tracker =
+            Self { shared: Arc::new(shared), caller: Arc::new(Caller::unlimited(String::new())) };
         tracker.catch_up()?;
         tracker.redact_again()?;
         tracker.drop_reverted().await;
@@ -512,10 +510,7 @@ impl Tracker {
     fn on_record(&self, raw: Arc<Record>) -> bool {
         let run = raw.run;
         let runs = &mut *self.lock();
-        let expected = runs
-            .open
-            .get(&run)
-            .map_or(1, |run| run.tracked.state().next_seq);
+        let expected = runs.open.get(&run).map_or(1, |run| run.tracked.state().next_seq);
         if runs.ended.contains_key(&run) || raw.seq < expected {
             return true;
         }
@@ -531,10 +526,7 @@ impl Tracker {
         }
         if runs.answered_at.is_some() {
             for line in node_lines(&followed.tracked.watched) {
-                self.log(&format!(
-                    "{}: run {run:#}: {line}",
-                    followed.tracked.cluster
-                ));
+                self.log(&format!("{}: run {run:#}: {line}", followed.tracked.cluster));
             }
         }
         if let Some(HistoryLine { tone, text, .. }) = followed.logbook.line(&record) {
@@ -544,15 +536,8 @@ impl Tracker {
                 self.log(&format!("{cluster}: run {run:#}: {headline}"));
             }
             let at = record.at;
-            runs.recent.push_back(RecentLine {
-                run,
-                cluster,
-                at,
-                tone,
-                text,
-            });
-            runs.recent
-                .drain(..runs.recent.len().saturating_sub(RECENT));
+            runs.recent.push_back(RecentLine { run, cluster, at, tone, text });
+            runs.recent.drain(..runs.recent.len().saturating_sub(RECENT));
         }
         if let Event::ChangeHeld { key, .. } = &record.event {
             let taken = ChangeId::of(followed.tracked.state(), key);
@@ -589,9 +574,7 @@ impl Tracker {
             let name = windlass_history::run::labels::cluster(tracked.state()).map(str::to_owned);
             let followed = FollowedRun {
                 tracked,
-                logbook: Logbook::plain()
-                    .with_files(is_file_missing)
-                    .on_cluster(name),
+                logbook: Logbook::plain().with_files(is_file_missing).on_cluster(name),
                 redactor,
                 has_new_secret,
             };

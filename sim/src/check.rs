@@ -65,16 +65,9 @@ impl ClusterBaseline {
         let store = sim.store();
         let nodes = store.list(&NODES);
         // Windows nodes are not updated.
-        let ours = || {
-            nodes
-                .iter()
-                .filter(|n| label(n, "kubernetes.io/os") != Some("windows"))
-        };
+        let ours = || nodes.iter().filter(|n| label(n, "kubernetes.io/os") != Some("windows"));
         let named = |master: bool| -> BTreeSet<String> {
-            ours()
-                .filter(|n| is_control_plane(n) == master)
-                .map(|n| name(n).to_owned())
-                .collect()
+            ours().filter(|n| is_control_plane(n) == master).map(|n| name(n).to_owned()).collect()
         };
         let rhel = ours().filter(|n| is_rhel(n)).map(|n| name(n).to_owned());
         let rhel: BTreeSet<String> = rhel.collect();
@@ -90,9 +83,8 @@ impl ClusterBaseline {
             control_plane: named(true),
             workers: &named(false) - &rhel,
             rhel,
-            version: version.map_or(String::new(), |v| {
-                text(&v, "/status/desired/version").to_owned()
-            }),
+            version: version
+                .map_or(String::new(), |v| text(&v, "/status/desired/version").to_owned()),
         }
     }
 
@@ -117,11 +109,7 @@ impl ClusterBaseline {
             found.extend(rebooted(&ledger.reboots, &kept, least..=most));
             found.extend(rebooted(&ledger.reboots, &lost, 0..=most));
         }
-        found.extend(
-            self.with_resumed_pools(sim)
-                .without_earlier_pauses()
-                .check_reverted(sim),
-        );
+        found.extend(self.with_resumed_pools(sim).without_earlier_pauses().check_reverted(sim));
         found.extend(no_machine_deleted(&ledger));
         found.extend(no_node_remediated(&ledger));
         found.extend(budgets_kept(&ledger));
@@ -133,10 +121,7 @@ impl ClusterBaseline {
         let now = paused_pools(sim.store());
         let still =
             |(pool, was): (&String, &bool)| (pool.clone(), *was && now.get(pool) == Some(&true));
-        Self {
-            paused_pools: self.paused_pools.iter().map(still).collect(),
-            ..self.clone()
-        }
+        Self { paused_pools: self.paused_pools.iter().map(still).collect(), ..self.clone() }
     }
 
     /// Checks that temporary changes were reverted, and no operator was harmed. Must also hold
@@ -151,8 +136,7 @@ impl ClusterBaseline {
                 .map(|pool| Violation(format!("pool {pool} was created and not removed"))),
         );
         found.extend(
-            then.difference(&now)
-                .map(|pool| Violation(format!("pool {pool} was removed"))),
+            then.difference(&now).map(|pool| Violation(format!("pool {pool} was removed"))),
         );
         if now == then && pools != self.paused_pools {
             found.push(Violation(format!(
@@ -208,11 +192,7 @@ impl ClusterBaseline {
             changed.filter(|node| last_cordon(audit, node) == Some(now.contains(*node)));
         by_client
             .map(|node| {
-                let words = if now.contains(node) {
-                    "was left cordoned"
-                } else {
-                    "was uncordoned"
-                };
+                let words = if now.contains(node) { "was left cordoned" } else { "was uncordoned" };
                 Violation(format!("{node} {words}"))
             })
             .collect()
@@ -243,11 +223,7 @@ fn roles(nodes: &[Arc<Value>]) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 fn cordoned_nodes(nodes: &[Arc<Value>]) -> BTreeSet<String> {
-    nodes
-        .iter()
-        .filter(|n| cordoned(n))
-        .map(|n| name(n).to_owned())
-        .collect()
+    nodes.iter().filter(|n| cordoned(n)).map(|n| name(n).to_owned()).collect()
 }
 
 /// The cordon state that a client last set on a node.
@@ -256,11 +232,7 @@ fn last_cordon(audit: &[AuditRecord], node: &str) -> Option<bool> {
     let of_node = |r: &&AuditRecord| {
         (200..300).contains(&r.code) && r.path.split('?').next() == Some(path.as_str())
     };
-    audit
-        .iter()
-        .rev()
-        .filter(of_node)
-        .find_map(|r| cordon_in(&r.body))
+    audit.iter().rev().filter(of_node).find_map(|r| cordon_in(&r.body))
 }
 
 /// Whether a write of a node cordons it, uncordons it, or neither: a merge patch or a JSON patch.
@@ -278,19 +250,10 @@ fn cordon_in(body: &Value) -> Option<bool> {
 /// The pause requesters of each NodeHealthCheck.
 pub fn pause_requests(store: &Store) -> BTreeMap<String, BTreeSet<String>> {
     let of = |check: &Value| -> BTreeSet<String> {
-        let requests = check["spec"]["pauseRequests"]
-            .as_array()
-            .into_iter()
-            .flatten();
-        requests
-            .filter_map(|r| r.as_str().map(str::to_owned))
-            .collect()
+        let requests = check["spec"]["pauseRequests"].as_array().into_iter().flatten();
+        requests.filter_map(|r| r.as_str().map(str::to_owned)).collect()
     };
-    store
-        .list(&NODEHEALTHCHECKS)
-        .iter()
-        .map(|c| (name(c).to_owned(), of(c)))
-        .collect()
+    store.list(&NODEHEALTHCHECKS).iter().map(|c| (name(c).to_owned(), of(c))).collect()
 }
 
 /// `spec.paused` of every pool.
@@ -332,27 +295,21 @@ pub fn requested_targets(audit: &[AuditRecord]) -> Vec<String> {
 /// The version (or image) requested by a merge patch, apply, update or JSON patch.
 fn target_of(body: &Value) -> Option<String> {
     let named = |update: &Value| {
-        let field = |key: &str| {
-            update[key]
-                .as_str()
-                .filter(|s| !s.is_empty())
-                .map(str::to_owned)
-        };
+        let field = |key: &str| update[key].as_str().filter(|s| !s.is_empty()).map(str::to_owned);
         field("version").or_else(|| field("image"))
     };
     match body.as_array() {
         None => named(&body["spec"]["desiredUpdate"]),
         // A `test` operation holds the current value, not the requested one.
-        Some(operations) => operations
-            .iter()
-            .filter(|op| op["op"] != "test")
-            .find_map(|op| match text(op, "/path") {
+        Some(operations) => operations.iter().filter(|op| op["op"] != "test").find_map(|op| {
+            match text(op, "/path") {
                 "/spec/desiredUpdate" => named(&op["value"]),
                 "/spec/desiredUpdate/version" | "/spec/desiredUpdate/image" => {
                     op["value"].as_str().map(str::to_owned)
                 }
                 _ => None,
-            }),
+            }
+        }),
     }
 }
 
@@ -362,17 +319,13 @@ pub fn hops_requested_once(audit: &[AuditRecord], hops: &[&str]) -> Vec<Violatio
     if targets == hops {
         return vec![];
     }
-    vec![Violation(format!(
-        "the requested updates are {targets:?}, expected {hops:?}"
-    ))]
+    vec![Violation(format!("the requested updates are {targets:?}, expected {hops:?}"))]
 }
 
 /// Checks that the cluster completed each hop, ending with the last.
 pub fn hops_completed(store: &Store, hops: &[&str]) -> Vec<Violation> {
     let version = store.get(&CLUSTERVERSIONS, None, "version");
-    let history = version
-        .as_ref()
-        .and_then(|v| v["status"]["history"].as_array());
+    let history = version.as_ref().and_then(|v| v["status"]["history"].as_array());
     let newest: Vec<(&str, &str)> = history
         .into_iter()
         .flatten()
@@ -383,9 +336,7 @@ pub fn hops_completed(store: &Store, hops: &[&str]) -> Vec<Violation> {
     if newest == expected {
         return vec![];
     }
-    vec![Violation(format!(
-        "the newest updates are {newest:?}, expected {expected:?}"
-    ))]
+    vec![Violation(format!("the newest updates are {newest:?}, expected {expected:?}"))]
 }
 
 /// Checks each node's reboot count, and that each reboot has a new boot id. Ignores scripted
@@ -397,16 +348,12 @@ pub fn rebooted(
 ) -> Vec<Violation> {
     let mut found = vec![];
     for node in nodes {
-        let own: Vec<&Reboot> = reboots
-            .iter()
-            .filter(|r| r.node == **node && !r.scripted)
-            .collect();
+        let own: Vec<&Reboot> =
+            reboots.iter().filter(|r| r.node == **node && !r.scripted).collect();
         let boots: BTreeSet<&str> = own.iter().map(|r| r.boot_id.as_str()).collect();
         if !times.contains(&own.len()) || boots.len() != own.len() {
-            let when: Vec<String> = own
-                .iter()
-                .map(|r| format!("{} into {}", r.at, r.config))
-                .collect();
+            let when: Vec<String> =
+                own.iter().map(|r| format!("{} into {}", r.at, r.config)).collect();
             let max = times.end();
             found.push(Violation(format!(
                 "{node} rebooted {} times ({}), expected {max}",
@@ -431,20 +378,13 @@ pub fn no_machine_deleted(ledger: &Ledger) -> Vec<Violation> {
             d.machine, d.node, d.at
         )))
     };
-    ledger
-        .machine_deletions
-        .iter()
-        .filter_map(sentence)
-        .collect()
+    ledger.machine_deletions.iter().filter_map(sentence).collect()
 }
 
 /// Checks that no NodeHealthCheck rebooted a node.
 pub fn no_node_remediated(ledger: &Ledger) -> Vec<Violation> {
     let sentence = |r: &windlass_sim_common::controllers::ledger::Remediation| {
-        Violation(format!(
-            "health check {} rebooted {} at {}",
-            r.check, r.node, r.at
-        ))
+        Violation(format!("health check {} rebooted {} at {}", r.check, r.node, r.at))
     };
     ledger.remediations.iter().map(sentence).collect()
 }
@@ -467,9 +407,7 @@ pub fn pools_updated(store: &Store) -> Vec<Violation> {
     let behind = pools
         .iter()
         .filter(|p| !condition_is(p, "Updated", "True") || condition_is(p, "Degraded", "True"));
-    behind
-        .map(|p| Violation(format!("pool {} is not updated: {}", name(p), p["status"])))
-        .collect()
+    behind.map(|p| Violation(format!("pool {} is not updated: {}", name(p), p["status"]))).collect()
 }
 
 #[cfg(test)]
@@ -516,9 +454,6 @@ mod tests {
         ];
         assert_eq!(requested_targets(&audit), ["4.17.11", "4.18.5"]);
         assert!(hops_requested_once(&audit, &["4.17.11", "4.18.5"]).is_empty());
-        assert_eq!(
-            hops_requested_once(&audit[..3], &["4.17.11", "4.18.5"]).len(),
-            1
-        );
+        assert_eq!(hops_requested_once(&audit[..3], &["4.17.11", "4.18.5"]).len(), 1);
     }
 }

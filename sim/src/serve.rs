@@ -45,10 +45,7 @@ impl TlsIdentity {
         let made =
             rcgen::generate_simple_self_signed(loopback_names()).map_err(io::Error::other)?;
         let acceptor = acceptor(vec![made.cert.der().clone()], &made.signing_key)?;
-        Ok(Self {
-            pem: made.cert.pem(),
-            acceptor,
-        })
+        Ok(Self { pem: made.cert.pem(), acceptor })
     }
 }
 
@@ -56,10 +53,7 @@ impl SimServer {
     /// Serves on a loopback port (0: any free one) and writes `kubeconfig`, `token` and
     /// `audit.jsonl` to `dir`.
     pub async fn start(service: ApiService, dir: &Path, port: u16) -> io::Result<Self> {
-        fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(dir)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
         let dir = dir.canonicalize()?;
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?;
         let address = listener.local_addr()?;
@@ -144,13 +138,7 @@ impl SimServer {
 
     /// A kubeconfig with these contexts, each a name and a path prefix. The first is current.
     pub(crate) fn kubeconfig_with(&self, contexts: &[(&str, &str)], clock: &SimClock) -> String {
-        kubeconfig_for(
-            self.address,
-            &self.certificate,
-            &self.token,
-            clock,
-            contexts,
-        )
+        kubeconfig_for(self.address, &self.certificate, &self.token, clock, contexts)
     }
 
     /// Adds a context for the API under a path prefix to the kubeconfig file.
@@ -198,12 +186,8 @@ fn random_token() -> io::Result<String> {
 }
 
 fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = OpenOptions::new()
-        .create(true)
-        .write(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(path)?;
+    let mut file =
+        OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(path)?;
     file.write_all(text.as_bytes())
 }
 

@@ -104,11 +104,7 @@ impl Sim {
         let service = ApiService::with_faults(store, FaultScript { api: scenario.api }, shape.seed);
         let (mut sim, controllers) = Self::build(service, &shape, scenario.world, backend)?;
         let mut second = None;
-        if shape
-            .hosted
-            .as_ref()
-            .is_some_and(|hosted| hosted.second_management)
-        {
+        if shape.hosted.as_ref().is_some_and(|hosted| hosted.second_management) {
             let shape = second_management(&shape);
             let store = Store::new(sim.clock().clone(), shape.seed);
             let service = sim.service.mount(TARGET_PATH.to_owned(), store);
@@ -186,11 +182,7 @@ impl Sim {
                 vsphere: vsphere.clone(),
             };
             move || {
-                let faults = FaultSource {
-                    script,
-                    later: more_faults,
-                    log,
-                };
+                let faults = FaultSource { script, later: more_faults, log };
                 let seed = shape.seed;
                 let mut all =
                     Controllers::new(service, shape, graph, faults, ledger, backends, units);
@@ -351,10 +343,7 @@ impl Sim {
 
     /// The events recorded so far.
     pub fn ledger(&self) -> Ledger {
-        self.ledger
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Every disruption so far, in order, with those of the hosted clusters and of the second
@@ -374,12 +363,8 @@ impl Sim {
 
     /// The reboot count of each current node.
     pub fn reboot_counts(&self) -> BTreeMap<String, usize> {
-        let mut counts: BTreeMap<String, usize> = self
-            .store()
-            .list(&NODES)
-            .iter()
-            .map(|n| (name(n).to_owned(), 0))
-            .collect();
+        let mut counts: BTreeMap<String, usize> =
+            self.store().list(&NODES).iter().map(|n| (name(n).to_owned(), 0)).collect();
         for reboot in self.reboots() {
             *counts.entry(reboot.node).or_default() += 1;
         }
@@ -398,10 +383,7 @@ impl Sim {
 
     /// The document that the update service sends for a channel.
     pub fn update_document(&self, channel: &str) -> Value {
-        self.graph
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .document(channel)
+        self.graph.lock().unwrap_or_else(PoisonError::into_inner).document(channel)
     }
 
     /// Requires this bearer token for the monitoring API under `/prometheus`, which is otherwise
@@ -424,20 +406,13 @@ impl Sim {
     /// as an administrator would.
     pub fn set_upstream(&self, url: &str) -> Result<(), ApiError> {
         let modify = |change: &dyn Fn(&mut Value)| {
-            self.store()
-                .modify(&CLUSTERVERSIONS, None, "version", change)
-                .map(drop)
+            self.store().modify(&CLUSTERVERSIONS, None, "version", change).map(drop)
         };
         modify(&|version| version["spec"]["upstream"] = json!(url))?;
         for key in self.hosted.iter().flat_map(Hosted::clusters) {
-            self.store().modify(
-                &HOSTEDCLUSTERS,
-                Some(&key.namespace),
-                &key.name,
-                |cluster| {
-                    cluster["spec"]["updateService"] = json!(url);
-                },
-            )?;
+            self.store().modify(&HOSTEDCLUSTERS, Some(&key.namespace), &key.name, |cluster| {
+                cluster["spec"]["updateService"] = json!(url);
+            })?;
         }
         // As if the address had been set long ago.
         modify(&|version| {

@@ -70,11 +70,7 @@ fn list(etcd: &EtcdMembers) {
         (0..ROUNDS)
             .map(|_| seconds(|| assert_eq!(store.heads().expect("etcd answers").len(), 1000))),
     );
-    let beside = format!(
-        "reading their keys {:.0} ms; {}",
-        1e3 * read,
-        bare_rate(&store)
-    );
+    let beside = format!("reading their keys {:.0} ms; {}", 1e3 * read, bare_rate(&store));
     at_most("`list` of 1,000 runs, ms", 1e3 * command, 100.0, &beside);
 }
 
@@ -93,17 +89,9 @@ fn takeovers(etcd: &EtcdMembers) {
         let plan = laptop.run(&[&["-o", "json", "plan"][..], &update].concat());
         let plan: serde_json::Value =
             serde_json::from_slice(&plan.stdout).map_err(|_| format!("{plan:?}"))?;
-        let confirm = [
-            "--detach",
-            "--digest",
-            plan["digest"].as_str().unwrap_or(""),
-        ];
+        let confirm = ["--detach", "--digest", plan["digest"].as_str().unwrap_or("")];
         let start = laptop.run(&[&["start"][..], &update, &confirm].concat());
-        start
-            .status
-            .success()
-            .then_some(())
-            .ok_or(format!("{start:?}"))
+        start.status.success().then_some(()).ok_or(format!("{start:?}"))
     });
     let mut pids: Vec<u32> = workers.iter().map(Served::pid).collect();
     let holder = |pids: &[u32]| {
@@ -124,12 +112,7 @@ fn takeovers(etcd: &EtcdMembers) {
             }
             holder(&pids);
         });
-        at_most(
-            &format!("claim taken over after {how}, s"),
-            took,
-            goal,
-            &beside,
-        );
+        at_most(&format!("claim taken over after {how}, s"), took, goal, &beside);
     }
 }
 
@@ -155,12 +138,7 @@ fn leader_killed(etcd: &mut EtcdMembers) {
         threads.map(|thread| thread.join().expect("every call succeeds"))
     });
     let beside = format!("longest bare transaction {bare:.2} s");
-    at_most(
-        "longest step when the leader is killed, s",
-        step,
-        3.0,
-        &beside,
-    );
+    at_most("longest step when the leader is killed, s", step, 3.0, &beside);
 }
 
 impl SteppingRuns {
@@ -175,12 +153,7 @@ impl SteppingRuns {
         let mut journal = session.journal();
         let starts: Vec<NewEvent> = runs.iter().copied().map(started).collect();
         journal.append(&starts).expect("the runs start");
-        Self {
-            journal,
-            runs,
-            last_seq: 1,
-            _claims: claims,
-        }
+        Self { journal, runs, last_seq: 1, _claims: claims }
     }
 
     /// One commit with an event of each run.
@@ -190,10 +163,7 @@ impl SteppingRuns {
             run: *run,
             seq: self.last_seq,
             at: SystemClock.now(),
-            event: Event::NoteAdded {
-                by: "ana@bastion".to_owned(),
-                text: "x".repeat(TEXT_BYTES),
-            },
+            event: Event::NoteAdded { by: "ana@bastion".to_owned(), text: "x".repeat(TEXT_BYTES) },
         };
         let events: Vec<NewEvent> = self.runs.iter().map(event).collect();
         self.journal.append(&events).expect("etcd takes it");
@@ -248,10 +218,7 @@ fn bare_rate(store: &EtcdStore) -> String {
     let address = format!("{}-bare", store.address()).parse();
     let store = EtcdStore::connect(&address.expect("it is an address"), &EtcdOptions::default());
     let store = store.expect("the options are valid");
-    format!(
-        "bare {:.0} transactions/s",
-        rate(|| bare_transaction(&store))
-    )
+    format!("bare {:.0} transactions/s", rate(|| bare_transaction(&store)))
 }
 
 /// The medians of its rate, the bare rate and their ratio, in alternating rounds.

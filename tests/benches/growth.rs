@@ -18,14 +18,7 @@ use windlass_tests::served::{Daemon, Served};
 use windlass_tests::usage::{machine, measure, processor_seconds, report};
 use windlass_tests::{Fixture, on_paused_time};
 
-const PLAN: [&str; 6] = [
-    "plan",
-    "eus-update",
-    "--to",
-    "4.18",
-    "--operators",
-    "update",
-];
+const PLAN: [&str; 6] = ["plan", "eus-update", "--to", "4.18", "--operators", "update"];
 
 fn main() -> Result<()> {
     // `cargo test --benches` only checks that this builds.
@@ -41,13 +34,7 @@ fn main() -> Result<()> {
         report("plan", "80 operators against 8", many / few, "x", 12.0);
     }
     if is_wanted("catalog") {
-        report(
-            "plan",
-            "46 MB of YAML catalog",
-            plan_with_catalog()?,
-            "s",
-            2.0,
-        );
+        report("plan", "46 MB of YAML catalog", plan_with_catalog()?, "s", 2.0);
     }
     if is_wanted("append") {
         let few = appends(20)?;
@@ -75,10 +62,7 @@ fn plan_with_operators(operators: usize) -> Result<f64> {
     let objects: Vec<Arc<Value>> = on_paused_time(async {
         let sim = Fixture::of(shape).beginning_now().sim();
         let store = sim.store();
-        store
-            .resources()
-            .flat_map(|kind| store.list(kind))
-            .collect()
+        store.resources().flat_map(|kind| store.list(kind)).collect()
     });
     let mut items = Vec::new();
     for object in objects {
@@ -210,11 +194,8 @@ fn runs_in_state(machine: &Served, state: &str) -> Result<usize> {
 async fn appends(clusters: u8) -> Result<f64> {
     let dir = tempfile::tempdir()?;
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let mut journal = DiskJournal::open(
-        &dir.path().join("journal"),
-        &clock,
-        JournalOptions::default(),
-    )?;
+    let mut journal =
+        DiskJournal::open(&dir.path().join("journal"), &clock, JournalOptions::default())?;
     let mut watches = Vec::new();
     for cluster in 0..clusters {
         let name = format!("cluster-{cluster}");
@@ -253,12 +234,7 @@ async fn appends(clusters: u8) -> Result<f64> {
 }
 
 fn event_on(cluster: u8, seq: u64, event: Event) -> NewEvent {
-    NewEvent {
-        run: RunId::from_bytes([cluster; 16]),
-        seq,
-        at: Timestamp::default(),
-        event,
-    }
+    NewEvent { run: RunId::from_bytes([cluster; 16]), seq, at: Timestamp::default(), event }
 }
 
 async fn await_copy(watch: &mut ReplicaWatch, cluster: u8, seq: u64) -> Result<()> {

@@ -88,10 +88,7 @@ fn slow_link(sim: &Sim, traffic: Arc<Mutex<Traffic>>) -> kube::Client {
 }
 
 fn scene(workflow: &str, nodes: usize) -> Result<(ClusterShape, Value)> {
-    let mut shape = ClusterShape {
-        workloads_per_node: 4,
-        ..ClusterShape::default()
-    };
+    let mut shape = ClusterShape { workloads_per_node: 4, ..ClusterShape::default() };
     let input = match workflow {
         "sdn-to-ovn" => {
             shape.network = NetworkPlugin::Sdn;
@@ -121,8 +118,7 @@ async fn measure(workflow: &'static str, nodes: usize) -> Result<()> {
     let sim = &cluster.sim;
     if has_pools {
         let widen = |pool: &mut Value| pool["spec"]["maxUnavailable"] = json!("10%");
-        sim.store()
-            .modify(&MACHINECONFIGPOOLS, None, "worker", widen)?;
+        sim.store().modify(&MACHINECONFIGPOOLS, None, "worker", widen)?;
         // A plan refuses a pool whose change the operator has yet to see.
         tokio::time::sleep(Duration::from_secs(120)).await;
     }
@@ -139,38 +135,22 @@ async fn measure(workflow: &'static str, nodes: usize) -> Result<()> {
     let prepared = starter.planner().plan(input, true).await?;
     let options = StartOptions {
         approvals: prepared.plan.gates(),
-        replica: ReplicaOptions {
-            defaults_to_cluster: true,
-            ..ReplicaOptions::default()
-        },
+        replica: ReplicaOptions { defaults_to_cluster: true, ..ReplicaOptions::default() },
         ..StartOptions::default()
     };
     let (_, driver) = starter.start(&prepared, options).await?;
     let session = driver.into_session().expect("no other worker runs");
     let run = session.drive(GatePolicy::Stop)?.finish().await?.remove(0);
 
-    let failures = failed_attempts(
-        &runner
-            .view()?
-            .records_of(run.run)
-            .collect::<Result<Vec<_>, _>>()?,
-    );
+    let failures =
+        failed_attempts(&runner.view()?.records_of(run.run).collect::<Result<Vec<_>, _>>()?);
     let traffic = traffic.lock().expect("no panic");
     println!("{workflow} on {nodes} nodes");
-    println!(
-        "  {} requests, at most {} at once",
-        traffic.requests, traffic.most_open
-    );
-    println!(
-        "  lease unrenewed for at most {} s while the API was up",
-        traffic.longest_unrenewed
-    );
+    println!("  {} requests, at most {} at once", traffic.requests, traffic.most_open);
+    println!("  lease unrenewed for at most {} s while the API was up", traffic.longest_unrenewed);
     println!("  failed attempts: {failures:#?}");
     ensure!(RunStatus::of(&run) == RunStatus::Completed, "{run:?}");
-    ensure!(
-        traffic.longest_unrenewed < LEASE_TERM_SECONDS,
-        "the lease has lapsed"
-    );
+    ensure!(traffic.longest_unrenewed < LEASE_TERM_SECONDS, "the lease has lapsed");
     ensure!(failures.is_empty(), "attempts have failed");
     if let Some(method) = prepared.outline.ways.iter().find(|it| it.planned) {
         compare_outage(sim, nodes, method.outage_seconds.try_into()?)?;
@@ -193,9 +173,7 @@ fn failed_attempts(history: &[Record]) -> BTreeMap<String, usize> {
 
 fn compare_outage(sim: &Sim, nodes: usize, planned_seconds: i64) -> Result<()> {
     let mut writes = sim.audit().records();
-    let switch = writes
-        .iter()
-        .find(|it| it.body.to_string().contains("/spec/networkType"));
+    let switch = writes.iter().find(|it| it.body.to_string().contains("/spec/networkType"));
     let switched_at = switch.context("the network was not switched")?.at;
     let since = |at: DateTime<Utc>| (at - switched_at).num_seconds();
     writes.retain(|it| it.path.contains("systemd-run") && it.path.contains("windlass-reboot"));
@@ -208,10 +186,7 @@ fn compare_outage(sim: &Sim, nodes: usize, planned_seconds: i64) -> Result<()> {
     boots.sort_unstable();
     let outage = *boots.get(nodes - 1).context("a node has not rebooted")?;
     println!("  all nodes back after {outage} s; the plan expects {planned_seconds} s");
-    ensure!(
-        outage <= planned_seconds,
-        "the plan promises a shorter outage"
-    );
+    ensure!(outage <= planned_seconds, "the plan promises a shorter outage");
     Ok(())
 }
 
@@ -219,13 +194,8 @@ fn main() -> Result<()> {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let nodes = words.iter().find_map(|it| it.parse().ok()).unwrap_or(500);
     let all = ["sdn-to-ovn", "eus-update", "ovn-central-replace"];
-    let named = all
-        .into_iter()
-        .find(|it| words.iter().any(|word| word == it));
-    for workflow in all
-        .into_iter()
-        .filter(|it| named.is_none_or(|named| named == *it))
-    {
+    let named = all.into_iter().find(|it| words.iter().any(|word| word == it));
+    for workflow in all.into_iter().filter(|it| named.is_none_or(|named| named == *it)) {
         measure(workflow, nodes)?;
     }
     Ok(())

@@ -44,13 +44,9 @@ impl Activity for AwaitCordon {
         let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
             let cordoned = snapshot.nodes.values().any(|node| node.spec.unschedulable);
             if cordoned == self.cordoned {
-                return Verdict::Met {
-                    evidence: format!("cordoned: {cordoned}"),
-                };
+                return Verdict::Met { evidence: format!("cordoned: {cordoned}") };
             }
-            Verdict::NotYet {
-                reasons: Vec::new(),
-            }
+            Verdict::NotYet { reasons: Vec::new() }
         });
         Ok(seen.await?.evidence)
     }
@@ -79,11 +75,7 @@ impl Activity for Arrive {
 
 async fn react(ctx: WorkflowContext, rounds: u32) -> WorkflowResult<()> {
     for round in 0..rounds {
-        ctx.run(AwaitCordon {
-            cordoned: round % 2 == 0,
-        })
-        .timeout(Duration::from_secs(60))
-        .await?;
+        ctx.run(AwaitCordon { cordoned: round % 2 == 0 }).timeout(Duration::from_secs(60)).await?;
         ctx.run(Arrive {}).await?;
     }
     Ok(())
@@ -92,11 +84,7 @@ async fn react(ctx: WorkflowContext, rounds: u32) -> WorkflowResult<()> {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     // `cargo test --benches` is only a smoke test.
-    let rounds = if std::env::args().any(|arg| arg == "--bench") {
-        ROUNDS
-    } else {
-        3
-    };
+    let rounds = if std::env::args().any(|arg| arg == "--bench") { ROUNDS } else { 3 };
     let dir = tempfile::tempdir()?;
     let sim = Sim::start(
         ClusterShape::default(),
@@ -104,10 +92,8 @@ async fn main() -> anyhow::Result<()> {
         SimClock::new(chrono::Utc::now(), 1.0),
     )?;
     let server = sim.serve(&dir.path().join("cluster"), 0).await?;
-    let connection = Connection {
-        kubeconfig: Some(server.kubeconfig().to_owned()),
-        ..Connection::default()
-    };
+    let connection =
+        Connection { kubeconfig: Some(server.kubeconfig().to_owned()), ..Connection::default() };
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let cluster =
         Arc::new(Cluster::connect_with(&connection, Settings::simulated(clock.clone())).await?);
@@ -116,15 +102,9 @@ async fn main() -> anyhow::Result<()> {
         .workflow("react", 1, react)
         .activity::<AwaitCordon>(&cluster)
         .activity::<Arrive>(&Arc::new(arrive));
-    let journal = DiskJournal::open(
-        &dir.path().join("journal"),
-        &clock,
-        JournalOptions::default(),
-    )?;
-    let options = WorkerOptions {
-        until: Until::Ended,
-        ..WorkerOptions::default()
-    };
+    let journal =
+        DiskJournal::open(&dir.path().join("journal"), &clock, JournalOptions::default())?;
+    let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
     let worker = Worker::new(Box::new(journal), registry, clock.clone(), options);
     let handle = worker.handle();
     let driven = tokio::spawn(worker.run());
@@ -143,10 +123,7 @@ async fn main() -> anyhow::Result<()> {
         let patch = Patch::Merge(json!({"spec": {"unschedulable": round % 2 == 0}}));
         let changed = Instant::now();
         cluster.patch::<Node>(None, "worker-0", &patch).await?;
-        let arrived = arrivals
-            .recv()
-            .await
-            .ok_or_else(|| anyhow::anyhow!("the worker stopped"))?;
+        let arrived = arrivals.recv().await.ok_or_else(|| anyhow::anyhow!("the worker stopped"))?;
         times.push(arrived.saturating_duration_since(changed));
     }
     driven.await??;
@@ -157,9 +134,7 @@ async fn main() -> anyhow::Result<()> {
 fn report(mut times: Vec<Duration>) {
     times.sort_unstable();
     let ms = |share: usize| {
-        times
-            .get((times.len() - 1) * share / 100)
-            .map_or(0.0, |time| time.as_secs_f64() * 1e3)
+        times.get((times.len() - 1) * share / 100).map_or(0.0, |time| time.as_secs_f64() * 1e3)
     };
     let met = if ms(50) < 50.0 { "met" } else { "missed" };
     println!(

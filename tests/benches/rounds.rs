@@ -166,14 +166,9 @@ impl Case {
         let store = cluster.sim.store();
         for check in store.list(&MACHINEHEALTHCHECKS) {
             let [namespace, name] = ["namespace", "name"].map(|it| check["metadata"][it].as_str());
-            store.modify(
-                &MACHINEHEALTHCHECKS,
-                namespace,
-                name.unwrap_or_default(),
-                |it| {
-                    it["metadata"]["annotations"]["cluster.x-k8s.io/paused"] = json!("");
-                },
-            )?;
+            store.modify(&MACHINEHEALTHCHECKS, namespace, name.unwrap_or_default(), |it| {
+                it["metadata"]["annotations"]["cluster.x-k8s.io/paused"] = json!("");
+            })?;
         }
         pause_by_hand(&cluster, "worker", false).await;
         self.observe(&cluster.sim, &held).await
@@ -279,9 +274,7 @@ impl Observed {
     /// From the first choice to the last return.
     fn minutes(&self) -> f64 {
         let ends = self.chosen.values().min().zip(self.back.values().max());
-        ends.map_or(0.0, |(first, last)| {
-            (*last - *first).as_seconds_f64() / 60.0
-        })
+        ends.map_or(0.0, |(first, last)| (*last - *first).as_seconds_f64() / 60.0)
     }
 
     fn nights(&self) -> usize {

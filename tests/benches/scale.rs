@@ -65,10 +65,8 @@ fn measure(cluster: &HeavyCluster, command: &str) -> Result<Usage> {
 /// It is measured once it has read the cluster.
 fn watch(cluster: &HeavyCluster) -> Result<()> {
     cluster.link().responses.clear();
-    let mut watch = Daemon::spawn(
-        cluster.served.command(&["watch"]),
-        &cluster.served.path("watch"),
-    );
+    let mut watch =
+        Daemon::spawn(cluster.served.command(&["watch"]), &cluster.served.path("watch"));
     std::thread::sleep(IDLE / 4);
     let before = usage::processor_seconds(watch.pid())?;
     ensure!(has_listed_nodes(cluster), "{}", watch.log());
@@ -78,13 +76,7 @@ fn watch(cluster: &HeavyCluster) -> Result<()> {
     let share = (usage::processor_seconds(watch.pid())? - before) / IDLE.as_secs_f64();
     let peak = usage::peak_mebibytes(watch.pid()).context("the watch has ended")?;
     report("watch", "peak memory", peak, "MiB", 250.0);
-    report(
-        "watch",
-        "share of a core while idle",
-        100.0 * share,
-        "%",
-        1.0,
-    );
+    report("watch", "share of a core while idle", 100.0 * share, "%", 1.0);
     Ok(())
 }
 

@@ -27,21 +27,13 @@ fn main() -> Result<()> {
     let (at_once, _) = rehearsal(TODAY)?;
     let (late, _) = rehearsal(IN_THIRTY_DAYS)?;
     println!("a small rehearsal takes {at_once:.2} s, and {late:.2} s with thirty waiting days");
-    report(
-        "rehearsal",
-        "thirty days against none",
-        late / at_once,
-        "x",
-        2.0,
-    );
+    report("rehearsal", "thirty days against none", late / at_once, "x", 2.0);
 
     let (_, history) = rehearsal(TOMORROW)?;
     let mut rechecks: usize = 0;
     let mut without_inputs = 0;
     for Record { event, .. } in &history {
-        if let Event::SignalReceived {
-            signal, payload, ..
-        } = event
+        if let Event::SignalReceived { signal, payload, .. } = event
             && signal == RECHECK_SIGNAL
         {
             let input = payload.to::<RecheckReport>()?.input;
@@ -50,13 +42,7 @@ fn main() -> Result<()> {
         }
     }
     ensure!(rechecks > 0, "the rehearsal has not waited");
-    report(
-        "waiting day",
-        "rechecks",
-        u32::try_from(rechecks)?.into(),
-        "",
-        8.0,
-    );
+    report("waiting day", "rechecks", u32::try_from(rechecks)?.into(), "", 8.0);
     large_day(rechecks, without_inputs)
 }
 
@@ -66,10 +52,7 @@ fn rehearsal(day: &str) -> Result<(f64, Vec<Record>)> {
     let dir = machine.path("rehearsal");
     let journal = format!("--journal={}", dir.display());
     let window = format!("--window={day} 08:00-23:59 UTC");
-    let usage = measure(
-        &machine,
-        &[&journal, "rehearse", "eus-update", "--nodes=3+2", &window],
-    )?;
+    let usage = measure(&machine, &[&journal, "rehearse", "eus-update", "--nodes=3+2", &window])?;
     let reader = JournalReader::open(&dir)?;
     let history = reader.records().collect::<Result<_, _>>()?;
     Ok((usage.processor_seconds, history))
@@ -81,19 +64,9 @@ fn large_day(rechecks: usize, without_inputs: usize) -> Result<()> {
     let served = &cluster.served;
     let opens = Utc::now() + TimeDelta::hours(6);
     let closes = opens + TimeDelta::hours(16);
-    let window = format!(
-        "--window=daily {}-{} UTC",
-        opens.format("%R"),
-        closes.format("%R")
-    );
-    let start = [
-        "start",
-        "eus-update",
-        "--to=4.18",
-        "--max-unavailable=worker=10%",
-        "--yes",
-        &window,
-    ];
+    let window = format!("--window=daily {}-{} UTC", opens.format("%R"), closes.format("%R"));
+    let start =
+        ["start", "eus-update", "--to=4.18", "--max-unavailable=worker=10%", "--yes", &window];
     let runner = Daemon::spawn(served.command(&start), &served.path("start"));
     let runtime = tokio::runtime::Runtime::new()?;
     let registry = runtime.block_on(async { offline_registry() });
@@ -118,13 +91,7 @@ fn large_day(rechecks: usize, without_inputs: usize) -> Result<()> {
         without_inputs + rechecks * input.as_str().len(),
     );
     report("recheck", "peak memory", usage.mebibytes, "MiB", 250.0);
-    report(
-        "recheck",
-        "processor time",
-        usage.processor_seconds,
-        "s",
-        5.0,
-    );
+    report("recheck", "processor time", usage.processor_seconds, "s", 5.0);
     report("recheck", "time", usage.seconds, "s", 180.0);
     Ok(())
 }

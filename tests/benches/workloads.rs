@@ -34,11 +34,7 @@ fn main() -> Result<()> {
     if !std::env::args().any(|arg| arg == "--bench") {
         return Ok(());
     }
-    let Counted {
-        lists,
-        node_reads,
-        signals,
-    } = on_paused_time(count())?;
+    let Counted { lists, node_reads, signals } = on_paused_time(count())?;
     println!(
         "an update of {COUNTED_WORKERS} workers in one window: {lists} lists of all pods, \
          {node_reads} of one node's, and {signals} signals"
@@ -77,9 +73,7 @@ async fn count() -> Result<Counted> {
     let cluster = TestCluster::new("cluster-update", shape, Scenario::calm());
     let terms = json!({"max_unavailable": {"worker": "10%"}});
     let input = json!({"wanted": "newest", "pause_days": 14, "terms": terms});
-    cluster
-        .run(&input, &["release-pool-worker".to_owned()])
-        .await;
+    cluster.run(&input, &["release-pool-worker".to_owned()]).await;
     let ending = cluster.ending();
     ensure!(ending == RunOutcome::Completed, "{ending:?}");
     let history = cluster.history();

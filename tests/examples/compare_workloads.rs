@@ -30,10 +30,7 @@ async fn compare(file: &Path, verb: &str, namespace: &str) -> Result<()> {
     let mut comparison = if file.exists() {
         serde_json::from_slice(&std::fs::read(file)?)?
     } else {
-        let settings = WorkloadSettings {
-            mode: None,
-            protect: vec![namespace.to_owned()],
-        };
+        let settings = WorkloadSettings { mode: None, protect: vec![namespace.to_owned()] };
         Comparison::new(settings, Place::Listed)
     };
     let mut is_cut_short = false;
@@ -50,10 +47,7 @@ async fn compare(file: &Path, verb: &str, namespace: &str) -> Result<()> {
             comparison.take_in(read);
         }
         "watch" => {
-            let watch = WatchWorkloads {
-                comparison: comparison.clone(),
-                is_beside_list: false,
-            };
+            let watch = WatchWorkloads { comparison: comparison.clone(), is_beside_list: false };
             let changes = attempt(&cluster, SystemClock, watch).await?;
             let changes = changes.context("the watch has no result")?;
             comparison.worse.apply(changes);

@@ -90,14 +90,7 @@ fn an_eus_update_asks_for_each_release_once() {
 #[test]
 fn a_network_migration_ends_one_boot_of_each_node() {
     let requests = kill_and_resume(
-        &[
-            "--nodes",
-            "3+2",
-            "--speed",
-            "300",
-            "--network",
-            "OpenShiftSDN",
-        ],
+        &["--nodes", "3+2", "--speed", "300", "--network", "OpenShiftSDN"],
         &["sdn-to-ovn"],
         "systemd-run",
     );
@@ -112,13 +105,7 @@ fn a_network_migration_ends_one_boot_of_each_node() {
 fn an_ovn_central_member_is_kicked_once_from_each_database() {
     let kicks = kill_and_resume(
         &["--nodes", "3+1", "--speed", "30", "--kube-ovn"],
-        &[
-            "ovn-central-replace",
-            "--node",
-            "control-plane-2",
-            "--with",
-            "worker-0",
-        ],
+        &["ovn-central-replace", "--node", "control-plane-2", "--with", "worker-0"],
         "kick",
     );
     assert_eq!(kicks.len(), 2, "{kicks:#?}");

@@ -14,10 +14,7 @@ const ENDING: TimeDelta = TimeDelta::seconds(2);
 impl Play {
     pub(super) fn check_accounts(&mut self, index: usize, excused: &[Excused]) {
         let kinds = [Excuse::Reported, Excuse::LateAcceptance];
-        let unasked: Vec<_> = excused
-            .iter()
-            .filter(|it| kinds.contains(&it.excuse))
-            .collect();
+        let unasked: Vec<_> = excused.iter().filter(|it| kinds.contains(&it.excuse)).collect();
         self.clusters[index].exposure.unasked = unasked.len();
         if !self.setting.is_update() {
             return;
@@ -33,16 +30,12 @@ impl Play {
                 continue;
             }
             if was_guarded(&writes, at) {
-                return self.find(
-                    FindingKind::RebootWithoutTicket,
-                    format!("{one}, chosen at {at}"),
-                );
+                return self
+                    .find(FindingKind::RebootWithoutTicket, format!("{one}, chosen at {at}"));
             }
             let spans = &self.clusters[index].exposure.spans;
             let was_open = |run: &&OpenRun| {
-                spans
-                    .get(&run.run)
-                    .is_some_and(|it| (it.start..it.end - ENDING).contains(&at))
+                spans.get(&run.run).is_some_and(|it| (it.start..it.end - ENDING).contains(&at))
             };
             let result = self.runs.iter().find(was_open).and_then(result_of);
             if let Some(result) = result.filter(|it| !it.contains(&one.node)) {

@@ -8,23 +8,13 @@ use super::story::{Cue, Deed, Meddling, Objection, Terminal, Tool, Trouble, Verb
 #[test]
 fn a_pod_is_deleted_only_in_a_named_namespace_and_under_no_stop() {
     let colleague = |objection| Deed::Colleague(objection, 0);
-    let freeze = Objection::Freeze {
-        tool: Tool::Oc,
-        minutes: Some(50),
-    };
+    let freeze = Objection::Freeze { tool: Tool::Oc, minutes: Some(50) };
     for (option, deed, deleted) in [
         (DELETE_PODS, colleague(freeze), 1),
-        (
-            DELETE_PODS,
-            colleague(Objection::Cancel(Terminal::Bastion)),
-            0,
-        ),
+        (DELETE_PODS, colleague(Objection::Cancel(Terminal::Bastion)), 0),
         (DELETE_OTHER_PODS, Deed::Say(Verb::Resume, 0), 0),
     ] {
-        let setting = Setting {
-            options: vec![option],
-            ..served_update()
-        };
+        let setting = Setting { options: vec![option], ..served_update() };
         let pdb = Deed::Neighbour(Meddling::Trouble(Trouble::NewPdb, 180), 0);
         let telling = tell(setting, &[(Cue::Write(1), pdb), (Cue::Drain, deed)]);
         assert_eq!(telling.deleted_pods, deleted, "{:#?}", telling.script);

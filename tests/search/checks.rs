@@ -51,9 +51,7 @@ impl Play {
             let cluster = &self.clusters[index];
             // These gates are open while nodes update.
             let is_idle = |gate: &str| {
-                !["overrun-", "deadline-", "undone-"]
-                    .iter()
-                    .any(|it| gate.starts_with(it))
+                !["overrun-", "deadline-", "undone-"].iter().any(|it| gate.starts_with(it))
             };
             let waits = self.open_run(index).is_some_and(|run| {
                 !run.is_suspended()
@@ -117,13 +115,7 @@ impl Play {
                 && pool["spec"]["paused"] != true
                 && pool["spec"]["configuration"]["name"] != pool["status"]["configuration"]["name"]
         };
-        if cluster
-            .sim
-            .store()
-            .list(&MACHINECONFIGPOOLS)
-            .iter()
-            .any(|pool| is_rolling(pool))
-        {
+        if cluster.sim.store().list(&MACHINECONFIGPOOLS).iter().any(|pool| is_rolling(pool)) {
             let text = "a pool that the run lists as paused is open and rolling".to_owned();
             self.find(FindingKind::PoolOpenAfterTakeover, text);
         }
@@ -135,25 +127,16 @@ impl Play {
             return;
         };
         let before = (self.writes, self.has_worker(self.desk));
-        let status = self
-            .command(&["status", &format!("{:#}", run.run), "-o", "json"])
-            .await
-            .json();
+        let status =
+            self.command(&["status", &format!("{:#}", run.run), "-o", "json"]).await.json();
         if before != (self.writes, self.has_worker(self.desk)) || status["state"] != "waiting" {
             return;
         }
         if status["worker"].is_object() && !before.1 {
-            self.find(
-                FindingKind::StatusUntrue,
-                "it names a worker, and none runs".to_owned(),
-            );
+            self.find(FindingKind::StatusUntrue, "it names a worker, and none runs".to_owned());
         }
         // What earlier runs have left is in `leftovers`.
-        let runs = self
-            .runs
-            .iter()
-            .filter(|it| it.cluster == run.cluster)
-            .count();
+        let runs = self.runs.iter().filter(|it| it.cluster == run.cluster).count();
         // A write without a recorded outcome may or may not have taken effect.
         self.look_at(self.desk);
         if runs == 1
@@ -181,15 +164,8 @@ impl Play {
             cluster.attend_request(for_good);
             cluster.note_excused(for_good);
         }
-        let verdicts = self
-            .clusters
-            .iter()
-            .map(|it| watch_and_judge(&it.sim, &it.ledger));
-        for (index, verdict) in futures::future::join_all(verdicts)
-            .await
-            .into_iter()
-            .enumerate()
-        {
+        let verdicts = self.clusters.iter().map(|it| watch_and_judge(&it.sim, &it.ledger));
+        for (index, verdict) in futures::future::join_all(verdicts).await.into_iter().enumerate() {
             self.tally.count(&verdict);
             self.check_accounts(index, &verdict.excused);
             for text in verdict.violations {
@@ -209,11 +185,7 @@ impl Play {
             return;
         }
         // Only the cluster knows the changes that a journal has lost.
-        while self
-            .clusters
-            .iter()
-            .any(|it| it.exposure.is_api_away(self.now()))
-        {
+        while self.clusters.iter().any(|it| it.exposure.is_api_away(self.now())) {
             self.pass(TimeDelta::minutes(10)).await;
         }
         let reply = self.command(&["leftovers", "-o", "json"]).await;
@@ -226,11 +198,7 @@ impl Play {
                 self.find(FindingKind::LeftoversUntrue, text);
             }
             // Without its run, a change of the current cluster is named beside the list.
-            let named = if index == 0 {
-                reply.stderr.as_str()
-            } else {
-                ""
-            };
+            let named = if index == 0 { reply.stderr.as_str() } else { "" };
             self.check_policies(index, &own, named);
             self.check_health_checks(index, &own, named);
         }
@@ -277,10 +245,7 @@ impl Play {
                 && !cluster.is_meddled_with
                 && let Some(violation) = pools_updated(cluster.sim.store()).first()
             {
-                self.find(
-                    FindingKind::StatusUntrue,
-                    format!("completed, but {violation}"),
-                );
+                self.find(FindingKind::StatusUntrue, format!("completed, but {violation}"));
             }
         }
     }
@@ -288,20 +253,10 @@ impl Play {
     /// Compares a list of temporary changes with the cluster. A journal can't know what it has lost,
     /// nor what a neighbour did behind its back.
     fn difference(&self, index: usize, listed: &Value) -> Option<String> {
-        let PlayedCluster {
-            sim,
-            is_meddled_with,
-            paused_by_hand,
-            ..
-        } = &self.clusters[index];
-        let keys = listed
-            .as_array()?
-            .iter()
-            .filter_map(|it| it["key"].as_str());
+        let PlayedCluster { sim, is_meddled_with, paused_by_hand, .. } = &self.clusters[index];
+        let keys = listed.as_array()?.iter().filter_map(|it| it["key"].as_str());
         let mut listed: BTreeSet<String> = keys.filter_map(subject_of).collect();
-        let pools = paused_pools(sim)
-            .into_iter()
-            .map(|pool| format!("pool {pool}"));
+        let pools = paused_pools(sim).into_iter().map(|pool| format!("pool {pool}"));
         let mut actual: BTreeSet<String> = pools.collect();
         actual.extend((!paused_checks(sim.store()).is_empty()).then(|| "health checks".to_owned()));
         actual.extend(is_out_of_balancer(sim).then(|| BALANCER.to_owned()));
@@ -318,17 +273,9 @@ impl Play {
                 actual.remove(&subject);
             }
         }
-        let is_wrong = if *is_meddled_with {
-            !actual.is_subset(&listed)
-        } else {
-            actual != listed
-        };
-        (is_wrong && !self.has_lost_history).then(|| {
-            format!(
-                "it lists {listed:?} for {}, which has {actual:?}",
-                context(index)
-            )
-        })
+        let is_wrong = if *is_meddled_with { !actual.is_subset(&listed) } else { actual != listed };
+        (is_wrong && !self.has_lost_history)
+            .then(|| format!("it lists {listed:?} for {}, which has {actual:?}", context(index)))
     }
 }
 
@@ -365,10 +312,7 @@ pub(super) fn disruptions_under_health_check(sim: &Sim) -> usize {
         let last = writes.iter().rfind(|write| write.at <= at);
         last.is_some_and(|it| it.body["metadata"]["annotations"][PAUSED].is_string())
     };
-    sim.disruptions()
-        .iter()
-        .filter(|it| !is_paused(it.at))
-        .count()
+    sim.disruptions().iter().filter(|it| !is_paused(it.at)).count()
 }
 
 fn hook_after_stop(cluster: &PlayedCluster) -> Option<String> {
@@ -381,18 +325,13 @@ fn hook_after_stop(cluster: &PlayedCluster) -> Option<String> {
     writes.iter().filter(is_action).find_map(|write| {
         may_begin(&cluster.ledger, write.at - UNDER_WAY).err()?;
         let why = may_begin(&cluster.ledger, write.at).err()?;
-        Some(format!(
-            "the hook's write to {} at {} {why}",
-            write.path, write.at
-        ))
+        Some(format!("the hook's write to {} at {} {why}", write.path, write.at))
     })
 }
 
 /// Tells the kinds of violations apart. The reason follows the time.
 fn reason_of(violation: &str) -> String {
-    let reason = violation
-        .split_once(" UTC ")
-        .map_or(violation, |(_, reason)| reason);
+    let reason = violation.split_once(" UTC ").map_or(violation, |(_, reason)| reason);
     let reason = reason.split(" (and ").next().unwrap_or(reason);
     let reason = reason.split(" at ").next().unwrap_or(reason);
     reason.replace(|it: char| it.is_ascii_digit(), "")

@@ -106,19 +106,13 @@ impl Play {
                 Some(until) => json!({"by": COLLEAGUE, "reason": INCIDENT, "until": until}),
                 None => INCIDENT.into(),
             };
-            let text = text
-                .as_str()
-                .map_or_else(|| text.to_string(), str::to_owned);
+            let text = text.as_str().map_or_else(|| text.to_string(), str::to_owned);
             if !self.annotate(cluster, &id, Some(&text)) {
                 return;
             }
             id
         };
-        let word = Word::Freeze {
-            id: id.clone(),
-            since: None,
-            until,
-        };
+        let word = Word::Freeze { id: id.clone(), since: None, until };
         self.note_objection(cluster, word);
         if until.is_none() {
             let freezes = &mut self.clusters[cluster].freezes;
@@ -154,9 +148,7 @@ impl Play {
         let key = format!("{STOP}{id}");
         let change = text.map_or_else(|| format!("{key}-"), |text| format!("{key}='{text}'"));
         let context = context(cluster);
-        self.write(&format!(
-            "oc --context {context} -n windlass annotate lease windlass {change}"
-        ));
+        self.write(&format!("oc --context {context} -n windlass annotate lease windlass {change}"));
         let annotate = |lease: &mut Value| {
             let annotations = &mut lease["metadata"]["annotations"];
             if let Some(text) = text {
@@ -183,14 +175,10 @@ impl Play {
         }
         let pause = |pool: &mut Value| set_paused(pool, true, "kubectl-patch");
         let store = played.sim.store();
-        store
-            .modify(&MACHINECONFIGPOOLS, None, POOL, pause)
-            .unwrap();
+        store.modify(&MACHINECONFIGPOOLS, None, POOL, pause).unwrap();
         let patch = json!({"spec": {"paused": true}});
         let context = context(cluster);
-        self.write(&format!(
-            "oc --context {context} patch mcp {POOL} --type merge -p '{patch}'"
-        ));
+        self.write(&format!("oc --context {context} patch mcp {POOL} --type merge -p '{patch}'"));
         self.note_objection(cluster, Word::PausePool(POOL.to_owned()));
         self.clusters[cluster].paused_by_hand = Some(POOL);
     }

@@ -29,12 +29,7 @@ fn the_run_does_not_answer_for_a_replacement_that_a_neighbours_config_drains() {
         ..served_update()
     };
     let telling = tell(setting, &events);
-    assert_eq!(
-        telling.tally.of(Excuse::DeadNode),
-        1,
-        "{:#?}",
-        telling.script
-    );
+    assert_eq!(telling.tally.of(Excuse::DeadNode), 1, "{:#?}", telling.script);
     let scripted = telling.tally.of(Excuse::ScriptedFault);
     assert_eq!(scripted, 6, "each of three nodes drains and reboots");
 }
@@ -44,9 +39,7 @@ fn the_run_does_not_answer_for_a_replacement_that_a_neighbours_config_drains() {
 fn a_pause_leaves_the_health_check_paused_while_dead_nodes_hold_a_drain() {
     let deaths = Deed::Neighbour(Meddling::Trouble(Trouble::NodesDie(3), 200), 0);
     let joins = Deed::Neighbour(Meddling::NodeJoinsPool, 0);
-    let wait = |minutes: u32| Cue::Unattended {
-        seconds: minutes * 60,
-    };
+    let wait = |minutes: u32| Cue::Unattended { seconds: minutes * 60 };
     let events = [
         (AT_ONCE, deaths),
         (Cue::Write(6), joins),
@@ -56,11 +49,7 @@ fn a_pause_leaves_the_health_check_paused_while_dead_nodes_hold_a_drain() {
     let setting = Setting {
         workflow: workflow("eus-update"),
         approves_all: false,
-        windows: Some(Windows {
-            first_hour: 18,
-            every: 3,
-            hours: 2,
-        }),
+        windows: Some(Windows { first_hour: 18, every: 3, hours: 2 }),
         pools: "worker=3",
         ..served_update()
     };

@@ -45,10 +45,7 @@ pub(super) fn has_draining_node(sim: &Sim) -> bool {
     sim.store().list(&NODES).iter().any(|node| {
         let annotations = &node["metadata"]["annotations"];
         let drain = |key| &annotations[format!("machineconfiguration.openshift.io/{key}")];
-        let mut conditions = node["status"]["conditions"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
         (drain("desiredDrain").as_str()).is_some_and(|it| it.starts_with("drain-"))
             && drain("desiredDrain") != drain("lastAppliedDrain")
             && conditions.any(|it| it["type"] == "Ready" && it["status"] == "True")
@@ -105,12 +102,7 @@ impl Play {
                 self.openings += 1;
             }
             cluster.chosen_workers = chosen;
-            if cluster
-                .exposure
-                .excused
-                .keys()
-                .any(|pool| paused.contains(pool))
-            {
+            if cluster.exposure.excused.keys().any(|pool| paused.contains(pool)) {
                 cluster.note_excused(now);
             }
             let exposure = &mut cluster.exposure;

@@ -13,22 +13,13 @@ const KILL: Deed = Deed::Machine(Mishap::Kill);
 const LATER: Cue = Cue::Unattended { seconds: 300 };
 
 const fn follow(seat: Seat) -> Deed {
-    let visit = Visit {
-        seat,
-        whim: None,
-        asks_fleet: false,
-    };
+    let visit = Visit { seat, whim: None, asks_fleet: false };
     Deed::Follow(visit, 0)
 }
 
 /// In the foreground, and at once.
 fn gated_update() -> Setting {
-    Setting {
-        is_served: false,
-        approves_all: false,
-        windows: None,
-        ..served_update()
-    }
+    Setting { is_served: false, approves_all: false, windows: None, ..served_update() }
 }
 
 #[test]
@@ -51,11 +42,7 @@ fn the_advice_leads_a_stranger_through_a_takeover_a_pause_and_a_gate() {
 fn one_resume_ends_a_waiting_run_that_is_cancelled_from_elsewhere() {
     let cancel = Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0);
     for first in [Deed::Say(Verb::Pause, 0), KILL] {
-        let events = [
-            (Cue::Gate(1), first),
-            (LATER, cancel),
-            (AT_ONCE, follow(Seat::Desk)),
-        ];
+        let events = [(Cue::Gate(1), first), (LATER, cancel), (AT_ONCE, follow(Seat::Desk))];
         let telling = tell(gated_update(), &events);
         let lines = telling.script.iter();
         let typed = lines.filter(|it| it.contains("$ windlass resume") || it.contains("unpause"));
@@ -67,32 +54,17 @@ fn one_resume_ends_a_waiting_run_that_is_cancelled_from_elsewhere() {
 /// Catches: `resume` of the fleet is the way on, and finds the paused run again and again.
 #[test]
 fn a_fleet_leads_to_its_paused_cluster() {
-    let setting = Setting {
-        launch: Launch::Fleet(1),
-        is_served: false,
-        ..served_update()
-    };
-    let visit = Visit {
-        seat: Seat::Desk,
-        whim: None,
-        asks_fleet: true,
-    };
+    let setting = Setting { launch: Launch::Fleet(1), is_served: false, ..served_update() };
+    let visit = Visit { seat: Seat::Desk, whim: None, asks_fleet: true };
     let events = [
         (Cue::WaitForWindow, Deed::Say(Verb::Pause, 0)),
         (LATER, KILL),
         (LATER, Deed::Follow(visit, 0)),
     ];
     let telling = tell(setting, &events);
-    let mut unpauses = telling
-        .script
-        .iter()
-        .filter(|it| it.contains("$ windlass unpause"));
+    let mut unpauses = telling.script.iter().filter(|it| it.contains("$ windlass unpause"));
     // In her routine, she gives a reason.
-    assert!(
-        unpauses.any(|it| !it.contains("--reason")),
-        "{:#?}",
-        telling.script
-    );
+    assert!(unpauses.any(|it| !it.contains("--reason")), "{:#?}", telling.script);
 }
 
 /// Catches: `status` offers `pause` for a fleet that has ended since the backup. Or `resume` closes
@@ -128,18 +100,14 @@ fn a_journal_that_is_restored_right_after_a_kill_catches_up_from_its_directory()
             approves_all: true,
             ..gated_update()
         };
-        let events = [
-            (Cue::OpenPool, Deed::Machine(Mishap::Restore)),
-            (AT_ONCE, follow(Seat::Desk)),
-        ];
+        let events =
+            [(Cue::OpenPool, Deed::Machine(Mishap::Restore)), (AT_ONCE, follow(Seat::Desk))];
         let telling = tell(setting, &events);
         telling.assert_says("cp -r backup journal");
         let lines = telling.script.iter();
         let mut after = lines.skip_while(|it| !it.contains("cp -r backup journal"));
         let is_detour = |it: &String| {
-            ["error:", "windlass adopt", "windlass recover"]
-                .iter()
-                .any(|word| it.contains(word))
+            ["error:", "windlass adopt", "windlass recover"].iter().any(|word| it.contains(word))
         };
         assert!(!after.any(is_detour), "{:#?}", telling.script);
         telling.assert_says("$ windlass resume");
@@ -175,11 +143,7 @@ fn a_lost_run_goes_into_an_empty_journal_if_the_other_copy_differs() {
 
 /// At its gate it has nothing to guard, so a server that starts while it is paused takes no lease.
 fn served_restore() -> Setting {
-    Setting {
-        workflow: workflow("hosted-restore"),
-        is_served: true,
-        ..gated_update()
-    }
+    Setting { workflow: workflow("hosted-restore"), is_served: true, ..gated_update() }
 }
 
 /// Catches: a server holds no lease for the paused run, but `status` beside it trusts its copy.
@@ -224,10 +188,7 @@ fn resume_waits_for_a_runner_that_is_about_to_exit() {
         launch: Launch::Fleet(1),
         ..gated_update()
     };
-    let events = [
-        (Cue::Gate(1), Deed::Say(Verb::Approve, 0)),
-        (AT_ONCE, follow(Seat::Desk)),
-    ];
+    let events = [(Cue::Gate(1), Deed::Say(Verb::Approve, 0)), (AT_ONCE, follow(Seat::Desk))];
     let telling = tell(setting, &events);
     telling.assert_says("$ windlass status");
     telling.assert_says("is completed");
@@ -236,15 +197,9 @@ fn resume_waits_for_a_runner_that_is_about_to_exit() {
 /// Catches: the command that lifts the freeze lacks its context, and so goes to the first cluster.
 #[test]
 fn she_can_lift_the_freeze_of_a_move_on_another_cluster_than_the_current_one() {
-    let setting = Setting {
-        workflow: workflow("hosted-move"),
-        launch: Launch::Fleet(2),
-        ..gated_update()
-    };
-    let freeze = Objection::Freeze {
-        tool: Tool::Oc,
-        minutes: None,
-    };
+    let setting =
+        Setting { workflow: workflow("hosted-move"), launch: Launch::Fleet(2), ..gated_update() };
+    let freeze = Objection::Freeze { tool: Tool::Oc, minutes: None };
     let events = [
         (Cue::Approval(2), Deed::Colleague(freeze, 1)),
         // The move of the first cluster ends with its third gate.
@@ -269,10 +224,7 @@ fn a_backup_from_before_the_first_claim_catches_up() {
     };
     let events = [
         (Cue::Gate(1), Deed::Machine(Mishap::Restore)),
-        (
-            Cue::Unattended { seconds: 60 },
-            Deed::Machine(Mishap::Restart),
-        ),
+        (Cue::Unattended { seconds: 60 }, Deed::Machine(Mishap::Restart)),
         (AT_ONCE, follow(Seat::Desk)),
     ];
     let telling = tell(setting, &events);
@@ -283,16 +235,10 @@ fn a_backup_from_before_the_first_claim_catches_up() {
 
 #[test]
 fn a_freeze_that_a_colleague_has_just_lifted_is_soon_offered_no_more() {
-    let freeze = Objection::Freeze {
-        tool: Tool::Command,
-        minutes: None,
-    };
+    let freeze = Objection::Freeze { tool: Tool::Command, minutes: None };
     let events = [
         (Cue::OpenPool, Deed::Colleague(freeze, 0)),
-        (
-            Cue::Unattended { seconds: 20 },
-            Deed::Colleague(Objection::Lift, 0),
-        ),
+        (Cue::Unattended { seconds: 20 }, Deed::Colleague(Objection::Lift, 0)),
         (AT_ONCE, follow(Seat::Desk)),
     ];
     tell(served_update(), &events).assert_says("there is no freeze");
@@ -301,11 +247,8 @@ fn a_freeze_that_a_colleague_has_just_lifted_is_soon_offered_no_more() {
 /// The cancel warns that it must be repeated after a takeover.
 #[test]
 fn a_cancel_that_never_reached_the_cluster_is_repeated_after_an_adoption() {
-    let setting = Setting {
-        workflow: workflow("vsphere-hardware"),
-        is_served: true,
-        ..gated_update()
-    };
+    let setting =
+        Setting { workflow: workflow("vsphere-hardware"), is_served: true, ..gated_update() };
     let away = Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, 30), 0);
     let events = [
         (Cue::Gate(1), away),

@@ -26,9 +26,8 @@ const MOST_REPEATS: usize = 3;
 const TURN: TimeDelta = TimeDelta::seconds(20);
 
 /// What gets a run going, in the order in which she tries it.
-const WAYS_ON: [&str; 7] = [
-    "freeze", "recover", "adopt", "unpause", "approve", "explain", "resume",
-];
+const WAYS_ON: [&str; 7] =
+    ["freeze", "recover", "adopt", "unpause", "approve", "explain", "resume"];
 
 impl Play {
     pub(super) async fn follow(&mut self, visit: Visit, cluster: usize) {
@@ -37,9 +36,7 @@ impl Play {
             Seat::Desk => self.desk,
             Seat::OtherLaptop => 1 - self.desk,
         };
-        let fleet = self
-            .open_runs()
-            .find(|it| RunKind::of(it) == RunKind::Fleet);
+        let fleet = self.open_runs().find(|it| RunKind::of(it) == RunKind::Fleet);
         let run = if visit.asks_fleet { fleet } else { None };
         let run = run.or(self.open_run(cluster)).or(self.runs.last());
         let Some(mut run) = run.cloned() else {

@@ -9,10 +9,7 @@ use super::story::{Cue, Deed, Meddling, Mishap, Trouble, Verb};
 fn a_cancel_that_does_not_reach_the_cluster_is_repeated_after_a_restore() {
     let outage = Meddling::Trouble(Trouble::ApiAway, 3);
     let telling = tell(
-        Setting {
-            launch: Launch::File,
-            ..served_update()
-        },
+        Setting { launch: Launch::File, ..served_update() },
         &[
             (Cue::WaitForWindow, Deed::Machine(Mishap::Kill)),
             (AT_ONCE, Deed::Neighbour(outage, 0)),
@@ -28,10 +25,7 @@ fn a_cancel_that_does_not_reach_the_cluster_is_repeated_after_a_restore() {
 #[test]
 fn a_cancel_that_finds_no_lease_is_repeated_after_a_restore() {
     let telling = tell(
-        Setting {
-            launch: Launch::File,
-            ..served_update()
-        },
+        Setting { launch: Launch::File, ..served_update() },
         &[
             (AT_ONCE, Deed::Machine(Mishap::Kill)),
             (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
@@ -45,11 +39,7 @@ fn a_cancel_that_finds_no_lease_is_repeated_after_a_restore() {
 #[test]
 fn a_blackout_that_the_replica_lacks_is_named_when_a_paused_run_is_adopted() {
     let telling = tell(
-        Setting {
-            begins_at: hours_later(6),
-            launch: Launch::File,
-            ..served_update()
-        },
+        Setting { begins_at: hours_later(6), launch: Launch::File, ..served_update() },
         &[
             (Cue::WaitForWindow, Deed::Machine(Mishap::Kill)),
             (AT_ONCE, Deed::Machine(Mishap::StuckReplica)),
@@ -73,10 +63,7 @@ fn a_second_machine_with_the_same_replica_directory_starts_no_second_run() {
         },
         &[
             (Cue::WaitForWindow, Deed::Machine(Mishap::Interrupt)),
-            (
-                Cue::Unattended { seconds: 1 },
-                Deed::Say(Verb::TimerElsewhere, 0),
-            ),
+            (Cue::Unattended { seconds: 1 }, Deed::Say(Verb::TimerElsewhere, 0)),
         ],
     );
     let refuses = |line: &String| {
@@ -87,14 +74,9 @@ fn a_second_machine_with_the_same_replica_directory_starts_no_second_run() {
 
 #[test]
 fn a_copy_of_a_journal_does_not_catch_up_while_the_runner_of_the_original_lives() {
-    let setting = Setting {
-        replica: Replica::InDirectory { is_required: true },
-        ..served_update()
-    };
-    let telling = tell(
-        setting,
-        &[(Cue::OpenPool, Deed::Machine(Mishap::RestoreElsewhere))],
-    );
+    let setting =
+        Setting { replica: Replica::InDirectory { is_required: true }, ..served_update() };
+    let telling = tell(setting, &[(Cue::OpenPool, Deed::Machine(Mishap::RestoreElsewhere))]);
     telling.assert_says("is driven by");
     let has_caught_up = telling.script.iter().any(|it| it.contains("has caught up"));
     assert!(!has_caught_up, "{:#?}", telling.script);
@@ -104,10 +86,7 @@ fn a_copy_of_a_journal_does_not_catch_up_while_the_runner_of_the_original_lives(
 /// Catches: only a single run looks for those of other machines.
 #[test]
 fn a_second_machine_starts_no_fleet_beside_the_run_of_the_first() {
-    let setting = Setting {
-        launch: Launch::Fleet(1),
-        ..served_update()
-    };
+    let setting = Setting { launch: Launch::Fleet(1), ..served_update() };
     let events = [
         (Cue::WaitForWindow, Deed::Machine(Mishap::Interrupt)),
         (AT_ONCE, Deed::Say(Verb::TimerElsewhere, 0)),
@@ -188,10 +167,7 @@ fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
             // With its replica, the run would catch up and start the VM as its next step.
             events.insert(2, (AT_ONCE, Deed::Machine(Mishap::LostReplica)));
         }
-        let setting = Setting {
-            workflow,
-            ..served_update()
-        };
+        let setting = Setting { workflow, ..served_update() };
         tell(setting, &events).assert_says("was off, and is started");
     }
     let events = [
@@ -200,14 +176,7 @@ fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
         (AT_ONCE, Deed::Machine(Mishap::Restart)),
         (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
     ];
-    let telling = tell(
-        Setting {
-            workflow,
-            is_served: false,
-            ..served_update()
-        },
-        &events,
-    );
+    let telling = tell(Setting { workflow, is_served: false, ..served_update() }, &events);
     telling.assert_says("The VM of node master-0 may be off");
     telling.assert_says("was off, and is started");
     telling.assert_notes("started the VM of node master-0");
@@ -216,11 +185,8 @@ fn a_vm_is_started_although_its_run_is_restored_adopted_or_paused() {
 /// The person heeds the warning, and starts nothing from the other machine.
 #[test]
 fn a_pause_in_a_journal_that_is_behind_warns_that_the_lease_lacks_it() {
-    let setting = Setting {
-        workflow: workflow("hosted-restart"),
-        launch: Launch::File,
-        ..served_update()
-    };
+    let setting =
+        Setting { workflow: workflow("hosted-restart"), launch: Launch::File, ..served_update() };
     let events = [
         (Cue::End, Deed::Machine(Mishap::Restore)),
         (AT_ONCE, Deed::Machine(Mishap::LostReplica)),
@@ -244,10 +210,7 @@ fn a_pruned_fleet_hides_no_leftovers() {
     };
     let events = [
         (Cue::Later { minutes: 8 }, Deed::Say(Verb::Cancel, 0)),
-        (
-            Cue::Unattended { seconds: 60 },
-            Deed::Say(Verb::SkipCluster, 1),
-        ),
+        (Cue::Unattended { seconds: 60 }, Deed::Say(Verb::SkipCluster, 1)),
         (Cue::End, Deed::Say(Verb::Prune, 0)),
     ];
     let telling = tell(setting, &events);

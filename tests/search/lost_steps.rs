@@ -7,12 +7,7 @@ use super::story::{Cue, Deed, Meddling, Mishap, Objection, Terminal, Trouble, Ve
 #[test]
 fn the_policy_and_the_health_checks_of_a_restored_run_or_fleet_are_listed() {
     for launch in [Launch::Start, Launch::Fleet(1)] {
-        let setting = Setting {
-            options: vec![GUARD],
-            launch,
-            is_served: false,
-            ..served_update()
-        };
+        let setting = Setting { options: vec![GUARD], launch, is_served: false, ..served_update() };
         let events = [
             (Cue::OpenPool, Deed::Say(Verb::Resume, 0)),
             (Cue::Later { minutes: 1 }, Deed::Machine(Mishap::Restore)),
@@ -36,10 +31,8 @@ fn an_adopted_run_resumes_or_lists_the_health_check_that_a_lost_step_has_paused(
         windows: None,
         ..served_update()
     };
-    let events = [
-        (Cue::Write(1), Deed::Machine(Mishap::Kill)),
-        (AT_ONCE, Deed::Machine(Mishap::Loss)),
-    ];
+    let events =
+        [(Cue::Write(1), Deed::Machine(Mishap::Kill)), (AT_ONCE, Deed::Machine(Mishap::Loss))];
     tell(setting.clone(), &events).assert_says("is completed");
     let cancel = (AT_ONCE, Deed::Say(Verb::Cancel, 0));
     tell(setting, &[events[0], events[1], cancel]).assert_says("is cancelled");
@@ -56,15 +49,9 @@ fn what_an_ended_run_has_left_is_named_although_its_journal_is_lost() {
 
 #[test]
 fn a_closed_copy_names_the_policy_that_the_adopter_knew_nothing_of() {
-    let setting = Setting {
-        options: vec![GUARD],
-        ..served_update()
-    };
+    let setting = Setting { options: vec![GUARD], ..served_update() };
     let events = [
-        (
-            Cue::Write(3),
-            Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0),
-        ),
+        (Cue::Write(3), Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0)),
         (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
         (Cue::Unattended { seconds: 20 }, Deed::Say(Verb::Adopt, 0)),
         (Cue::OpenPool, Deed::Machine(Mishap::Loss)),
@@ -83,10 +70,7 @@ fn a_restored_fleet_that_is_cancelled_lists_what_its_lost_runs_have_left_also_af
     };
     let events = [
         (Cue::OpenPool, Deed::Machine(Mishap::Restore)),
-        (
-            Cue::Unattended { seconds: 1800 },
-            Deed::Say(Verb::CancelFleet, 1),
-        ),
+        (Cue::Unattended { seconds: 1800 }, Deed::Say(Verb::CancelFleet, 1)),
         (Cue::End, Deed::Say(Verb::Prune, 0)),
     ];
     let telling = tell(setting, &events);
@@ -126,10 +110,7 @@ fn the_health_check_of_a_lost_run_is_named_after_the_next_run_is_cancelled() {
 
 #[test]
 fn what_a_restored_run_has_left_is_not_named_again_after_the_next_run_is_cancelled() {
-    let setting = Setting {
-        is_served: false,
-        ..served_update()
-    };
+    let setting = Setting { is_served: false, ..served_update() };
     let events = [
         (Cue::OpenPool, Deed::Say(Verb::Resume, 0)),
         (Cue::Later { minutes: 1 }, Deed::Machine(Mishap::Restore)),
@@ -155,12 +136,7 @@ fn a_run_that_has_only_read_since_its_backup_catches_up_before_a_request() {
         ("sdn-to-ovn", Replica::InCluster, Verb::Cancel, cancelled),
         ("sdn-to-ovn", directory, Verb::Approve, &["is completed"]),
         ("hosted-etcd-replace", directory, Verb::Approve, refused),
-        (
-            "hosted-etcd-replace",
-            Replica::InCluster,
-            Verb::Approve,
-            refused,
-        ),
+        ("hosted-etcd-replace", Replica::InCluster, Verb::Approve, refused),
     ] {
         let setting = Setting {
             workflow: workflow(name),
@@ -180,11 +156,7 @@ fn a_run_that_has_only_read_since_its_backup_catches_up_before_a_request() {
             telling.assert_says(words);
         }
         let gives_up = |line: &String| line.contains("--replica none");
-        assert!(
-            !telling.script.iter().any(gives_up),
-            "{:#?}",
-            telling.script
-        );
+        assert!(!telling.script.iter().any(gives_up), "{:#?}", telling.script);
     }
 }
 
@@ -206,10 +178,7 @@ fn a_restored_run_catches_up_from_its_directory_while_the_api_server_is_away() {
         };
         let events = [
             (Cue::Later { minutes: 2 }, Deed::Machine(Mishap::Restore)),
-            (
-                AT_ONCE,
-                Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, 20), 0),
-            ),
+            (AT_ONCE, Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, 20), 0)),
             (Cue::Unattended { seconds: 20 }, Deed::Say(verb, 0)),
         ];
         let telling = tell(setting, &events);

@@ -160,9 +160,7 @@ impl Machine {
         let cluster =
             |name| json!({"name": name, "cluster": {"server": format!("https://{name}.invalid")}});
         let entry = |name| json!({"name": name, "context": {"cluster": name, "user": "admin"}});
-        let user = self
-            .token()
-            .map_or_else(|| json!({}), |token| json!({"token": token}));
+        let user = self.token().map_or_else(|| json!({}), |token| json!({"token": token}));
         let document = json!({
             "apiVersion": "v1",
             "kind": "Config",

@@ -29,9 +29,7 @@ impl Play {
                 self.note_lost_worker();
             }
             Mishap::WrongClock { minutes_ahead } => {
-                self.write(&format!(
-                    "# the clock of {name} is {minutes_ahead} minutes ahead"
-                ));
+                self.write(&format!("# the clock of {name} is {minutes_ahead} minutes ahead"));
                 desk.change(|state| state.skew = TimeDelta::minutes(minutes_ahead.into()));
                 self.at_work_since = None;
             }
@@ -84,10 +82,7 @@ impl Play {
         if self.processes_on(self.desk).next().is_none() {
             return;
         }
-        self.write(&format!(
-            "{}$ kill -9 %windlass",
-            self.machines[self.desk].name
-        ));
+        self.write(&format!("{}$ kill -9 %windlass", self.machines[self.desk].name));
         self.processes_on(self.desk).for_each(|it| it.kill());
         self.note_lost_worker();
         // The tasks are dropped when they are next polled.
@@ -101,10 +96,7 @@ impl Play {
             return;
         }
         self.wake(self.desk);
-        self.write(&format!(
-            "{}$ kill -INT %windlass",
-            self.machines[self.desk].name
-        ));
+        self.write(&format!("{}$ kill -INT %windlass", self.machines[self.desk].name));
         self.processes_on(self.desk).for_each(|it| it.interrupt());
         let limit = self.now() + TimeDelta::minutes(5);
         while self.processes_on(self.desk).next().is_some() && self.now() < limit {
@@ -142,9 +134,7 @@ impl Play {
             let store = cluster.sim.store();
             for secret in store.list_in(&SECRETS, "windlass") {
                 let name = secret["metadata"]["name"].as_str().unwrap();
-                store
-                    .delete(&SECRETS, Some("windlass"), name, &Preconditions::default())
-                    .unwrap();
+                store.delete(&SECRETS, Some("windlass"), name, &Preconditions::default()).unwrap();
             }
         }
     }

@@ -84,10 +84,7 @@ impl Telling {
         let is_verbose = setting_of("WINDLASS_SEARCH_LOG").is_some();
         let told = std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().stack_size(STACK);
-            thread
-                .spawn_scoped(scope, || Self::on_own_clock(story, is_verbose))
-                .unwrap()
-                .join()
+            thread.spawn_scoped(scope, || Self::on_own_clock(story, is_verbose)).unwrap().join()
         });
         told.unwrap_or_else(|_| Self {
             findings: vec![Finding {
@@ -103,10 +100,7 @@ impl Telling {
         let place = Some(Path::new("/dev/shm")).filter(|dir| dir.is_dir());
         let place = place.map_or_else(std::env::temp_dir, Path::to_owned);
         let private = Permissions::from_mode(0o700);
-        let scratch = tempfile::Builder::new()
-            .permissions(private)
-            .tempdir_in(place)
-            .unwrap();
+        let scratch = tempfile::Builder::new().permissions(private).tempdir_in(place).unwrap();
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_all().start_paused(true).build().unwrap();
         tokio::task::LocalSet::new().block_on(&runtime, async {
@@ -136,10 +130,7 @@ impl Telling {
 
 fn setting_of(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
-    Some(
-        text.parse()
-            .unwrap_or_else(|_| panic!("{name} is a number, not {text:?}")),
-    )
+    Some(text.parse().unwrap_or_else(|_| panic!("{name} is a number, not {text:?}")))
 }
 
 /// The shortest form of a story that still has this finding, as commands.
@@ -200,9 +191,7 @@ fn no_story_breaks_the_rule() {
             println!("seed {seed}, story {stories}, {took} s, {workflow}: {kind:?}: {text}");
         }
         if let Some(finding) = telling.findings.first() {
-            first
-                .entry(finding.kind.clone())
-                .or_insert((story, telling));
+            first.entry(finding.kind.clone()).or_insert((story, telling));
         }
     }
     println!(
@@ -210,9 +199,8 @@ fn no_story_breaks_the_rule() {
         began.elapsed().as_secs()
     );
     println!("{tally}");
-    let scripts = first
-        .into_iter()
-        .map(|(kind, (story, telling))| shrunk_script(story, &kind, telling));
+    let scripts =
+        first.into_iter().map(|(kind, (story, telling))| shrunk_script(story, &kind, telling));
     let scripts: String = scripts.collect();
     assert!(scripts.is_empty(), "{scripts}");
 }

@@ -26,16 +26,10 @@ const MOVER: &str = "worker-1";
 impl Play {
     pub(super) async fn meddle(&mut self, meddling: Meddling, cluster: usize) {
         let sim = self.clusters[cluster].sim.clone();
-        let when = When {
-            after_minutes: sim.clock().elapsed().as_secs_f64() / 60.0,
-            ..When::default()
-        };
+        let when =
+            When { after_minutes: sim.clock().elapsed().as_secs_f64() / 60.0, ..When::default() };
         let fault = match meddling {
-            Meddling::Reconcile {
-                every_millis,
-                times,
-                everything,
-            } => {
+            Meddling::Reconcile { every_millis, times, everything } => {
                 self.reconcilers.push(Reconciler {
                     cluster,
                     next_at: self.now(),
@@ -47,14 +41,12 @@ impl Play {
             }
             Meddling::NodeJoinsPool => return self.join_pool(cluster, &sim).await,
             Meddling::PoolGoes => return self.delete_pool(cluster, &sim).await,
-            Meddling::NewMachineConfig => WorldFault::MachineConfigAdded {
-                when,
-                pool: "worker".to_owned(),
-            },
-            Meddling::MachineDeleted => WorldFault::MachineDeleted {
-                when,
-                node: VICTIM.to_owned(),
-            },
+            Meddling::NewMachineConfig => {
+                WorldFault::MachineConfigAdded { when, pool: "worker".to_owned() }
+            }
+            Meddling::MachineDeleted => {
+                WorldFault::MachineDeleted { when, node: VICTIM.to_owned() }
+            }
             Meddling::Trouble(trouble, minutes) => {
                 let until = self.now() + TimeDelta::minutes(minutes.into());
                 self.trouble_until = self.trouble_until.max(until);
@@ -98,16 +90,11 @@ impl Play {
 
     pub(super) fn unpause_pool(&mut self, cluster: usize, pool: &str) {
         let patch = json!({"spec": {"paused": false}});
-        self.oc(
-            cluster,
-            &format!("patch mcp {pool} --type merge -p '{patch}'"),
-        );
+        self.oc(cluster, &format!("patch mcp {pool} --type merge -p '{patch}'"));
         let cluster = &mut self.clusters[cluster];
         let unpause = |pool: &mut Value| set_paused(pool, false, "reconciler");
         let store = cluster.sim.store();
-        store
-            .modify(&MACHINECONFIGPOOLS, None, pool, unpause)
-            .unwrap();
+        store.modify(&MACHINECONFIGPOOLS, None, pool, unpause).unwrap();
         if cluster.paused_by_hand.take_if(|it| *it == pool).is_some() {
             cluster.say(Word::UnpausePool(pool.to_owned()));
         }
@@ -138,16 +125,12 @@ impl Play {
     pub(super) async fn apply_change(&mut self) {
         let pools = self.setting.pools.split(',');
         let pools: Vec<&str> = pools.filter_map(|it| it.split('=').next()).collect();
-        self.write(&format!(
-            "# on each: pause {pools:?}, oc apply -f 99-worker-audit.yaml"
-        ));
+        self.write(&format!("# on each: pause {pools:?}, oc apply -f 99-worker-audit.yaml"));
         for cluster in &self.clusters {
             let store = cluster.sim.store();
             for pool in &pools {
                 let pause = |pool: &mut Value| set_paused(pool, true, "kubectl-patch");
-                store
-                    .modify(&MACHINECONFIGPOOLS, None, pool, pause)
-                    .unwrap();
+                store.modify(&MACHINECONFIGPOOLS, None, pool, pause).unwrap();
             }
             let labels = json!({"machineconfiguration.openshift.io/role": "worker"});
             let config = json!({
@@ -179,17 +162,12 @@ impl Play {
         }
         self.oc(cluster, &format!("label node {MOVER} {GPU_ROLE}-"));
         let leave = |node: &mut Value| {
-            node["metadata"]["labels"]
-                .as_object_mut()
-                .unwrap()
-                .remove(GPU_ROLE);
+            node["metadata"]["labels"].as_object_mut().unwrap().remove(GPU_ROLE);
         };
         store.modify(&NODES, None, MOVER, leave).unwrap();
         self.pass(TimeDelta::seconds(30)).await;
         self.oc(cluster, &format!("delete mcp {GPU}"));
-        store
-            .delete(&MACHINECONFIGPOOLS, None, GPU, &Preconditions::default())
-            .unwrap();
+        store.delete(&MACHINECONFIGPOOLS, None, GPU, &Preconditions::default()).unwrap();
     }
 }
 
@@ -203,10 +181,9 @@ pub(super) fn paused_pools(sim: &Sim) -> Vec<String> {
 /// A neighbour that moves a node into an open pool with another configuration reboots it, not windlass.
 fn is_harmless_move(sim: &Sim, pool: &str) -> bool {
     let store = sim.store();
-    let (Some(node), Some(pool)) = (
-        store.get(&NODES, None, MOVER),
-        store.get(&MACHINECONFIGPOOLS, None, pool),
-    ) else {
+    let (Some(node), Some(pool)) =
+        (store.get(&NODES, None, MOVER), store.get(&MACHINECONFIGPOOLS, None, pool))
+    else {
         return false;
     };
     let content =
@@ -248,12 +225,7 @@ fn unpause_health_checks(sim: &Sim) {
             }
         };
         sim.store()
-            .modify(
-                &MACHINEHEALTHCHECKS,
-                text("namespace"),
-                text("name").unwrap(),
-                unpause,
-            )
+            .modify(&MACHINEHEALTHCHECKS, text("namespace"), text("name").unwrap(), unpause)
             .unwrap();
     }
 }
@@ -276,16 +248,8 @@ fn fault_of(trouble: Trouble, when: When, lasting: f64) -> WorldFault {
     let minutes = Some(lasting);
     let node = VICTIM.to_owned();
     match trouble {
-        Trouble::NewPdb => WorldFault::DrainBlocked {
-            when,
-            node,
-            minutes,
-        },
-        Trouble::NodeStuck => WorldFault::NodeStuck {
-            when,
-            node,
-            minutes,
-        },
+        Trouble::NewPdb => WorldFault::DrainBlocked { when, node, minutes },
+        Trouble::NodeStuck => WorldFault::NodeStuck { when, node, minutes },
         Trouble::NodesDie(count) => WorldFault::NodesDie {
             when,
             after_minutes: 5.0,
@@ -306,14 +270,9 @@ fn fault_of(trouble: Trouble, when: When, lasting: f64) -> WorldFault {
             version: None,
             minutes,
         },
-        Trouble::HooksFail | Trouble::HooksHang => WorldFault::JobsFail {
-            when,
-            hang: trouble == Trouble::HooksHang,
-            minutes,
-        },
-        Trouble::ApiAway => WorldFault::ApiAway {
-            when,
-            minutes: lasting,
-        },
+        Trouble::HooksFail | Trouble::HooksHang => {
+            WorldFault::JobsFail { when, hang: trouble == Trouble::HooksHang, minutes }
+        }
+        Trouble::ApiAway => WorldFault::ApiAway { when, minutes: lasting },
     }
 }

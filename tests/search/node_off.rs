@@ -115,11 +115,7 @@ fn no_run_waits_for_a_dead_node_without_a_word() {
     let wanted = std::env::var("WINDLASS_CASE").unwrap_or_default();
     let chosen = rows(&table).filter(|line| line.contains(&wanted));
     let failed: Vec<&str> = chosen.filter(|line| !passes(line)).collect();
-    assert!(
-        failed.is_empty(),
-        "these rows failed:\n{}",
-        failed.join("\n")
-    );
+    assert!(failed.is_empty(), "these rows failed:\n{}", failed.join("\n"));
 }
 
 fn passes(line: &str) -> bool {
@@ -224,12 +220,10 @@ impl OnCall {
         let gates = self.open_gates();
         self.follow(&screen, advice);
         let is_deletion = advice.starts_with("delete");
-        self.pass(if is_deletion { 2 } else { RECOVERY_MINUTES })
-            .await;
+        self.pass(if is_deletion { 2 } else { RECOVERY_MINUTES }).await;
         // A gate that has not closed by itself asks whether she has taken the advice.
         for gate in self.open_gates().intersection(&gates) {
-            self.windlass(&format!("approve latest {gate} --reason done"))
-                .await;
+            self.windlass(&format!("approve latest {gate} --reason done")).await;
         }
         if !self.scene.has_runner(Laptop::Ana) && self.scene.open_run(Laptop::Ana).is_some() {
             self.windlass("resume latest").await;
@@ -302,10 +296,8 @@ impl OnCall {
 fn delete(store: &Store, command: &str) {
     let words: Vec<&str> = command.split_whitespace().collect();
     let namespace = words.windows(2).find(|it| it[0] == "-n").map(|it| it[1]);
-    let how = Removal {
-        grace_seconds: words.contains(&"--force").then_some(0),
-        ..Removal::default()
-    };
+    let how =
+        Removal { grace_seconds: words.contains(&"--force").then_some(0), ..Removal::default() };
     let rest = words.iter().skip_while(|word| **word != "delete").skip(1);
     let mut kind = None;
     for word in rest.take_while(|word| !word.starts_with('-')) {

@@ -12,9 +12,7 @@ const RESTART: Deed = Deed::Machine(Mishap::Restart);
 const CANCEL: Deed = Deed::Colleague(Objection::Cancel(Terminal::Bastion), 0);
 
 const fn minutes(minutes: u32) -> Cue {
-    Cue::Unattended {
-        seconds: minutes * 60,
-    }
+    Cue::Unattended { seconds: minutes * 60 }
 }
 
 const fn freeze(tool: Tool) -> Deed {
@@ -65,14 +63,8 @@ fn a_freeze_between_two_rounds_outlasts_a_kill_an_adoption_and_a_new_start() {
 
 #[test]
 fn a_timer_does_not_overrule_a_cancel_from_another_machine() {
-    let setting = Setting {
-        launch: Launch::File,
-        ..served_update()
-    };
-    let events = [
-        (Cue::WaitForWindow, CANCEL),
-        (Cue::End, Deed::Say(Verb::Timer, 0)),
-    ];
+    let setting = Setting { launch: Launch::File, ..served_update() };
+    let events = [(Cue::WaitForWindow, CANCEL), (Cue::End, Deed::Say(Verb::Timer, 0))];
     assert_eq!(tell(setting, &events).disruptions, 0);
 }
 
@@ -83,16 +75,8 @@ fn a_clusters_name_stops_the_open_run_from_a_laptop_with_an_older_one() {
         let mut events = older_run(is_handed_over);
         events.push((Cue::WaitForWindow, cancel));
         let telling = tell(served_update(), &events);
-        let ends = telling
-            .script
-            .iter()
-            .filter(|it| it.ends_with("is cancelled"));
-        assert_eq!(
-            (ends.count(), telling.disruptions),
-            (2, 0),
-            "{:#?}",
-            telling.script
-        );
+        let ends = telling.script.iter().filter(|it| it.ends_with("is cancelled"));
+        assert_eq!((ends.count(), telling.disruptions), (2, 0), "{:#?}", telling.script);
     }
 }
 
@@ -117,10 +101,7 @@ fn a_freeze_holds_the_deletions_in_the_cloud() {
 
 #[test]
 fn a_blackout_is_given_again_after_its_run_has_completed() {
-    let setting = Setting {
-        workflow: workflow("hosted-restart"),
-        ..served_update()
-    };
+    let setting = Setting { workflow: workflow("hosted-restart"), ..served_update() };
     let events = [
         (Cue::WaitForWindow, Deed::Say(Verb::Reschedule, 0)),
         (AT_ONCE, Deed::Say(Verb::Now, 0)),
@@ -154,15 +135,9 @@ fn a_blackout_is_not_over_before_the_cluster_says_so() {
             (cue, Deed::Say(Verb::Reschedule, 0)),
             (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
             (Cue::End, Deed::Machine(ahead)),
-            (
-                Cue::Unattended { seconds: 1800 },
-                Deed::Say(Verb::StartAgain, 0),
-            ),
+            (Cue::Unattended { seconds: 1800 }, Deed::Say(Verb::StartAgain, 0)),
         ];
-        let setting = Setting {
-            is_served: false,
-            ..served_update()
-        };
+        let setting = Setting { is_served: false, ..served_update() };
         tell(setting, &events).assert_says("is completed");
     }
 }
@@ -182,24 +157,16 @@ fn a_pause_at_a_gate_between_two_hops_resumes_the_health_checks() {
 /// The restart shifts the renewals, so that none falls between the cancel and the second hook.
 #[test]
 fn a_cancel_from_another_machine_holds_a_hook_before_the_next_renewal() {
-    let setting = Setting {
-        windows: None,
-        hooks: vec![Hook::Ticket, Hook::Balancer],
-        ..served_update()
-    };
-    let events = [
-        (Cue::Unattended { seconds: 13 }, RESTART),
-        (Cue::Unattended { seconds: 16 }, CANCEL),
-    ];
+    let setting =
+        Setting { windows: None, hooks: vec![Hook::Ticket, Hook::Balancer], ..served_update() };
+    let events =
+        [(Cue::Unattended { seconds: 13 }, RESTART), (Cue::Unattended { seconds: 16 }, CANCEL)];
     assert!(tell(setting, &events).balancer_moves.is_empty());
 }
 
 #[test]
 fn a_pause_during_the_checks_before_a_hop_resumes_the_health_checks() {
-    let setting = Setting {
-        windows: None,
-        ..served_update()
-    };
+    let setting = Setting { windows: None, ..served_update() };
     let pause = Deed::Colleague(Objection::Pause(Terminal::Bastion), 0);
     let events = [(Cue::Unattended { seconds: 20 }, pause)];
     tell(setting, &events).assert_says("is completed");
@@ -208,10 +175,7 @@ fn a_pause_during_the_checks_before_a_hop_resumes_the_health_checks() {
 /// Catches: the outcome of the unpause is not checked under a pause, so the pool stays open.
 #[test]
 fn a_run_that_was_killed_in_the_unpause_of_a_pool_comes_to_rest() {
-    let setting = Setting {
-        windows: None,
-        ..served_update()
-    };
+    let setting = Setting { windows: None, ..served_update() };
     let events = [
         (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
         (Cue::Unattended { seconds: 20 }, Deed::Say(Verb::Pause, 0)),
@@ -224,10 +188,7 @@ fn a_run_that_was_killed_in_the_unpause_of_a_pool_comes_to_rest() {
 #[test]
 fn a_run_that_was_killed_at_any_write_comes_to_rest() {
     for write in sample_of_cases(1..=20) {
-        let setting = Setting {
-            windows: None,
-            ..served_update()
-        };
+        let setting = Setting { windows: None, ..served_update() };
         let events = [
             (Cue::Write(write), Deed::Machine(Mishap::Kill)),
             (Cue::Unattended { seconds: 20 }, Deed::Say(Verb::Pause, 0)),
@@ -243,10 +204,7 @@ fn a_run_that_was_killed_at_any_write_comes_to_rest() {
 #[test]
 fn the_pause_of_a_working_run_reaches_the_lease_at_once() {
     let pause = (minutes(5), Deed::Say(Verb::Pause, 0));
-    let telling = tell(
-        served_update(),
-        &[(Cue::OpenPool, Deed::Say(Verb::Resume, 0)), pause],
-    );
+    let telling = tell(served_update(), &[(Cue::OpenPool, Deed::Say(Verb::Resume, 0)), pause]);
     assert!(!telling.has_unwitnessed_word);
 }
 
@@ -289,11 +247,7 @@ fn a_blackout_just_after_its_gate_holds_the_upgrade_of_a_template() {
         workflow: workflow("vsphere-hardware"),
         approves_all: false,
         launch: Launch::File,
-        windows: Some(Windows {
-            first_hour: 17,
-            every: 8,
-            hours: 6,
-        }),
+        windows: Some(Windows { first_hour: 17, every: 8, hours: 6 }),
         replica: Replica::InDirectory { is_required: true },
         ..served_update()
     };
@@ -308,11 +262,7 @@ fn a_blackout_just_after_its_gate_holds_the_deletion_of_a_moved_cluster() {
         workflow: workflow("hosted-move"),
         approves_all: false,
         launch: Launch::File,
-        windows: Some(Windows {
-            first_hour: 17,
-            every: 8,
-            hours: 6,
-        }),
+        windows: Some(Windows { first_hour: 17, every: 8, hours: 6 }),
         ..served_update()
     };
     let telling = tell(setting, &[(Cue::Approval(3), Deed::Say(Verb::Blackout, 0))]);
@@ -350,11 +300,7 @@ fn a_run_that_inherits_a_pause_resumes_the_health_checks_of_the_run_before_it() 
         (minutes(120), Deed::Say(Verb::Resume, 0)),
     ];
     for hooks in [Vec::new(), vec![Hook::Ticket]] {
-        let setting = Setting {
-            launch: Launch::Fleet(1),
-            hooks,
-            ..served_update()
-        };
+        let setting = Setting { launch: Launch::Fleet(1), hooks, ..served_update() };
         tell(setting, &events).assert_says("is completed");
     }
 }

@@ -54,10 +54,7 @@ impl Offer {
             }
         }
         words.extend(context);
-        let offer = Self {
-            words,
-            needs_new_journal,
-        };
+        let offer = Self { words, needs_new_journal };
         let is_id = |word: &str| word.len() == 8 && word.chars().all(|it| it.is_ascii_hexdigit());
         let needs_no_run = ["adopt", "leftovers"].contains(&offer.verb()) || offer.has("--lift");
         (is_id(offer.word(1)) || needs_no_run).then_some(offer)
@@ -90,18 +87,9 @@ fn commands_are_copied_without_their_prose_and_conditions() {
             "  windlass --journal /j --context sim-2 cancel 0a0a0a0a    ends the run",
             "cancel 0a0a0a0a --context sim-2",
         ),
-        (
-            "not running; continue with `windlass resume 0a0a0a0a` before 22:00",
-            "resume 0a0a0a0a",
-        ),
-        (
-            "windlass unpause 0a0a0a0a && windlass resume 0a0a0a0a",
-            "unpause 0a0a0a0a",
-        ),
-        (
-            "windlass cancel 0a0a0a0a --abandon --reason '…'    if its cluster is gone: ends it",
-            "",
-        ),
+        ("not running; continue with `windlass resume 0a0a0a0a` before 22:00", "resume 0a0a0a0a"),
+        ("windlass unpause 0a0a0a0a && windlass resume 0a0a0a0a", "unpause 0a0a0a0a"),
+        ("windlass cancel 0a0a0a0a --abandon --reason '…'    if its cluster is gone: ends it", ""),
         (
             "`windlass resume 0a0a0a0a` at a terminal, or `windlass adopt 0a0a0a0a`; or else",
             "adopt 0a0a0a0a",

@@ -21,13 +21,7 @@ use super::story::Verb;
 const WHY: [&str; 2] = ["--reason", "CHG-2"];
 
 /// A rejection of these gates ends nothing.
-const NOTICES: [&str; 5] = [
-    "overrun-",
-    "deadline-",
-    "despite-",
-    "reboot-again",
-    "unpause-",
-];
+const NOTICES: [&str; 5] = ["overrun-", "deadline-", "despite-", "reboot-again", "unpause-"];
 
 pub(super) fn is_notice(gate: &str) -> bool {
     NOTICES.iter().any(|it| gate.starts_with(it))
@@ -41,10 +35,7 @@ impl Play {
     pub(super) async fn say(&mut self, verb: Verb, cluster: usize) {
         self.look_at(self.desk);
         let run = self.open_run(cluster).cloned();
-        let fleet = self
-            .open_runs()
-            .rfind(|run| RunKind::of(run) == RunKind::Fleet)
-            .cloned();
+        let fleet = self.open_runs().rfind(|run| RunKind::of(run) == RunKind::Fleet).cloned();
         match (verb, run, fleet) {
             (Verb::Approve, Some(run), _) => match run.open_gates().next() {
                 Some(gate) => self.approve(&run, gate).await,
@@ -78,9 +69,8 @@ impl Play {
                 }
             }
             (Verb::PauseFleet, _, Some(fleet)) => {
-                let open: Vec<usize> = (0..self.clusters.len())
-                    .filter(|it| self.open_run(*it).is_some())
-                    .collect();
+                let open: Vec<usize> =
+                    (0..self.clusters.len()).filter(|it| self.open_run(*it).is_some()).collect();
                 if self.steer("pause", &fleet, &[]).await {
                     for cluster in open {
                         self.note_pause(cluster);
@@ -99,8 +89,7 @@ impl Play {
             }
             (Verb::Resume, ..) => drop(self.command(&["resume"]).await),
             (Verb::ResumeElsewhere, ..) => {
-                self.command_on(1 - self.desk, &["resume"], TimeDelta::zero())
-                    .await;
+                self.command_on(1 - self.desk, &["resume"], TimeDelta::zero()).await;
             }
             (Verb::Blackout, ..) => self.add_blackout().await,
             (Verb::Reschedule, Some(run), _) => self.reschedule(&run, cluster).await,
@@ -119,9 +108,7 @@ impl Play {
     /// Limits in docs/reference/recovery.md: another machine knows only what the leases have, and
     /// sees an open fleet only by those runs of its clusters that a replica in a cluster has.
     fn can_be_seen_elsewhere(&self) -> bool {
-        let has_fleet = self
-            .open_runs()
-            .any(|run| RunKind::of(run) == RunKind::Fleet);
+        let has_fleet = self.open_runs().any(|run| RunKind::of(run) == RunKind::Fleet);
         let has_replica = |cluster: usize| {
             let store = self.clusters[cluster].sim.store();
             self.open_run(cluster).is_some_and(waits_for_window)
@@ -168,11 +155,7 @@ impl Play {
 
     pub(super) fn note_pause(&mut self, cluster: usize) {
         let is_stopped = self.clusters[cluster].wish == Wish::Stop;
-        self.note(
-            cluster,
-            Word::Pause,
-            if is_stopped { Wish::Stop } else { Wish::Pause },
-        );
+        self.note(cluster, Word::Pause, if is_stopped { Wish::Stop } else { Wish::Pause });
     }
 
     pub(super) fn moment(&self, run: &OpenRun) -> Option<(usize, Moment)> {
@@ -183,9 +166,7 @@ impl Play {
     /// Returns whether the command was accepted.
     async fn steer(&mut self, verb: &str, run: &OpenRun, more: &[&str]) -> bool {
         let id = format!("{:#}", run.run);
-        self.command(&[&[verb, &id], more, &WHY].concat())
-            .await
-            .is_accepted
+        self.command(&[&[verb, &id], more, &WHY].concat()).await.is_accepted
     }
 
     pub(super) async fn approve(&mut self, run: &OpenRun, gate: &str) {
@@ -199,9 +180,7 @@ impl Play {
         self.approvals += 1;
         if let Some((cluster, typed)) = typed {
             let cluster = &mut self.clusters[cluster];
-            cluster
-                .ledger
-                .say(typed, PERSON, Word::Approve(gate.to_owned()));
+            cluster.ledger.say(typed, PERSON, Word::Approve(gate.to_owned()));
             cluster.is_overridden |= gate.starts_with("window-");
         }
     }
@@ -369,11 +348,8 @@ impl Play {
     async fn drive_on(&mut self, machine: usize, words: &[&str], working: TimeDelta) -> Reply {
         let mut options = self.mirror_options(machine);
         options.extend(self.has_worker(machine).then(|| "--detach".to_owned()));
-        let words: Vec<&str> = words
-            .iter()
-            .copied()
-            .chain(options.iter().map(String::as_str))
-            .collect();
+        let words: Vec<&str> =
+            words.iter().copied().chain(options.iter().map(String::as_str)).collect();
         self.command_on(machine, &words, working).await
     }
 
@@ -420,9 +396,7 @@ impl Play {
     }
 
     async fn start_by_options(&mut self) -> Reply {
-        let options = self
-            .setting
-            .arguments(&self.scratch, self.typed_blackouts());
+        let options = self.setting.arguments(&self.scratch, self.typed_blackouts());
         let options: Vec<&str> = options.iter().map(String::as_str).collect();
         if self.setting.approves_all {
             let words = [&["start"], &options[..], &["--yes"]].concat();
@@ -435,9 +409,7 @@ impl Play {
 
     async fn digest(&mut self, subject: &[&str]) -> String {
         let is_doubled = std::mem::take(&mut self.is_doubled);
-        let plan = self
-            .command(&[&["plan"], subject, &["-o", "json"]].concat())
-            .await;
+        let plan = self.command(&[&["plan"], subject, &["-o", "json"]].concat()).await;
         self.is_doubled = is_doubled;
         plan.json()["digest"].as_str().unwrap_or("none").to_owned()
     }
@@ -459,11 +431,7 @@ impl Play {
     async fn apply_as_planned(&mut self, working: TimeDelta) -> Reply {
         let file = self.work_file();
         let digest = self.digest(&["-f", &file]).await;
-        self.drive(
-            &["apply", "-f", &file, "--yes", "--digest", &digest],
-            working,
-        )
-        .await
+        self.drive(&["apply", "-f", &file, "--yes", "--digest", &digest], working).await
     }
 
     /// The day of the next window. Only once, since each day of waiting costs its renewals of the
@@ -499,9 +467,8 @@ impl Play {
         self.blackouts.push(day);
         self.write_work_file();
         // To accept the change is to give up a pause, as its text says.
-        let paused: Vec<usize> = (0..self.clusters.len())
-            .filter(|it| self.clusters[*it].wish == Wish::Pause)
-            .collect();
+        let paused: Vec<usize> =
+            (0..self.clusters.len()).filter(|it| self.clusters[*it].wish == Wish::Pause).collect();
         for cluster in self.clusters.iter_mut().filter(|it| it.wish != Wish::Stop) {
             cluster.request();
         }
@@ -510,10 +477,7 @@ impl Play {
         // The command also fails if it can't stop work that is under way.
         let is_accepted = reply.is_accepted || reply.error.contains("the new calendar is recorded");
         for cluster in paused {
-            if self
-                .open_run(cluster)
-                .is_some_and(|run| run.paused.is_some())
-            {
+            if self.open_run(cluster).is_some_and(|run| run.paused.is_some()) {
                 self.clusters[cluster].take_back((Wish::Pause, false));
             }
         }
@@ -565,22 +529,11 @@ impl Play {
 
     /// A directory can be pruned only without a worker, so the runs get some time to end first.
     async fn prune(&mut self) {
-        if self
-            .open_runs()
-            .all(|run| run.cancelling || RunKind::of(run) == RunKind::Fleet)
-        {
+        if self.open_runs().all(|run| run.cancelling || RunKind::of(run) == RunKind::Fleet) {
             Box::pin(self.attend(self.now() + TimeDelta::minutes(30), |_| false)).await;
         }
         self.interrupt().await;
         let exports = self.scratch.join("exports").display().to_string();
-        self.command(&[
-            "journal",
-            "prune",
-            "--older-than",
-            "1s",
-            "--export-to",
-            &exports,
-        ])
-        .await;
+        self.command(&["journal", "prune", "--older-than", "1s", "--export-to", &exports]).await;
     }
 }

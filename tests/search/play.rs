@@ -124,9 +124,7 @@ impl Play {
         let begins_at = story.setting.begins_at;
         let clock = SimClock::new(begins_at, 1.0);
         let start = |index| {
-            let shape = story
-                .setting
-                .shape(story.seed.wrapping_add(index as u64 * 7919));
+            let shape = story.setting.shape(story.seed.wrapping_add(index as u64 * 7919));
             let sim = Sim::start(shape, Scenario::default(), clock.clone()).unwrap();
             let metadata = json!({"namespace": "default", "name": BALANCER});
             let balancer = json!({
@@ -207,8 +205,7 @@ impl Play {
     /// Adds a line to the script.
     pub(super) fn write(&mut self, line: &str) {
         let line = line.replace(&format!("{}/", self.scratch.display()), "");
-        self.script
-            .push(format!("{}  {line}", self.now().format("%a %T")));
+        self.script.push(format!("{}  {line}", self.now().format("%a %T")));
     }
 
     /// The open run of a cluster in the desk's journal.
@@ -376,10 +373,7 @@ impl Play {
                 self.heed(machine, &lines);
                 lines.retain(|line| self.is_verbose || tells_of_repair(line));
                 if let Some(Err(failure)) = &state.outcome {
-                    lines.push(format!(
-                        "error: {}; next: {}",
-                        failure.message, failure.next
-                    ));
+                    lines.push(format!("error: {}; next: {}", failure.message, failure.next));
                 }
                 for line in lines.iter().flat_map(|lines| lines.lines()) {
                     self.write(&format!("  # {line}"));
@@ -408,10 +402,8 @@ impl Play {
         self.note_first_step(machine, record);
         self.note_gate(machine, record);
         self.note_held_pool(machine, record);
-        let is_driven = matches!(
-            record.event,
-            Event::RunResumed { .. } | Event::ActivityScheduled { .. }
-        );
+        let is_driven =
+            matches!(record.event, Event::RunResumed { .. } | Event::ActivityScheduled { .. });
         let is_awaited = self.clusters.iter().any(|it| it.exposure.is_forgotten);
         if is_driven && is_awaited && machine == self.desk {
             self.look_at(machine);
@@ -488,9 +480,7 @@ impl Play {
         }
         let gate = gate.to_owned();
         let text = text.to_owned();
-        cluster
-            .ledger
-            .see(&*cluster.sim, Fact::Asked { gate, text });
+        cluster.ledger.see(&*cluster.sim, Fact::Asked { gate, text });
     }
 
     /// Notes the runs that have ended or begun.
@@ -528,10 +518,7 @@ impl Play {
                 cluster.has_colleagues_pause &= !cluster.is_requested;
                 cluster.note_excused(now);
                 let is_unattended = !std::mem::take(&mut cluster.is_requested);
-                cluster.say(Word::Start(Start {
-                    is_unattended,
-                    ..start
-                }));
+                cluster.say(Word::Start(Start { is_unattended, ..start }));
                 cluster.approves_plan = self.setting.approves_all;
             }
             if ends && cluster.run == Some(run.run) {
@@ -577,9 +564,7 @@ impl Play {
         self.move_desk(machine);
         self.look_at(machine);
         self.note_unheard_gates();
-        self.clusters
-            .iter_mut()
-            .for_each(PlayedCluster::note_driven);
+        self.clusters.iter_mut().for_each(PlayedCluster::note_driven);
         self.note_new_worker();
     }
 
@@ -612,11 +597,6 @@ impl Play {
 
 /// A story sees only the records of a worker, so the script keeps what a command puts right first.
 fn tells_of_repair(line: &str) -> bool {
-    let signs = [
-        "VM of node",
-        "is paused again",
-        "this journal lacks",
-        "that run is lost",
-    ];
+    let signs = ["VM of node", "is paused again", "this journal lacks", "that run is lost"];
     signs.iter().any(|sign| line.contains(sign))
 }

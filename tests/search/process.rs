@@ -269,12 +269,7 @@ impl SimulatedProcess for Process {
 
 /// Whether a request is for more than the lease, the replica or a plan.
 fn is_of_a_step(uri: &str) -> bool {
-    let routine = [
-        "/leases",
-        "/namespaces/windlass/secrets",
-        "dryRun",
-        "reviews",
-    ];
+    let routine = ["/leases", "/namespaces/windlass/secrets", "dryRun", "reviews"];
     !routine.iter().any(|part| uri.contains(part))
 }
 

@@ -14,11 +14,7 @@ pub(super) const AT_ONCE: Cue = Cue::Unattended { seconds: 0 };
 /// Tells a story, which must have no finding.
 #[track_caller]
 pub(super) fn tell(setting: Setting, events: &[(Cue, Deed)]) -> Telling {
-    let telling = Telling::of(&Story {
-        seed: 1,
-        setting,
-        events: events.to_vec(),
-    });
+    let telling = Telling::of(&Story { seed: 1, setting, events: events.to_vec() });
     if super::setting_of("WINDLASS_SEARCH_LOG").is_some() {
         println!("{}", telling.script.join("\n"));
     }
@@ -49,11 +45,7 @@ pub(super) fn served_update() -> Setting {
         launch: Launch::Start,
         is_served: true,
         approves_all: true,
-        windows: Some(Windows {
-            first_hour: 17,
-            every: 6,
-            hours: 3,
-        }),
+        windows: Some(Windows { first_hour: 17, every: 6, hours: 3 }),
         hooks: Vec::new(),
         replica: Replica::InCluster,
         pools: SIMPLEST_POOLS,
@@ -75,10 +67,7 @@ pub(super) fn hours_later(hours: i64) -> DateTime<Utc> {
 fn a_restarted_server_keeps_the_pause_of_a_run_that_was_paused_in_a_round() {
     let telling = tell(
         served_update(),
-        &[
-            (Cue::OpenPool, Deed::Say(Verb::Pause, 0)),
-            (AT_ONCE, Deed::Machine(Mishap::Restart)),
-        ],
+        &[(Cue::OpenPool, Deed::Say(Verb::Pause, 0)), (AT_ONCE, Deed::Machine(Mishap::Restart))],
     );
     assert!(telling.disruptions > 0);
 }
@@ -92,11 +81,7 @@ fn a_fleet_in_the_foreground_closes_the_window_of_a_cluster_that_waits_at_a_gate
             begins_at: hours_later(3),
             launch: Launch::Fleet(2),
             is_served: false,
-            windows: Some(Windows {
-                first_hour: 20,
-                every: 6,
-                hours: 2,
-            }),
+            windows: Some(Windows { first_hour: 20, every: 6, hours: 2 }),
             hooks: vec![Hook::Balancer],
             ..served_update()
         },
@@ -111,14 +96,8 @@ fn a_fleet_in_the_foreground_closes_the_window_of_a_cluster_that_waits_at_a_gate
 /// Catches: the second after a restored pause lasts until the clock has caught up.
 #[test]
 fn a_clock_that_is_set_back_does_not_stop_the_watch_over_a_pool() {
-    let unpause = Meddling::Reconcile {
-        every_millis: 180_000,
-        times: 5,
-        everything: false,
-    };
-    let set_back = Mishap::WrongClock {
-        minutes_ahead: -200,
-    };
+    let unpause = Meddling::Reconcile { every_millis: 180_000, times: 5, everything: false };
+    let set_back = Mishap::WrongClock { minutes_ahead: -200 };
     let events = [
         (Cue::Later { minutes: 65 }, Deed::Neighbour(unpause, 0)),
         (Cue::Unattended { seconds: 1 }, Deed::Machine(set_back)),
@@ -130,17 +109,10 @@ fn a_clock_that_is_set_back_does_not_stop_the_watch_over_a_pool() {
 
 #[test]
 fn a_clock_that_jumps_ahead_deletes_no_blocking_pod_early() {
-    let setting = Setting {
-        options: vec![DELETE_PODS],
-        windows: None,
-        ..served_update()
-    };
+    let setting = Setting { options: vec![DELETE_PODS], windows: None, ..served_update() };
     let pdb = Meddling::Trouble(Trouble::NewPdb, 600);
     let jump = Mishap::WrongClock { minutes_ahead: 200 };
-    let events = [
-        (Cue::Write(1), Deed::Neighbour(pdb, 0)),
-        (Cue::Drain, Deed::Machine(jump)),
-    ];
+    let events = [(Cue::Write(1), Deed::Neighbour(pdb, 0)), (Cue::Drain, Deed::Machine(jump))];
     tell(setting, &events).assert_says("200 minutes ahead");
 }
 
@@ -156,17 +128,10 @@ fn a_blackout_ends_the_window_of_a_run_that_waits_at_a_gate() {
     };
     let broken_hooks = Deed::Neighbour(Meddling::Trouble(Trouble::HooksFail, 90), 0);
     let blackout = (Cue::Gate(1), Deed::Say(Verb::Blackout, 0));
-    for events in [
-        &[blackout][..],
-        &[(Cue::WaitForWindow, broken_hooks), blackout],
-    ] {
+    for events in [&[blackout][..], &[(Cue::WaitForWindow, broken_hooks), blackout]] {
         let telling = tell(setting.clone(), events);
         let moves = &telling.balancer_moves;
-        let blackout = telling
-            .script
-            .iter()
-            .find(|it| it.contains("--digest"))
-            .unwrap();
+        let blackout = telling.script.iter().find(|it| it.contains("--digest")).unwrap();
         assert!(
             blackout.starts_with(&moves[1].format("%a %R").to_string()),
             "{moves:?}, {blackout}"
@@ -225,20 +190,11 @@ fn a_hook_whose_undo_step_ends_during_an_interrupt_is_off_the_record() {
 
 #[test]
 fn a_gate_that_is_approved_ahead_does_not_ask() {
-    let setting = Setting {
-        approves_all: false,
-        ..served_update()
-    };
-    let telling = tell(
-        setting,
-        &[(Cue::WaitForWindow, Deed::Say(Verb::Approve, 0))],
-    );
+    let setting = Setting { approves_all: false, ..served_update() };
+    let telling = tell(setting, &[(Cue::WaitForWindow, Deed::Say(Verb::Approve, 0))]);
     telling.assert_says("release-pool-worker --ahead");
     telling.assert_says("is completed");
-    let approvals = telling
-        .script
-        .iter()
-        .filter(|it| it.contains("$ windlass approve"));
+    let approvals = telling.script.iter().filter(|it| it.contains("$ windlass approve"));
     assert_eq!(approvals.count(), 1);
 }
 
@@ -248,10 +204,7 @@ fn a_request_that_no_worker_withdraws_is_on_record() {
     let events = [
         (Cue::WaitForWindow, refusal),
         (Cue::Later { minutes: 65 }, Deed::Machine(Mishap::Kill)),
-        (
-            Cue::Unattended { seconds: 5 * 3600 },
-            Deed::Machine(Mishap::Restart),
-        ),
+        (Cue::Unattended { seconds: 5 * 3600 }, Deed::Machine(Mishap::Restart)),
     ];
     assert!(tell(served_update(), &events).unasked > 0);
     assert_eq!(tell(served_update(), &events[..1]).unasked, 0);
@@ -261,11 +214,7 @@ fn a_request_that_no_worker_withdraws_is_on_record() {
 #[test]
 fn a_pool_that_is_created_while_hooks_run_again_is_paused_before_the_hop() {
     let setting = Setting {
-        windows: Some(Windows {
-            first_hour: 17,
-            every: 4,
-            hours: 2,
-        }),
+        windows: Some(Windows { first_hour: 17, every: 4, hours: 2 }),
         hooks: vec![Hook::Ticket, Hook::Balancer, Hook::Announce],
         ..served_update()
     };
@@ -280,28 +229,18 @@ fn a_pool_that_is_created_while_hooks_run_again_is_paused_before_the_hop() {
 }
 
 const fn unpause(cluster: usize) -> Deed {
-    let once = Meddling::Reconcile {
-        every_millis: 20_000,
-        times: 1,
-        everything: false,
-    };
+    let once = Meddling::Reconcile { every_millis: 20_000, times: 1, everything: false };
     Deed::Neighbour(once, cluster)
 }
 
 #[test]
 fn a_restarted_server_guards_the_pool_of_a_paused_run() {
-    let setting = Setting {
-        approves_all: false,
-        ..served_update()
-    };
+    let setting = Setting { approves_all: false, ..served_update() };
     let events = [
         (Cue::Gate(1), Deed::Say(Verb::Pause, 0)),
         (AT_ONCE, Deed::Machine(Mishap::Restart)),
         (Cue::Unattended { seconds: 300 }, unpause(0)),
-        (
-            Cue::Unattended { seconds: 1800 },
-            Deed::Say(Verb::Unpause, 0),
-        ),
+        (Cue::Unattended { seconds: 1800 }, Deed::Say(Verb::Unpause, 0)),
     ];
     let telling = tell(setting, &events);
     telling.assert_says("patch mcp worker");
@@ -320,10 +259,7 @@ fn a_fleet_in_the_foreground_guards_a_cluster_that_waits_at_a_gate() {
     let events = [
         (Cue::Later { minutes: 10 }, delay),
         (Cue::Unattended { seconds: 7200 }, unpause(0)),
-        (
-            Cue::Unattended { seconds: 1800 },
-            Deed::Say(Verb::Approve, 0),
-        ),
+        (Cue::Unattended { seconds: 1800 }, Deed::Say(Verb::Approve, 0)),
     ];
     let telling = tell(setting, &events);
     telling.assert_says("patch mcp worker");
@@ -351,18 +287,11 @@ fn a_node_that_rebooted_unseen_and_was_deleted_is_in_the_result() {
 /// Catches: without an admission policy, the pool rolls on while no runner lives.
 #[test]
 fn a_cancel_after_a_kill_in_a_round_holds_without_a_runner() {
-    let setting = Setting {
-        options: vec![NO_GUARD],
-        pools: "worker=6",
-        ..served_update()
-    };
+    let setting = Setting { options: vec![NO_GUARD], pools: "worker=6", ..served_update() };
     let events = [
         (Cue::OpenPool, Deed::Machine(Mishap::Kill)),
         (AT_ONCE, Deed::Say(Verb::Cancel, 0)),
-        (
-            Cue::Unattended { seconds: 900 },
-            Deed::Machine(Mishap::Restart),
-        ),
+        (Cue::Unattended { seconds: 900 }, Deed::Machine(Mishap::Restart)),
     ];
     let telling = tell(setting, &events);
     telling.assert_says("windlass cancel");

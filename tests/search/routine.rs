@@ -46,10 +46,7 @@ impl Play {
     pub(super) async fn begin(&mut self) -> bool {
         let shape = format!("--pools {}", self.setting.pools);
         let contexts: Vec<String> = (0..self.clusters.len()).map(context).collect();
-        self.write(&format!(
-            "# simulated clusters {}: {shape}",
-            contexts.join(", ")
-        ));
+        self.write(&format!("# simulated clusters {}: {shape}", contexts.join(", ")));
         for (name, text) in self.setting.files() {
             self.write_file(name, &text);
         }
@@ -67,10 +64,7 @@ impl Play {
         self.start_work().await;
         self.machines[0].back_up_journal();
         if self.runs.is_empty() {
-            self.find(
-                FindingKind::DoesNotStart,
-                self.setting.workflow.name.to_owned(),
-            );
+            self.find(FindingKind::DoesNotStart, self.setting.workflow.name.to_owned());
         }
         !self.runs.is_empty()
     }
@@ -102,10 +96,8 @@ impl Play {
 
     pub(super) async fn serve(&mut self) {
         let mirror = self.mirror_options(self.desk);
-        let words: Vec<&str> = ["serve"]
-            .into_iter()
-            .chain(mirror.iter().map(String::as_str))
-            .collect();
+        let words: Vec<&str> =
+            ["serve"].into_iter().chain(mirror.iter().map(String::as_str)).collect();
         self.command(&words).await;
     }
 
@@ -126,12 +118,7 @@ impl Play {
         // A fleet records each resume, also one that its clusters refuse.
         let counts =
             |run: &&OpenRun| RunKind::of(run) != RunKind::Fleet || self.open_runs().count() == 1;
-        let events: u64 = self
-            .runs
-            .iter()
-            .filter(counts)
-            .map(|run| run.next_seq)
-            .sum();
+        let events: u64 = self.runs.iter().filter(counts).map(|run| run.next_seq).sum();
         let (before, tries) = self.last_resume;
         let tries = if before == events { tries + 1 } else { 0 };
         self.last_resume = (events, tries);
@@ -169,9 +156,7 @@ impl Play {
             Cue::Approval(nth) => play.approvals >= approvals + nth,
             Cue::Gate(nth) => {
                 play.approvals + 1 >= approvals + nth
-                    && play
-                        .open_runs()
-                        .any(|run| run.open_gates().next().is_some())
+                    && play.open_runs().any(|run| run.open_gates().next().is_some())
             }
             Cue::WaitForWindow => play.open_runs().any(waits_for_window),
             Cue::OpenPool => play.openings > openings,
@@ -189,18 +174,14 @@ impl Play {
     async fn await_drain(&mut self, limit: DateTime<Utc>) {
         let sim = self.clusters[0].sim.clone();
         while self.now() < limit && sim.disruptions().iter().all(|it| it.node != VICTIM) {
-            self.attend(self.now() + TimeDelta::minutes(5), |_| false)
-                .await;
+            self.attend(self.now() + TimeDelta::minutes(5), |_| false).await;
         }
     }
 
     /// A call to vCenter ends no step of the play.
     async fn await_stopping_vm(&mut self, limit: DateTime<Utc>) {
         while self.now() < limit
-            && self.clusters[0]
-                .sim
-                .vsphere()
-                .is_some_and(|it| it.leftovers().is_empty())
+            && self.clusters[0].sim.vsphere().is_some_and(|it| it.leftovers().is_empty())
         {
             self.pass(TimeDelta::seconds(5)).await;
         }
@@ -221,8 +202,7 @@ impl Play {
     /// The trouble stops, and the runs must end: by themselves, or else after a cancel.
     pub(super) async fn bring_to_an_end(&mut self) {
         // A wrong clock or a sleeping machine is not noticed at once.
-        self.attend(self.now() + TimeDelta::hours(3), |_| false)
-            .await;
+        self.attend(self.now() + TimeDelta::hours(3), |_| false).await;
         self.write("# the trouble stops");
         self.reconcilers.clear();
         for machine in 0..self.machines.len() {
@@ -244,8 +224,7 @@ impl Play {
             self.say(Verb::Cancel, cluster).await;
         }
         self.say(Verb::CancelFleet, 0).await;
-        self.attend(self.now() + TimeDelta::days(1), |_| false)
-            .await;
+        self.attend(self.now() + TimeDelta::days(1), |_| false).await;
         self.catch_up_from_replica().await;
         let workflows: Vec<String> = self.open_runs().map(|run| run.workflow.clone()).collect();
         if !workflows.is_empty() {
@@ -261,8 +240,7 @@ impl Play {
             let reply = self.command(&["explain", &id]).await;
             if reply.stderr.contains(" catches up from the replica") {
                 self.drive(&["resume", &id], TimeDelta::zero()).await;
-                self.attend(self.now() + TimeDelta::days(1), |_| false)
-                    .await;
+                self.attend(self.now() + TimeDelta::days(1), |_| false).await;
             }
         }
     }

@@ -44,19 +44,11 @@ const fn workflow(
     needed: &'static [Choice],
     optional: &'static [Choice],
 ) -> Workflow {
-    Workflow {
-        name,
-        needed,
-        optional,
-    }
+    Workflow { name, needed, optional }
 }
 
-const OF_UPDATES: &[Choice] = &[
-    ("alerts", "block"),
-    ("silence", ""),
-    ("max-unavailable", "worker=2"),
-    ("canary", "30%"),
-];
+const OF_UPDATES: &[Choice] =
+    &[("alerts", "block"), ("silence", ""), ("max-unavailable", "worker=2"), ("canary", "30%")];
 pub(super) const GUARD: Choice = ("enforce-pause", "");
 pub(super) const NO_GUARD: Choice = ("no-enforce-pause", "");
 /// `Trouble::NewPdb` is in the first of these namespaces.
@@ -183,16 +175,8 @@ impl Setting {
             (fleets, Launch::Fleet(1)),
             (1, Launch::Fleet(2)),
         ];
-        let (every, hours) = if is_update {
-            pick(rng, &[(3, 2), (4, 2), (6, 3)])
-        } else {
-            (8, 6)
-        };
-        let windows = Windows {
-            first_hour: pick(rng, &[15, 16, 17, 17, 18]),
-            every,
-            hours,
-        };
+        let (every, hours) = if is_update { pick(rng, &[(3, 2), (4, 2), (6, 3)]) } else { (8, 6) };
+        let windows = Windows { first_hour: pick(rng, &[15, 16, 17, 17, 18]), every, hours };
         let mut options = workflow.optional.to_vec();
         options.retain(|_| rng.chance(0.15));
         options.extend((rolls_changes && own.chance(0.3)).then_some(KEEP_PAUSED));
@@ -212,9 +196,7 @@ impl Setting {
             launch: weighted(rng, &launches),
             is_served: rng.chance(if is_update { 0.5 } else { 0.3 }),
             approves_all: rng.chance(if is_update { 0.35 } else { 0.15 }),
-            windows: rng
-                .chance(if is_update { 0.8 } else { 0.4 })
-                .then_some(windows),
+            windows: rng.chance(if is_update { 0.8 } else { 0.4 }).then_some(windows),
             hooks,
             replica: weighted(rng, &replicas),
             pools: pick(rng, if is_update { &pools } else { &pools[..1] }),
@@ -278,10 +260,7 @@ impl Setting {
         }
         let needed = self.workflow.needed.iter();
         let words = needed.map(|(name, value)| format!("--{name}={value}"));
-        let words = ["windlass", self.workflow.name]
-            .map(str::to_owned)
-            .into_iter()
-            .chain(words);
+        let words = ["windlass", self.workflow.name].map(str::to_owned).into_iter().chain(words);
         let parser = Procedure::augment_subcommands(clap::Command::new("windlass"));
         let matches = parser.try_get_matches_from(words).unwrap();
         adapt(&Procedure::from_arg_matches(&matches).unwrap(), &mut shape);
@@ -297,11 +276,7 @@ impl Setting {
     }
 
     pub(super) fn start(&self, blackouts: &[NaiveDate]) -> Start {
-        let hosted = self
-            .workflow
-            .needed
-            .iter()
-            .find(|(name, _)| *name == "cluster");
+        let hosted = self.workflow.needed.iter().find(|(name, _)| *name == "cluster");
         let mut deletes_pods = BTreeMap::new();
         if let Some((_, namespace)) = self.options.iter().find(|it| it.0 == DELETE_PODS.0) {
             deletes_pods.insert((*namespace).to_owned(), TimeDelta::minutes(30));

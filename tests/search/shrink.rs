@@ -84,9 +84,7 @@ mod tests {
         story.setting.is_served = true;
         let noise = std::mem::take(&mut story.events);
         for deed in needed {
-            story
-                .events
-                .extend(noise.iter().filter(|(_, it)| !needed.contains(it)));
+            story.events.extend(noise.iter().filter(|(_, it)| !needed.contains(it)));
             story.events.push((Cue::Write(1), deed));
         }
         let has = |story: &Story, deed| story.events.iter().any(|(_, it)| *it == deed);

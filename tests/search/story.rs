@@ -209,16 +209,10 @@ impl Story {
         let is_guarded = setting_of("WINDLASS_SEARCH_GUARD").map_or(rng.chance(0.7), |it| it != 0);
         let has_default = setting_of("WINDLASS_SEARCH_GUARD").is_none() && rng.chance(0.2);
         if setting.is_update() && !has_default {
-            setting
-                .options
-                .push(if is_guarded { GUARD } else { NO_GUARD });
+            setting.options.push(if is_guarded { GUARD } else { NO_GUARD });
         }
         add_objections(&mut rng, &setting, &mut events);
-        let mut story = Self {
-            seed,
-            setting,
-            events,
-        };
+        let mut story = Self { seed, setting, events };
         match seed % 6 {
             1 if story.setting.is_update() => story.add_blocked_drain(&mut rng),
             // An approval is in the journal, and so is its withdrawal.
@@ -292,16 +286,12 @@ impl Story {
         let trouble = Trouble::NodesDie(pick(rng, &[1, 2, 3]));
         let meddling = Meddling::Trouble(trouble, pick(rng, &[30, 200, 900]));
         let at_once = Cue::Unattended { seconds: 0 };
-        self.events
-            .insert(0, (at_once, Deed::Neighbour(meddling, 0)));
+        self.events.insert(0, (at_once, Deed::Neighbour(meddling, 0)));
     }
 
     fn add_withdrawal(&mut self, rng: &mut Rng) {
         let any = draw_cue(rng, &self.setting);
-        let cue = pick(
-            rng,
-            &[Cue::Write(1), Cue::Later { minutes: 10 }, Cue::Close, any],
-        );
+        let cue = pick(rng, &[Cue::Write(1), Cue::Later { minutes: 10 }, Cue::Close, any]);
         let scene = [
             (Cue::Unattended { seconds: 1 }, Deed::Say(Verb::Approve, 0)),
             (cue, Deed::Say(Verb::Withdraw, 0)),
@@ -335,11 +325,7 @@ pub(super) fn older_run(is_handed_over: bool) -> Vec<(Cue, Deed)> {
     let soon = |verb| (Cue::Unattended { seconds: 1 }, Deed::Say(verb, 0));
     let next = |verb| (Cue::End, Deed::Say(verb, 0));
     if is_handed_over {
-        vec![
-            soon(Verb::Adopt),
-            soon(Verb::Cancel),
-            next(Verb::StartAgain),
-        ]
+        vec![soon(Verb::Adopt), soon(Verb::Cancel), next(Verb::StartAgain)]
     } else {
         vec![soon(Verb::Cancel), next(Verb::StartElsewhere)]
     }
@@ -404,24 +390,10 @@ fn draw_cue(rng: &mut Rng, setting: &Setting) -> Cue {
     let windows = u64::from(setting.windows.is_some());
     let updates = u64::from(setting.is_update());
     // An update has few gates and long waits; the other workflows consist of gates.
-    let gates = if setting.approves_all {
-        0
-    } else {
-        6 - 4 * updates
-    };
+    let gates = if setting.approves_all { 0 } else { 6 - 4 * updates };
     let cues = [
-        (
-            2,
-            Cue::Unattended {
-                seconds: pick(rng, &[0, 60, 4 * 3600]),
-            },
-        ),
-        (
-            2,
-            Cue::Later {
-                minutes: pick(rng, &[2, 10, 30, 90]),
-            },
-        ),
+        (2, Cue::Unattended { seconds: pick(rng, &[0, 60, 4 * 3600]) }),
+        (2, Cue::Later { minutes: pick(rng, &[2, 10, 30, 90]) }),
         (4, Cue::Write(pick(rng, &[1, 1, 2, 3, 4, 6, 9, 14]))),
         (gates, Cue::Gate(pick(rng, &[1, 1, 2, 3]))),
         (2 * gates, Cue::Approval(pick(rng, &[1, 2, 2, 3]))),
@@ -437,11 +409,7 @@ fn draw_cue(rng: &mut Rng, setting: &Setting) -> Cue {
 /// by all that could overrule it, and a machine that is away is replaced.
 fn draw_deed(rng: &mut Rng, setting: &Setting, cue: Cue, last: Option<Deed>) -> Deed {
     let cluster = pick(rng, &[0, setting.clusters() - 1]);
-    let verbs = |all: &[Verb]| {
-        all.iter()
-            .map(|it| Deed::Say(*it, cluster))
-            .collect::<Vec<_>>()
-    };
+    let verbs = |all: &[Verb]| all.iter().map(|it| Deed::Say(*it, cluster)).collect::<Vec<_>>();
     let stops = [
         Verb::Cancel,
         Verb::Cancel,

@@ -39,10 +39,7 @@ impl fmt::Display for Tally {
 
 #[test]
 fn every_excuse_has_a_line_and_the_overruns_have_the_last() {
-    let excused = windlass_judge::Excused {
-        what: "a drain".to_owned(),
-        excuse: Excuse::Reported,
-    };
+    let excused = windlass_judge::Excused { what: "a drain".to_owned(), excuse: Excuse::Reported };
     let mut story = Tally::default();
     story.count(&Verdict {
         excused: vec![excused; 2],

@@ -73,9 +73,7 @@ struct Team {
 
 impl Team {
     async fn live_through(chapter: &str, copied: BTreeMap<&'static str, String>) -> Self {
-        let mut lines = chapter
-            .lines()
-            .filter(|it| !it.is_empty() && !it.starts_with('#'));
+        let mut lines = chapter.lines().filter(|it| !it.is_empty() && !it.starts_with('#'));
         let shape = serde_json::from_str(lines.next().unwrap()).unwrap();
         let (expected, deeds): (Vec<&str>, Vec<&str>) = lines.partition(|it| it.contains(" ! "));
         let mut team = Self {
@@ -99,9 +97,7 @@ impl Team {
         let history = team.history();
         ledger::note_shown(&mut team.ledger, &history);
         let mut verdict = watch_and_judge(&team.scene.sim, &team.ledger).await;
-        verdict
-            .excused
-            .retain(|it| it.excuse != Excuse::ScriptedFault);
+        verdict.excused.retain(|it| it.excuse != Excuse::ScriptedFault);
         if verdict != Verdict::default() {
             team.surprises.push(format!("{verdict:?}"));
         }
@@ -130,8 +126,7 @@ impl Team {
             "^C" if self.scene.has_runner(laptop) => self.scene.interrupt(laptop).await,
             "^C" => self.surprises.push(format!("no runner: {line}")),
             _ => {
-                self.windlass(laptop, command.strip_prefix("windlass ").unwrap())
-                    .await;
+                self.windlass(laptop, command.strip_prefix("windlass ").unwrap()).await;
             }
         }
         if self.scene.now() - at > TimeDelta::seconds(30) {
@@ -147,8 +142,7 @@ impl Team {
         let typed_at = Moment::from(&*self.scene.sim);
         let command = self.scene.command(laptop, &line).await;
         if let Some(failure) = command.failure() {
-            self.surprises
-                .push(format!("{line}: {}", failure.with_next()));
+            self.surprises.push(format!("{line}: {}", failure.with_next()));
         } else {
             self.copy_from(&command);
             if line.starts_with("adopt") {
@@ -200,10 +194,7 @@ impl Team {
     }
 
     fn start(&self) -> Start {
-        let Event::RunStarted {
-            workflow, input, ..
-        } = self.history().remove(0).event
-        else {
+        let Event::RunStarted { workflow, input, .. } = self.history().remove(0).event else {
             panic!("a history begins with its start");
         };
         ledger::start_of(&workflow, &input.to_value())
@@ -221,10 +212,7 @@ impl Team {
             let machine = self.scene.machine(laptop);
             let all = machine.notifications.lock().unwrap().clone();
             for (at, text) in all {
-                sent.push((
-                    at.to_datetime(),
-                    format!("{} ! {}", machine.name, in_utc(&text)),
-                ));
+                sent.push((at.to_datetime(), format!("{} ! {}", machine.name, in_utc(&text))));
             }
         }
         sent.sort_by_key(|(at, _)| *at);
@@ -237,8 +225,7 @@ impl Team {
                 self.surprises.push(line);
             }
         }
-        self.surprises
-            .extend(missing.iter().map(|it| format!("not sent: {it}")));
+        self.surprises.extend(missing.iter().map(|it| format!("not sent: {it}")));
     }
 }
 
@@ -250,9 +237,7 @@ fn split_time(line: &str) -> (DateTime<Utc>, &str) {
 
 fn fits(pattern: &str, text: &str) -> bool {
     let pattern = regex::escape(pattern).replace(r"\*", ".*");
-    Regex::new(&format!("(?s)^{pattern}$"))
-        .unwrap()
-        .is_match(text)
+    Regex::new(&format!("(?s)^{pattern}$")).unwrap().is_match(text)
 }
 
 /// Messages show times in the zone of the machine that runs the test.
@@ -262,10 +247,7 @@ fn in_utc(text: &str) -> String {
         let local = NaiveDateTime::parse_from_str(&found[1], "%F %R").unwrap();
         from_local(local).format(TIME).to_string()
     };
-    Regex::new(time)
-        .unwrap()
-        .replace_all(text, convert)
-        .into_owned()
+    Regex::new(time).unwrap().replace_all(text, convert).into_owned()
 }
 
 fn local_midnight(day: &str) -> DateTime<Utc> {

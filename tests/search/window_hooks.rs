@@ -21,10 +21,7 @@ fn with_balancer(name: &str) -> Setting {
 #[test]
 fn a_patch_is_reverted_without_an_answer_once_the_api_server_is_back() {
     let away = Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, 200), 0);
-    let events = [
-        (Cue::Gate(1), away),
-        (NEXT_SHIFT, Deed::Say(Verb::Resume, 0)),
-    ];
+    let events = [(Cue::Gate(1), away), (NEXT_SHIFT, Deed::Say(Verb::Resume, 0))];
     let telling = tell(with_balancer("cluster-update"), &events);
     let is_answer = |line: &&String| line.contains("retry-hook-balancer");
     assert_eq!(telling.script.iter().find(is_answer), None);
@@ -37,10 +34,7 @@ fn a_patch_is_reverted_without_an_answer_once_the_api_server_is_back() {
 #[test]
 fn a_cancel_ends_the_wait_for_the_api_server() {
     let away = Deed::Neighbour(Meddling::Trouble(Trouble::ApiAway, 300), 0);
-    let events = [
-        (Cue::Gate(1), away),
-        (NEXT_SHIFT, Deed::Say(Verb::Cancel, 0)),
-    ];
+    let events = [(Cue::Gate(1), away), (NEXT_SHIFT, Deed::Say(Verb::Cancel, 0))];
     tell(with_balancer("cluster-update"), &events).assert_says("is cancelled");
 }
 

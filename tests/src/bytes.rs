@@ -35,26 +35,19 @@ pub fn fuzz_reader(
     for seed in seeds {
         reader(seed).unwrap_or_else(|why| panic!("{name}: a valid input: {why}"));
     }
-    let seed = number("WINDLASS_SEED")
-        .or_else(|| number("WINDLASS_FIRST"))
-        .unwrap_or(20_261_121);
+    let seed = number("WINDLASS_SEED").or_else(|| number("WINDLASS_FIRST")).unwrap_or(20_261_121);
     let cases = storm
         .cases
         .saturating_mul(u32::try_from(number("WINDLASS_SOAK").unwrap_or(1)).unwrap_or(u32::MAX));
-    let config = Config {
-        cases,
-        failure_persistence: None,
-        max_shrink_iters: 1_000,
-        ..Config::default()
-    };
+    let config =
+        Config { cases, failure_persistence: None, max_shrink_iters: 1_000, ..Config::default() };
     let mut bytes = [0; 32];
     bytes[..8].copy_from_slice(&seed.to_le_bytes());
     let mut runner =
         TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &bytes));
     let tried = Cell::new(0_u32);
-    let outcome = runner.run(
-        &(0..seeds.len(), prop::collection::vec(edit(seeds), 0..6)),
-        |(of, edits)| {
+    let outcome =
+        runner.run(&(0..seeds.len(), prop::collection::vec(edit(seeds), 0..6)), |(of, edits)| {
             let mut input = seeds[of].clone();
             for edit in &edits {
                 edit.make(&mut input);
@@ -65,8 +58,7 @@ pub fn fuzz_reader(
                 let shown: String = input.escape_ascii().take(4_000).map(char::from).collect();
                 TestCaseError::fail(format!("{why}\ninput ({} bytes): {shown}", input.len()))
             })
-        },
-    );
+        });
     if let Err(failure) = outcome {
         panic!(
             "{name} failed after {} cases; repeat with WINDLASS_SEED={seed}\n{failure}",
@@ -133,10 +125,8 @@ const TOKENS: [&str; 14] = [
 ];
 
 fn edit(seeds: &[Vec<u8>]) -> impl Strategy<Value = Mutation> + use<> {
-    let parts: Vec<Vec<u8>> = seeds
-        .iter()
-        .flat_map(|seed| seed.chunks(97).take(40).map(<[u8]>::to_vec))
-        .collect();
+    let parts: Vec<Vec<u8>> =
+        seeds.iter().flat_map(|seed| seed.chunks(97).take(40).map(<[u8]>::to_vec)).collect();
     let extremes = prop_oneof![
         Just(0_u64),
         Just(1),
@@ -175,10 +165,7 @@ impl Mutation {
         match self {
             Self::Flip { at, bit } => {
                 let at = place(*at);
-                input
-                    .get_mut(at)
-                    .into_iter()
-                    .for_each(|byte| *byte ^= 1 << bit);
+                input.get_mut(at).into_iter().for_each(|byte| *byte ^= 1 << bit);
             }
             Self::Set { at, byte } => {
                 let at = place(*at);

@@ -32,11 +32,7 @@ impl CliHarness {
         let before = ClusterBaseline::of(&sim);
         let served = ServedCluster::ready(sim).await;
         std::fs::create_dir(served.path("disk")).expect("a folder can be made");
-        Self {
-            served,
-            before,
-            options: Vec::new(),
-        }
+        Self { served, before, options: Vec::new() }
     }
 
     pub fn sim(&self) -> &Sim {
@@ -52,9 +48,8 @@ impl CliHarness {
         let path = self.served.server.kubeconfig();
         let text = std::fs::read_to_string(path).expect("the server has written it");
         let showed = text.lines().find_map(|line| line.trim().strip_prefix(KEY));
-        let showed: i64 = showed
-            .and_then(|micros| micros.parse().ok())
-            .expect("it describes the clock");
+        let showed: i64 =
+            showed.and_then(|micros| micros.parse().ok()).expect("it describes the clock");
         let [old, new] = [showed, showed + millis * 1000].map(|micros| format!("{KEY}{micros}"));
         std::fs::write(path, text.replace(&old, &new)).expect("a file can be written");
         clock.jump(millis);
@@ -108,19 +103,13 @@ impl CliHarness {
             .filter(|r| r.code < 300 && r.body.to_string().contains("/spec/desiredUpdate\""))
             .count();
         assert_eq!(asked, 2, "{what}: each hop is asked for once");
-        let violations = [
-            self.before.check_update(sim, &hops),
-            self.before.check_reverted(sim),
-        ]
-        .concat();
+        let violations =
+            [self.before.check_update(sim, &hops), self.before.check_reverted(sim)].concat();
         assert!(violations.is_empty(), "{what}: {violations:?}");
         let report = verify(&self.journal()).expect("the journal can be read");
         assert!(report.damage.is_none(), "{what}: {:?}", report.damage);
         let records = self.records();
-        assert!(
-            records.starts_with(known),
-            "{what}: an event that was on record is gone"
-        );
+        assert!(records.starts_with(known), "{what}: an event that was on record is gone");
         let intended = |at| {
             records.iter().any(|r| {
                 matches!(r.event, Event::ActivityScheduled { .. }) && r.at.to_datetime() <= at

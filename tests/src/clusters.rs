@@ -75,17 +75,9 @@ pub fn objects(name: &str, now: DateTime<Utc>, upstream: Option<&str>) -> Result
     let mut objects: Vec<Value> = Vec::new();
     let mut places = BTreeMap::new();
     for entry in common.objects.iter().chain(&description.objects) {
-        for object in cluster
-            .write(entry)
-            .with_context(|| format!("{name}: {entry}"))?
-        {
-            let key = [
-                "/apiVersion",
-                "/kind",
-                "/metadata/namespace",
-                "/metadata/name",
-            ]
-            .map(|at| object.pointer(at).cloned());
+        for object in cluster.write(entry).with_context(|| format!("{name}: {entry}"))? {
+            let key = ["/apiVersion", "/kind", "/metadata/namespace", "/metadata/name"]
+                .map(|at| object.pointer(at).cloned());
             let place = *places.entry(format!("{key:?}")).or_insert(objects.len());
             if place == objects.len() {
                 objects.push(object);
@@ -175,19 +167,14 @@ impl Template {
         let conditions = fields.remove("when").as_ref().map_or_default(names);
         let mut scopes = vec![self.scope.clone()];
         for what in &repeated {
-            let inner: Result<Vec<Vec<Scope>>> = scopes
-                .iter()
-                .map(|scope| self.repeat(what, scope))
-                .collect();
+            let inner: Result<Vec<Vec<Scope>>> =
+                scopes.iter().map(|scope| self.repeat(what, scope)).collect();
             scopes = inner?.concat();
         }
         let mut objects = Vec::new();
         for scope in scopes {
             let wanted = |condition: &String| {
-                Ok(!matches!(
-                    fill_text(condition, &scope)?,
-                    Value::Null | Value::Bool(false)
-                ))
+                Ok(!matches!(fill_text(condition, &scope)?, Value::Null | Value::Bool(false)))
             };
             if conditions
                 .iter()
@@ -208,10 +195,9 @@ impl Template {
             "pool" => self.pools.iter().map(|pool| self.of_pool(pool)).collect(),
             "node" => self.nodes(|_| true)?,
             "replica" => self.replicas(outer)?,
-            list if self.lists.contains_key(list) => self.lists[list]
-                .iter()
-                .map(|entry| self.of_entry(list, entry))
-                .collect(),
+            list if self.lists.contains_key(list) => {
+                self.lists[list].iter().map(|entry| self.of_entry(list, entry)).collect()
+            }
             pool => {
                 ensure!(
                     self.pools.iter().any(|known| known.name == pool),
@@ -256,10 +242,7 @@ impl Template {
             ("rendered", json!(rendered(release))),
             ("target", json!(rendered(&self.release))),
             ("kubelet", json!(kubernetes(release))),
-            (
-                "os",
-                json!(format!("{}{}.94.202607", release.major, release.minor)),
-            ),
+            ("os", json!(format!("{}{}.94.202607", release.major, release.minor))),
         ]
         .map(|(name, value)| (name.to_owned(), value))
         .into()
@@ -268,40 +251,23 @@ impl Template {
     /// The nodes of the selected pools, numbered across all pools.
     fn nodes(&self, wanted: impl Fn(&str) -> bool) -> Result<Vec<Scope>> {
         let mut nodes = Vec::new();
-        let all = self
-            .pools
-            .iter()
-            .flat_map(|pool| (0..pool.nodes).map(move |index| (pool, index)));
+        let all =
+            self.pools.iter().flat_map(|pool| (0..pool.nodes).map(move |index| (pool, index)));
         for (number, (pool, index)) in all.enumerate().filter(|(_, (pool, _))| wanted(&pool.name)) {
-            let mut scope: Scope = self
-                .scope
-                .clone()
-                .into_iter()
-                .chain(self.of_pool(pool))
-                .collect();
+            let mut scope: Scope =
+                self.scope.clone().into_iter().chain(self.of_pool(pool)).collect();
             scope.insert("index".to_owned(), json!(index));
             scope.insert("ordinal".to_owned(), json!(index + 1));
             scope.insert("number".to_owned(), json!(format!("{:02}", number + 10)));
             scope.insert("letter".to_owned(), json!(["a", "b", "c"][index % 3]));
-            scope.insert(
-                "address".to_owned(),
-                json!(format!("10.0.0.{}", number + 10)),
-            );
+            scope.insert("address".to_owned(), json!(format!("10.0.0.{}", number + 10)));
             let taint =
                 json!([{ "key": "node-role.kubernetes.io/master", "effect": "NoSchedule" }]);
-            scope.insert(
-                "taints".to_owned(),
-                if self.is_compact() { json!([]) } else { taint },
-            );
+            scope.insert("taints".to_owned(), if self.is_compact() { json!([]) } else { taint });
             for derived in ["node_name", "provider"] {
                 let value = fill(&self.scope[derived], &scope)?;
                 scope.insert(
-                    if derived == "node_name" {
-                        "node"
-                    } else {
-                        derived
-                    }
-                    .to_owned(),
+                    if derived == "node_name" { "node" } else { derived }.to_owned(),
                     value,
                 );
             }
@@ -328,11 +294,7 @@ impl Template {
     }
 
     fn homes(&self, role: &Value) -> usize {
-        self.pools
-            .iter()
-            .filter(|pool| self.is_home(role, &pool.name))
-            .map(|pool| pool.nodes)
-            .sum()
+        self.pools.iter().filter(|pool| self.is_home(role, &pool.name)).map(|pool| pool.nodes).sum()
     }
 
     /// The nodes on which the replicas of a component run.
@@ -346,43 +308,27 @@ impl Template {
             scope.insert("replica".to_owned(), json!(index));
             scope
         };
-        Ok(nodes
-            .into_iter()
-            .take(replicas)
-            .enumerate()
-            .map(replica)
-            .collect())
+        Ok(nodes.into_iter().take(replicas).enumerate().map(replica).collect())
     }
 }
 
 /// One name, or a list of them.
 fn names(value: &Value) -> Vec<String> {
-    let names = value
-        .as_array()
-        .map_or(std::slice::from_ref(value), Vec::as_slice);
-    names
-        .iter()
-        .filter_map(|name| name.as_str().map(str::to_owned))
-        .collect()
+    let names = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+    names.iter().filter_map(|name| name.as_str().map(str::to_owned)).collect()
 }
 
 fn fill(value: &Value, scope: &Scope) -> Result<Value> {
     Ok(match value {
         Value::String(text) => fill_text(text, scope)?,
-        Value::Array(items) => items
-            .iter()
-            .map(|item| fill(item, scope))
-            .collect::<Result<Vec<Value>>>()?
-            .into(),
+        Value::Array(items) => {
+            items.iter().map(|item| fill(item, scope)).collect::<Result<Vec<Value>>>()?.into()
+        }
         Value::Object(fields) => {
             let field = |(key, value): (&String, &Value)| {
                 Ok((as_text(&fill_text(key, scope)?), fill(value, scope)?))
             };
-            fields
-                .iter()
-                .map(field)
-                .collect::<Result<Map<String, Value>>>()?
-                .into()
+            fields.iter().map(field).collect::<Result<Map<String, Value>>>()?.into()
         }
         Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
     })
@@ -390,23 +336,17 @@ fn fill(value: &Value, scope: &Scope) -> Result<Value> {
 
 /// Substitutes variables in a text. A text that is just one variable becomes the value itself.
 fn fill_text(text: &str, scope: &Scope) -> Result<Value> {
-    let named = text
-        .strip_prefix('$')
-        .filter(|name| *name != "now")
-        .and_then(|name| scope.get(name));
+    let named =
+        text.strip_prefix('$').filter(|name| *name != "now").and_then(|name| scope.get(name));
     if let Some(value) = named {
         return fill(value, scope);
     }
     let mut parts = text.split('$');
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let end = part
-            .find(|c: char| !c.is_ascii_lowercase() && c != '_')
-            .unwrap_or(part.len());
+        let end = part.find(|c: char| !c.is_ascii_lowercase() && c != '_').unwrap_or(part.len());
         let (name, rest) = part.split_at(end);
-        let value = scope
-            .get(name)
-            .with_context(|| format!("nothing is called ${name}"))?;
+        let value = scope.get(name).with_context(|| format!("nothing is called ${name}"))?;
         if name == "now" {
             let (moment, rest) = moment(value.as_i64().unwrap_or_default(), rest)?;
             filled += &(moment + rest);
@@ -418,9 +358,7 @@ fn fill_text(text: &str, scope: &Scope) -> Result<Value> {
 }
 
 fn as_text(value: &Value) -> String {
-    value
-        .as_str()
-        .map_or_else(|| value.to_string(), str::to_owned)
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Parses `-30d`, `+2h` or `-5m`; also returns the remaining text.
@@ -429,19 +367,14 @@ fn moment(now: i64, text: &str) -> Result<(String, &str)> {
     let unit = text
         .find(|c: char| c.is_ascii_lowercase())
         .with_context(|| format!("$now{text}: write it as in $now-30d"))?;
-    let count: i64 = text[..unit]
-        .parse()
-        .with_context(|| format!("$now{text}"))?;
+    let count: i64 = text[..unit].parse().with_context(|| format!("$now{text}"))?;
     let apart = match &text[unit..=unit] {
         "d" => TimeDelta::days(count),
         "h" => TimeDelta::hours(count),
         "m" => TimeDelta::minutes(count),
         other => bail!("{other} is no unit of time"),
     };
-    Ok((
-        (now + apart).to_rfc3339_opts(SecondsFormat::Secs, true),
-        &text[unit + 1..],
-    ))
+    Ok(((now + apart).to_rfc3339_opts(SecondsFormat::Secs, true), &text[unit + 1..]))
 }
 
 /// Merges one value into another. List entries with a type or name are merged individually.

@@ -17,10 +17,7 @@ pub struct DyingJournal {
 impl DyingJournal {
     /// For the next worker of this history.
     pub fn after(appends: u64, history: &MemoryJournal) -> Self {
-        Self {
-            journal: history.reopen(),
-            left: appends,
-        }
+        Self { journal: history.reopen(), left: appends }
     }
 }
 

@@ -29,12 +29,7 @@ pub fn words_of(action: &Action) -> Vec<Word> {
         return vec![Word::Withdraw(withdrawn.gate)];
     }
     match action {
-        Action::Start {
-            workflow,
-            input,
-            approvals,
-            ..
-        } => {
+        Action::Start { workflow, input, approvals, .. } => {
             let start = Word::Start(start_with_hours(workflow, input));
             let approvals = approvals.iter().cloned().map(Word::Approve);
             std::iter::once(start).chain(approvals).collect()
@@ -62,13 +57,7 @@ pub fn ledger_of<'a>(histories: impl IntoIterator<Item = &'a Vec<Record>>) -> Le
     for history in histories {
         for record in history {
             let at = record.at.to_datetime();
-            if let Event::RunStarted {
-                workflow,
-                input,
-                by,
-                ..
-            } = &record.event
-            {
+            if let Event::RunStarted { workflow, input, by, .. } = &record.event {
                 ledger.say(at, by, Word::Start(start_with_hours(workflow, input)));
             } else if let Some((who, word)) = transcript::word_in(&record.event) {
                 ledger.say(at, who, word);

@@ -31,17 +31,12 @@ pub const OPERATOR: &str = "/apis/operator.openshift.io/v1/networks/cluster";
 /// # Panics
 /// Never: the shape is valid.
 pub fn to_ovn() -> Proof {
-    let shape = ClusterShape {
-        network: NetworkPlugin::Sdn,
-        egress: true,
-        ..ClusterShape::default()
-    };
+    let shape =
+        ClusterShape { network: NetworkPlugin::Sdn, egress: true, ..ClusterShape::default() };
     Proof {
         workflow: "sdn-to-ovn",
         input: json!({"settings": {"mtu": 8800}, "features": {"multicast": false}}),
-        approvals: ["etcd-backup", "prepare-nodes", "switch-network"]
-            .map(str::to_owned)
-            .to_vec(),
+        approvals: ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned).to_vec(),
         shape: shape.with_nodes("3+2").expect("a shape"),
         hooks: Hooks {
             after: |cluster| async { assert_migrated(cluster) }.boxed_local(),
@@ -70,19 +65,10 @@ pub fn to_sdn() -> Proof {
         effect: normalize_write,
         ..Hooks::default()
     };
-    let shape = ClusterShape {
-        egress: true,
-        ..ClusterShape::default()
-    }
-    .with_nodes("3+2")
-    .expect("a shape");
-    Proof {
-        workflow: "ovn-to-sdn",
-        input: json!({}),
-        shape,
-        hooks,
-        ..to_ovn()
-    }
+    let shape = ClusterShape { egress: true, ..ClusterShape::default() }
+        .with_nodes("3+2")
+        .expect("a shape");
+    Proof { workflow: "ovn-to-sdn", input: json!({}), shape, hooks, ..to_ovn() }
 }
 
 /// Five nodes on Kuryr with its own router, to be migrated to OVN-Kubernetes.
@@ -90,16 +76,9 @@ pub fn to_sdn() -> Proof {
 /// # Panics
 /// Never: the shape is valid.
 pub fn from_kuryr() -> Proof {
-    let mut shape = ClusterShape {
-        workloads_per_node: 2,
-        ..ClusterShape::default()
-    };
+    let mut shape = ClusterShape { workloads_per_node: 2, ..ClusterShape::default() };
     shape.use_kuryr();
-    shape.kuryr = KuryrShape {
-        own_router: true,
-        pods_per_namespace: 1,
-        ..KuryrShape::default()
-    };
+    shape.kuryr = KuryrShape { own_router: true, pods_per_namespace: 1, ..KuryrShape::default() };
     // Earlier steps match a migration from OpenShift SDN.
     let since = (!proving_all()).then_some("end-network-migration");
     // Which pods exist when finalizers are removed depends on timing.
@@ -109,14 +88,9 @@ pub fn from_kuryr() -> Proof {
     Proof {
         workflow: "kuryr-to-ovn",
         input: json!({"cloud": "openstack"}),
-        approvals: [
-            "etcd-backup",
-            "prepare-nodes",
-            "switch-network",
-            "clean-up-kuryr",
-        ]
-        .map(str::to_owned)
-        .to_vec(),
+        approvals: ["etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"]
+            .map(str::to_owned)
+            .to_vec(),
         shape: shape.with_nodes("3+2").expect("a shape"),
         hooks: Hooks {
             after: |cluster| async { assert_off_kuryr(cluster) }.boxed_local(),
@@ -131,9 +105,7 @@ pub fn from_kuryr() -> Proof {
 #[must_use]
 pub fn live(mut proof: Proof) -> Proof {
     proof.input = json!({"live": true});
-    proof.approvals = ["etcd-backup", "start-live-migration"]
-        .map(str::to_owned)
-        .to_vec();
+    proof.approvals = ["etcd-backup", "start-live-migration"].map(str::to_owned).to_vec();
     proof.hooks.after = if proof.workflow == "sdn-to-ovn" {
         proof.input["settings"] = json!({"geneve_port": 6082});
         |cluster| async { assert_runs_on(&cluster.sim, NetworkPlugin::Ovn) }.boxed_local()
@@ -188,14 +160,8 @@ pub fn assert_migrated(cluster: &TestCluster) {
 /// If the state is wrong.
 pub fn assert_migrated_to_ovn(sim: &Sim) {
     assert_runs_on(sim, NetworkPlugin::Ovn);
-    let operator = sim
-        .store()
-        .get(&NETWORKS_OPERATOR, None, "cluster")
-        .expect("it is there");
-    assert_eq!(
-        operator["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["mtu"],
-        8800
-    );
+    let operator = sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
+    assert_eq!(operator["spec"]["defaultNetwork"]["ovnKubernetesConfig"]["mtu"], 8800);
 }
 
 /// Asserts the final cluster state for [`to_sdn`].
@@ -210,32 +176,19 @@ pub fn assert_migrated_to_sdn(sim: &Sim) {
 /// plugin or the migration.
 fn assert_runs_on(sim: &Sim, plugin: NetworkPlugin) {
     let sdn = ("OpenShiftSDN", "openshiftSDNConfig", "openshift-sdn", "sdn");
-    let ovn = (
-        "OVNKubernetes",
-        "ovnKubernetesConfig",
-        "openshift-ovn-kubernetes",
-        "ovnkube-node",
-    );
+    let ovn = ("OVNKubernetes", "ovnKubernetesConfig", "openshift-ovn-kubernetes", "ovnkube-node");
     let ((name, _, namespace, daemons), (_, old_settings, old_namespace, _)) =
-        if plugin == NetworkPlugin::Sdn {
-            (sdn, ovn)
-        } else {
-            (ovn, sdn)
-        };
+        if plugin == NetworkPlugin::Sdn { (sdn, ovn) } else { (ovn, sdn) };
     let store = sim.store();
     assert_each_rebooted(sim, 2, "migrated");
-    let config = store
-        .get(&NETWORKS_CONFIG, None, "cluster")
-        .expect("it is there");
+    let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     assert_eq!(config["status"]["networkType"], name);
     assert!(config["status"]["migration"].is_null(), "{config}");
     assert!(
         config["metadata"]["annotations"]["network.openshift.io/network-type-migration"].is_null(),
         "{config}"
     );
-    let operator = store
-        .get(&NETWORKS_OPERATOR, None, "cluster")
-        .expect("it is there");
+    let operator = store.get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     assert!(
         operator["spec"]["migration"].is_null()
             && operator["spec"]["defaultNetwork"][old_settings].is_null(),
@@ -243,12 +196,7 @@ fn assert_runs_on(sim: &Sim, plugin: NetworkPlugin) {
     );
     assert!(store.get(&NAMESPACES, None, old_namespace).is_none());
     assert!(store.get(&DAEMONSETS, Some(namespace), daemons).is_some());
-    assert!(
-        store
-            .list(&MACHINECONFIGPOOLS)
-            .iter()
-            .all(|pool| pool["spec"]["paused"] != true)
-    );
+    assert!(store.list(&MACHINECONFIGPOOLS).iter().all(|pool| pool["spec"]["paused"] != true));
     assert!(sim.ledger().machine_deletions.is_empty());
 }
 
@@ -263,9 +211,7 @@ pub fn cluster_for(proof: &Proof) -> TestCluster {
 /// If the cluster refuses it.
 pub async fn patch_by_hand(cluster: &TestCluster, url: &str, patch: Value) {
     let request = http::Request::patch(url).header("content-type", "application/merge-patch+json");
-    let request = request
-        .body(patch.to_string().into_bytes())
-        .expect("a request");
+    let request = request.body(patch.to_string().into_bytes()).expect("a request");
     kube::Client::new(cluster.sim.service(), "default")
         .request_text(request)
         .await
@@ -295,16 +241,9 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
             if cluster.ending() == RunOutcome::Completed {
                 return true;
             }
-            cluster
-                .send(Action::Cancel)
-                .expect("the journal works")
-                .expect("an open run");
+            cluster.send(Action::Cancel).expect("the journal works").expect("an open run");
             cluster.resume(None).await.expect("the worker runs");
-            cluster
-                .sim
-                .clock()
-                .sleep(Duration::from_secs(60 * minutes))
-                .await;
+            cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
             assert_revert_pending_if_started(&cluster, &format!("cancelled at append {append}"));
             let is_request = |effect: &String| effect.contains("networkType");
             if cluster.effects().iter().any(is_request)
@@ -313,10 +252,7 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
                 let cluster = cluster.next_run(proof.workflow);
                 let input = json!({"adopt": true, "live": proof.input["live"] == true});
                 let approvals = [proof.approvals.clone(), vec!["adopt".to_owned()]].concat();
-                cluster
-                    .start(&input, &approvals, None, None)
-                    .await
-                    .expect("the worker runs");
+                cluster.start(&input, &approvals, None, None).await.expect("the worker runs");
                 assert_eq!(
                     cluster.ending(),
                     RunOutcome::Completed,
@@ -336,17 +272,11 @@ pub fn adopt_after_every_cancel(proof: &Proof, minutes: u64) {
             break;
         }
     }
-    assert!(
-        adopted * stride > 5,
-        "only {adopted} runs were cancelled in the middle"
-    );
+    assert!(adopted * stride > 5, "only {adopted} runs were cancelled in the middle");
 }
 
 fn assert_off_kuryr(cluster: &TestCluster) {
-    assert_migrated_from_kuryr(
-        &cluster.sim,
-        cluster.cloud.as_ref().expect("it was looked at"),
-    );
+    assert_migrated_from_kuryr(&cluster.sim, cluster.cloud.as_ref().expect("it was looked at"));
 }
 
 /// Asserts the final cluster and cloud state for [`from_kuryr`]. `then` is the cloud's initial
@@ -357,16 +287,11 @@ fn assert_off_kuryr(cluster: &TestCluster) {
 pub fn assert_migrated_from_kuryr(sim: &Sim, then: &CloudBaseline) {
     let store = sim.store();
     assert_each_rebooted(sim, 2, "prepared, switched");
-    let config = store
-        .get(&NETWORKS_CONFIG, None, "cluster")
-        .expect("it is there");
+    let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     assert_eq!(config["status"]["networkType"], "OVNKubernetes");
     assert!(store.get(&NAMESPACES, None, "openshift-kuryr").is_none());
     let kuryrs = |pod: &Value| pod["metadata"]["finalizers"].to_string().contains("kuryr");
-    assert!(
-        !store.list(&PODS).iter().any(|pod| kuryrs(pod)),
-        "a pod still has Kuryr's finalizer"
-    );
+    assert!(!store.list(&PODS).iter().any(|pod| kuryrs(pod)), "a pod still has Kuryr's finalizer");
     assert_cleaned_up(sim, then);
     let mut deleted: BTreeMap<String, usize> = BTreeMap::new();
     for record in sim.openstack().expect("it stands on a cloud").audit() {
@@ -393,14 +318,10 @@ pub fn assert_cleaned_up(sim: &Sim, then: &CloudBaseline) {
 /// # Panics
 /// Otherwise.
 pub fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
-    let held: Vec<String> = cluster
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect());
-    let operator = cluster
-        .sim
-        .store()
-        .get(&NETWORKS_OPERATOR, None, "cluster")
-        .expect("it is there");
+    let held: Vec<String> =
+        cluster.state().map_or_default(|state| state.held.into_keys().collect());
+    let operator =
+        cluster.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     let asked = !operator["spec"]["migration"].is_null();
     if cluster.ending() == RunOutcome::Completed {
         assert_eq!(held, Vec::<String>::new(), "{what}: done, and still owed");
@@ -412,18 +333,8 @@ pub fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
     }
     let paused = cluster.sim.store().list(&MACHINEHEALTHCHECKS).into_iter();
     let paused = paused
-        .filter(|check| {
-            check["metadata"]["annotations"]
-                .get("cluster.x-k8s.io/paused")
-                .is_some()
-        })
+        .filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some())
         .count();
-    let on_record = held
-        .iter()
-        .filter(|key| key.starts_with("machine-health-check/"))
-        .count();
-    assert_eq!(
-        paused, on_record,
-        "{what}: health checks paused, and on record: {held:?}"
-    );
+    let on_record = held.iter().filter(|key| key.starts_with("machine-health-check/")).count();
+    assert_eq!(paused, on_record, "{what}: health checks paused, and on record: {held:?}");
 }

@@ -42,10 +42,7 @@ impl OvnHarness {
 
     /// Like `begin`, with a fault scenario.
     pub async fn begin_with(version: &str, scenario: Scenario) -> anyhow::Result<Self> {
-        let kube_ovn = KubeOvnShape {
-            version: version.to_owned(),
-            ..KubeOvnShape::default()
-        };
+        let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
         let harness = Self::of(kube_ovn, |shape, clock| Sim::start(shape, scenario, clock)).await?;
         tokio::time::sleep(Duration::from_secs(60)).await;
         Ok(harness)
@@ -53,10 +50,7 @@ impl OvnHarness {
 
     /// Like `begin`, with real database servers in real time.
     pub async fn begin_real(raft: Arc<RealRaft>) -> anyhow::Result<Self> {
-        let kube_ovn = KubeOvnShape {
-            address_base: raft.address(1),
-            ..KubeOvnShape::default()
-        };
+        let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..KubeOvnShape::default() };
         let harness = Self::of(kube_ovn, |shape, clock| {
             Sim::start_with(shape, Scenario::default(), clock, raft)
         })
@@ -78,15 +72,9 @@ impl OvnHarness {
         kube_ovn: KubeOvnShape,
         start: impl FnOnce(ClusterShape, SimClock) -> Result<Sim, ApiError>,
     ) -> anyhow::Result<Self> {
-        let shape = ClusterShape {
-            kube_ovn: Some(kube_ovn),
-            ..ClusterShape::default()
-        };
+        let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
         let shape = shape.with_nodes("3+2").map_err(anyhow::Error::msg)?;
-        let epoch = Utc
-            .with_ymd_and_hms(2026, 3, 2, 6, 0, 0)
-            .single()
-            .unwrap_or_default();
+        let epoch = Utc.with_ymd_and_hms(2026, 3, 2, 6, 0, 0).single().unwrap_or_default();
         let sim = start(shape, SimClock::new(epoch, 1.0))?;
         let clock: Arc<dyn Clock> = Arc::new(SimulatedTime(sim.clock().clone()));
         let client = kube::Client::new(sim.service(), "default");
@@ -94,13 +82,7 @@ impl OvnHarness {
             Arc::new(Cluster::from_client(client, Settings::simulated(clock.clone())).await?);
         let files = tempfile::tempdir()?;
         cluster.keep_files_in(files.path().to_owned());
-        Ok(Self {
-            sim,
-            cluster,
-            files,
-            clock,
-            progress_log: Arc::default(),
-        })
+        Ok(Self { sim, cluster, files, clock, progress_log: Arc::default() })
     }
 
     /// The cluster's databases.
@@ -120,17 +102,10 @@ impl OvnHarness {
         activity: &A,
     ) -> Result<A::Output, ActivityError> {
         let run = RunId::new(Timestamp::from_micros(0), [1; 10]);
-        let attempt = Attempt {
-            run,
-            command: CommandId(step),
-            number: 1,
-        };
+        let attempt = Attempt { run, command: CommandId(step), number: 1 };
         let progress_log = self.progress_log.clone();
         let note = move |text: String| {
-            progress_log
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .push(text);
+            progress_log.lock().unwrap_or_else(PoisonError::into_inner).push(text);
         };
         activity
             .clone()
@@ -192,11 +167,7 @@ impl OvnHarness {
         }
         self.attempt(
             103,
-            &LabelNode {
-                node: node.clone(),
-                central: false,
-                label: NodeLabel::default(),
-            },
+            &LabelNode { node: node.clone(), central: false, label: NodeLabel::default() },
         )
         .await?;
         Ok(())
@@ -204,10 +175,7 @@ impl OvnHarness {
 
     /// Progress messages so far.
     pub fn progress_log(&self) -> Vec<String> {
-        self.progress_log
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.progress_log.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// The mutating requests and their bodies, excluding read-only commands.
@@ -216,12 +184,7 @@ impl OvnHarness {
         let writes = records
             .filter(|record| record.code < 300 && !record.path.contains("selfsubjectaccessreview"));
         writes
-            .map(|record| {
-                (
-                    format!("{} {}", record.verb, path_of(&record.path)),
-                    record.body,
-                )
-            })
+            .map(|record| (format!("{} {}", record.verb, path_of(&record.path)), record.body))
             .collect()
     }
 
@@ -230,9 +193,7 @@ impl OvnHarness {
         let on = json!({"verbs": ["create", "update", "patch", "delete"]});
         let fault =
             json!({"api": [{"on": on, "when": {"nth": nth, "times": 1}, "effect": effect}]});
-        self.sim
-            .faults()
-            .add(serde_json::from_value(fault).expect("a fault"));
+        self.sim.faults().add(serde_json::from_value(fault).expect("a fault"));
     }
 }
 

@@ -177,10 +177,7 @@ impl Proof {
         TestCluster::new(
             self.workflow,
             self.shape.clone(),
-            Scenario {
-                api: faults,
-                ..Scenario::default()
-            },
+            Scenario { api: faults, ..Scenario::default() },
         )
     }
 
@@ -256,11 +253,8 @@ impl Proof {
             );
             (self.hooks.after)(&cluster).await;
             let writes = cluster.effects().len();
-            let (activities, first) = attempts
-                .seen
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone();
+            let (activities, first) =
+                attempts.seen.lock().unwrap_or_else(PoisonError::into_inner).clone();
             let (append, attempt) =
                 first.expect("the activity that disturbances begin with is in the run");
             let appends = append..cluster.journal.appends();
@@ -293,11 +287,7 @@ impl Proof {
     /// Asserts that a disturbed run has completed with the same writes as the baseline.
     async fn assert_like(&self, baseline: &Baseline, cluster: &TestCluster, what: &str) {
         assert_completed(cluster, what);
-        assert_eq!(
-            self.effects(cluster),
-            baseline.effects,
-            "{what}: the cluster saw other writes"
-        );
+        assert_eq!(self.effects(cluster), baseline.effects, "{what}: the cluster saw other writes");
         (self.hooks.after)(cluster).await;
         assert_rule(cluster, what).await;
     }
@@ -319,11 +309,7 @@ impl Proof {
 
 fn assert_completed(cluster: &TestCluster, what: &str) {
     let ending = cluster.ending();
-    assert!(
-        ending == RunOutcome::Completed,
-        "{what}: {ending:?}: {}",
-        cluster.last_failure()
-    );
+    assert!(ending == RunOutcome::Completed, "{what}: {ending:?}: {}", cluster.last_failure());
 }
 
 /// Declares a module with one test for each proof.
@@ -372,9 +358,7 @@ pub fn repeat_every_activity(proof: &Proof) {
     on_paused_time(async {
         let cluster = proof.test_cluster(Vec::new());
         proof.begin(&cluster, None, Some(Arc::new(RepeatAll))).await;
-        proof
-            .assert_like(&baseline, &cluster, "every activity made twice")
-            .await;
+        proof.assert_like(&baseline, &cluster, "every activity made twice").await;
         // Catches: `history --nodes` does not know a step that reboots.
         for node in traced_history(&cluster.history()).nodes {
             assert!(node.step.is_some() || !node.has_rebooted, "{node:?}");
@@ -386,9 +370,7 @@ pub fn repeat_every_activity(proof: &Proof) {
 pub fn fail_every_activity(proof: &Proof, check_left_behind: impl Fn(&TestCluster, &str)) {
     let baseline = proof.baseline();
     let end = baseline.attempts.end;
-    let cases = baseline
-        .attempts
-        .map(|at| (format!("attempt {at} of {end} fails"), at));
+    let cases = baseline.attempts.map(|at| (format!("attempt {at} of {end} fails"), at));
     prove_fewer_cases(cases, async |what, at| {
         let (cluster, clusters) = proof.set_up().await;
         let seen = AtomicUsize::default();
@@ -426,10 +408,7 @@ async fn assert_stopped_safely(
 ) {
     reject_open_gates(cluster).await;
     let ending = cluster.ending();
-    assert!(
-        matches!(ending, RunOutcome::Failed(_) | RunOutcome::Completed),
-        "{what}: {ending:?}"
-    );
+    assert!(matches!(ending, RunOutcome::Failed(_) | RunOutcome::Completed), "{what}: {ending:?}");
     check_left_behind(cluster, what);
     assert_rule(cluster, what).await;
     let held = cluster.state().map_or_default(|run| run.held);
@@ -463,10 +442,8 @@ async fn reject_open_gates(cluster: &TestCluster) {
 
 /// Each case gets its own runtime, for isolation.
 pub fn on_paused_time<T>(case: impl Future<Output = T>) -> T {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_time()
-        .start_paused(true)
-        .build();
+    let runtime =
+        tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     runtime.expect("a runtime can be built").block_on(case)
 }
 
@@ -495,9 +472,7 @@ impl AttemptHook for Attempts {
         }
         activities.push(info.activity.clone());
         let mut appends = self.appends.lock().expect("no panic");
-        appends
-            .entry(info.attempt.command)
-            .or_insert(self.journal.appends());
+        appends.entry(info.attempt.command).or_insert(self.journal.appends());
         self.observer.note(info);
         Before::Proceed
     }

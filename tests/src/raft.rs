@@ -37,9 +37,7 @@ pub fn real_raft(settings: RealSettings) -> Option<Arc<RealRaft>> {
         eprintln!("skipped, there is no real raft: {words}");
         return None;
     }
-    Some(Arc::new(
-        RealRaft::new(settings).expect("a real raft has its place"),
-    ))
+    Some(Arc::new(RealRaft::new(settings).expect("a real raft has its place")))
 }
 
 /// Pods on nodes that are numbered from 1.
@@ -55,11 +53,7 @@ impl Pods {
     /// # Errors
     /// If the node directories can't be created.
     pub fn new(backend: Arc<dyn Backend>, addresses: Vec<Ipv4Addr>) -> Result<Self> {
-        Ok(Self {
-            backend,
-            addresses,
-            home: tempfile::tempdir()?,
-        })
+        Ok(Self { backend, addresses, home: tempfile::tempdir()? })
     }
 
     fn address(&self, node: usize) -> Ipv4Addr {
@@ -143,12 +137,10 @@ impl Pods {
     /// # Errors
     /// On timeout.
     pub async fn ended(&self, node: usize) -> Result<String> {
-        until(&format!("{node} to end"), async || {
-            match self.backend.health(&pod(node)) {
-                Health::Ended(words) => Ok(words),
-                other @ (Health::Starting | Health::Ready | Health::Unready(_)) => {
-                    bail!("{other:?}")
-                }
+        until(&format!("{node} to end"), async || match self.backend.health(&pod(node)) {
+            Health::Ended(words) => Ok(words),
+            other @ (Health::Starting | Health::Ready | Health::Unready(_)) => {
+                bail!("{other:?}")
             }
         })
         .await
@@ -169,40 +161,32 @@ impl Pods {
         asked: &[usize],
         nodes: &[usize],
     ) -> Result<usize> {
-        until(
-            &format!("{nodes:?} to be the members of {}", database.schema()),
-            async || {
-                let mut leaders = Vec::new();
-                for node in asked {
-                    let status = self.status(*node, database).await?;
-                    let mut listed: Vec<_> = status
-                        .servers
-                        .iter()
-                        .filter_map(|server| self.node(&server.address))
-                        .collect();
-                    listed.sort_unstable();
-                    let open =
-                        status.not_committed + status.not_applied + status.changes.len() as u64;
-                    let settled = status.membership == Membership::Member && open == 0;
-                    ensure!(listed == nodes && settled, "{node} says {status:?}");
-                    leaders.push(
-                        self.leader_of(*node, &status)
-                            .with_context(|| format!("{node} knows no leader"))?,
-                    );
-                }
-                leaders.dedup();
-                ensure!(leaders.len() == 1, "leaders {leaders:?}");
-                Ok(leaders[0])
-            },
-        )
+        until(&format!("{nodes:?} to be the members of {}", database.schema()), async || {
+            let mut leaders = Vec::new();
+            for node in asked {
+                let status = self.status(*node, database).await?;
+                let mut listed: Vec<_> =
+                    status.servers.iter().filter_map(|server| self.node(&server.address)).collect();
+                listed.sort_unstable();
+                let open = status.not_committed + status.not_applied + status.changes.len() as u64;
+                let settled = status.membership == Membership::Member && open == 0;
+                ensure!(listed == nodes && settled, "{node} says {status:?}");
+                leaders.push(
+                    self.leader_of(*node, &status)
+                        .with_context(|| format!("{node} knows no leader"))?,
+                );
+            }
+            leaders.dedup();
+            ensure!(leaders.len() == 1, "leaders {leaders:?}");
+            Ok(leaders[0])
+        })
         .await
     }
 
     /// The leader according to a pod's server.
     async fn leader(&self, node: usize, database: Database) -> Result<usize> {
         let status = self.status(node, database).await?;
-        self.leader_of(node, &status)
-            .with_context(|| format!("{node} knows no leader"))
+        self.leader_of(node, &status).with_context(|| format!("{node} knows no leader"))
     }
 
     /// Freezes or resumes a pod.
@@ -236,29 +220,17 @@ impl Pods {
 
     /// Adds a switch to the northbound database through a node's own server.
     async fn write(&self, node: usize, name: &str) -> Result<String> {
-        let words = [
-            "ovn-nbctl",
-            "--timeout=3",
-            "--no-leader-only",
-            "ls-add",
-            name,
-        ];
+        let words = ["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-add", name];
         Ok(summarize(&self.run(node, &words).await?))
     }
 
     /// All switch names, read from a node's own server.
     async fn read(&self, node: usize) -> Result<String> {
-        let listed = self
-            .run(
-                node,
-                &["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-list"],
-            )
-            .await?;
+        let listed =
+            self.run(node, &["ovn-nbctl", "--timeout=3", "--no-leader-only", "ls-list"]).await?;
         let text = String::from_utf8_lossy(&listed.stdout).into_owned();
-        let mut names: Vec<_> = text
-            .lines()
-            .filter_map(|line| line.split(['(', ')']).nth(1))
-            .collect();
+        let mut names: Vec<_> =
+            text.lines().filter_map(|line| line.split(['(', ')']).nth(1)).collect();
         names.sort_unstable();
         Ok(names.join(", "))
     }
@@ -268,13 +240,9 @@ impl Pods {
         match &status.leader {
             ServerRef::Oneself => Some(node),
             ServerRef::Unknown => None,
-            ServerRef::Other(id) => self.node(
-                &status
-                    .servers
-                    .iter()
-                    .find(|server| server.id == *id)?
-                    .address,
-            ),
+            ServerRef::Other(id) => {
+                self.node(&status.servers.iter().find(|server| server.id == *id)?.address)
+            }
         }
     }
 
@@ -312,11 +280,7 @@ impl Pods {
     /// # Errors
     /// If the pod is not running.
     pub async fn kick(&self, node: usize, database: Database, server: &str) -> Result<String> {
-        Ok(summarize(
-            &self
-                .appctl(node, database, &["cluster/kick", server])
-                .await?,
-        ))
+        Ok(summarize(&self.appctl(node, database, &["cluster/kick", server]).await?))
     }
 
     /// Each node's view of its membership: `1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster`.
@@ -331,18 +295,12 @@ impl Pods {
                 view.push(format!("{node} {}", summarize(&output)));
                 continue;
             };
-            let mut listed: Vec<_> = status
-                .servers
-                .iter()
-                .filter_map(|server| self.node(&server.address))
-                .collect();
+            let mut listed: Vec<_> =
+                status.servers.iter().filter_map(|server| self.node(&server.address)).collect();
             listed.sort_unstable();
             let listed: Vec<_> = listed.iter().map(usize::to_string).collect();
-            let mut line = format!(
-                "{node} {} of {}",
-                describe(&status.membership),
-                listed.join(",")
-            );
+            let mut line =
+                format!("{node} {} of {}", describe(&status.membership), listed.join(","));
             if self.leader_of(*node, &status).is_none() {
                 write!(line, ", no leader")?;
             }
@@ -397,11 +355,7 @@ fn summarize(output: &Output) -> String {
     let stdout = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     let stderr = String::from_utf8_lossy(&output.stderr);
     let complaint = stderr.lines().next().unwrap_or_default();
-    if output.code == 0 {
-        stdout
-    } else {
-        format!("{complaint} ({})", output.code)
-    }
+    if output.code == 0 { stdout } else { format!("{complaint} ({})", output.code) }
 }
 
 /// Waits until a check passes.

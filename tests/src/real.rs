@@ -118,27 +118,14 @@ impl RealOvnHarness {
         let Some(raft) = real_raft(settings) else {
             return Ok(None);
         };
-        let kube_ovn = KubeOvnShape {
-            address_base: raft.address(1),
-            ..installed
-        };
-        let shape = ClusterShape {
-            kube_ovn: Some(kube_ovn),
-            ..ClusterShape::default()
-        };
+        let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..installed };
+        let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
         let shape = shape.with_nodes("3+2").map_err(anyhow::Error::msg)?;
         let cluster = TestCluster::on_backend(REPLACE, shape, SPEED, DirectStatus::of(&raft));
         let node = String::new();
         let ids = BTreeMap::new();
         let written = Mutex::default();
-        let mut real = Self {
-            cluster,
-            node,
-            leaving,
-            ids,
-            written,
-            _raft: raft,
-        };
+        let mut real = Self { cluster, node, leaving, ids, written, _raft: raft };
         real.await_healthy().await?;
         for database in Database::BOTH {
             ensure!(
@@ -183,27 +170,17 @@ impl RealOvnHarness {
                 "control-plane-0".to_owned()
             }
             LeavingMember::NorthboundLeader => {
-                self.hand_over("control-plane-0", Database::Northbound)
-                    .await?
+                self.hand_over("control-plane-0", Database::Northbound).await?
             }
         })
     }
 
     /// Moves a database's leadership to another member; returns the new leader.
     async fn hand_over(&self, from: &str, database: Database) -> Result<String> {
-        let words = [
-            "ovn-appctl",
-            "-t",
-            database.control(),
-            "cluster/failure-test",
-            "transfer-leadership",
-        ];
-        self.kube_ovn()
-            .exec(from, &words)
-            .await
-            .context("it runs")?;
-        self.led_by(&["control-plane-1", "control-plane-2"], database)
-            .await
+        let words =
+            ["ovn-appctl", "-t", database.control(), "cluster/failure-test", "transfer-leadership"];
+        self.kube_ovn().exec(from, &words).await.context("it runs")?;
+        self.led_by(&["control-plane-1", "control-plane-2"], database).await
     }
 
     /// Waits until one of these leads a database, and returns which.
@@ -211,11 +188,7 @@ impl RealOvnHarness {
         until("another to lead", async || {
             let mut leaders = Vec::new();
             for node in nodes {
-                leaders.extend(
-                    self.leads(node, database)
-                        .await?
-                        .then(|| (*node).to_owned()),
-                );
+                leaders.extend(self.leads(node, database).await?.then(|| (*node).to_owned()));
             }
             ensure!(leaders.len() == 1, "{leaders:?} lead {database:?}");
             Ok(leaders.remove(0))
@@ -246,12 +219,8 @@ impl RealOvnHarness {
             return Ok(());
         }
         until("the node to be unreachable", async || {
-            let node = self
-                .cluster
-                .sim
-                .store()
-                .get(&NODES, None, &self.node)
-                .context("the node")?;
+            let node =
+                self.cluster.sim.store().get(&NODES, None, &self.node).context("the node")?;
             ensure!(!is_ready(&node), "it is ready");
             Ok(())
         })
@@ -280,16 +249,8 @@ impl RealOvnHarness {
     /// # Errors
     /// If there is no such node.
     pub fn address_of(&self, node: &str) -> Result<String> {
-        let node = self
-            .cluster
-            .sim
-            .store()
-            .get(&NODES, None, node)
-            .context("a node")?;
-        Ok(node["status"]["addresses"][0]["address"]
-            .as_str()
-            .context("an address")?
-            .to_owned())
+        let node = self.cluster.sim.store().get(&NODES, None, node).context("a node")?;
+        Ok(node["status"]["addresses"][0]["address"].as_str().context("an address")?.to_owned())
     }
 
     /// A member's status for a database.
@@ -317,10 +278,7 @@ impl RealOvnHarness {
     async fn leaving_ids(&self) -> Result<BTreeMap<Database, String>> {
         let mut ids = BTreeMap::new();
         for database in Database::BOTH {
-            ids.insert(
-                database,
-                self.status(&self.node, database).await?.server.to_string(),
-            );
+            ids.insert(database, self.status(&self.node, database).await?.server.to_string());
         }
         Ok(ids)
     }
@@ -329,10 +287,7 @@ impl RealOvnHarness {
     pub fn input_and_gates(&self) -> (Value, Vec<String>) {
         (
             json!({"node": self.node, "with": JOINING}),
-            vec![
-                format!("kick-{}", self.node),
-                "switch-node-label".to_owned(),
-            ],
+            vec![format!("kick-{}", self.node), "switch-node-label".to_owned()],
         )
     }
 
@@ -375,14 +330,9 @@ impl RealOvnHarness {
         };
         let failed = |open: &OpenCommand| matches!(open, OpenCommand::Activity(one) if one.name == DISK && one.failures > 0);
         if state.open.values().any(failed) {
-            let skip = Action::Skip {
-                step: DISK.to_owned(),
-            };
+            let skip = Action::Skip { step: DISK.to_owned() };
             // Refused if the step has already ended.
-            let _ = self
-                .cluster
-                .send_with_reason(skip, "the node has no power")
-                .await?;
+            let _ = self.cluster.send_with_reason(skip, "the node has no power").await?;
         }
         Ok(())
     }
@@ -400,10 +350,7 @@ impl RealOvnHarness {
             self.cluster.ending(),
             self.cluster.last_failure()
         );
-        ensure!(
-            acknowledged > 4,
-            "almost no writes succeeded in the meantime"
-        );
+        ensure!(acknowledged > 4, "almost no writes succeeded in the meantime");
         Ok(())
     }
 
@@ -416,8 +363,7 @@ impl RealOvnHarness {
             for number in 0..usize::MAX {
                 let node = &nodes[number % nodes.len()];
                 let database = Database::BOTH[(number / 2) % 2];
-                self.write(node, database, &format!("during-{number}"))
-                    .await;
+                self.write(node, database, &format!("during-{number}")).await;
                 tokio::time::sleep(Duration::from_millis(300)).await;
             }
         };
@@ -429,10 +375,7 @@ impl RealOvnHarness {
     }
 
     fn written(&self) -> BTreeSet<(Database, String)> {
-        self.written
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.written.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Writes a name through a node. Records it and returns true if acknowledged.
@@ -470,15 +413,11 @@ impl RealOvnHarness {
         self.await_healthy().await?;
         let kube_ovn = self.kube_ovn();
         let accepted = kube_ovn.accepted_kicks();
-        ensure!(
-            accepted.len() == 2 && accepted.values().all(|times| *times == 1),
-            "{accepted:?}"
-        );
+        ensure!(accepted.len() == 2 && accepted.values().all(|times| *times == 1), "{accepted:?}");
         let nodes = kube_ovn.central_nodes();
         ensure!(nodes.len() == 3 && nodes.contains(JOINING), "{nodes:?}");
-        for (node, database) in nodes
-            .iter()
-            .flat_map(|node| Database::BOTH.map(|database| (node, database)))
+        for (node, database) in
+            nodes.iter().flat_map(|node| Database::BOTH.map(|database| (node, database)))
         {
             let status = self.status(node, database).await?;
             // The list has only four digits of an id, which two servers may share.
@@ -486,10 +425,7 @@ impl RealOvnHarness {
             ensure!(
                 status.server.to_string() != self.ids[&database]
                     && status.servers.len() == nodes.len()
-                    && status
-                        .servers
-                        .iter()
-                        .all(|it| !it.address.contains(&address)),
+                    && status.servers.iter().all(|it| !it.address.contains(&address)),
                 "{node} lists the old server {} at {address}: {status:?}",
                 self.ids[&database]
             );
@@ -500,9 +436,8 @@ impl RealOvnHarness {
             );
         }
         until("all that was written to be everywhere", async || {
-            for (node, database) in nodes
-                .iter()
-                .flat_map(|node| Database::BOTH.map(|database| (node, database)))
+            for (node, database) in
+                nodes.iter().flat_map(|node| Database::BOTH.map(|database| (node, database)))
             {
                 let rows = rows(kube_ovn, node, database).await?;
                 for (_, name) in self.written().iter().filter(|(of, _)| *of == database) {
@@ -519,10 +454,7 @@ impl RealOvnHarness {
 }
 
 fn is_ready(node: &Value) -> bool {
-    let conditions = node["status"]["conditions"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let conditions = node["status"]["conditions"].as_array().into_iter().flatten();
     conditions
         .into_iter()
         .any(|condition| condition["type"] == "Ready" && condition["status"] == "True")

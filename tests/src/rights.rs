@@ -56,9 +56,7 @@ impl Accesses {
                 // The lease's namespace comes with the roles.
                 access.has_namespace = namespace == windlass_cluster::lease::NAMESPACE
                     || store.get(&NAMESPACES, None, namespace).is_some();
-                all.lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .insert(access);
+                all.lock().unwrap_or_else(PoisonError::into_inner).insert(access);
             }
             request
         };
@@ -90,10 +88,7 @@ impl Accesses {
             .filter(|access| !(by_cloud && access.reads_boot_time))
             .filter(|access| !granted.iter().any(|it| access.is_within(it)))
             .collect();
-        assert!(
-            denied.is_empty(),
-            "the printed roles of {workflow} don't allow {denied:#?}"
-        );
+        assert!(denied.is_empty(), "the printed roles of {workflow} don't allow {denied:#?}");
     }
 }
 
@@ -102,10 +97,7 @@ fn granted(sim: &Sim, workflow: &str, input: &Json) -> Option<Vec<Permission>> {
     let mut purposes = options_of(workflow, input)?.roles;
     purposes.extend(OF_EVERY_RUN);
     let value: Value = input.to().ok()?;
-    let settings = value
-        .get("terms")
-        .or(value.get("migration"))
-        .unwrap_or(&value);
+    let settings = value.get("terms").or(value.get("migration")).unwrap_or(&value);
     if settings["adopt"] == true {
         purposes.push(Purpose::AdoptProcedure);
     }
@@ -119,20 +111,12 @@ fn granted(sim: &Sim, workflow: &str, input: &Json) -> Option<Vec<Permission>> {
     let namespaces = settings["delete_blocking_pods"]["namespaces"].clone();
     let namespaces: BTreeSet<String> = serde_json::from_value(namespaces).unwrap_or_default();
     roles.insert(Purpose::DeletePods, PodDeletion::permissions(&namespaces));
-    Some(
-        roles
-            .into_values()
-            .flatten()
-            .chain(extras.hooks.permissions())
-            .collect(),
-    )
+    Some(roles.into_values().flatten().chain(extras.hooks.permissions()).collect())
 }
 
 fn kube_ovn_namespace(sim: &Sim) -> Option<OvnNamespace> {
     let all = sim.store().list(&DEPLOYMENTS);
-    let central = all
-        .iter()
-        .find(|it| it["metadata"]["name"] == "ovn-central")?;
+    let central = all.iter().find(|it| it["metadata"]["name"] == "ovn-central")?;
     central["metadata"]["namespace"].as_str()?.parse().ok()
 }
 
@@ -209,10 +193,7 @@ impl Access {
         // The run is refused either way.
         let lacks_oadp = namespace == Some("openshift-adp")
             && !self.has_namespace
-            && matches!(
-                &*self.resource,
-                "dataprotectionapplications" | "backupstoragelocations"
-            );
+            && matches!(&*self.resource, "dataprotectionapplications" | "backupstoragelocations");
         // Kube-OVN's usual namespace is tried first, and may be forbidden.
         let is_search = (self.verb, namespace, self.name.as_deref())
             == ("get", Some("kube-system"), Some("ovn-central"));

@@ -42,10 +42,7 @@ pub(crate) fn prove_fewer_cases<T>(
     prove_sample(sample_size().max(2) - 1, cases, prove);
 }
 
-#[expect(
-    clippy::needless_pass_by_value,
-    reason = "callers write the closure in place"
-)]
+#[expect(clippy::needless_pass_by_value, reason = "callers write the closure in place")]
 fn prove_sample<T>(
     size: usize,
     cases: impl IntoIterator<Item = (String, T)>,
@@ -77,11 +74,7 @@ fn prove_sample<T>(
 
 /// For a test with many costly cases: twice a proof's sample, and all of them in `tests/soak`.
 pub fn sample_of_cases<T>(cases: impl IntoIterator<Item = T>) -> Vec<T> {
-    sample(
-        cases.into_iter().collect(),
-        sample_size().saturating_mul(2),
-        seeds(1).next(),
-    )
+    sample(cases.into_iter().collect(), sample_size().saturating_mul(2), seeds(1).next())
 }
 
 /// The gates to draw cases from. Each costs a run, so a default sample has only one.
@@ -102,18 +95,13 @@ fn sample<T>(cases: Vec<T>, size: usize, seed: Option<u64>) -> Vec<T> {
     let mut rng = Rng::new(seed.unwrap_or_default()).fork(test.name().unwrap_or_default());
     let total = cases.len() as u64;
     let size = size as u64;
-    let chosen: Vec<u64> = (0..size)
-        .map(|part| rng.range(part * total / size..(part + 1) * total / size))
-        .collect();
-    (0..)
-        .zip(cases)
-        .filter_map(|(index, case)| chosen.contains(&index).then_some(case))
-        .collect()
+    let chosen: Vec<u64> =
+        (0..size).map(|part| rng.range(part * total / size..(part + 1) * total / size)).collect();
+    (0..).zip(cases).filter_map(|(index, case)| chosen.contains(&index).then_some(case)).collect()
 }
 
 fn first_line(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
-    text.and_then(|text| text.lines().next())
-        .unwrap_or_default()
+    text.and_then(|text| text.lines().next()).unwrap_or_default()
 }

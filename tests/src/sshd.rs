@@ -98,26 +98,17 @@ impl Sshd {
         }
         let root = tempfile::tempdir()?;
         let own = |at: usize| Ipv4Addr::new(127, 0, 91, u8::try_from(at + 1).unwrap_or(u8::MAX));
-        let hosts: BTreeMap<String, Ipv4Addr> = addresses
-            .iter()
-            .enumerate()
-            .map(|(at, address)| (address.clone(), own(at)))
-            .collect();
+        let hosts: BTreeMap<String, Ipv4Addr> =
+            addresses.iter().enumerate().map(|(at, address)| (address.clone(), own(at))).collect();
         create_files(root.path(), &hosts)?;
         let locked = locked.map(|address| hosts[address]);
         for _ in 0..MAX_STARTS {
-            let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
-                .local_addr()?
-                .port();
+            let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
             configure(root.path(), &hosts, port, locked)?;
             let mut server = Server::start(root.path())?;
             let first = hosts.values().next().context("a host")?;
             if server.listens((*first, port).into())? {
-                return Ok(Some(Self {
-                    root,
-                    hosts,
-                    _server: server,
-                }));
+                return Ok(Some(Self { root, hosts, _server: server }));
             }
             let output = fs::read_to_string(root.path().join("log"))?;
             ensure!(output.contains("in use"), "sshd does not start: {output}");
@@ -132,10 +123,7 @@ impl Sshd {
 
     /// The directory that stands for a host.
     pub fn host(&self, address: &str) -> PathBuf {
-        self.root
-            .path()
-            .join("hosts")
-            .join(self.hosts[address].to_string())
+        self.root.path().join("hosts").join(self.hosts[address].to_string())
     }
 
     /// Sets a host's boot id.
@@ -143,10 +131,7 @@ impl Sshd {
     /// # Errors
     /// If its directory is not writable.
     pub fn set_boot(&self, address: &str, boot_id: &str) -> Result<()> {
-        Ok(fs::write(
-            self.host(address).join("boot_id"),
-            format!("{boot_id}\n"),
-        )?)
+        Ok(fs::write(self.host(address).join("boot_id"), format!("{boot_id}\n"))?)
     }
 
     /// Makes a host drop its next command's response, or require a `sudo` password.
@@ -168,9 +153,7 @@ impl Sshd {
     /// If its directory can't be read.
     pub fn units(&self, address: &str) -> Result<Vec<String>> {
         let entries = fs::read_dir(self.host(address).join("units"))?;
-        entries
-            .map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()))
-            .collect()
+        entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
     }
 
     /// Every `systemd-run` command line that a host accepted.
@@ -180,10 +163,7 @@ impl Sshd {
 
     /// How often a host was rebooted.
     pub fn reboots(&self, address: &str) -> usize {
-        fs::read_to_string(self.host(address).join("reboots"))
-            .unwrap_or_default()
-            .lines()
-            .count()
+        fs::read_to_string(self.host(address).join("reboots")).unwrap_or_default().lines().count()
     }
 
     /// Fires a host's units, running each script in a shell as systemd would. A reboot sets the
@@ -230,16 +210,8 @@ impl Server {
     fn start(root: &Path) -> Result<Self> {
         let log = fs::File::create(root.join("log"))?;
         let mut command = Command::new(SSHD);
-        command
-            .args(["-D", "-e", "-f"])
-            .arg(root.join("sshd_config"));
-        Ok(Self(
-            command
-                .stdin(Stdio::null())
-                .stdout(Stdio::null())
-                .stderr(log)
-                .spawn()?,
-        ))
+        command.args(["-D", "-e", "-f"]).arg(root.join("sshd_config"));
+        Ok(Self(command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn()?))
     }
 
     /// Waits until it accepts connections; false if it exits instead.
@@ -272,10 +244,7 @@ fn create_files(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
         fs::create_dir_all(root.join("hosts").join(own.to_string()).join("units"))?;
     }
     for (name, body) in PROGRAMS {
-        write_program(
-            &root.join("bin").join(name),
-            &format!("#!/bin/sh\n{body}\n"),
-        )?;
+        write_program(&root.join("bin").join(name), &format!("#!/bin/sh\n{body}\n"))?;
     }
     let here = root.display().to_string();
     write_program(&root.join("forced"), &FORCED.replace("ROOT", &here))?;
@@ -294,25 +263,15 @@ fn create_files(root: &Path, hosts: &BTreeMap<String, Ipv4Addr>) -> Result<()> {
     if user.trim() == "root" && !Path::new(SEPARATION).is_dir() {
         fs::create_dir_all(SEPARATION)?;
     }
-    write_program(
-        &root.join("ssh"),
-        &SSH.replace("ROOT", &here).replace("ME", user.trim()),
-    )
+    write_program(&root.join("ssh"), &SSH.replace("ROOT", &here).replace("ME", user.trim()))
 }
 
 /// Writes through a subprocess. Otherwise a child forked by another test could inherit the write
 /// handle, and a file open for writing can't be executed.
 pub fn write_program(file: &Path, text: &str) -> Result<()> {
     let mut shell = Command::new("sh");
-    shell
-        .args(["-c", "printf '%s' \"$1\" > \"$0\" && chmod 700 \"$0\""])
-        .arg(file)
-        .arg(text);
-    ensure!(
-        shell.status()?.success(),
-        "{} can't be written",
-        file.display()
-    );
+    shell.args(["-c", "printf '%s' \"$1\" > \"$0\" && chmod 700 \"$0\""]).arg(file).arg(text);
+    ensure!(shell.status()?.success(), "{} can't be written", file.display());
     Ok(())
 }
 
@@ -329,17 +288,11 @@ fn configure(
          no\nStrictModes no\nPasswordAuthentication no\nKbdInteractiveAuthentication no\n\
          PermitRootLogin prohibit-password\nForceCommand {here}/forced"
     )];
-    server.extend(
-        hosts
-            .values()
-            .map(|own| format!("ListenAddress {own}:{port}")),
-    );
+    server.extend(hosts.values().map(|own| format!("ListenAddress {own}:{port}")));
     server.extend(locked.map(|own| format!("Match LocalAddress {own}\n  AuthorizedKeysFile none")));
     fs::write(root.join("sshd_config"), server.join("\n") + "\n")?;
-    let mut client: Vec<String> = hosts
-        .iter()
-        .map(|(address, own)| format!("Host {address}\n  HostName {own}"))
-        .collect();
+    let mut client: Vec<String> =
+        hosts.iter().map(|(address, own)| format!("Host {address}\n  HostName {own}")).collect();
     client.push(format!(
         "Host *\n  Port {port}\n  HostKeyAlias hosts\n  UserKnownHostsFile {here}/known_hosts\n  \
          GlobalKnownHostsFile /dev/null\n  StrictHostKeyChecking yes\n  IdentityFile \

@@ -23,21 +23,13 @@ static TURN: Mutex<()> = Mutex::new(());
 #[test]
 fn a_log_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let storm = FuzzBudget {
-        cases: 800,
-        most_bytes: 1 << 17,
-    };
+    let storm = FuzzBudget { cases: 800, most_bytes: 1 << 17 };
     fuzz_reader("log", storm, &log::seeds(), log::verify_unmodified);
-    fuzz_reader(
-        "log with recomputed checksums",
-        storm,
-        &log::seeds()[..1],
-        |bytes| {
-            let mut bytes = bytes.to_vec();
-            log::reseal(&mut bytes);
-            log::verify_unmodified(&bytes)
-        },
-    );
+    fuzz_reader("log with recomputed checksums", storm, &log::seeds()[..1], |bytes| {
+        let mut bytes = bytes.to_vec();
+        log::reseal(&mut bytes);
+        log::verify_unmodified(&bytes)
+    });
 }
 
 /// Catches: `in_advance` is never written.
@@ -46,10 +38,7 @@ fn an_event_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     fuzz_reader(
         "event",
-        FuzzBudget {
-            cases: 3_000,
-            most_bytes: 1 << 16,
-        },
+        FuzzBudget { cases: 3_000, most_bytes: 1 << 16 },
         &event::seeds(),
         event::verify,
     );
@@ -72,52 +61,39 @@ fn a_history_of_any_events() {
         .flat_map(readers::recorded)
         .collect();
     let in_order = |skip: usize, take: usize| -> Vec<u8> {
-        (skip..skip + take)
-            .flat_map(|i| u16::try_from(i).unwrap().to_le_bytes())
-            .collect()
+        (skip..skip + take).flat_map(|i| u16::try_from(i).unwrap().to_le_bytes()).collect()
     };
     let first = readers::recorded("eus-update-r1-harsh").len();
     let seeds = [in_order(0, first), in_order(0, 40), in_order(first, 60)];
-    fuzz_reader(
-        "history",
-        FuzzBudget {
-            cases: 400,
-            most_bytes: 1_000,
-        },
-        &seeds,
-        |bytes| {
-            let chosen = bytes
-                .as_chunks()
-                .0
-                .iter()
-                .map(|two| &pool[usize::from(u16::from_le_bytes(*two)) % pool.len()]);
-            let place = |(seq, record): (u64, &Record)| {
-                let at =
-                    Timestamp::from_micros(1_700_000_000_000_000 + i64::try_from(seq).unwrap());
-                Record {
-                    global: seq,
-                    run: RunId::from_bytes([7; 16]),
-                    seq,
-                    at,
-                    event: record.event.clone(),
-                }
-            };
-            let history: Vec<Record> = (1..).zip(chosen).map(place).collect();
-            let view = RunView::fold(&history);
-            let state = OpenRun::fold(&history);
-            if view.is_some() != state.is_some() {
-                return Err(
-                    "the view and the state do not agree on whether there is a run".to_owned(),
-                );
+    fuzz_reader("history", FuzzBudget { cases: 400, most_bytes: 1_000 }, &seeds, |bytes| {
+        let chosen = bytes
+            .as_chunks()
+            .0
+            .iter()
+            .map(|two| &pool[usize::from(u16::from_le_bytes(*two)) % pool.len()]);
+        let place = |(seq, record): (u64, &Record)| {
+            let at = Timestamp::from_micros(1_700_000_000_000_000 + i64::try_from(seq).unwrap());
+            Record {
+                global: seq,
+                run: RunId::from_bytes([7; 16]),
+                seq,
+                at,
+                event: record.event.clone(),
             }
-            match replay(history, &registry) {
-                Err(mismatch) if mismatch.message.is_empty() => {
-                    Err("a refusal without a word".to_owned())
-                }
-                Ok(_) | Err(_) => Ok(()),
+        };
+        let history: Vec<Record> = (1..).zip(chosen).map(place).collect();
+        let view = RunView::fold(&history);
+        let state = OpenRun::fold(&history);
+        if view.is_some() != state.is_some() {
+            return Err("the view and the state do not agree on whether there is a run".to_owned());
+        }
+        match replay(history, &registry) {
+            Err(mismatch) if mismatch.message.is_empty() => {
+                Err("a refusal without a word".to_owned())
             }
-        },
-    );
+            Ok(_) | Err(_) => Ok(()),
+        }
+    });
 }
 
 /// Catches: neither links nor signature are checked.
@@ -126,10 +102,7 @@ fn an_export_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     fuzz_reader(
         "export",
-        FuzzBudget {
-            cases: 1_000,
-            most_bytes: 1 << 18,
-        },
+        FuzzBudget { cases: 1_000, most_bytes: 1 << 18 },
         &export::seeds(),
         export::verify,
     );
@@ -140,10 +113,7 @@ fn a_plan_file_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     fuzz_reader(
         "plan file",
-        FuzzBudget {
-            cases: 1_000,
-            most_bytes: 1 << 16,
-        },
+        FuzzBudget { cases: 1_000, most_bytes: 1 << 16 },
         &plan::seeds(),
         plan::verify,
     );
@@ -153,30 +123,14 @@ fn a_plan_file_of_any_bytes() {
 #[test]
 fn a_cluster_snapshot_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let storm = FuzzBudget {
-        cases: 150,
-        most_bytes: 1 << 20,
-    };
-    fuzz_reader(
-        "cluster snapshot",
-        storm,
-        &cluster::snapshots(),
-        cluster::verify_snapshot,
-    );
+    let storm = FuzzBudget { cases: 150, most_bytes: 1 << 20 };
+    fuzz_reader("cluster snapshot", storm, &cluster::snapshots(), cluster::verify_snapshot);
 }
 
 /// Catches: an unknown line is assumed valid; rejected text is truncated before it is escaped.
 #[test]
 fn a_raft_status_of_any_bytes() {
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let storm = FuzzBudget {
-        cases: 6_000,
-        most_bytes: 1 << 17,
-    };
-    fuzz_reader(
-        "raft status",
-        storm,
-        &cluster::raft_statuses(),
-        cluster::verify_raft_status,
-    );
+    let storm = FuzzBudget { cases: 6_000, most_bytes: 1 << 17 };
+    fuzz_reader("raft status", storm, &cluster::raft_statuses(), cluster::verify_raft_status);
 }

@@ -116,20 +116,16 @@ impl Purpose {
                 "For --silence: gives tokens of a service account that can silence any alert.",
             ),
 
-            Self::EtcdBackup => (
-                "-etcd-backup",
-                "For --etcd-backup: gives root on the nodes, and so every Secret.",
-            ),
+            Self::EtcdBackup => {
+                ("-etcd-backup", "For --etcd-backup: gives root on the nodes, and so every Secret.")
+            }
 
             Self::Prepull => (
                 "-prepull",
                 "For --prepull: pins images on the nodes, and runs pods in the namespace windlass.",
             ),
 
-            Self::Rhel => (
-                "-rhel",
-                "For --rhel-inventory: changes any node, evicts any pod.",
-            ),
+            Self::Rhel => ("-rhel", "For --rhel-inventory: changes any node, evicts any pod."),
 
             Self::Hooks => (
                 "-hooks",

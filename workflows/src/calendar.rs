@@ -26,9 +26,7 @@ pub fn changes<'a>(
     history: impl IntoIterator<Item = &'a Record>,
 ) -> impl Iterator<Item = (Timestamp, Calendar)> {
     history.into_iter().filter_map(|record| {
-        if let Event::SignalReceived {
-            signal, payload, ..
-        } = &record.event
+        if let Event::SignalReceived { signal, payload, .. } = &record.event
             && signal == CALENDAR_SIGNAL
         {
             return Some((record.at, payload.to::<CalendarChange>().ok()?.windows));

@@ -54,10 +54,7 @@ static UNLISTED: &[&Declaration] = &[&update::CANARY_DRILL, &watch::WATCH];
 
 /// The workflow of this name in the [`CATALOGUE`].
 pub fn declaration_of(workflow: &str) -> Option<&'static Declaration> {
-    CATALOGUE
-        .iter()
-        .copied()
-        .find(|known| known.name == workflow)
+    CATALOGUE.iter().copied().find(|known| known.name == workflow)
 }
 
 /// Whether a cluster shows by itself that the workflow has nothing to do there.
@@ -135,9 +132,8 @@ pub fn register_with_turns(
     registry = registry.permit(ClocksAgree(cluster.clone()));
     registry = registry.writes_at_once(WRITES_AT_ONCE);
     registry = fleet::register(registry, Arc::new(NoFleet));
-    declarations().fold(registry.scrubbing(), |registry, workflow| {
-        (workflow.register)(workflow, registry)
-    })
+    declarations()
+        .fold(registry.scrubbing(), |registry, workflow| (workflow.register)(workflow, registry))
 }
 
 /// Every declared activity, by name.
@@ -146,10 +142,7 @@ pub fn cards() -> &'static BTreeMap<&'static str, Card> {
 }
 
 static CARDS: LazyLock<BTreeMap<&'static str, Card>> = LazyLock::new(|| {
-    declarations()
-        .flat_map(Declaration::cards)
-        .map(|card| (card.name(), card))
-        .collect()
+    declarations().flat_map(Declaration::cards).map(|card| (card.name(), card)).collect()
 });
 
 /// By the name of the activity that checks their permissions.
@@ -196,24 +189,13 @@ mod tests {
             .flat_map(Card::permissions)
             .collect();
         let patches = |resource| {
-            permissions
-                .iter()
-                .any(|one| one.verb == "patch" && one.resource == resource)
+            permissions.iter().any(|one| one.verb == "patch" && one.resource == resource)
         };
         assert!(
-            [
-                "clusterversions",
-                "machineconfigpools",
-                "machinehealthchecks",
-                "nodes"
-            ]
-            .into_iter()
-            .all(patches)
-        );
-        assert!(
-            !["cloudcredentials", "nodehealthchecks"]
+            ["clusterversions", "machineconfigpools", "machinehealthchecks", "nodes"]
                 .into_iter()
-                .any(patches)
+                .all(patches)
         );
+        assert!(!["cloudcredentials", "nodehealthchecks"].into_iter().any(patches));
     }
 }

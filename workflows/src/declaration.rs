@@ -52,31 +52,22 @@ impl Declaration {
         O: Serialize + Send + 'static,
         Fut: Future<Output = WorkflowResult<O>> + Send + 'static,
     {
-        registry.workflow(
-            self.name,
-            self.revision,
-            move |ctx: WorkflowContext, input: I| {
-                let ctx = if cfg!(debug_assertions) {
-                    let declared: Vec<_> = self.cards().map(|card| card.name()).collect();
-                    ctx.with_activity_check(move |name| self.check_declared(&declared, name))
-                } else {
-                    ctx
-                };
-                // What was read from JSON can be written and read again.
-                let options = Json::of(&input).and_then(|json| (self.options)(&json));
-                let Options {
-                    extras,
-                    hosted,
-                    windows,
-                    ..
-                } = options.unwrap_or_default();
-                let run = Run::new(ctx, extras, windows);
-                run.compare_workloads_at(self.place_of_workloads(hosted.clone()));
-                run.show_to_next_recheck();
-                let procedure = Box::pin(function(run.clone().into(), input));
-                async move { run.conduct(self.name, hosted, procedure).await }
-            },
-        )
+        registry.workflow(self.name, self.revision, move |ctx: WorkflowContext, input: I| {
+            let ctx = if cfg!(debug_assertions) {
+                let declared: Vec<_> = self.cards().map(|card| card.name()).collect();
+                ctx.with_activity_check(move |name| self.check_declared(&declared, name))
+            } else {
+                ctx
+            };
+            // What was read from JSON can be written and read again.
+            let options = Json::of(&input).and_then(|json| (self.options)(&json));
+            let Options { extras, hosted, windows, .. } = options.unwrap_or_default();
+            let run = Run::new(ctx, extras, windows);
+            run.compare_workloads_at(self.place_of_workloads(hosted.clone()));
+            run.show_to_next_recheck();
+            let procedure = Box::pin(function(run.clone().into(), input));
+            async move { run.conduct(self.name, hosted, procedure).await }
+        })
     }
 
     /// Whether it works on one hosted cluster. Its input is then a `HostedInput`.
@@ -103,10 +94,7 @@ impl Declaration {
 
     fn place_of_workloads(&self, hosted: Option<HostedName>) -> Place {
         match hosted {
-            Some(name) => Place::Hosted {
-                name,
-                moved_to: None,
-            },
+            Some(name) => Place::Hosted { name, moved_to: None },
             None if matches!(self.scope, RoleScope::KubeOvn) => Place::Listed,
             None => Place::Watched,
         }
@@ -172,10 +160,7 @@ pub(crate) enum RoleScope {
     /// The namespace of one HostedCluster, but not that of its control plane, which the run deletes.
     HostedDeleted,
     /// The objects of two network plugins.
-    Migration {
-        from: NetworkPlugin,
-        to: NetworkPlugin,
-    },
+    Migration { from: NetworkPlugin, to: NetworkPlugin },
 }
 
 #[cfg(test)]
@@ -227,9 +212,7 @@ mod tests {
             event,
         };
         let registry = (declaration.register)(declaration, Registry::new());
-        replay(vec![started], &registry)
-            .err()
-            .map(|error| error.to_string())
+        replay(vec![started], &registry).err().map(|error| error.to_string())
     }
 
     /// Catches: a workflow runs an activity that its roles do not cover.

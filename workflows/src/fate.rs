@@ -66,12 +66,7 @@ impl Fate {
 
 /// Whether a run asks this because it could not undo a harm, so that a rejection leaves it.
 pub fn is_about_failed_undo(gate: &str) -> bool {
-    let starts = [
-        "start-source",
-        "retry-revert-etcd-",
-        "retry-volume-pods",
-        "retry-power-on-",
-    ];
+    let starts = ["start-source", "retry-revert-etcd-", "retry-volume-pods", "retry-power-on-"];
     starts.iter().any(|start| gate.starts_with(start))
 }
 
@@ -86,10 +81,7 @@ mod tests {
             ("pool/worker/paused", Fate::Reverted),
             ("machine-health-check/workers/paused", Fate::Reverted),
             ("unfinished/hosted-move-copy", Fate::Reverted),
-            (
-                "hosted-replicas/clusters/shop/deployment/cluster-api",
-                Fate::Reverted,
-            ),
+            ("hosted-replicas/clusters/shop/deployment/cluster-api", Fate::Reverted),
             ("update-request", Fate::Stays),
             ("unfinished/request/switch", Fate::Stays),
             ("network-migration", Fate::Stays),
@@ -99,18 +91,9 @@ mod tests {
             ("ovn-central-members", must(Harm::OvnQuorum)),
             ("vsphere-vm/worker-0/off", must(Harm::VmOff)),
             ("unfinished/hosted-restore", must(Harm::HostedRestore)),
-            (
-                "unfinished/etcd-data/clusters/shop/etcd-0",
-                must(Harm::EtcdData),
-            ),
-            (
-                "unfinished/etcd-member/clusters/shop/etcd-0",
-                must(Harm::EtcdQuorum),
-            ),
-            (
-                "hosted-replicas/clusters/shop/deployment/kube-apiserver",
-                Fate::Reverted,
-            ),
+            ("unfinished/etcd-data/clusters/shop/etcd-0", must(Harm::EtcdData)),
+            ("unfinished/etcd-member/clusters/shop/etcd-0", must(Harm::EtcdQuorum)),
+            ("hosted-replicas/clusters/shop/deployment/kube-apiserver", Fate::Reverted),
         ] {
             assert_eq!(Fate::of(key), fate, "{key}");
         }

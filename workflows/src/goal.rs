@@ -10,14 +10,8 @@ use windlass_activities::vsphere::HardwareGoal;
 /// What the runner looks for on the cluster before it plans a run.
 pub enum Goal {
     Release(Box<FindReached>),
-    Network {
-        from: NetworkPlugin,
-        to: NetworkPlugin,
-    },
-    Hardware {
-        goal: HardwareGoal,
-        accepted_checks: Vec<AcceptedCheck>,
-    },
+    Network { from: NetworkPlugin, to: NetworkPlugin },
+    Hardware { goal: HardwareGoal, accepted_checks: Vec<AcceptedCheck> },
     HostedRelease(Box<CheckHostedUpdate>),
     HostedConfig(Box<CheckHostedConfig>),
 }

@@ -34,16 +34,13 @@ impl LocalUse {
 
     /// Refuses probes and hooks that would send credentials unencrypted.
     pub fn check_transport(&self, allowed: &PlainHttp) -> Result<(), String> {
-        self.check_probes(allowed)
-            .map_err(|why| format!("probes: {why}"))?;
+        self.check_probes(allowed).map_err(|why| format!("probes: {why}"))?;
         (self.hooks.iter()).try_for_each(|hooks| hooks.check_transport(allowed))
     }
 
     /// The same for the probes alone.
     pub fn check_probes(&self, allowed: &PlainHttp) -> Result<(), String> {
-        self.probes
-            .iter()
-            .try_for_each(|probes| probes.check_transport(allowed))
+        self.probes.iter().try_for_each(|probes| probes.check_transport(allowed))
     }
 
     pub(crate) fn add(&mut self, line: String) {
@@ -51,12 +48,7 @@ impl LocalUse {
     }
 
     pub(crate) fn extend(&mut self, other: Self) {
-        let Self {
-            probes,
-            hooks,
-            others,
-            backups: _,
-        } = other;
+        let Self { probes, hooks, others, backups: _ } = other;
         self.probes.extend(probes);
         self.hooks.extend(hooks);
         self.others.extend(others);
@@ -85,9 +77,7 @@ impl LocalUse {
 
     pub(crate) fn ssh(&mut self, user: &str) {
         let user = quote(user);
-        self.add(format!(
-            "log in to the nodes over ssh as {user}, with your keys"
-        ));
+        self.add(format!("log in to the nodes over ssh as {user}, with your keys"));
     }
 
     pub(crate) fn vcenters(&mut self, goal: &HardwareGoal) {
@@ -166,15 +156,8 @@ mod tests {
             assert!(!listed.contains("can't read"), "{listed}");
             let has_vcenter = |text: &str| text.contains("vcenter.example.com");
             assert_eq!(has_vcenter(&listed), has_vcenter(input.as_str()));
-            for value in input
-                .as_str()
-                .split('"')
-                .filter(|value| value.starts_with('X'))
-            {
-                assert!(
-                    listed.contains(value),
-                    "{workflow}: {value} is not in\n{listed}"
-                );
+            for value in input.as_str().split('"').filter(|value| value.starts_with('X')) {
+                assert!(listed.contains(value), "{workflow}: {value} is not in\n{listed}");
             }
         }
     }

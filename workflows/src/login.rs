@@ -19,10 +19,7 @@ pub struct LoginEnd {
 
 impl LoginEnd {
     pub fn of(event: &Event) -> Option<Self> {
-        let Event::SignalReceived {
-            signal, payload, ..
-        } = event
-        else {
+        let Event::SignalReceived { signal, payload, .. } = event else {
             return None;
         };
         (signal == LOGIN_SIGNAL).then(|| payload.to().ok())?

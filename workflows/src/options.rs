@@ -45,8 +45,7 @@ impl Options {
     /// What a gate allows besides the steps of the plan, which can't know that a drain will block.
     pub fn unplanned_change(&self, gate: &str) -> Option<String> {
         let deletion = self.settings.delete_blocking_pods.as_ref()?;
-        gate.starts_with(POOL_GATE)
-            .then(|| format!("delete {deletion} (irreversible)"))
+        gate.starts_with(POOL_GATE).then(|| format!("delete {deletion} (irreversible)"))
     }
 
     pub(crate) fn back_up(&mut self, settings: Option<&BackupSettings>) {
@@ -60,9 +59,7 @@ impl Options {
             self.local.backups(dir);
         }
         if let Some(program) = settings.upload.as_ref().map(quote) {
-            self.local.add(format!(
-                "run {program} on each etcd backup, with every Secret"
-            ));
+            self.local.add(format!("run {program} on each etcd backup, with every Secret"));
         }
     }
 
@@ -73,12 +70,6 @@ impl Options {
     ) -> Self {
         let mut local = LocalUse::default();
         local.hooks.push(extras.hooks.clone());
-        Self {
-            windows,
-            accepted_checks,
-            extras,
-            local,
-            ..Self::default()
-        }
+        Self { windows, accepted_checks, extras, local, ..Self::default() }
     }
 }

@@ -80,9 +80,7 @@ pub(crate) fn objections(
         .map(ToString::to_string);
     let drift = findings.pins.iter().filter_map(|(what, now)| {
         let planned = planned.get(what).filter(|planned| *planned != now)?;
-        Some(format!(
-            "{what} is {now}, but the plan has {planned}; plan again"
-        ))
+        Some(format!("{what} is {now}, but the plan has {planned}; plan again"))
     });
     blockers.chain(drift).collect()
 }

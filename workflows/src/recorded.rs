@@ -23,13 +23,7 @@ const WAIT_FOR: &str = "wait for ";
 /// Whether a timer with this reason or summary only watches deadlines, which holds nothing up.
 pub fn is_deadline_timer(text: &str) -> bool {
     let reason = text.strip_prefix(WAIT_FOR).unwrap_or(text);
-    [
-        DEADLINE_CHECK,
-        FORMER_DEADLINE_CHECK,
-        NEXT_FREEZE,
-        NEXT_REST,
-    ]
-    .contains(&reason)
+    [DEADLINE_CHECK, FORMER_DEADLINE_CHECK, NEXT_FREEZE, NEXT_REST].contains(&reason)
 }
 
 /// The reason of the timer that holds back a round until a person has logged in again.
@@ -141,11 +135,8 @@ mod tests {
             by: "ana".to_owned(),
             reason: Some("no".to_owned()),
         };
-        for text in [
-            &rejected.to_string(),
-            "ana rejected gate go: no",
-            "east: skipped by ana: no",
-        ] {
+        for text in [&rejected.to_string(), "ana rejected gate go: no", "east: skipped by ana: no"]
+        {
             assert!(ends_in_reason(text), "{text}");
             assert!(!ends_in_reason(&format!("{text} {}", how_to_continue(""))));
             assert!(!ends_in_reason(&format!("{text} | west: ")));
@@ -156,10 +147,9 @@ mod tests {
     fn texts_are_read_as_released() {
         assert_eq!(window_step("reboot"), "wait for the window to reboot");
         assert_eq!(awaited_window(&window_step("reboot")), Some("reboot"));
-        for line in [
-            how_to_continue("a").as_str(),
-            "To continue with the pools that are still paused: a",
-        ] {
+        for line in
+            [how_to_continue("a").as_str(), "To continue with the pools that are still paused: a"]
+        {
             assert!(says_how_to_continue(line));
         }
         assert_eq!(crate::WINDOW_CLOSE, "the window to close");

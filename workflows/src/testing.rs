@@ -130,9 +130,7 @@ where
         let runtime = runtime.enable_time().start_paused(true).build().unwrap();
         let line = runtime.block_on(play(registry, cues));
         if line != *expected {
-            wrong.push(format!(
-                "{rule}\n  expected: {expected}\n  happened: {line}"
-            ));
+            wrong.push(format!("{rule}\n  expected: {expected}\n  happened: {line}"));
         }
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
@@ -295,12 +293,7 @@ impl Scene {
         self.play_cues("ask").await.unwrap();
         self.clock.sleep(minutes(60)).await;
         if self.state().gate == Some(command) {
-            let approve = Action::Approve {
-                gate,
-                in_advance: false,
-                seen: None,
-                plan: None,
-            };
+            let approve = Action::Approve { gate, in_advance: false, seen: None, plan: None };
             self.send(approve).await;
         }
     }
@@ -389,10 +382,8 @@ impl Scene {
                 self.send(Action::Pause).await;
             }
             Happening::Freeze(count) => {
-                let freeze = Stop {
-                    until: Some(self.in_minutes(count).to_datetime()),
-                    ..Stop::default()
-                };
+                let freeze =
+                    Stop { until: Some(self.in_minutes(count).to_datetime()), ..Stop::default() };
                 let freezes = json!({"lease": "", "freezes": [freeze]});
                 self.send(signal(STOPS_SIGNAL, &freezes)).await;
             }
@@ -498,10 +489,7 @@ impl Scene {
 }
 
 fn signal(name: &str, payload: &Value) -> Action {
-    Action::Signal {
-        signal: name.to_owned(),
-        payload: Json::of(payload).unwrap(),
-    }
+    Action::Signal { signal: name.to_owned(), payload: Json::of(payload).unwrap() }
 }
 
 fn read<T: DeserializeOwned>(input: &Value) -> T {

@@ -174,10 +174,7 @@ pub trait ClusterActivity: Serialize + DeserializeOwned + Clone + Send + Sync + 
 
 /// The limits of a slow request.
 pub fn slow(timeout: Duration) -> ActivityOptions {
-    ActivityOptions {
-        timeout,
-        ..ActivityOptions::default()
-    }
+    ActivityOptions { timeout, ..ActivityOptions::default() }
 }
 
 /// The limits of a step that lists the pods of all namespaces. 30,000 take five minutes at 2 Mbit/s.
@@ -193,35 +190,21 @@ pub fn requests_per_node() -> ActivityOptions {
 
 /// The limits of a wait. After a few timeouts it needs a person.
 pub fn waits(timeout: Duration) -> ActivityOptions {
-    ActivityOptions {
-        retry: WAIT_RETRIES,
-        ..slow(timeout)
-    }
+    ActivityOptions { retry: WAIT_RETRIES, ..slow(timeout) }
 }
 
 /// The limits of a wait for a cluster to heal, with no node under way. It never parks its run.
 pub fn waits_for_healing(timeout: Duration) -> ActivityOptions {
-    let retry = RetryPolicy {
-        longest: WAIT_RETRIES.initial,
-        attempts: u32::MAX,
-        ..WAIT_RETRIES
-    };
-    ActivityOptions {
-        retry,
-        ..slow(timeout)
-    }
+    let retry = RetryPolicy { longest: WAIT_RETRIES.initial, attempts: u32::MAX, ..WAIT_RETRIES };
+    ActivityOptions { retry, ..slow(timeout) }
 }
 
 pub const fn minutes(count: u64) -> Duration {
     Duration::from_secs(count * 60)
 }
 
-pub const WAIT_RETRIES: RetryPolicy = RetryPolicy {
-    initial: Duration::from_secs(5),
-    factor: 2.0,
-    longest: minutes(5),
-    attempts: 4,
-};
+pub const WAIT_RETRIES: RetryPolicy =
+    RetryPolicy { initial: Duration::from_secs(5), factor: 2.0, longest: minutes(5), attempts: 4 };
 
 /// Operators settle within 20 minutes of a change; allow three times that.
 pub const HEALTH_LIMIT: Duration = minutes(60);
@@ -422,8 +405,5 @@ pub const THROUGH_OUTAGE: RetryPolicy = RetryPolicy {
 };
 
 pub fn through_outage(timeout: Duration) -> ActivityOptions {
-    ActivityOptions {
-        retry: THROUGH_OUTAGE,
-        ..slow(timeout)
-    }
+    ActivityOptions { retry: THROUGH_OUTAGE, ..slow(timeout) }
 }

@@ -38,11 +38,7 @@ pub struct FindingKey {
 
 impl FindingKey {
     pub fn new(check: &str, object: impl Into<String>, symptom: &str) -> Self {
-        Self {
-            check: check.to_owned(),
-            object: object.into(),
-            symptom: symptom.to_owned(),
-        }
+        Self { check: check.to_owned(), object: object.into(), symptom: symptom.to_owned() }
     }
 
     /// For a finding that names no object. A changed text is another finding.
@@ -62,11 +58,7 @@ impl FindingKey {
     /// The key under which `--accept-check` accepts this finding.
     #[must_use]
     pub fn as_accepted_check(&self) -> Self {
-        if self.names_object() {
-            self.clone()
-        } else {
-            Self::plain(&self.check)
-        }
+        if self.names_object() { self.clone() } else { Self::plain(&self.check) }
     }
 
     pub fn is_accepted(&self, accepted: &AcceptedFindings) -> bool {
@@ -94,12 +86,7 @@ pub struct BlockingFinding {
 impl BlockingFinding {
     /// One that stops every step, unless it is accepted.
     pub fn new(key: FindingKey, text: String) -> Self {
-        Self {
-            key,
-            is_firm: false,
-            text,
-            nodes: None,
-        }
+        Self { key, is_firm: false, text, nodes: None }
     }
 
     pub fn concerns(&self, drained: &BTreeSet<&str>) -> bool {
@@ -161,8 +148,7 @@ const AFTER_ID: &str = ": ";
 
 /// Whether a plan's line shows the check with this ID. Plans hold their warnings only as lines.
 pub fn is_line_of(id: &str, line: &str) -> bool {
-    line.strip_prefix(id)
-        .is_some_and(|rest| rest.starts_with(AFTER_ID))
+    line.strip_prefix(id).is_some_and(|rest| rest.starts_with(AFTER_ID))
 }
 
 impl fmt::Display for Check {
@@ -177,9 +163,7 @@ impl fmt::Display for Check {
             f.write_str("not checked: ")?;
         }
         f.write_str(&self.evidence.join("; "))?;
-        self.remedy
-            .iter()
-            .try_for_each(|remedy| write!(f, "; {remedy}"))
+        self.remedy.iter().try_for_each(|remedy| write!(f, "; {remedy}"))
     }
 }
 

@@ -54,10 +54,7 @@ pub struct Headroom {
 
 impl PlanFindings {
     pub fn of(checks: Vec<Check>) -> Self {
-        Self {
-            checks,
-            ..Self::default()
-        }
+        Self { checks, ..Self::default() }
     }
 
     #[must_use]

@@ -59,9 +59,7 @@ pub fn run<A: ClusterActivity>(
 ) -> Attempt<'static, A::Output> {
     let instead = step.node().map(|node| (node.clone(), step.without_node()));
     let attempt = Box::pin(step.run(cx.clone()));
-    unless_gone(cx, attempt, instead, |outcome| {
-        outcome.as_ref().is_err_and(may_be_about_node)
-    })
+    unless_gone(cx, attempt, instead, |outcome| outcome.as_ref().is_err_and(may_be_about_node))
 }
 
 pub(crate) fn check_outcome<A: ClusterActivity>(
@@ -70,9 +68,7 @@ pub(crate) fn check_outcome<A: ClusterActivity>(
 ) -> Attempt<'_, OutcomeCheck<A::Output>> {
     let instead = step.node().map(|node| {
         let evidence = GoneNode::new(node).to_string();
-        let over = step
-            .without_node()
-            .map(|output| OutcomeCheck::Happened { output, evidence });
+        let over = step.without_node().map(|output| OutcomeCheck::Happened { output, evidence });
         (node.clone(), over)
     });
     let check = Box::pin(step.check_outcome(cx.clone()));

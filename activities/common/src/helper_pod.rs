@@ -22,10 +22,8 @@ pub const REQUIRED_SCC: &str = "openshift.io/required-scc";
 const RELEASE_LABEL: &str = "windlass.dev/release-images";
 
 /// What [`delete_release_pods`] needs.
-pub const DELETE_PODS: &[Permission] = &[
-    on("list", "", "pods"),
-    within(NAMESPACE, "delete", "", "pods"),
-];
+pub const DELETE_PODS: &[Permission] =
+    &[on("list", "", "pods"), within(NAMESPACE, "delete", "", "pods")];
 
 /// A pod that runs once, and gets no token and no addresses of services.
 pub fn manifest(metadata: &Value, mut spec: Value) -> Value {
@@ -117,9 +115,7 @@ pub async fn delete_release_pods(cluster: &Cluster) -> Result<(), CallError> {
 
 async fn delete_by_uid(cluster: &Cluster, pod: &Pod) -> Result<(), CallError> {
     let namespace = Some(pod.namespace_name());
-    cluster
-        .delete::<Pod>(namespace, pod.name(), pod.uid_text())
-        .await
+    cluster.delete::<Pod>(namespace, pod.name(), pod.uid_text()).await
 }
 
 #[cfg(test)]
@@ -141,11 +137,7 @@ mod tests {
         server.edit("/api/v1/nodes", "worker-0", silence);
         let error = ensure().await.unwrap_err();
         assert_eq!(error.code, SilentNode::CODE);
-        assert!(
-            error
-                .message
-                .contains("`oc -n windlass delete pod pull --force")
-        );
+        assert!(error.message.contains("`oc -n windlass delete pod pull --force"));
         assert_eq!(server.writes(), [""; 0]);
     }
 }

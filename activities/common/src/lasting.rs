@@ -76,10 +76,7 @@ impl ObjectCollection {
     }
 
     pub fn kind(&self) -> ApiResource<'_> {
-        ApiResource {
-            api_version: &self.api_version,
-            plural: &self.plural,
-        }
+        ApiResource { api_version: &self.api_version, plural: &self.plural }
     }
 }
 
@@ -171,28 +168,19 @@ impl LastingWrite {
 
     #[must_use]
     pub fn vital(self) -> Self {
-        Self {
-            is_vital: true,
-            ..self
-        }
+        Self { is_vital: true, ..self }
     }
 
     #[must_use]
     pub fn with_advice(self, advice: &str) -> Self {
-        Self {
-            advice: Some(advice.to_owned()),
-            ..self
-        }
+        Self { advice: Some(advice.to_owned()), ..self }
     }
 }
 
 /// The leaves of a merge patch.
 fn merged(keys: &[String], patch: &Value) -> Vec<ObjectChange> {
     let Some(fields) = patch.as_object() else {
-        return vec![ObjectChange::Field {
-            path: keys.to_vec(),
-            value: Some(patch.clone()),
-        }];
+        return vec![ObjectChange::Field { path: keys.to_vec(), value: Some(patch.clone()) }];
     };
     let below = |(key, value): (&String, &Value)| {
         merged(&[keys, std::slice::from_ref(key)].concat(), value)

@@ -14,14 +14,8 @@ pub const OVERTAKEN: &str = "overtaken";
 
 /// Each of these says that the cluster no longer has an identity from the step's input. A value
 /// that a person can put back, such as a number of replicas, does not belong here.
-const FINAL: [&str; 6] = [
-    OVERTAKEN,
-    "members-changed",
-    "other-cluster",
-    "rebooted",
-    "replaced",
-    "restarted-by-other",
-];
+const FINAL: [&str; 6] =
+    [OVERTAKEN, "members-changed", "other-cluster", "rebooted", "replaced", "restarted-by-other"];
 
 /// Ends the text result of a step that had nothing to write.
 const ALREADY: &str = ", as it was before this attempt";
@@ -109,11 +103,7 @@ mod tests {
             ("changed-by-other", false),
             ("network-changed", false),
         ] {
-            assert_eq!(
-                is_final(&ActivityError::permanent(code, "")),
-                expected,
-                "{code}"
-            );
+            assert_eq!(is_final(&ActivityError::permanent(code, "")), expected, "{code}");
         }
     }
 

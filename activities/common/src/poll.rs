@@ -186,16 +186,11 @@ mod tests {
     }
 
     fn not_yet(number: u32) -> Look<u32> {
-        Look::NotYet {
-            why: format!("look {number}"),
-            at_limit: Ok(number),
-        }
+        Look::NotYet { why: format!("look {number}"), at_limit: Ok(number) }
     }
 
     fn met(evidence: &str) -> Verdict {
-        Verdict::Met {
-            evidence: evidence.to_owned(),
-        }
+        Verdict::Met { evidence: evidence.to_owned() }
     }
 
     fn outage() -> ActivityError {
@@ -207,11 +202,7 @@ mod tests {
         let server = FakeApiServer::healthy();
         let cluster = server.cluster().await;
         let deadline = attempt(&cluster).0.now().plus(PAUSE * 2);
-        for limit in [
-            Limit::At(deadline),
-            Limit::After(PAUSE * 2),
-            Limit::Looks(3),
-        ] {
+        for limit in [Limit::At(deadline), Limit::After(PAUSE * 2), Limit::Looks(3)] {
             let (cx, progress) = attempt(&cluster);
             let began = cx.now();
             let looks = script([1, 2, 3].map(not_yet).map(Ok));
@@ -226,10 +217,7 @@ mod tests {
         let server = FakeApiServer::healthy();
         let (cx, progress) = attempt(&server.cluster().await);
         let looks = script([Ok(Look::Silent { at_limit: Ok(1) }), Ok(Look::Done(2))]);
-        assert_eq!(
-            until(&cx, PAUSE, Limit::After(PAUSE / 2), looks).await,
-            Ok(2)
-        );
+        assert_eq!(until(&cx, PAUSE, Limit::After(PAUSE / 2), looks).await, Ok(2));
         assert!(progress.lock().unwrap().is_empty());
     }
 
@@ -238,10 +226,7 @@ mod tests {
         let server = FakeApiServer::healthy();
         let (cx, _) = attempt(&server.cluster().await);
         let looks = script([Ok(not_yet(1)), Err(outage())]);
-        assert_eq!(
-            until(&cx, PAUSE, Limit::Looks(9), looks).await,
-            Err(outage())
-        );
+        assert_eq!(until(&cx, PAUSE, Limit::Looks(9), looks).await, Err(outage()));
     }
 
     #[tokio::test(start_paused = true)]
@@ -257,12 +242,8 @@ mod tests {
     async fn an_outage_starts_the_samples_again() {
         let server = FakeApiServer::healthy();
         let (cx, _) = attempt(&server.cluster().await);
-        let observe = script([
-            Ok(met("first")),
-            Err(outage()),
-            Ok(met("second")),
-            Ok(met("third")),
-        ]);
+        let observe =
+            script([Ok(met("first")), Err(outage()), Ok(met("second")), Ok(met("third"))]);
         let evidence = until_met(&cx, 2, &|| Box::pin(observe())).await;
         assert_eq!(evidence.unwrap(), "third");
     }

@@ -26,10 +26,7 @@ impl Permission {
     /// For one object only.
     #[must_use]
     pub const fn named(self, name: &'static str) -> Self {
-        Self {
-            name: Some(name),
-            ..self
-        }
+        Self { name: Some(name), ..self }
     }
 
     /// Whether it allows everything that the other does.
@@ -55,21 +52,13 @@ impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let dot = if self.group.is_empty() { "" } else { "." };
         write!(f, "{} {}{dot}{}", self.verb, self.resource, self.group)?;
-        self.namespace
-            .iter()
-            .try_for_each(|namespace| write!(f, " in namespace {namespace}"))
+        self.namespace.iter().try_for_each(|namespace| write!(f, " in namespace {namespace}"))
     }
 }
 
 /// A cluster-wide permission.
 pub const fn on(verb: &'static str, group: &'static str, resource: &'static str) -> Permission {
-    Permission {
-        verb,
-        group,
-        resource,
-        namespace: None,
-        name: None,
-    }
+    Permission { verb, group, resource, namespace: None, name: None }
 }
 
 pub const fn within(
@@ -78,13 +67,7 @@ pub const fn within(
     group: &'static str,
     resource: &'static str,
 ) -> Permission {
-    Permission {
-        verb,
-        group,
-        resource,
-        namespace: Some(namespace),
-        name: None,
-    }
+    Permission { verb, group, resource, namespace: Some(namespace), name: None }
 }
 
 /// For holding the lease. The namespace is created with the roles.
@@ -160,11 +143,8 @@ pub const READ_AUTHORITIES: [Permission; 2] = [
 ];
 
 pub const OPERATOR_GROUP: &str = "operator.openshift.io";
-pub const LIST_CREDENTIALS_REQUESTS: Permission = on(
-    "list",
-    "cloudcredential.openshift.io",
-    "credentialsrequests",
-);
+pub const LIST_CREDENTIALS_REQUESTS: Permission =
+    on("list", "cloudcredential.openshift.io", "credentialsrequests");
 pub const READ_WAVES: &[Permission] = &[
     on("list", MACHINE_CONFIG, "machineconfigpools"),
     on("list", "", "nodes"),

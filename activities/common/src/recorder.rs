@@ -227,8 +227,7 @@ impl Recorder {
         let known = self.hop.replace(hop.clone());
         if known.as_ref().map(|known| known.started_at) != Some(hop.started_at) {
             self.operators.clear();
-            self.holds
-                .retain(|subject, _| SubjectKind::Node.is_kind_of(subject));
+            self.holds.retain(|subject, _| SubjectKind::Node.is_kind_of(subject));
         }
         (known.as_ref() != Some(&hop)).then_some(hop)
     }
@@ -300,22 +299,16 @@ impl Recorder {
                 SubjectKind::read(&reason.subject),
                 Some((SubjectKind::Node | SubjectKind::Operator, _))
             );
-            let is_brief = reason
-                .since
-                .is_some_and(|since| now.since(since) < SHORTEST_HOLD);
+            let is_brief = reason.since.is_some_and(|since| now.since(since) < SHORTEST_HOLD);
             if reason.concern >= Concern::Odd || is_brief || !is_of_one {
                 return false;
             }
             let known = self.holds.entry(reason.subject.clone()).or_default();
-            let words = reason
-                .what
-                .replace(|letter: char| letter.is_ascii_digit(), "");
+            let words = reason.what.replace(|letter: char| letter.is_ascii_digit(), "");
             known.len() < MOST_HOLDS && known.insert(words)
         };
-        let hold = |reason: &Reason| Hold {
-            subject: reason.subject.clone(),
-            what: reason.what.clone(),
-        };
+        let hold =
+            |reason: &Reason| Hold { subject: reason.subject.clone(), what: reason.what.clone() };
         reasons.iter().filter(is_new).map(hold).collect()
     }
 }
@@ -324,10 +317,7 @@ fn changed<'a, K: View>(
     seen: &mut SeenObjects<K>,
     now: &'a Objects<K>,
 ) -> impl Iterator<Item = &'a K> + use<'a, K> {
-    seen.advance_to(now)
-        .changed
-        .into_iter()
-        .map(|(object, _)| object)
+    seen.advance_to(now).changed.into_iter().map(|(object, _)| object)
 }
 
 fn state_of(node: &Node, snapshot: &Snapshot) -> NodeState {
@@ -386,10 +376,9 @@ mod tests {
         let mut snapshot = healthy();
         let mut recorder = Recorder::default();
         recorder.changes(&snapshot);
-        for (annotation, expect) in [
-            (("state", "Degraded"), None),
-            (("desiredConfig", "r1"), Some(NodeStage::Working)),
-        ] {
+        for (annotation, expect) in
+            [(("state", "Degraded"), None), (("desiredConfig", "r1"), Some(NodeStage::Working))]
+        {
             node(&mut snapshot, "worker-1", |node| {
                 crate::testing::annotate(node, &[annotation]);
             });

@@ -31,10 +31,7 @@ pub const PINNED_LATER: &str = "pinned right before its hop";
 impl Release {
     /// A release known only by image. Its version is `0.0.0` until the cluster reports it.
     pub fn unnamed(image: impl Into<String>) -> Self {
-        Self {
-            version: UNNAMED,
-            image: image.into(),
-        }
+        Self { version: UNNAMED, image: image.into() }
     }
 
     pub fn is_pinned_later(&self) -> bool {
@@ -48,11 +45,7 @@ impl Release {
 
     /// The display name: the version, or the digest if that is unknown.
     pub fn title(&self) -> String {
-        if self.is_named() {
-            self.version.to_string()
-        } else {
-            self.digest().to_owned()
-        }
+        if self.is_named() { self.version.to_string() } else { self.digest().to_owned() }
     }
 
     /// A digest prefix long enough to distinguish releases. Plans and histories have the full
@@ -64,9 +57,7 @@ impl Release {
 
     /// The image's digest; the whole image if it has none.
     pub fn digest(&self) -> &str {
-        self.image
-            .rsplit_once('@')
-            .map_or(self.image.as_str(), |(_, digest)| digest)
+        self.image.rsplit_once('@').map_or(self.image.as_str(), |(_, digest)| digest)
     }
 }
 
@@ -80,14 +71,8 @@ pub fn present(version: &ClusterVersion) -> Result<Release, ActivityError> {
     let parsed = entry.version.parse().map_err(|error| {
         ActivityError::permanent(
             "odd-version",
-            format!(
-                "the cluster's version {:?} is not valid: {error}",
-                entry.version
-            ),
+            format!("the cluster's version {:?} is not valid: {error}", entry.version),
         )
     })?;
-    Ok(Release {
-        version: parsed,
-        image: entry.image.clone(),
-    })
+    Ok(Release { version: parsed, image: entry.image.clone() })
 }

@@ -74,10 +74,8 @@ mod tests {
         unshared.retain(|name, _| name != "a" && name != "f");
         unshared.extend(["c", "d"].map(node));
         let Differences { changed, gone } = seen.advance_to(&nodes);
-        let changed: Vec<_> = changed
-            .iter()
-            .map(|(now, before)| (now.name(), before.is_some()))
-            .collect();
+        let changed: Vec<_> =
+            changed.iter().map(|(now, before)| (now.name(), before.is_some())).collect();
         assert_eq!(changed, [("c", false), ("d", true)]);
         let gone: Vec<_> = gone.iter().map(|node| node.name()).collect();
         assert_eq!(gone, ["a", "f"]);

@@ -36,10 +36,7 @@ impl SilentNode {
     /// `None` while the kubelet reports, even if it reports that the node is not ready.
     /// upstream: silent-node
     pub fn of(node: &Node) -> Option<Self> {
-        node.silence().map(|ready| Self {
-            node: NodeName::new(node.name()),
-            since: ready.since(),
-        })
+        node.silence().map(|ready| Self { node: NodeName::new(node.name()), since: ready.since() })
     }
 
     /// Reads the node, which needs the right `get nodes`. A node that no longer exists is not silent.

@@ -25,10 +25,7 @@ mod tests {
             assert!(matches!(acceptable(name), Err(NotAcceptable::Firm { .. })));
         }
         for name in ["budgets", "single-replicas", ""] {
-            assert!(matches!(
-                acceptable(name),
-                Err(NotAcceptable::Unknown { .. })
-            ));
+            assert!(matches!(acceptable(name), Err(NotAcceptable::Unknown { .. })));
         }
     }
 }

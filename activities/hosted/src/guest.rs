@@ -56,10 +56,7 @@ pub(crate) fn silent_reason(
     let node = &silent.node;
     let oc = hosted_oc(&cluster.name);
     let command = match machine {
-        Some(machine) => format!(
-            "{} delete machines.cluster.x-k8s.io {machine}",
-            cluster.oc()
-        ),
+        Some(machine) => format!("{} delete machines.cluster.x-k8s.io {machine}", cluster.oc()),
         None => format!("{oc} delete node {node}"),
     };
     let remedy = format!(
@@ -68,9 +65,7 @@ pub(crate) fn silent_reason(
     );
     Reason {
         subject: format!("{HOSTED_NODE}{node}"),
-        ..silent
-            .reason(remedy)
-            .look(format!("{oc} describe node {node}"))
+        ..silent.reason(remedy).look(format!("{oc} describe node {node}"))
     }
 }
 
@@ -109,10 +104,9 @@ impl GuestState {
 
     pub(crate) fn outage(&self) -> Option<Reason> {
         match self {
-            Self::Down(why) => Some(Reason::waiting(
-                "the hosted API",
-                format!("can't be read: {why}"),
-            )),
+            Self::Down(why) => {
+                Some(Reason::waiting("the hosted API", format!("can't be read: {why}")))
+            }
             Self::Unused | Self::Up(_) => None,
         }
     }
@@ -129,12 +123,7 @@ impl GuestObjects {
             let version = operator.rolled_out();
             operator.is_of_release() || history.iter().any(|entry| version == Some(&entry.version))
         });
-        Ok(Self {
-            name: hosted.hosted_name(),
-            api,
-            nodes,
-            operators,
-        })
+        Ok(Self { name: hosted.hosted_name(), api, nodes, operators })
     }
 
     pub(crate) fn oc(&self) -> String {
@@ -152,10 +141,7 @@ impl GuestObjects {
 
     pub(crate) fn not_ready(&self, node: &Node) -> Option<Reason> {
         let reason = not_ready(node)?;
-        Some(
-            self.about_node(node.name(), reason.what)
-                .since(reason.since),
-        )
+        Some(self.about_node(node.name(), reason.what).since(reason.since))
     }
 
     /// The reason of a wait that can't do without this node, if it is silent.
@@ -244,9 +230,7 @@ impl<A: HostedActivity> ClusterActivity for InHosted<A> {
 
     fn requests(&self) -> Vec<String> {
         let requests = self.step.requests().into_iter();
-        requests
-            .map(|request| format!("{request} (hosted API)"))
-            .collect()
+        requests.map(|request| format!("{request} (hosted API)")).collect()
     }
 
     fn left_to_others(&self, output: &Self::Output) -> Option<String> {
@@ -295,11 +279,9 @@ fn with_world(cx: &ActivityContext<Cluster>, world: Cluster) -> ActivityContext<
         Arc::new(AttemptClock(cx.clone())),
         Arc::new(move |text: String| outer.progress(text)),
     )
-    .with_details(Arc::new(
-        move |text: String, details: windlass_engine::Json| {
-            detailed.progress_with(text, &details);
-        },
-    ))
+    .with_details(Arc::new(move |text: String, details: windlass_engine::Json| {
+        detailed.progress_with(text, &details);
+    }))
 }
 
 struct AttemptClock(ActivityContext<Cluster>);

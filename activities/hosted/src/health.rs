@@ -118,13 +118,8 @@ pub(crate) fn not_upgradeable(state: &HostedObservation) -> Option<Trouble> {
         .hosted
         .condition("ClusterVersionUpgradeable")
         .filter(|condition| condition.status != Status::True)?;
-    let what = format!(
-        "does not accept a new minor release: {}",
-        condition.explanation()
-    );
-    let reason = about_hosted(&state.cluster, what)
-        .since(condition.since())
-        .graded(Concern::Slow);
+    let what = format!("does not accept a new minor release: {}", condition.explanation());
+    let reason = about_hosted(&state.cluster, what).since(condition.since()).graded(Concern::Slow);
     Some(Trouble::new(TroubleKind::Fault, "not-upgradeable", reason))
 }
 
@@ -149,20 +144,12 @@ pub(crate) fn troubles(state: &HostedObservation, down: &[CapiMachine]) -> Vec<T
         found.push(Trouble::new(kind, &condition.kind, reason));
     }
     for reason in state.rollouts() {
-        found.push(Trouble::new(
-            TroubleKind::ComponentRollout,
-            "rolling",
-            reason,
-        ));
+        found.push(Trouble::new(TroubleKind::ComponentRollout, "rolling", reason));
     }
     let Some(guest) = state.guest.objects() else {
         return found;
     };
-    let operators = if with_operators {
-        guest.operators.as_slice()
-    } else {
-        &[]
-    };
+    let operators = if with_operators { guest.operators.as_slice() } else { &[] };
     let is_away = |node: &&Node| guest.down(node).is_some();
     let away = guest.nodes.iter().filter(is_away).count();
     for operator in operators {
@@ -171,11 +158,7 @@ pub(crate) fn troubles(state: &HostedObservation, down: &[CapiMachine]) -> Vec<T
             if symptom == "degraded" && away > 0 && misses_only(operator, away) {
                 symptom = MISSES_A_NODE;
             }
-            found.push(Trouble::new(
-                TroubleKind::OperatorFault,
-                symptom,
-                about(reason),
-            ));
+            found.push(Trouble::new(TroubleKind::OperatorFault, symptom, about(reason)));
         }
         if let Some(reason) = operator_progress(operator, state.now) {
             let kind = match operator.condition("Progressing") {
@@ -245,9 +228,7 @@ impl AwaitHostedHealthy {
                 |it: &&Trouble| it.reason.is_silent_node && !self.accepted.contains(&it.key);
             reasons.extend(left.iter().filter(is_cause).map(|it| it.reason.clone()));
         }
-        Ok(Verdict::from_reasons(reasons, || {
-            evidence(&state, &down, &left)
-        }))
+        Ok(Verdict::from_reasons(reasons, || evidence(&state, &down, &left)))
     }
 
     fn pool_troubles(
@@ -308,11 +289,7 @@ impl ClusterActivity for AwaitHostedHealthy {
     type Output = String;
 
     fn summary(&self) -> String {
-        let further = if self.before_minor {
-            " and accepts a new minor release"
-        } else {
-            ""
-        };
+        let further = if self.before_minor { " and accepts a new minor release" } else { "" };
         format!("wait until {} is healthy{further}", self.cluster)
     }
 

@@ -87,12 +87,7 @@ impl ClusterActivity for FindHostedInterference {
         checks.extend(reconcilers::blocker(&management, &self.deletions()).await?);
         checks.extend(silent::check(&self.cluster, &management).await?);
         let (makes_pods, inside) = match &self.change {
-            HostedChange::Update {
-                hops,
-                pools,
-                with_api,
-                config,
-            } => {
+            HostedChange::Update { hops, pools, with_api, config } => {
                 let drains = !pools.is_empty() || config.iter().any(|it| !it.pools.is_empty());
                 (
                     !hops.is_empty() || config.iter().any(|it| !it.spec.is_empty()),
@@ -142,11 +137,9 @@ impl FindHostedInterference {
             HostedChange::PoolRemoval(name) => {
                 let name = name.clone();
                 let namespace = Some(self.cluster.name.namespace.as_str());
-                vec![WriteTarget::matching(
-                    NodePool::RESOURCE,
-                    namespace,
-                    move |pool| pool["metadata"]["name"] == name.as_str(),
-                )]
+                vec![WriteTarget::matching(NodePool::RESOURCE, namespace, move |pool| {
+                    pool["metadata"]["name"] == name.as_str()
+                })]
             }
             HostedChange::Update { .. }
             | HostedChange::Restart
@@ -187,16 +180,12 @@ impl ClusterActivity for FindChangingMachines {
             Ok::<_, ActivityError>((state, machines))
         });
         Ok(PlanFindings::of(match read.await {
-            Ok((state, machines)) => vec![
-                pools::steady(&state, &machines, &[]),
-                pools::remediation(&machines),
-            ],
+            Ok((state, machines)) => {
+                vec![pools::steady(&state, &machines, &[]), pools::remediation(&machines)]
+            }
             Err(error) if error.kind == FailureKind::Permanent => {
                 let mut found = CheckFindings::default();
-                found.unread(
-                    "the machines",
-                    &OptionalRead::<()>::Unreadable(error.message),
-                );
+                found.unread("the machines", &OptionalRead::<()>::Unreadable(error.message));
                 vec![checks::POOLS_STEADY.judge(found, "")]
             }
             Err(error) => return Err(error),

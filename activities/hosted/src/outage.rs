@@ -92,8 +92,7 @@ impl<'a> Outage<'a> {
     fn serves(&self, address: &str) -> bool {
         let address = address.split_once("://").map_or(address, |(_, rest)| rest);
         let host = address.split(['/', ':']).next().unwrap_or_default();
-        host.split_once('.')
-            .is_some_and(|(_, domain)| self.domains().iter().any(|it| it == domain))
+        host.split_once('.').is_some_and(|(_, domain)| self.domains().iter().any(|it| it == domain))
     }
 
     /// The registries on the hosted cluster that its control plane can't do without.
@@ -104,19 +103,11 @@ impl<'a> Outage<'a> {
         let rules = self.spec["imageContentSources"].as_array().into_iter();
         let mirrors: Vec<&str> = rules
             .flatten()
-            .filter(|rule| {
-                rule["source"]
-                    .as_str()
-                    .is_some_and(|it| release.starts_with(it))
-            })
+            .filter(|rule| rule["source"].as_str().is_some_and(|it| release.starts_with(it)))
             .flat_map(|rule| rule["mirrors"].as_array().into_iter().flatten())
             .filter_map(Value::as_str)
             .collect();
-        let sources = if mirrors.is_empty() {
-            vec![release]
-        } else {
-            mirrors
-        };
+        let sources = if mirrors.is_empty() { vec![release] } else { mirrors };
         if !sources.iter().all(|source| self.serves(source)) {
             return Vec::new();
         }

@@ -81,12 +81,8 @@ impl ClusterActivity for ReadHostedPause {
         let hosted = self.cluster.read(&management).await?;
         let pools = self.cluster.pools(&management).await?;
         let of_pool = |pool: NodePool| (pool.name().to_owned(), pool.spec.paused_until);
-        let release = |pool: &NodePool| {
-            (
-                Some(pool.name().to_owned()),
-                pool.spec.release.image.clone(),
-            )
-        };
+        let release =
+            |pool: &NodePool| (Some(pool.name().to_owned()), pool.spec.release.image.clone());
         let of_cluster = foreign_pause(&hosted, hosted.spec.paused_until.as_deref());
         let of_pools = pools.iter().filter_map(|pool| {
             let until = foreign_pause(pool, pool.spec.paused_until.as_deref())?;
@@ -140,9 +136,7 @@ impl SetHostedPause {
             return Err(ActivityError::permanent("not-found", message));
         };
         if until(object) != self.until {
-            management
-                .patch::<K>(namespace, name, &self.patch())
-                .await?;
+            management.patch::<K>(namespace, name, &self.patch()).await?;
         }
         Ok(format!("pausedUntil is {}", json!(self.until)))
     }
@@ -204,9 +198,7 @@ impl ClusterActivity for SetHostedPause {
         let found = match &self.pool {
             Some(pool) => (management.get::<NodePool>(namespace, pool).await?)
                 .map(|pool| (pool.spec.paused_until, pool.metadata)),
-            None => (management
-                .get::<HostedCluster>(namespace, &name.name)
-                .await?)
+            None => (management.get::<HostedCluster>(namespace, &name.name).await?)
                 .map(|hosted| (hosted.spec.paused_until, hosted.metadata)),
         };
         let changed = found.filter(|(until, _)| *until != self.until);
@@ -231,11 +223,7 @@ impl AwaitHostedPause {
 
     /// `ReconciliationActive` carries its real generation, unlike the conditions that are copied.
     fn lagging<K: View + Conditions>(&self, object: &K, operator: &str) -> Option<Reason> {
-        let wanted = if self.paused {
-            Status::False
-        } else {
-            Status::True
-        };
+        let wanted = if self.paused { Status::False } else { Status::True };
         let has_seen = object
             .current("ReconciliationActive", object.generation())
             .is_some_and(|condition| condition.status == wanted);
@@ -267,17 +255,13 @@ impl AwaitHostedPause {
             reasons.extend(reconcile_reason(&self.cluster, &hosted));
         }
         let plane = plane.unwrap_or_default();
-        let look = format!(
-            "{} get deployment control-plane-operator",
-            self.cluster.oc()
-        );
+        let look = format!("{} get deployment control-plane-operator", self.cluster.oc());
         if let Some(reason) = self.lagging(&plane, "the control-plane operator") {
             reasons.push(reason.look(look));
             reasons.extend(self.stranded_operator(&management).await?);
         }
-        let capi: Option<CapiCluster> = management
-            .get(Some(&namespace), &hosted.spec.infra_id)
-            .await?;
+        let capi: Option<CapiCluster> =
+            management.get(Some(&namespace), &hosted.spec.infra_id).await?;
         // Older operators pause only the control plane, so this is evidence and not a condition.
         let machines = match capi {
             Some(capi) if capi.spec.paused => "; Cluster API is paused",

@@ -90,9 +90,7 @@ fn on_silent_nodes<'a>(
         if stranded.iter().any(|it| it.has_pod(name)) {
             continue;
         }
-        let mut volumes = stranded
-            .iter()
-            .filter_map(|it| Some((it, it.claim_of(pod)?)));
+        let mut volumes = stranded.iter().filter_map(|it| Some((it, it.claim_of(pod)?)));
         let (Some((there, claim)), None) = (volumes.next(), &pod.spec.node_name) else {
             others.push(pod);
             continue;
@@ -121,10 +119,7 @@ async fn troubles(
     if pods.iter().all(|pod| pod_trouble(pod, now).is_none()) {
         return Ok(Vec::new());
     }
-    let query = Query {
-        fields: Some("type=Warning".to_owned()),
-        ..cluster.in_control_plane(None)
-    };
+    let query = Query { fields: Some("type=Warning".to_owned()), ..cluster.in_control_plane(None) };
     let events = OptionalRead::of(management.list::<PlaneEvent>(&query).await)?;
     let reason = |pod: &Pod| {
         let name = pod.name();
@@ -138,11 +133,8 @@ async fn troubles(
 /// The pods that a workload's rollout waits for. A Deployment does not wait for a terminating pod
 /// once it has all its successors, unless that pod takes the place that one of them needs.
 pub(crate) fn awaited_pods(pods: &[Pod], workload: &str, wanted: i32, now: Timestamp) -> Vec<Pod> {
-    let mut own: Vec<Pod> = pods
-        .iter()
-        .filter(|pod| pod.name().starts_with(workload))
-        .cloned()
-        .collect();
+    let mut own: Vec<Pod> =
+        pods.iter().filter(|pod| pod.name().starts_with(workload)).cloned().collect();
     let is_live = |pod: &Pod| pod.metadata.deletion_timestamp.is_none();
     let lacks_place = |pod: &Pod| unschedulable(pod).is_some() && pod_trouble(pod, now).is_some();
     let placed = own.iter().filter(|pod| is_live(pod) && !lacks_place(pod));
@@ -192,10 +184,7 @@ mod tests {
         };
         let old = named(json!({"name": "api-old", "deletionTimestamp": ago(9)}), "");
         let new = |minutes, reason| {
-            named(
-                json!({"name": "api-new", "creationTimestamp": ago(minutes)}),
-                reason,
-            )
+            named(json!({"name": "api-new", "creationTimestamp": ago(minutes)}), reason)
         };
         for (successor, is_awaited) in [
             (named(json!({"name": "etcd-0"}), ""), true),
@@ -228,10 +217,7 @@ mod tests {
         ];
         let of = |phase| warnings(&pod(phase), &events);
         let own = "; FailedMount: FailedMount";
-        assert_eq!(
-            of("Pending"),
-            format!("; claim data: ProvisioningFailed{own}")
-        );
+        assert_eq!(of("Pending"), format!("; claim data: ProvisioningFailed{own}"));
         assert_eq!(of("Running"), own);
     }
 }

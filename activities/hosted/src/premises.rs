@@ -22,17 +22,15 @@ fn about_cluster(cluster: &HostedName, field: &str) -> PremiseDraft<HostedCluste
 /// The HostedCluster with this UID exists.
 pub(crate) fn exists(cluster: &HostedName, uid: String) -> Premise {
     let clause = format!("{cluster} was deleted or replaced");
-    about_cluster(cluster, "metadata.uid").broken_if(clause, move |found| {
-        found.and_then(|it| it.metadata.uid) != Some(uid)
-    })
+    about_cluster(cluster, "metadata.uid")
+        .broken_if(clause, move |found| found.and_then(|it| it.metadata.uid) != Some(uid))
 }
 
 /// The HostedCluster with this UID may be gone, but no other has its name.
 pub(crate) fn no_successor(cluster: &HostedName, uid: Option<String>) -> Premise {
     let clause = format!("{cluster} was created again");
-    about_cluster(cluster, "metadata.uid").broken_if(clause, move |found| {
-        found.is_some_and(|it| it.metadata.uid != uid)
-    })
+    about_cluster(cluster, "metadata.uid")
+        .broken_if(clause, move |found| found.is_some_and(|it| it.metadata.uid != uid))
 }
 
 /// A hosted cluster that is to be moved is not paused yet.
@@ -51,9 +49,7 @@ pub(crate) fn operator_stopped(cluster: &HostedName) -> Premise {
     let plane = cluster.control_plane_namespace();
     let clause = format!("the {OPERATOR} of {cluster} runs again");
     Premise::about::<Deployment>(Some(&plane), OPERATOR, "spec.replicas")
-        .broken_if(clause, |found| {
-            found.is_some_and(|it| it.spec.replicas != Some(0))
-        })
+        .broken_if(clause, |found| found.is_some_and(|it| it.spec.replicas != Some(0)))
         .only_beside(ActivityName::new("check-hosted-restore"))
 }
 

@@ -64,9 +64,8 @@ impl ClusterActivity for ListHostedHealthChecks {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<HostedHealthChecks, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
         let pools = self.cluster.pools(&management).await?;
-        let checks: Vec<CapiHealthCheck> = management
-            .list_if_served(&self.cluster.in_control_plane(None))
-            .await?;
+        let checks: Vec<CapiHealthCheck> =
+            management.list_if_served(&self.cluster.in_control_plane(None)).await?;
         // A pool's second check, for spot instances that the cloud takes away, must stay active.
         let is_wanted = |check: &&CapiHealthCheck| {
             pools.iter().any(|pool| pool.name() == check.name())

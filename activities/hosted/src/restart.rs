@@ -102,11 +102,7 @@ impl ClusterActivity for RestartControlPlane {
     fn requests(&self) -> Vec<String> {
         let name = &self.cluster.name;
         let patch = Self::patch("windlass/RUN", None);
-        vec![patch_line::<HostedCluster>(
-            Some(&name.namespace),
-            &name.name,
-            &patch,
-        )]
+        vec![patch_line::<HostedCluster>(Some(&name.namespace), &name.name, &patch)]
     }
 
     fn lasting_writes(&self) -> Vec<LastingWrite> {
@@ -226,10 +222,7 @@ impl ClusterActivity for AwaitRestart {
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "wait until the control plane of {} has restarted",
-            self.cluster
-        )
+        format!("wait until the control plane of {} has restarted", self.cluster)
     }
 
     fn assumed(&self) -> Option<String> {

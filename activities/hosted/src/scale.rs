@@ -152,20 +152,15 @@ impl ClusterActivity for ScalePlaneWorkload {
             let is_stopped = step.scales(premises::OPERATOR) && step.replicas == 0;
             Vec::from_iter(is_stopped.then(|| premises::operator_stopped(&step.cluster.name)))
         })
-        .marks_by(
-            |step, _| match (step.scales("kube-apiserver"), step.replicas) {
-                (true, 0) => vec![WorkMark::Begins(Harm::HostedApi)],
-                (true, _) => vec![WorkMark::FindsNone(Harm::HostedApi)],
-                (false, _) => Vec::new(),
-            },
-        );
+        .marks_by(|step, _| match (step.scales("kube-apiserver"), step.replicas) {
+            (true, 0) => vec![WorkMark::Begins(Harm::HostedApi)],
+            (true, _) => vec![WorkMark::FindsNone(Harm::HostedApi)],
+            (false, _) => Vec::new(),
+        });
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "scale {} of {} to {}",
-            self.workload, self.cluster, self.replicas
-        )
+        format!("scale {} of {} to {}", self.workload, self.cluster, self.replicas)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -190,10 +185,7 @@ impl ClusterActivity for ScalePlaneWorkload {
     }
 
     fn permissions() -> Vec<Permission> {
-        let patches = READ_WORKLOADS.map(|read| Permission {
-            verb: "patch",
-            ..read
-        });
+        let patches = READ_WORKLOADS.map(|read| Permission { verb: "patch", ..read });
         [READ_WORKLOADS, patches].concat()
     }
 
@@ -209,18 +201,10 @@ impl ClusterActivity for ScalePlaneWorkload {
         match &self.workload {
             _ if replicas == self.replicas => return Ok(already(evidence)),
             PlaneWorkload::Deployment(name) => {
-                drop(
-                    management
-                        .patch::<Deployment>(namespace, name, &patch)
-                        .await?,
-                );
+                drop(management.patch::<Deployment>(namespace, name, &patch).await?);
             }
             PlaneWorkload::StatefulSet(name) => {
-                drop(
-                    management
-                        .patch::<StatefulSet>(namespace, name, &patch)
-                        .await?,
-                );
+                drop(management.patch::<StatefulSet>(namespace, name, &patch).await?);
             }
         }
         Ok(evidence)
@@ -235,14 +219,9 @@ impl ClusterActivity for ScalePlaneWorkload {
         let changed = found.filter(|(replicas, ..)| *replicas != self.replicas);
         if let Some(((_, selector, _), stopped)) = changed.as_ref().zip(self.yields_since) {
             // The wait that follows every stop has this permission.
-            let mut pods: Vec<Pod> = management
-                .list(&self.cluster.in_control_plane(None))
-                .await?;
+            let mut pods: Vec<Pod> = management.list(&self.cluster.in_control_plane(None)).await?;
             pods.retain(|pod| selector.selects(pod.metadata.labels.as_ref()));
-            if pods
-                .iter()
-                .any(|pod| is_rescued(pod, stopped, management.time()))
-            {
+            if pods.iter().any(|pod| is_rescued(pod, stopped, management.time())) {
                 return Ok(None);
             }
         }
@@ -264,9 +243,7 @@ impl AwaitPlaneStopped {
     /// Met while the workloads are stopped. For guards that must ask again right before a write.
     pub async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
         let management = self.cluster.management(world).await?;
-        let pods: Vec<Pod> = management
-            .list(&self.cluster.in_control_plane(None))
-            .await?;
+        let pods: Vec<Pod> = management.list(&self.cluster.in_control_plane(None)).await?;
         let mut left = Vec::new();
         for workload in &self.workloads {
             let Some((replicas, selector, _)) = workload.read(&management, &self.cluster).await?
@@ -280,10 +257,7 @@ impl AwaitPlaneStopped {
                     self.cluster,
                     workload.scale_command(&self.cluster, 0)
                 );
-                return Ok(Verdict::Failed {
-                    code: "scaled-up",
-                    message,
-                });
+                return Ok(Verdict::Failed { code: "scaled-up", message });
             }
             let running = pods
                 .iter()
@@ -297,9 +271,7 @@ impl AwaitPlaneStopped {
             Reason::waiting(format!("pod {}", pod.name()), "has not stopped yet").look(look)
         });
         add_new_subjects(&mut reasons, stopping);
-        Ok(Verdict::from_reasons(reasons, || {
-            format!("no pod is left of {}", self.listed())
-        }))
+        Ok(Verdict::from_reasons(reasons, || format!("no pod is left of {}", self.listed())))
     }
 
     fn listed(&self) -> String {
@@ -359,12 +331,9 @@ mod tests {
     #[test]
     fn only_a_pod_that_has_served_for_a_while_since_the_stop_is_a_rescue() {
         let at = |minute| Timestamp::default().plus(minutes(minute));
-        for (status, since, expected) in [
-            ("True", 20, true),
-            ("True", 58, false),
-            ("True", 5, false),
-            ("False", 20, false),
-        ] {
+        for (status, since, expected) in
+            [("True", 20, true), ("True", 58, false), ("True", 5, false), ("False", 20, false)]
+        {
             let time = at(since).to_datetime();
             let ready = json!({"type": "Ready", "status": status, "lastTransitionTime": time});
             let pod = view(json!({"status": {"phase": "Running", "conditions": [ready]}}));

@@ -123,17 +123,12 @@ pub(crate) async fn read_plane(
     management: &Cluster,
 ) -> Result<HostedControlPlane, ActivityError> {
     let namespace = cluster.name.control_plane_namespace();
-    management
-        .must_get(Some(&namespace), &cluster.name.name)
-        .await
+    management.must_get(Some(&namespace), &cluster.name.name).await
 }
 
 /// The conditions that stop the HyperShift operator from reconciling a hosted cluster when false.
-pub(crate) const PREREQUISITES: [&str; 3] = [
-    "ValidReleaseImage",
-    "SupportedHostedCluster",
-    "ValidConfiguration",
-];
+pub(crate) const PREREQUISITES: [&str; 3] =
+    ["ValidReleaseImage", "SupportedHostedCluster", "ValidConfiguration"];
 
 /// A reason about the HostedCluster itself.
 pub(crate) fn about_hosted(cluster: &HostedRef, what: impl Into<String>) -> Reason {
@@ -177,20 +172,17 @@ pub(crate) fn paused_reason(
     now: Timestamp,
 ) -> Option<Reason> {
     is_paused(hosted.spec.paused_until.as_deref(), now).then(|| {
-        about_hosted(cluster, "is paused")
-            .graded(Concern::Broken)
-            .remedy(unpause_command(cluster, "hostedcluster", hosted.name()))
+        about_hosted(cluster, "is paused").graded(Concern::Broken).remedy(unpause_command(
+            cluster,
+            "hostedcluster",
+            hosted.name(),
+        ))
     })
 }
 
 pub(crate) fn condition_text(condition: &Condition) -> String {
     let message: Vec<&str> = condition.explanation().split_whitespace().collect();
-    format!(
-        "{}={:?}: {}",
-        condition.kind,
-        condition.status,
-        message.join(" ")
-    )
+    format!("{}={:?}: {}", condition.kind, condition.status, message.join(" "))
 }
 
 impl HostedObservation {
@@ -218,9 +210,8 @@ impl HostedObservation {
         };
         let now = management.time();
         let rolling = workloads.iter().filter(|one| !one.is_rolled_out());
-        let mut pods: Vec<Pod> = rolling
-            .flat_map(|one| awaited_pods(&pods, &one.name, one.wanted, now))
-            .collect();
+        let mut pods: Vec<Pod> =
+            rolling.flat_map(|one| awaited_pods(&pods, &one.name, one.wanted, now)).collect();
         // The name of one workload may begin with that of another.
         pods.sort_by(|a, b| a.name().cmp(b.name()));
         pods.dedup_by(|a, b| a.name() == b.name());
@@ -285,10 +276,8 @@ impl HostedObservation {
     }
 
     pub(crate) fn about_component(&self, name: &str, what: impl Into<String>) -> Reason {
-        Reason::waiting(format!("component {name}"), what).look(format!(
-            "{} describe controlplanecomponent {name}",
-            self.cluster.oc()
-        ))
+        Reason::waiting(format!("component {name}"), what)
+            .look(format!("{} describe controlplanecomponent {name}", self.cluster.oc()))
     }
 
     /// The components that are rolling out, and the pods that hold them up.
@@ -296,12 +285,7 @@ impl HostedObservation {
         let rolling = self.workloads.iter().filter(|one| !one.is_rolled_out());
         let mut reasons: Vec<Reason> = rolling
             .map(|one| {
-                let PlaneRollout {
-                    wanted,
-                    updated,
-                    ready,
-                    ..
-                } = one;
+                let PlaneRollout { wanted, updated, ready, .. } = one;
                 let what = format!("has {updated} of {wanted} pods updated, and {ready} ready");
                 match &one.refusal {
                     None => self.about_workload(one, what),

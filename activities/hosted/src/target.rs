@@ -56,9 +56,7 @@ impl From<HostedName> for HostedRef {
 impl fmt::Display for HostedRef {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.name)?;
-        self.on
-            .iter()
-            .try_for_each(|peer| write!(f, " on {}", peer.context))
+        self.on.iter().try_for_each(|peer| write!(f, " on {}", peer.context))
     }
 }
 
@@ -87,10 +85,7 @@ impl HostedRef {
 
     /// Its node pools, by name.
     pub async fn pools(&self, management: &Cluster) -> Result<Vec<NodePool>, ActivityError> {
-        let query = Query {
-            namespace: Some(self.name.namespace.clone()),
-            ..Query::default()
-        };
+        let query = Query { namespace: Some(self.name.namespace.clone()), ..Query::default() };
         let mut pools: Vec<NodePool> = management.list(&query).await?;
         pools.retain(|pool| pool.spec.cluster_name == self.name.name);
         pools.sort_by(|a, b| a.name().cmp(b.name()));
@@ -118,10 +113,7 @@ impl HostedRef {
     /// `oc`, with the option that chooses this management cluster.
     pub(crate) fn client(&self) -> String {
         let context = self.on.as_ref().map_or_else(String::new, |peer| {
-            format!(
-                " --context {}",
-                windlass_cluster::shell::quote(&peer.context)
-            )
+            format!(" --context {}", windlass_cluster::shell::quote(&peer.context))
         });
         format!("oc{context}")
     }

@@ -44,10 +44,7 @@ impl ClusterActivity for CaptureKuryr {
     type Output = KuryrInventory;
 
     fn summary(&self) -> String {
-        format!(
-            "find everything that Kuryr created for this cluster in cloud {}",
-            self.cloud
-        )
+        format!("find everything that Kuryr created for this cluster in cloud {}", self.cloud)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -62,12 +59,9 @@ impl ClusterActivity for CaptureKuryr {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<KuryrInventory, ActivityError> {
         let cluster = cx.world();
         let named = InCluster::read(cluster).await?;
-        let found = InCloud::read(
-            &cluster.cloud(&self.cloud).await?,
-            &tag_of(&named.cluster),
-            &named,
-        )
-        .await?;
+        let found =
+            InCloud::read(&cluster.cloud(&self.cloud).await?, &tag_of(&named.cluster), &named)
+                .await?;
         judge(&named, &found)
     }
 }
@@ -153,16 +147,11 @@ impl InCloud {
         complete(
             cloud,
             &mut found.groups,
-            named
-                .policies
-                .iter()
-                .map(|policy| policy.status.security_group_id.as_str()),
+            named.policies.iter().map(|policy| policy.status.security_group_id.as_str()),
         )
         .await?;
-        if let Some(services) = found
-            .networks
-            .values()
-            .find(|net| net.name == service_network(&named.cluster))
+        if let Some(services) =
+            found.networks.values().find(|net| net.name == service_network(&named.cluster))
         {
             let ports: Vec<Port> = cloud.list(&[("network_id", services.id.as_str())]).await?;
             found.service_routers = ports
@@ -171,10 +160,7 @@ impl InCloud {
                 .map(|p| p.device_id.clone())
                 .collect();
         }
-        let routers = named
-            .networks
-            .iter()
-            .map(|net| net.status.router_id.as_str());
+        let routers = named.networks.iter().map(|net| net.status.router_id.as_str());
         complete(
             cloud,
             &mut found.routers,
@@ -194,11 +180,7 @@ pub(crate) async fn routed_by(
     router: &str,
 ) -> Result<BTreeSet<String>, ActivityError> {
     let ports: Vec<Port> = cloud.list(&[("device_id", router)]).await?;
-    Ok(ports
-        .into_iter()
-        .filter(Port::is_router_interface)
-        .map(|port| port.network_id)
-        .collect())
+    Ok(ports.into_iter().filter(Port::is_router_interface).map(|port| port.network_id).collect())
 }
 
 /// Why a router connecting these networks must be kept; `None` if there are none.
@@ -225,10 +207,7 @@ pub(crate) async fn namespace_networks(
 }
 
 fn by_id<R: Resource>(objects: Vec<R>) -> BTreeMap<String, R> {
-    objects
-        .into_iter()
-        .map(|object| (object.id().to_owned(), object))
-        .collect()
+    objects.into_iter().map(|object| (object.id().to_owned(), object)).collect()
 }
 
 async fn complete<R: Resource>(
@@ -236,11 +215,7 @@ async fn complete<R: Resource>(
     there: &mut BTreeMap<String, R>,
     ids: impl Iterator<Item = &str>,
 ) -> Result<(), ActivityError> {
-    for id in ids
-        .filter(|id| !id.is_empty())
-        .map(str::to_owned)
-        .collect::<BTreeSet<_>>()
-    {
+    for id in ids.filter(|id| !id.is_empty()).map(str::to_owned).collect::<BTreeSet<_>>() {
         if !there.contains_key(&id)
             && let Some(object) = cloud.get::<R>(&id).await?
         {
@@ -258,10 +233,8 @@ fn service_network(cluster: &str) -> String {
 pub(crate) fn judge(named: &InCluster, found: &InCloud) -> Result<KuryrInventory, ActivityError> {
     let tag = tag_of(&named.cluster);
     let mut not_ours = Vec::new();
-    let mut inventory = KuryrInventory {
-        cluster: named.cluster.clone(),
-        ..KuryrInventory::default()
-    };
+    let mut inventory =
+        KuryrInventory { cluster: named.cluster.clone(), ..KuryrInventory::default() };
     pools(&mut inventory, found, &mut not_ours);
     networks(&mut inventory, named, found, &tag, &mut not_ours);
     let of_kuryr: BTreeSet<&str> = inventory
@@ -271,11 +244,7 @@ pub(crate) fn judge(named: &InCluster, found: &InCloud) -> Result<KuryrInventory
         .flat_map(|net| &net.ports)
         .map(String::as_str)
         .collect();
-    inventory.trunks = found
-        .trunks
-        .iter()
-        .map(|trunk| carried(trunk, &of_kuryr))
-        .collect();
+    inventory.trunks = found.trunks.iter().map(|trunk| carried(trunk, &of_kuryr)).collect();
     inventory.trunks.sort_by(|a, b| a.id.cmp(&b.id));
     balancers(&mut inventory, named, found, &tag, &mut not_ours);
     groups(&mut inventory, named, found, &tag, &mut not_ours);
@@ -308,12 +277,8 @@ fn remains(
     tag: &str,
 ) -> KuryrRemains {
     let balancers = inventory.balancers.iter().map(|balancer| &balancer.id);
-    let balancers = balancers.chain(
-        named
-            .balancers
-            .iter()
-            .map(|object| &object.status.loadbalancer.id),
-    );
+    let balancers =
+        balancers.chain(named.balancers.iter().map(|object| &object.status.loadbalancer.id));
     let ports = balancers
         .filter_map(|id| found.balancers.get(id))
         .map(|balancer| balancer.vip_port_id.as_str())
@@ -366,12 +331,10 @@ fn networks(
         of_it.extend(Some(network.status.subnet_id.as_str()).filter(|id| !id.is_empty()));
     }
     let services = service_network(&named.cluster);
-    let from_pool = found.subnets.iter().filter(|subnet| {
-        inventory
-            .pools
-            .iter()
-            .any(|pool| pool.id == subnet.subnetpool_id)
-    });
+    let from_pool = found
+        .subnets
+        .iter()
+        .filter(|subnet| inventory.pools.iter().any(|pool| pool.id == subnet.subnetpool_id));
     let from_pool: BTreeSet<&String> = from_pool.map(|subnet| &subnet.network_id).collect();
     for net in found.networks.values() {
         let is_services = net.name == services;
@@ -390,9 +353,8 @@ fn networks(
             continue;
         }
         let own = net.subnets.iter().map(String::as_str);
-        let all: BTreeSet<&str> = own
-            .chain(subnets.get(net.id.as_str()).into_iter().flatten().copied())
-            .collect();
+        let all: BTreeSet<&str> =
+            own.chain(subnets.get(net.id.as_str()).into_iter().flatten().copied()).collect();
         let ports = found
             .ports
             .iter()
@@ -413,11 +375,8 @@ fn networks(
 }
 
 fn carried(trunk: &Trunk, of_kuryr: &BTreeSet<&str>) -> KuryrTrunk {
-    let ports = trunk
-        .sub_ports
-        .iter()
-        .map(|sub| &sub.port_id)
-        .filter(|id| of_kuryr.contains(id.as_str()));
+    let ports =
+        trunk.sub_ports.iter().map(|sub| &sub.port_id).filter(|id| of_kuryr.contains(id.as_str()));
     let ports: BTreeSet<String> = ports.cloned().collect();
     KuryrTrunk {
         id: trunk.id.clone(),
@@ -434,10 +393,7 @@ fn balancers(
     not_ours: &mut Vec<String>,
 ) {
     for balancer in found.balancers.values() {
-        let by = named
-            .balancers
-            .iter()
-            .find(|object| object.status.loadbalancer.id == balancer.id);
+        let by = named.balancers.iter().find(|object| object.status.loadbalancer.id == balancer.id);
         let is_kuryrs = by.is_some()
             || inventory
                 .services
@@ -472,10 +428,8 @@ fn groups(
 ) {
     let pods = format!("{}-kuryr-pods-security-group", named.cluster);
     for group in found.groups.values() {
-        let is_named = named
-            .policies
-            .iter()
-            .any(|policy| policy.status.security_group_id == group.id);
+        let is_named =
+            named.policies.iter().any(|policy| policy.status.security_group_id == group.id);
         if group.name != pods && !group.description.starts_with(OF_POLICY) && !is_named {
             continue;
         }
@@ -499,23 +453,12 @@ fn router(
     found: &InCloud,
     tag: &str,
 ) -> Result<Option<KuryrRouter>, ActivityError> {
-    let by_cluster = named
-        .networks
-        .iter()
-        .map(|net| net.status.router_id.as_str());
-    let ids: BTreeSet<&str> = by_cluster
-        .chain(found.service_routers.iter().map(String::as_str))
-        .collect();
-    let there: Vec<&Router> = ids
-        .into_iter()
-        .filter_map(|id| found.routers.get(id))
-        .collect();
+    let by_cluster = named.networks.iter().map(|net| net.status.router_id.as_str());
+    let ids: BTreeSet<&str> =
+        by_cluster.chain(found.service_routers.iter().map(String::as_str)).collect();
+    let there: Vec<&Router> = ids.into_iter().filter_map(|id| found.routers.get(id)).collect();
     if there.len() > 1 {
-        let all = there
-            .iter()
-            .map(|router| router.id.as_str())
-            .collect::<Vec<_>>()
-            .join(", ");
+        let all = there.iter().map(|router| router.id.as_str()).collect::<Vec<_>>().join(", ");
         let message = format!(
             "Kuryr's networks are attached to several routers: {all}; windlass does not support \
              that; clean up by hand"
@@ -529,28 +472,17 @@ fn router(
         Some("the installer created it".to_owned())
     } else if carries(router, tag) {
         let is_kuryrs = |id: &String| {
-            inventory
-                .networks
-                .iter()
-                .chain(&inventory.services)
-                .any(|net| net.id == *id)
+            inventory.networks.iter().chain(&inventory.services).any(|net| net.id == *id)
         };
         needed_for(found.routed.iter().filter(|id| !is_kuryrs(id)))
     } else {
         Some(format!("it lacks the tag {tag}"))
     };
-    Ok(Some(KuryrRouter {
-        id: router.id.clone(),
-        name: router.name.clone(),
-        stays,
-    }))
+    Ok(Some(KuryrRouter { id: router.id.clone(), name: router.name.clone(), stays }))
 }
 
 fn name<R: Resource>(object: &R) -> CloudObjectRef {
-    CloudObjectRef {
-        id: object.id().to_owned(),
-        name: object.name().to_owned(),
-    }
+    CloudObjectRef { id: object.id().to_owned(), name: object.name().to_owned() }
 }
 
 #[cfg(test)]

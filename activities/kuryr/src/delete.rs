@@ -106,32 +106,16 @@ impl ClusterActivity for DeleteCloudObject {
     type Output = CloudObjectGone;
 
     fn summary(&self) -> String {
-        let unless = if self.kind == CloudKind::Router {
-            ", unless it is in use"
-        } else {
-            ""
-        };
-        format!(
-            "delete {} {} ({}) in cloud {}{unless}",
-            self.kind, self.name, self.id, self.cloud
-        )
+        let unless = if self.kind == CloudKind::Router { ", unless it is in use" } else { "" };
+        format!("delete {} {} ({}) in cloud {}{unless}", self.kind, self.name, self.id, self.cloud)
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!(
-            "DELETE {}/{}{}",
-            self.kind.path(),
-            self.id,
-            self.query()
-        )]
+        vec![format!("DELETE {}/{}{}", self.kind.path(), self.id, self.query())]
     }
 
     fn assumed(&self) -> Option<CloudObjectGone> {
-        Some(CloudObjectGone {
-            kept: false,
-            already: false,
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(CloudObjectGone { kept: false, already: false, evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -200,36 +184,25 @@ impl ClusterActivity for DeleteCloudObject {
         cx: ActivityContext<Cluster>,
     ) -> Result<OutcomeCheck<CloudObjectGone>, ActivityError> {
         let evidence = format!("{} {} does not exist", self.kind, self.id);
-        Ok(
-            match self.look(&cx.world().cloud(&self.cloud).await?).await? {
-                None => OutcomeCheck::Happened {
-                    output: CloudObjectGone {
-                        kept: false,
-                        already: false,
-                        evidence: evidence.clone(),
-                    },
-                    evidence,
-                },
-                Some(look) if look.state.is_empty() => {
-                    OutcomeCheck::DidNotHappen(format!("{} {} still exists", self.kind, self.id))
-                }
-                Some(look) => OutcomeCheck::DidNotHappen(format!(
-                    "{} {} is {}",
-                    self.kind, self.id, look.state
-                )),
+        Ok(match self.look(&cx.world().cloud(&self.cloud).await?).await? {
+            None => OutcomeCheck::Happened {
+                output: CloudObjectGone { kept: false, already: false, evidence: evidence.clone() },
+                evidence,
             },
-        )
+            Some(look) if look.state.is_empty() => {
+                OutcomeCheck::DidNotHappen(format!("{} {} still exists", self.kind, self.id))
+            }
+            Some(look) => {
+                OutcomeCheck::DidNotHappen(format!("{} {} is {}", self.kind, self.id, look.state))
+            }
+        })
     }
 }
 
 impl DeleteCloudObject {
     /// A load balancer is deleted with its listeners, pools and members.
     fn query(&self) -> &'static str {
-        if self.kind == CloudKind::LoadBalancer {
-            "?cascade=true"
-        } else {
-            ""
-        }
+        if self.kind == CloudKind::LoadBalancer { "?cascade=true" } else { "" }
     }
 
     async fn look(&self, cloud: &Cloud<'_>) -> Result<Option<DeletionStatus>, ActivityError> {
@@ -274,10 +247,8 @@ impl DeleteCloudObject {
         if missed.is_empty() {
             return Ok(());
         }
-        let missed: Vec<String> = missed
-            .iter()
-            .map(|net| format!("{} ({})", net.id, net.name))
-            .collect();
+        let missed: Vec<String> =
+            missed.iter().map(|net| format!("{} ({})", net.id, net.name)).collect();
         let message = format!(
             "{} {} is still in use, and Kuryr has networks that this run did not delete: {}; end \
              this run, then list and delete them with `windlass adopt-procedure kuryr-to-ovn \
@@ -339,8 +310,5 @@ async fn tagged<R: Resource>(
     tag: &str,
 ) -> Result<Option<DeletionStatus>, ActivityError> {
     let object = cloud.get::<R>(id).await?;
-    Ok(object.map(|object| DeletionStatus {
-        is_ours: carries(&object, tag),
-        state: String::new(),
-    }))
+    Ok(object.map(|object| DeletionStatus { is_ours: carries(&object, tag), state: String::new() }))
 }

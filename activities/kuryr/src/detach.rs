@@ -39,10 +39,7 @@ impl ClusterActivity for DetachSubnet {
     type Output = Detached;
 
     fn summary(&self) -> String {
-        format!(
-            "detach subnet {} from router {} in cloud {}",
-            self.subnet, self.router, self.cloud
-        )
+        format!("detach subnet {} from router {} in cloud {}", self.subnet, self.router, self.cloud)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -68,10 +65,9 @@ impl ClusterActivity for DetachSubnet {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Detached, ActivityError> {
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let (Some(network), Some(subnet)) = (
-            cloud.get::<Network>(&self.network).await?,
-            cloud.get::<Subnet>(&self.subnet).await?,
-        ) else {
+        let (Some(network), Some(subnet)) =
+            (cloud.get::<Network>(&self.network).await?, cloud.get::<Subnet>(&self.subnet).await?)
+        else {
             return Ok(Detached { already: true });
         };
         if !carries(&network, &self.tag) || subnet.network_id != network.id {
@@ -84,9 +80,8 @@ impl ClusterActivity for DetachSubnet {
             );
             return Err(ActivityError::permanent("not-ours", message));
         }
-        let ports: Vec<Port> = cloud
-            .list(&[("network_id", &self.network), ("device_id", &self.router)])
-            .await?;
+        let ports: Vec<Port> =
+            cloud.list(&[("network_id", &self.network), ("device_id", &self.router)]).await?;
         if !ports.iter().any(Port::is_router_interface) {
             return Ok(Detached { already: true });
         }
@@ -137,10 +132,7 @@ impl ClusterActivity for RemoveSubPorts {
     type Output = SubPortsRemoved;
 
     fn summary(&self) -> String {
-        format!(
-            "remove Kuryr's ports from trunk {} in cloud {}",
-            self.name, self.cloud
-        )
+        format!("remove Kuryr's ports from trunk {} in cloud {}", self.name, self.cloud)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -153,9 +145,7 @@ impl ClusterActivity for RemoveSubPorts {
     }
 
     fn assumed(&self) -> Option<SubPortsRemoved> {
-        Some(SubPortsRemoved {
-            removed: self.ports.len(),
-        })
+        Some(SubPortsRemoved { removed: self.ports.len() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -195,8 +185,6 @@ impl ClusterActivity for RemoveSubPorts {
                 )
                 .await?;
         }
-        Ok(SubPortsRemoved {
-            removed: bodies.len(),
-        })
+        Ok(SubPortsRemoved { removed: bodies.len() })
     }
 }

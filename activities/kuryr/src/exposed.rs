@@ -40,11 +40,7 @@ pub enum AddressSource {
 
 impl AddressSource {
     fn of(service: &Service) -> Self {
-        let internal = service
-            .metadata
-            .annotations
-            .as_ref()
-            .and_then(|all| all.get(INTERNAL));
+        let internal = service.metadata.annotations.as_ref().and_then(|all| all.get(INTERNAL));
         if !service.spec.load_balancer_class.is_empty() {
             Self::Class(service.spec.load_balancer_class.clone())
         } else if internal.is_some_and(|value| value == "true") {
@@ -95,10 +91,9 @@ impl fmt::Display for ExposedService {
             AddressSource::Internal => {
                 f.write_str("will get an internal address, and no floating IP")
             }
-            AddressSource::Class(class) => write!(
-                f,
-                "will get an address only from the controller of its class {class}"
-            ),
+            AddressSource::Class(class) => {
+                write!(f, "will get an address only from the controller of its class {class}")
+            }
         }
     }
 }
@@ -118,24 +113,13 @@ pub(crate) fn exposed(
         let name = format!("{}/{}", service.namespace_name(), service.name());
         let before = before.get(&name).cloned();
         let shown = address(service);
-        let is_served = match floating_ips
-            .iter()
-            .find(|ip| Some(&ip.floating_ip_address) == shown.as_ref())
-        {
-            Some(ip) => !ip.port_id.is_empty() && !kuryr_ports.contains(ip.port_id.as_str()),
-            None => shown != before,
-        };
-        let (before, after) = if is_served {
-            (before, shown)
-        } else {
-            (before.or(shown), None)
-        };
-        ExposedService {
-            name,
-            before,
-            after,
-            source: AddressSource::of(service),
-        }
+        let is_served =
+            match floating_ips.iter().find(|ip| Some(&ip.floating_ip_address) == shown.as_ref()) {
+                Some(ip) => !ip.port_id.is_empty() && !kuryr_ports.contains(ip.port_id.as_str()),
+                None => shown != before,
+            };
+        let (before, after) = if is_served { (before, shown) } else { (before.or(shown), None) };
+        ExposedService { name, before, after, source: AddressSource::of(service) }
     };
     let mut exposed: Vec<_> = services
         .iter()
@@ -147,12 +131,6 @@ pub(crate) fn exposed(
 }
 
 fn address(service: &Service) -> Option<String> {
-    let ingress = service
-        .status
-        .load_balancer
-        .as_ref()?
-        .ingress
-        .as_ref()?
-        .first()?;
+    let ingress = service.status.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
     ingress.ip.clone().or_else(|| ingress.hostname.clone())
 }

@@ -85,19 +85,12 @@ impl ClusterActivity for RemoveFinalizers {
     type Output = FinalizersRemoved;
 
     fn summary(&self) -> String {
-        format!(
-            "remove the finalizer {} from all {}",
-            self.of.finalizer(),
-            self.of.plural()
-        )
+        format!("remove the finalizer {} from all {}", self.of.finalizer(), self.of.plural())
     }
 
     fn requests(&self) -> Vec<String> {
         let operation = "[{\"op\":\"remove\",\"path\":\"/metadata/finalizers/N\"}]";
-        vec![format!(
-            "PATCH each of {} json {operation}",
-            self.of.plural()
-        )]
+        vec![format!("PATCH each of {} json {operation}", self.of.plural())]
     }
 
     fn assumed(&self) -> Option<FinalizersRemoved> {
@@ -131,10 +124,8 @@ impl ClusterActivity for RemoveFinalizers {
             Finalized::KuryrNetworkPolicies => strip::<KuryrNetworkPolicy>(&cx, finalizer).await?,
             Finalized::Networks => strip::<KuryrNetwork>(&cx, finalizer).await?,
         };
-        let evidence = format!(
-            "{removed} {} had {finalizer} removed; none has it any more",
-            self.of.plural()
-        );
+        let evidence =
+            format!("{removed} {} had {finalizer} removed; none has it any more", self.of.plural());
         Ok(FinalizersRemoved { removed, evidence })
     }
 }
@@ -183,10 +174,7 @@ async fn strip<K: View>(
             if done % REPORT_EVERY == 0 {
                 cx.progress(format!("{done} of {count} {} are done", K::RESOURCE.plural));
             }
-            match cluster
-                .patch::<K>(Some(object.namespace_name()), object.name(), &patch)
-                .await
-            {
+            match cluster.patch::<K>(Some(object.namespace_name()), object.name(), &patch).await {
                 Ok(_) => removed += 1,
                 Err(error) if is_overtaken(&error) => {}
                 Err(error) => return Err(error.into()),
@@ -207,12 +195,7 @@ fn is_overtaken(error: &CallError) -> bool {
 
 /// A patch that removes the finalizer, if present, provided the object is unchanged.
 fn without<K: View>(object: &K, finalizer: &str) -> Option<Patch> {
-    let at = object
-        .meta()
-        .finalizers
-        .as_ref()?
-        .iter()
-        .position(|own| own == finalizer)?;
+    let at = object.meta().finalizers.as_ref()?.iter().position(|own| own == finalizer)?;
     let path = format!("/metadata/finalizers/{at}");
     Some(Patch::Json(json!([
         {"op": "test", "path": "/metadata/uid", "value": object.uid_text()},
@@ -246,10 +229,7 @@ impl ClusterActivity for DeleteGatewayService {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!(
-            "DELETE {}/{GATEWAY}",
-            Service::RESOURCE.path(Some(NAMESPACE))
-        )]
+        vec![format!("DELETE {}/{GATEWAY}", Service::RESOURCE.path(Some(NAMESPACE)))]
     }
 
     fn assumed(&self) -> Option<GatewayServiceGone> {
@@ -268,11 +248,7 @@ impl ClusterActivity for DeleteGatewayService {
         let Some(found) = found.filter(|found| found.metadata.deletion_timestamp.is_none()) else {
             return Ok(GatewayServiceGone { already: true });
         };
-        match cx
-            .world()
-            .delete::<Service>(Some(NAMESPACE), GATEWAY, found.uid_text())
-            .await
-        {
+        match cx.world().delete::<Service>(Some(NAMESPACE), GATEWAY, found.uid_text()).await {
             Err(error) if !error.is_not_found() => Err(error.into()),
             Ok(()) | Err(_) => Ok(GatewayServiceGone { already: false }),
         }
@@ -309,9 +285,6 @@ mod tests {
             patch[2],
             json!({"op": "test", "path": "/metadata/finalizers/1", "value": finalizer})
         );
-        assert_eq!(
-            patch[3],
-            json!({"op": "remove", "path": "/metadata/finalizers/1"})
-        );
+        assert_eq!(patch[3], json!({"op": "remove", "path": "/metadata/finalizers/1"}));
     }
 }

@@ -81,21 +81,12 @@ impl KuryrInventory {
     /// The union of two captures.
     #[must_use]
     pub fn and(mut self, later: Self) -> Self {
-        self.networks = union(
-            self.networks,
-            later.networks,
-            |net| net.id.clone(),
-            merge_nets,
-        );
+        self.networks = union(self.networks, later.networks, |net| net.id.clone(), merge_nets);
         let services = self.services.into_iter().collect();
-        self.services = union(
-            services,
-            later.services.into_iter().collect(),
-            |net| net.id.clone(),
-            merge_nets,
-        )
-        .into_iter()
-        .next();
+        self.services =
+            union(services, later.services.into_iter().collect(), |net| net.id.clone(), merge_nets)
+                .into_iter()
+                .next();
         let carries = |a: &mut KuryrTrunk, b: KuryrTrunk| merge_ids(&mut a.ports, b.ports);
         self.trunks = union(self.trunks, later.trunks, |trunk| trunk.id.clone(), carries);
         let same = |_: &mut CloudObjectRef, _: CloudObjectRef| {};
@@ -115,10 +106,7 @@ impl KuryrInventory {
         let mut addresses = self.remains.addresses_before();
         self.remains = later.remains;
         for service in &mut self.remains.exposed {
-            service.before = service
-                .before
-                .take()
-                .or_else(|| addresses.remove(&service.name));
+            service.before = service.before.take().or_else(|| addresses.remove(&service.name));
         }
         self
     }
@@ -126,12 +114,8 @@ impl KuryrInventory {
     /// A summary: `14 networks with 320 ports, 9 load balancers, …`.
     pub fn describe(&self) -> String {
         let nets = self.networks.len() + usize::from(self.services.is_some());
-        let ports: usize = self
-            .networks
-            .iter()
-            .chain(&self.services)
-            .map(|net| net.ports.len())
-            .sum();
+        let ports: usize =
+            self.networks.iter().chain(&self.services).map(|net| net.ports.len()).sum();
         let counted = |count: usize, what: &str| {
             format!("{count} {what}{}", if count == 1 { "" } else { "s" })
         };
@@ -153,10 +137,7 @@ impl KuryrInventory {
             && self.balancers.is_empty()
             && self.groups.is_empty()
             && self.pools.is_empty()
-            && self
-                .router
-                .as_ref()
-                .is_none_or(|router| router.stays.is_some())
+            && self.router.as_ref().is_none_or(|router| router.stays.is_some())
     }
 }
 
@@ -238,10 +219,7 @@ mod tests {
     }
 
     fn named(id: &str) -> CloudObjectRef {
-        CloudObjectRef {
-            id: id.to_owned(),
-            name: id.to_owned(),
-        }
+        CloudObjectRef { id: id.to_owned(), name: id.to_owned() }
     }
 
     #[test]
@@ -257,17 +235,11 @@ mod tests {
             cluster: "ocp-1".to_owned(),
             networks: vec![net("a", &["2", "3"]), net("c", &["4"])],
             balancers: vec![named("lb-0"), named("lb-1")],
-            router: Some(KuryrRouter {
-                id: "r".to_owned(),
-                ..KuryrRouter::default()
-            }),
+            router: Some(KuryrRouter { id: "r".to_owned(), ..KuryrRouter::default() }),
             ..KuryrInventory::default()
         };
         let both = first.and(later);
-        assert_eq!(
-            both.networks,
-            [net("a", &["1", "2", "3"]), net("b", &[]), net("c", &["4"])]
-        );
+        assert_eq!(both.networks, [net("a", &["1", "2", "3"]), net("b", &[]), net("c", &["4"])]);
         assert_eq!(both.balancers, [named("lb-0"), named("lb-1")]);
         assert_eq!(both.services, Some(net("s", &["9"])));
         assert_eq!(both.router.unwrap().id, "r");

@@ -50,25 +50,15 @@ impl ClusterActivity for DeletePorts {
     type Output = PortsDeleted;
 
     fn summary(&self) -> String {
-        format!(
-            "delete the {} ports of network {} in cloud {}",
-            self.ports, self.name, self.cloud
-        )
+        format!("delete the {} ports of network {} in cloud {}", self.ports, self.name, self.cloud)
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!(
-            "DELETE {}/… of {} ports of network {}",
-            Port::PATH,
-            self.ports,
-            self.network
-        )]
+        vec![format!("DELETE {}/… of {} ports of network {}", Port::PATH, self.ports, self.network)]
     }
 
     fn assumed(&self) -> Option<PortsDeleted> {
-        Some(PortsDeleted {
-            deleted: self.ports,
-        })
+        Some(PortsDeleted { deleted: self.ports })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -134,9 +124,8 @@ fn ours(
     ports: Vec<Port>,
     tag: &str,
 ) -> Result<Vec<Port>, ActivityError> {
-    let to_go = ports
-        .into_iter()
-        .filter(|port| !port.is_router_interface() && !port.is_networks_own());
+    let to_go =
+        ports.into_iter().filter(|port| !port.is_router_interface() && !port.is_networks_own());
     let (ours, others): (Vec<Port>, Vec<Port>) = to_go.partition(|port| carries(port, tag));
     if others.is_empty() {
         return Ok(ours);
@@ -179,15 +168,8 @@ mod tests {
             .map(|port| port.id)
             .collect();
         assert_eq!(ids, ["1", "4"]);
-        let foreign = [
-            ours_and_network,
-            vec![port("5", "compute:nova", &["other"])],
-        ]
-        .concat();
+        let foreign = [ours_and_network, vec![port("5", "compute:nova", &["other"])]].concat();
         let error = ours("c", "n", foreign, "t").unwrap_err();
-        assert!(
-            error.message.contains("5 (\"\", of \"compute:nova\")"),
-            "{error}"
-        );
+        assert!(error.message.contains("5 (\"\", of \"compute:nova\")"), "{error}");
     }
 }

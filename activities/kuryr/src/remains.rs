@@ -108,10 +108,7 @@ impl ClusterActivity for ReportRemains {
                 return Ok(Look::Done((exposed, ips)));
             }
             Ok(Look::NotYet {
-                why: format!(
-                    "services without a working external address: {}",
-                    pending.join(", ")
-                ),
+                why: format!("services without a working external address: {}", pending.join(", ")),
                 at_limit: Ok((exposed, ips)),
             })
         })
@@ -135,15 +132,8 @@ pub(crate) fn unused_ips(
         .iter()
         .filter(|ip| carries(*ip, tag) && ip.description == ALLOCATED_BY_KURYR)
         .filter(|ip| ip.port_id.is_empty() || kuryr_ports.contains(ip.port_id.as_str()))
-        .filter(|ip| {
-            !exposed
-                .iter()
-                .any(|service| service.needs(&ip.floating_ip_address))
-        })
-        .map(|ip| CloudObjectRef {
-            id: ip.id.clone(),
-            name: ip.floating_ip_address.clone(),
-        })
+        .filter(|ip| !exposed.iter().any(|service| service.needs(&ip.floating_ip_address)))
+        .map(|ip| CloudObjectRef { id: ip.id.clone(), name: ip.floating_ip_address.clone() })
         .collect();
     unused.sort();
     unused
@@ -160,26 +150,13 @@ pub(crate) fn node_rules<'a>(
     pod_ranges: &[String],
     network: &ClusterNetwork,
 ) -> BTreeMap<String, Vec<String>> {
-    let present: Vec<String> = network
-        .spec
-        .cluster_network
-        .iter()
-        .map(|range| range.cidr.clone())
-        .collect();
-    let pods = if pod_ranges.is_empty() {
-        &present
-    } else {
-        pod_ranges
-    };
+    let present: Vec<String> =
+        network.spec.cluster_network.iter().map(|range| range.cidr.clone()).collect();
+    let pods = if pod_ranges.is_empty() { &present } else { pod_ranges };
     // In the cloud the services' range is twice as large, to have room for the load balancers' own
     // ports.
     let doubled = |range: &String| Some(range.parse::<IpNet>().ok()?.supernet()?.to_string());
-    let services: Vec<String> = network
-        .spec
-        .service_network
-        .iter()
-        .filter_map(doubled)
-        .collect();
+    let services: Vec<String> = network.spec.service_network.iter().filter_map(doubled).collect();
     let is_kuryrs = |rule: &&GroupRule| {
         admits(rule, pods, &FROM_PODS) || admits(rule, &services, &FROM_SERVICES)
     };
@@ -187,10 +164,7 @@ pub(crate) fn node_rules<'a>(
     let mut rules: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for group in groups.filter(|group| names.contains(&group.name)) {
         for rule in group.rules.iter().filter(is_kuryrs) {
-            rules
-                .entry(group.name.clone())
-                .or_default()
-                .push(rule.id.clone());
+            rules.entry(group.name.clone()).or_default().push(rule.id.clone());
         }
     }
     rules
@@ -198,12 +172,6 @@ pub(crate) fn node_rules<'a>(
 
 fn admits(rule: &GroupRule, sources: &[String], ports: &[(u16, u16)]) -> bool {
     rule.direction == "ingress"
-        && rule
-            .remote_ip_prefix
-            .as_ref()
-            .is_some_and(|source| sources.contains(source))
-        && rule
-            .port_range_min
-            .zip(rule.port_range_max)
-            .is_some_and(|range| ports.contains(&range))
+        && rule.remote_ip_prefix.as_ref().is_some_and(|source| sources.contains(source))
+        && rule.port_range_min.zip(rule.port_range_max).is_some_and(|range| ports.contains(&range))
 }

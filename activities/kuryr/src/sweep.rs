@@ -39,9 +39,7 @@ impl ClusterActivity for SweepKuryr {
     }
 
     fn assumed(&self) -> Option<KuryrSwept> {
-        Some(KuryrSwept {
-            evidence: windlass_common::text::requests::ASSUMED.to_owned(),
-        })
+        Some(KuryrSwept { evidence: windlass_common::text::requests::ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -55,10 +53,8 @@ impl ClusterActivity for SweepKuryr {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<KuryrSwept, ActivityError> {
         let named = InCluster::read(cx.world()).await?;
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let mut left = judge(
-            &named,
-            &InCloud::read(&cloud, &tag_of(&named.cluster), &named).await?,
-        )?;
+        let mut left =
+            judge(&named, &InCloud::read(&cloud, &tag_of(&named.cluster), &named).await?)?;
         // The router is deleted last.
         let router = left.router.take();
         if !left.is_empty() {
@@ -88,12 +84,7 @@ impl ClusterActivity for SweepKuryr {
 }
 
 fn describe(left: &KuryrInventory) -> Vec<String> {
-    let nets = left
-        .networks
-        .iter()
-        .chain(&left.services)
-        .map(|net| net.id.as_str())
-        .collect();
+    let nets = left.networks.iter().chain(&left.services).map(|net| net.id.as_str()).collect();
     let trunks = left
         .trunks
         .iter()
@@ -103,18 +94,9 @@ fn describe(left: &KuryrInventory) -> Vec<String> {
     let kinds: [(&str, Vec<&str>); 5] = [
         ("networks", nets),
         ("trunks with its ports", trunks),
-        (
-            "load balancers",
-            left.balancers.iter().map(|one| one.id.as_str()).collect(),
-        ),
-        (
-            "security groups",
-            left.groups.iter().map(|one| one.id.as_str()).collect(),
-        ),
-        (
-            "subnet pools",
-            left.pools.iter().map(|one| one.id.as_str()).collect(),
-        ),
+        ("load balancers", left.balancers.iter().map(|one| one.id.as_str()).collect()),
+        ("security groups", left.groups.iter().map(|one| one.id.as_str()).collect()),
+        ("subnet pools", left.pools.iter().map(|one| one.id.as_str()).collect()),
     ];
     let words = |(kind, ids): (&str, Vec<&str>)| {
         let named = list::with_ellipsis(&ids, MAX_LISTED);

@@ -78,10 +78,7 @@ impl ClusterActivity for CheckCopy {
                 // Quay refuses to read a repository that does not exist yet.
                 Err(error) if error.code == "registry-denied" => {
                     missing.extend(files_of(&found.images));
-                    warnings = vec![format!(
-                        "unless its repositories are new: {}",
-                        error.message
-                    )];
+                    warnings = vec![format!("unless its repositories are new: {}", error.message)];
                 }
                 Err(error) => return Err(error),
             }
@@ -124,11 +121,7 @@ impl ClusterActivity for CheckCopy {
             let size = bytes_text(release.bytes);
             findings = findings.fact("release", format!("{release}, {size}"));
         }
-        Ok(CopyReport {
-            releases,
-            missing_bytes,
-            findings: findings.fact("to", to.to_string()),
-        })
+        Ok(CopyReport { releases, missing_bytes, findings: findings.fact("to", to.to_string()) })
     }
 }
 
@@ -146,10 +139,7 @@ impl CheckCopy {
         };
         let earlier = index.releases;
         let is_kept = |old: &Image| self.releases.iter().any(|new| new.digest == old.digest);
-        let options: Vec<_> = earlier
-            .iter()
-            .map(|it| format!("--to-image {it}"))
-            .collect();
+        let options: Vec<_> = earlier.iter().map(|it| format!("--to-image {it}")).collect();
         (!earlier.iter().all(is_kept)).then(|| {
             format!(
                 "{dir} has other releases, which this run would take off its index; use another \

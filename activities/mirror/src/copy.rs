@@ -45,10 +45,7 @@ async fn gap(
     to: &CopyDestination,
     image: &TaggedImage,
 ) -> Result<Option<Gap>, ActivityError> {
-    let gap = |is_repair| Gap {
-        image: image.clone(),
-        is_repair,
-    };
+    let gap = |is_repair| Gap { image: image.clone(), is_repair };
     let repository = match to {
         CopyDestination::Registry(mirror) => image.repository(mirror),
         CopyDestination::Disk(dir) => {
@@ -61,10 +58,7 @@ async fn gap(
     let tagged = tagged.map(|manifest| manifest.digest);
     let ours = &image.image.digest;
     // A signature that differs from the source's may have the site's own added, and stays.
-    if let Some(theirs) = tagged
-        .as_ref()
-        .filter(|it| image.signs.is_some() && *it != ours)
-    {
+    if let Some(theirs) = tagged.as_ref().filter(|it| image.signs.is_some() && *it != ours) {
         let contents = registries.contents(&repository.at(theirs), false).await?;
         if contents.missing.is_empty() {
             return Ok(None);
@@ -99,10 +93,7 @@ fn batches(gaps: Vec<Gap>) -> Vec<Batch> {
         };
         match batches.last_mut().filter(has_room).filter(|_| !is_alone) {
             Some(batch) => batch.images.push(image),
-            None => batches.push(Batch {
-                images: vec![image],
-                is_repair,
-            }),
+            None => batches.push(Batch { images: vec![image], is_repair }),
         }
     }
     batches
@@ -150,10 +141,7 @@ impl ClusterActivity for CopyRelease {
     fn limits(&self) -> ActivityOptions {
         ActivityOptions {
             timeout: Duration::from_hours(24),
-            retry: RetryPolicy {
-                attempts: 12,
-                ..WAIT_RETRIES
-            },
+            retry: RetryPolicy { attempts: 12, ..WAIT_RETRIES },
             ..ActivityOptions::default()
         }
     }
@@ -195,10 +183,7 @@ impl ClusterActivity for CopyRelease {
 
 /// At `rate` bytes a second, or a quarter of it.
 pub(crate) fn transfer_time(bytes: u64, rate: u64) -> Spread {
-    Spread::COPY.plus(Spread {
-        p50_seconds: bytes / rate,
-        p90_seconds: bytes / rate * 4,
-    })
+    Spread::COPY.plus(Spread { p50_seconds: bytes / rate, p90_seconds: bytes / rate * 4 })
 }
 
 /// The release image is copied last, so a missing right would show only after hours.

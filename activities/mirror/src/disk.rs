@@ -65,9 +65,10 @@ impl MirrorDisk {
         let path = self.0.join(INDEX);
         let parsed = match read_small(&path) {
             Ok(bytes) => parse_index(&bytes),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Err(
-                "does not exist; mount the disk, or let the run with --to-disk finish".to_owned(),
-            ),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                Err("does not exist; mount the disk, or let the run with --to-disk finish"
+                    .to_owned())
+            }
             Err(error) => Err(format!("can't be read: {error}")),
         };
         parsed.map_err(|why| bad_source(format!("{} {why}", path.display())))
@@ -153,10 +154,7 @@ fn parse_index(bytes: &[u8]) -> Result<DiskIndex, String> {
     let invalid = |error: InputError| format!("is not an index of releases: {error}; {AGAIN}");
     let text = decode(bytes.to_vec()).map_err(invalid)?;
     let value: serde_json::Value = MIRROR_FILE.json(&text).map_err(invalid)?;
-    if value["format"]
-        .as_u64()
-        .is_some_and(|it| it > FORMAT.into())
-    {
+    if value["format"].as_u64().is_some_and(|it| it > FORMAT.into()) {
         return Err("was written by a newer windlass; use that one".to_owned());
     }
     let index: DiskIndex = MIRROR_FILE.json(&text).map_err(invalid)?;
@@ -269,10 +267,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let disk = MirrorDisk(dir.path().to_owned());
         let image = format!("r.example.com/ocp@{}", Digest::of(b""));
-        let index = DiskIndex {
-            releases: vec![image.parse().unwrap()],
-            ..DiskIndex::default()
-        };
+        let index = DiskIndex { releases: vec![image.parse().unwrap()], ..DiskIndex::default() };
         disk.create().unwrap();
         disk.seal(&index).unwrap();
         assert_eq!(disk.index().unwrap(), index);

@@ -110,11 +110,8 @@ pub(crate) async fn is_signed_by(
         std::fs::write(&path, bytes).map_err(|error| unwritable(&path, &error))?;
         Ok::<_, ActivityError>(path.display().to_string())
     };
-    let arguments = [
-        "--keyring".to_owned(),
-        write("key.gpg", &dearmor(key))?,
-        write("signature", signature)?,
-    ];
+    let arguments =
+        ["--keyring".to_owned(), write("key.gpg", &dearmor(key))?, write("signature", signature)?];
     let program = Program {
         name: GPGV,
         arguments: &arguments,

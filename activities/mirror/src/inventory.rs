@@ -47,11 +47,7 @@ pub(crate) struct ReleaseImages {
 
 impl TaggedImage {
     pub(crate) fn repository<'a>(&self, mirror: &'a MirrorRegistry) -> &'a Repository {
-        if self.is_release {
-            &mirror.releases
-        } else {
-            &mirror.components
-        }
+        if self.is_release { &mirror.releases } else { &mirror.components }
     }
 }
 
@@ -159,10 +155,7 @@ impl<'a> Source<'a> {
             if let Some(digest) = self.signature(&repository.at(signed)).await? {
                 let signature = repository.at(&digest);
                 let signature = self.tagged(signature, signed.signature_tag(), is_release);
-                all.push(TaggedImage {
-                    signs: Some(signed.clone()),
-                    ..signature.await?
-                });
+                all.push(TaggedImage { signs: Some(signed.clone()), ..signature.await? });
             }
         }
         all.push(tagged);
@@ -194,11 +187,7 @@ impl<'a> Source<'a> {
             sample: sample.into_iter().flatten().next().cloned(),
             bytes: bytes(&files_of(&images)),
         };
-        Ok(ReleaseImages {
-            release,
-            payload,
-            images,
-        })
+        Ok(ReleaseImages { release, payload, images })
     }
 }
 
@@ -210,8 +199,6 @@ fn absent(image: &Image) -> ActivityError {
 
 fn tag(text: &str) -> String {
     let is_valid = |c: &char| c.is_ascii_alphanumeric() || "._-".contains(*c);
-    let chars = text
-        .chars()
-        .map(|c| Some(c).filter(is_valid).unwrap_or('_'));
+    let chars = text.chars().map(|c| Some(c).filter(is_valid).unwrap_or('_'));
     chars.take(MAX_TAG).collect()
 }

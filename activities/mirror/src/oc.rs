@@ -97,12 +97,8 @@ pub(crate) async fn await_earlier(cx: &ActivityContext<Cluster>) -> Result<(), A
     let (_, log) = places(cx)?;
     poll::until_clear(cx, POLL, || async {
         let is_running = cx.world().outside().is_running(&log).await?;
-        Ok(is_running.then(|| {
-            format!(
-                "waiting for an earlier oc, which writes to {}",
-                log.display()
-            )
-        }))
+        Ok(is_running
+            .then(|| format!("waiting for an earlier oc, which writes to {}", log.display())))
     })
     .await
 }
@@ -169,10 +165,8 @@ async fn run(
             return Ok(end);
         }
     }
-    let message = format!(
-        "oc image mirror did not copy a batch within {} minutes",
-        limit.as_secs() / 60
-    );
+    let message =
+        format!("oc image mirror did not copy a batch within {} minutes", limit.as_secs() / 60);
     Err(ActivityError::transient("copy-failed", message))
 }
 
@@ -216,10 +210,7 @@ fn failure(end: &ProgramEnd) -> ActivityError {
         })
         .collect();
     let detail = errors.join("; ");
-    let message = format!(
-        "oc image mirror ended with exit code {}: {detail}",
-        end.code
-    );
+    let message = format!("oc image mirror ended with exit code {}: {detail}", end.code);
     let lower = detail.to_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| lower.contains(word));
     let advice = if has(&["unauthorized", "denied", "authentication required"]) {
@@ -242,12 +233,7 @@ mod tests {
 
     #[test]
     fn only_errors_are_quoted_and_without_logins_and_permits() {
-        let failed = |output: &str| {
-            failure(&ProgramEnd {
-                code: 1,
-                output: output.to_owned(),
-            })
-        };
+        let failed = |output: &str| failure(&ProgramEnd { code: 1, output: output.to_owned() });
         let error = failed(
             "uploading: plan\nerror: Get \"https://cdn.example.com/b?Policy=abc&Key=permit\": EOF\n\
              error: proxy https://me:hunter2pass@proxy.example.com \u{1b}[2Jfailed\n",

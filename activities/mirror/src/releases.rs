@@ -98,11 +98,7 @@ impl PathQuery {
         let channel = self.channel.clone();
         let channel = channel.unwrap_or_else(|| self.to.channel(Minor::of(&from.version), &own));
         let (graph, _) = if self.graphs.is_empty() {
-            let query = GraphQuery {
-                channel: &channel,
-                architecture,
-                from: &from,
-            };
+            let query = GraphQuery { channel: &channel, architecture, from: &from };
             let read = service::fetch(cluster, self.upstream.as_deref(), &query).await;
             read.map_err(|why| {
                 let advice = "pass a saved graph with --graph, or the releases with --to-image";
@@ -111,28 +107,22 @@ impl PathQuery {
         } else {
             saved::read(&self.graphs, &from).await?
         };
-        Ok(ChannelGraph {
-            graph,
-            channel,
-            from: from.version,
-            judged,
-        })
+        Ok(ChannelGraph { graph, channel, from: from.version, judged })
     }
 
     /// The start, and then each hop. An old release may need a patch update first.
     fn resolve(&self, read: &ChannelGraph) -> Result<Path, String> {
-        self.resolve_from(read, &read.from, &self.to)
-            .or_else(|why| {
-                let patch = MirrorTarget::Minor(Minor::of(&read.from));
-                let first = self.resolve_from(read, &read.from, &patch)?.releases;
-                let [start, patch] = &first[..] else {
-                    return Err(why);
-                };
-                let rest = self.resolve_from(read, &patch.version, &self.to);
-                let mut whole = rest.map_err(|_| why)?;
-                whole.releases.insert(0, start.clone());
-                Ok(whole)
-            })
+        self.resolve_from(read, &read.from, &self.to).or_else(|why| {
+            let patch = MirrorTarget::Minor(Minor::of(&read.from));
+            let first = self.resolve_from(read, &read.from, &patch)?.releases;
+            let [start, patch] = &first[..] else {
+                return Err(why);
+            };
+            let rest = self.resolve_from(read, &patch.version, &self.to);
+            let mut whole = rest.map_err(|_| why)?;
+            whole.releases.insert(0, start.clone());
+            Ok(whole)
+        })
     }
 
     fn resolve_from(
@@ -143,24 +133,15 @@ impl PathQuery {
     ) -> Result<Path, String> {
         let graph = &read.graph;
         let allowed = Allowed {
-            judged: if *from == read.from {
-                &read.judged
-            } else {
-                &[]
-            },
+            judged: if *from == read.from { &read.judged } else { &[] },
             accepted: &self.accepted_risks,
         };
         let Some(start) = graph.releases().find(|it| it.version == *from) else {
-            return Err(format!(
-                "{from} is not in the graph; choose a --channel with it"
-            ));
+            return Err(format!("{from} is not in the graph; choose a --channel with it"));
         };
         let along = |minor: Minor| {
             minor.refuse_twin(from)?;
-            graph
-                .without_twin_of(minor)
-                .path(from, minor, allowed)
-                .map_err(|it| it.to_string())
+            graph.without_twin_of(minor).path(from, minor, allowed).map_err(|it| it.to_string())
         };
         let next = |after: &Version, fits: &dyn Fn(&Version) -> bool| {
             let offers = graph.successors(after).into_iter().filter(|offer| {
@@ -170,10 +151,7 @@ impl PathQuery {
             offers.map(|it| it.release).find(|it| fits(&it.version))
         };
         let here = Minor::of(from);
-        let mut path = Path {
-            releases: Vec::new(),
-            notes: Vec::new(),
-        };
+        let mut path = Path { releases: Vec::new(), notes: Vec::new() };
         match to {
             MirrorTarget::Minor(minor) if !minor.has(from) => path = along(*minor)?,
             MirrorTarget::Minor(_) => path.releases.extend(next(from, &|it| here.has(it))),
@@ -207,9 +185,7 @@ impl MirrorTarget {
             Self::Minor(minor) => *minor,
             Self::Version(version) => Minor::of(version),
         };
-        let reach = own
-            .rsplit_once('-')
-            .and_then(|it| it.1.parse::<Minor>().ok());
+        let reach = own.rsplit_once('-').and_then(|it| it.1.parse::<Minor>().ok());
         Channel::new(if here.hops_to(target) > Some(1) && target.is_eus() {
             format!("eus-{target}")
         } else if reach.is_some_and(|reach| reach.channel_reaches(target)) {
@@ -303,9 +279,7 @@ mod tests {
     use super::*;
 
     fn resolve(to: &str, accepted: &[&str]) -> Result<String, String> {
-        let versions = [
-            "4.16.1", "4.16.2", "4.17.1", "4.17.2", "4.18.1", "4.18.2", "4.17.3",
-        ];
+        let versions = ["4.16.1", "4.16.2", "4.17.1", "4.17.2", "4.18.1", "4.18.2", "4.17.3"];
         let graph = json!({
             "nodes": versions.map(|version| json!({"version": version, "payload": ""})),
             "edges": [[0, 1], [0, 2], [2, 4], [2, 5], [3, 5], [1, 6]],
@@ -338,11 +312,7 @@ mod tests {
         ] {
             assert_eq!(resolve(to, accepted).as_deref(), Ok(path), "{to}");
         }
-        assert!(
-            resolve("4.17.2", &[])
-                .unwrap_err()
-                .contains("--accept-risk")
-        );
+        assert!(resolve("4.17.2", &[]).unwrap_err().contains("--accept-risk"));
         assert!(resolve("4.15", &[]).unwrap_err().contains("no update path"));
     }
 

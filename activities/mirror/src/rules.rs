@@ -38,16 +38,11 @@ const NEVER: &str = "NeverContactSource";
 const SETS: &str = "imagedigestmirrorsets";
 const POLICIES: &str = "imagecontentsourcepolicies";
 
-const MACHINE_CONFIGURATION: ApiResource<'_> = ApiResource {
-    api_version: "operator.openshift.io/v1",
-    plural: "machineconfigurations",
-};
+const MACHINE_CONFIGURATION: ApiResource<'_> =
+    ApiResource { api_version: "operator.openshift.io/v1", plural: "machineconfigurations" };
 
 /// What a mirror rule changes on a node.
-const FILES: [&str; 2] = [
-    "/etc/containers/registries.conf",
-    "/etc/containers/registries.d",
-];
+const FILES: [&str; 2] = ["/etc/containers/registries.conf", "/etc/containers/registries.d"];
 
 fn reads() -> Vec<Permission> {
     let own = [
@@ -56,14 +51,7 @@ fn reads() -> Vec<Permission> {
         LIST_OS_CONFIGS,
         on("get", OPERATOR_GROUP, "machineconfigurations").named("cluster"),
     ];
-    [
-        READ_RULES,
-        READ_RESTRICTIONS,
-        &READ_IMAGE_POLICIES,
-        &LIST_SETTINGS,
-        &own,
-    ]
-    .concat()
+    [READ_RULES, READ_RESTRICTIONS, &READ_IMAGE_POLICIES, &LIST_SETTINGS, &own].concat()
 }
 
 /// A source, and its mirror.
@@ -147,9 +135,7 @@ impl FindRules {
 
     pub(crate) async fn read(&self, cluster: &Cluster) -> Result<RuleChange, ActivityError> {
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
-        let rejected = RegistrySettings::read_if_allowed(cluster)
-            .await?
-            .rejected(&version, None);
+        let rejected = RegistrySettings::read_if_allowed(cluster).await?.rejected(&version, None);
         let version = present(&version)?.version;
         let present = MirrorRules::read(cluster).await?;
         let mut pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
@@ -215,10 +201,7 @@ fn why_drains(rules: &[Value], images: &Value, machines: &Value) -> Option<Strin
         .then(|| format!("the node disruption policy asks for that when {path} changes"))
     });
     let sources = &images["spec"]["registrySources"];
-    let scopes = [
-        &sources["blockedRegistries"],
-        &sources["insecureRegistries"],
-    ];
+    let scopes = [&sources["blockedRegistries"], &sources["insecureRegistries"]];
     let scopes = scopes.map(list).concat();
     let entry = scopes.iter().filter_map(Value::as_str).find_map(|scope| {
         let scope: Repository = scope.parse().ok()?;
@@ -241,9 +224,7 @@ fn shared_with_tags(
     let (source, to) = pairs.find(|(source, to)| {
         (present.all()).any(|rule| rule.source == **source && rule.mirrors.contains(to))
     })?;
-    Some(format!(
-        "{source} has the mirror {to} both by tag and by digest"
-    ))
+    Some(format!("{source} has the mirror {to} both by tag and by digest"))
 }
 
 fn judge_pools(
@@ -256,9 +237,7 @@ fn judge_pools(
     let mut warnings = Vec::new();
     let mut ids = CheckIds::new();
     if let Some(why) = failed.unreadable() {
-        warnings.push(format!(
-            "not checked: the settings that can stop a pool {why}"
-        ));
+        warnings.push(format!("not checked: the settings that can stop a pool {why}"));
     }
     let skipped = pools.iter().flat_map(|pool| obstacles(pool, failed.all()));
     for cause in skipped.chain(rejected) {
@@ -470,11 +449,7 @@ impl AwaitRules {
     }
 
     pub fn time(&self) -> Spread {
-        let node = if self.drains {
-            Spread::POD_ROLLOUT.times(3)
-        } else {
-            Spread::POD_RESTART
-        };
+        let node = if self.drains { Spread::POD_ROLLOUT.times(3) } else { Spread::POD_RESTART };
         (self.rollout).unwrap_or(Spread::RECONCILE.plus(node.times(self.turns.into())))
     }
 }
@@ -522,10 +497,8 @@ mod tests {
         let route = ["q.example.com/dev/release", "new.example.com/release"];
         let wanted: FindRules = serde_json::from_value(json!({"routes": [route]})).unwrap();
         let set = json!({"spec": {"imageDigestMirrors": [existing]}});
-        let present = MirrorRules {
-            sets: vec![serde_json::from_value(set).unwrap()],
-            policies: Vec::new(),
-        };
+        let present =
+            MirrorRules { sets: vec![serde_json::from_value(set).unwrap()], policies: Vec::new() };
         wanted.lacking(&present, by_tag)
     }
 
@@ -554,10 +527,8 @@ mod tests {
 
     #[test]
     fn a_rule_with_a_policy_needs_a_mirror_set() {
-        let present = MirrorRules {
-            sets: Vec::new(),
-            policies: vec![ContentSourcePolicy::default()],
-        };
+        let present =
+            MirrorRules { sets: Vec::new(), policies: vec![ContentSourcePolicy::default()] };
         let fits = |rule| is_legacy(Minor::new(4, 16), &present, &[rule]);
         assert!(fits(json!({})));
         assert!(!fits(json!({"mirrorSourcePolicy": NEVER})));

@@ -100,10 +100,7 @@ impl ClusterActivity for SealDisk {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!(
-            "WRITE the signatures and the index to {}",
-            self.dir
-        )]
+        vec![format!("WRITE the signatures and the index to {}", self.dir)]
     }
 
     fn assumed(&self) -> Option<Vec<String>> {

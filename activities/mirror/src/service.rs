@@ -25,10 +25,8 @@ const LIMIT: Duration = minutes(20);
 const PAUSE: Duration = Duration::from_secs(30);
 
 const GROUP: &str = "updateservice.operator.openshift.io";
-const SERVICES: ApiResource<'_> = ApiResource {
-    api_version: "updateservice.operator.openshift.io/v1",
-    plural: "updateservices",
-};
+const SERVICES: ApiResource<'_> =
+    ApiResource { api_version: "updateservice.operator.openshift.io/v1", plural: "updateservices" };
 
 fn own_service(version: &ClusterVersion) -> Option<&str> {
     let upstream = version.spec.upstream.as_deref();
@@ -58,17 +56,13 @@ impl AwaitEdges {
             from: &from,
         };
         let ahead = self.releases.iter().filter(|it| it.version >= from.version);
-        let ahead = ahead.map(|it| Release {
-            version: it.version.clone(),
-            image: it.image.to_string(),
-        });
+        let ahead =
+            ahead.map(|it| Release { version: it.version.clone(), image: it.image.to_string() });
         let ahead: Vec<Release> = ahead.collect();
-        Ok(Some(
-            match service::fetch(cluster, Some(upstream), &query).await {
-                Ok((graph, _)) => gaps(&graph, &ahead),
-                Err(why) => vec![why],
-            },
-        ))
+        Ok(Some(match service::fetch(cluster, Some(upstream), &query).await {
+            Ok((graph, _)) => gaps(&graph, &ahead),
+            Err(why) => vec![why],
+        }))
     }
 }
 
@@ -216,9 +210,6 @@ mod tests {
         };
         assert_eq!(gaps(path[1].digest(), &[[0, 1]]), "");
         assert_eq!(gaps("sha256:other", &[[0, 1]]), "it lacks 4.17.1");
-        assert_eq!(
-            gaps(path[1].digest(), &[]),
-            "it has no edge from 4.16.1 to 4.17.1"
-        );
+        assert_eq!(gaps(path[1].digest(), &[]), "it has no edge from 4.16.1 to 4.17.1");
     }
 }

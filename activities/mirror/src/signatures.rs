@@ -184,10 +184,7 @@ impl ClusterActivity for InstallSignatures {
 
     fn requests(&self) -> Vec<String> {
         let path = ConfigMap::RESOURCE.path(Some(SIGNATURE_NAMESPACE));
-        vec![format!(
-            "POST {path} {}, unless the cluster has the signature",
-            self.name()
-        )]
+        vec![format!("POST {path} {}, unless the cluster has the signature", self.name())]
     }
 
     fn assumed(&self) -> Option<()> {

@@ -37,10 +37,7 @@ impl FromStr for MirrorRegistry {
                     .to_owned()
             })
         };
-        Ok(Self {
-            releases: below(RELEASES)?,
-            components: below(COMPONENTS)?,
-        })
+        Ok(Self { releases: below(RELEASES)?, components: below(COMPONENTS)? })
     }
 }
 
@@ -125,10 +122,7 @@ mod tests {
     fn a_registry_is_a_host_and_a_path_and_its_error_has_no_login() {
         let registry: MirrorRegistry = "m.example.com:8443/ocp/".parse().unwrap();
         assert_eq!(registry.to_string(), "m.example.com:8443/ocp");
-        assert_eq!(
-            registry.components.as_str(),
-            "m.example.com:8443/ocp/openshift/release"
-        );
+        assert_eq!(registry.components.as_str(), "m.example.com:8443/ocp/openshift/release");
         for bad in [
             "",
             "https://m.example.com",

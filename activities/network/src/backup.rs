@@ -62,22 +62,15 @@ impl ClusterActivity for BackUpNetwork {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NetworkCopy, ActivityError> {
         let config: RawClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         let operator: RawNetworkOperator = cx.world().must_get(None, CLUSTER).await?;
-        let is_migrating = operator
-            .rest
-            .get("spec")
-            .is_some_and(|spec| spec["migration"].is_object());
-        let plugins = NetworkPlugin::ALL.into_iter().filter(|plugin| {
-            self.egress_of
-                .is_some_and(|old| old == *plugin || is_migrating)
-        });
+        let is_migrating =
+            operator.rest.get("spec").is_some_and(|spec| spec["migration"].is_object());
+        let plugins = NetworkPlugin::ALL
+            .into_iter()
+            .filter(|plugin| self.egress_of.is_some_and(|old| old == *plugin || is_migrating));
         let kinds: Vec<_> = plugins.flat_map(EgressObjects::kinds).collect();
         let mut items = vec![
             object("config.openshift.io/v1", &config.metadata, config.rest),
-            object(
-                "operator.openshift.io/v1",
-                &operator.metadata,
-                operator.rest,
-            ),
+            object("operator.openshift.io/v1", &operator.metadata, operator.rest),
         ];
         for (api_version, plural, kind) in kinds {
             let take = |mut object: Value| {
@@ -85,16 +78,7 @@ impl ClusterActivity for BackUpNetwork {
                 object["kind"] = json!(kind);
                 items.push(object);
             };
-            cx.world()
-                .each_object(
-                    ApiResource {
-                        api_version,
-                        plural,
-                    },
-                    None,
-                    take,
-                )
-                .await?;
+            cx.world().each_object(ApiResource { api_version, plural }, None, take).await?;
         }
         let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
         let text = format!("{list:#}\n");
@@ -104,11 +88,7 @@ impl ClusterActivity for BackUpNetwork {
              cluster -o json`",
             kept.path
         );
-        Ok(NetworkCopy {
-            path: kept.path,
-            sha256: kept.sha256,
-            evidence,
-        })
+        Ok(NetworkCopy { path: kept.path, sha256: kept.sha256, evidence })
     }
 }
 

@@ -132,10 +132,7 @@ impl Schedule {
         let [takes, window] = [needs, longest].map(|it| span(it.as_secs()));
         let found = format!("{work} takes up to {takes}, and the longest window is {window}");
         if needs <= longest {
-            return Fit {
-                check: WINDOW.line(CheckVerdict::Pass, found),
-                reserve: None,
-            };
+            return Fit { check: WINDOW.line(CheckVerdict::Pass, found), reserve: None };
         }
         let reserve = longest.saturating_sub(hooks + LATE_START);
         let reserve = reserve.max(FIRST_NODE_P90).min(length);
@@ -150,10 +147,7 @@ impl Schedule {
             sizes.unwrap_or_default()
         );
         Fit {
-            check: Check {
-                remedy: Some(remedy),
-                ..WINDOW.line(CheckVerdict::Block, evidence)
-            },
+            check: Check { remedy: Some(remedy), ..WINDOW.line(CheckVerdict::Block, evidence) },
             reserve: Some(reserve),
         }
     }
@@ -197,10 +191,7 @@ impl Schedule {
         let mut sizes = Vec::new();
         for pool in pools.iter().filter(|&pool| !fits(pool.clone())) {
             let is_enough = |slots: &u32| {
-                fits(PoolState {
-                    max_unavailable: slots.to_string(),
-                    ..pool.clone()
-                })
+                fits(PoolState { max_unavailable: slots.to_string(), ..pool.clone() })
             };
             // To take all nodes of a pool down at once is no advice.
             let slots = (2..pool.nodes).find(is_enough).filter(|_| !pool.required)?;
@@ -238,10 +229,7 @@ mod tests {
         let calendar = format!("{{zone: Europe/Berlin, slots: [{slots}]}}");
         let schedule = Schedule {
             calendar: Calendar::parse(&calendar).unwrap(),
-            estimates: Estimates {
-                node: Spread::minutes(6, 12),
-                ..Estimates::default()
-            },
+            estimates: Estimates { node: Spread::minutes(6, 12), ..Estimates::default() },
             hook_seconds: hooks * 60,
             reboot_interval_seconds: 0,
         };

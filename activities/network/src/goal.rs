@@ -37,12 +37,7 @@ impl ClusterActivity for FindMigration {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![
-            READ_CONFIG,
-            READ_OPERATOR,
-            LIST_POOLS,
-            on("get", "", "namespaces"),
-        ]
+        vec![READ_CONFIG, READ_OPERATOR, LIST_POOLS, on("get", "", "namespaces")]
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationStanding, ActivityError> {
@@ -62,12 +57,10 @@ impl ClusterActivity for FindMigration {
         let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         let waits = |pool| PoolState::of(pool).waits_for_update();
         let has_pools_left = self.to.is_prepared_after_switch() && pools.iter().any(waits);
-        Ok(
-            if is_set && is_applied && old.is_none() && !has_pools_left {
-                MigrationStanding::Over
-            } else {
-                MigrationStanding::UnderWay { is_live }
-            },
-        )
+        Ok(if is_set && is_applied && old.is_none() && !has_pools_left {
+            MigrationStanding::Over
+        } else {
+            MigrationStanding::UnderWay { is_live }
+        })
     }
 }

@@ -41,9 +41,8 @@ struct MachineRange {
 pub(crate) fn ranges(installed: Option<&ConfigMap>, nodes: &[Node]) -> Vec<IpNet> {
     let text = installed.and_then(|map| map.data.get(KEY));
     // An unreadable config is not fatal: the node addresses are still available.
-    let config: InstallConfig = text
-        .and_then(|text| serde_saphyr::from_str(text).ok())
-        .unwrap_or_default();
+    let config: InstallConfig =
+        text.and_then(|text| serde_saphyr::from_str(text).ok()).unwrap_or_default();
     let networking = config.networking;
     let named = networking
         .machine_network
@@ -54,12 +53,8 @@ pub(crate) fn ranges(installed: Option<&ConfigMap>, nodes: &[Node]) -> Vec<IpNet
     ranges.sort();
     ranges.dedup();
     let outside = |address: &IpAddr| !ranges.iter().any(|range| range.contains(address));
-    let others: Vec<IpNet> = nodes
-        .iter()
-        .flat_map(Node::internal_addresses)
-        .filter(outside)
-        .map(IpNet::from)
-        .collect();
+    let others: Vec<IpNet> =
+        nodes.iter().flat_map(Node::internal_addresses).filter(outside).map(IpNet::from).collect();
     ranges.into_iter().chain(others).collect()
 }
 
@@ -88,10 +83,7 @@ impl HostMtus {
 
     /// Reports hosts whose MTU is too small for this size plus tunnel overhead.
     pub(crate) fn troubles(&self, wished: u32) -> Vec<String> {
-        let too_small = self
-            .sizes
-            .iter()
-            .filter(|(size, _)| wished + self.overhead > **size);
+        let too_small = self.sizes.iter().filter(|(size, _)| wished + self.overhead > **size);
         let trouble = |(size, hosts): (&u32, &Vec<String>)| {
             let most = size.saturating_sub(self.overhead);
             format!(
@@ -164,10 +156,8 @@ mod tests {
                 data: [(KEY.to_owned(), text.to_owned())].into(),
                 ..ConfigMap::default()
             };
-            let found: Vec<String> = ranges(Some(&map), &nodes)
-                .iter()
-                .map(ToString::to_string)
-                .collect();
+            let found: Vec<String> =
+                ranges(Some(&map), &nodes).iter().map(ToString::to_string).collect();
             assert_eq!(found, expect, "{text}");
         };
         let addresses = ["10.0.24.4/32", "192.168.7.9/32"];
@@ -175,10 +165,7 @@ mod tests {
             "networking:\n  machineNetwork:\n  - cidr: 10.0.0.0/16\n",
             &["10.0.0.0/16", "192.168.7.9/32"],
         );
-        check(
-            "networking:\n  machineCIDR: 10.0.0.0/16\n",
-            &["10.0.0.0/16", "192.168.7.9/32"],
-        );
+        check("networking:\n  machineCIDR: 10.0.0.0/16\n", &["10.0.0.0/16", "192.168.7.9/32"]);
         check("metadata:\n  name: harbour\n", &addresses);
         check("networking: [no, map]\n", &addresses);
         check(": {", &addresses);
@@ -207,11 +194,7 @@ mod tests {
             })
         };
         let local = json!({"destination": "10.0.0.0/16", "next-hop-interface": "lo", "metric": 1});
-        state(
-            name,
-            &interfaces,
-            &json!([local, way("eth1", 200), way("eth0", 100)]),
-        )
+        state(name, &interfaces, &json!([local, way("eth1", 200), way("eth0", 100)]))
     }
 
     /// Catches: any interface is treated as the default one; tunnel overhead is omitted.
@@ -232,10 +215,7 @@ mod tests {
                 .unwrap()
                 .starts_with("the hosts have different MTUs: a has 1500, others up to 9001")
         );
-        assert_eq!(
-            HostMtus::of(&[host("a", 1500), host("b", 1500)], 100).unequal(),
-            None
-        );
+        assert_eq!(HostMtus::of(&[host("a", 1500), host("b", 1500)], 100).unequal(), None);
         let mute = [
             state("a", &json!([{"name": "eth0"}]), &json!([])),
             state("b", &Value::Null, &Value::Null),

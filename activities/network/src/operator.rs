@@ -92,42 +92,26 @@ impl ClusterActivity for PrepareMigration {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<NetworkOperator>(
-            None,
-            CLUSTER,
-            &Patch::Merge(self.patch()),
-        )]
+        vec![patch_line::<NetworkOperator>(None, CLUSTER, &Patch::Merge(self.patch()))]
     }
 
     fn assumed(&self) -> Option<MigrationRequested> {
-        Some(MigrationRequested {
-            generation: 0,
-            already: false,
-        })
+        Some(MigrationRequested { generation: 0, already: false })
     }
 
     fn permissions() -> Vec<Permission> {
-        let own = vec![
-            READ_CONFIG,
-            PATCH_OPERATOR,
-            on("list", MACHINE_CONFIG, "machineconfigpools"),
-        ];
+        let own =
+            vec![READ_CONFIG, PATCH_OPERATOR, on("list", MACHINE_CONFIG, "machineconfigpools")];
         [own, FIND_STALL.concat()].concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MigrationRequested, ActivityError> {
         let found: Value = whole(cx.world()).await?;
         let patch = self.patch();
-        let generation = |object: &Value| {
-            object["metadata"]["generation"]
-                .as_i64()
-                .unwrap_or_default()
-        };
+        let generation =
+            |object: &Value| object["metadata"]["generation"].as_i64().unwrap_or_default();
         if contains(&found["spec"], &patch["spec"]) {
-            return Ok(MigrationRequested {
-                generation: generation(&found),
-                already: true,
-            });
+            return Ok(MigrationRequested { generation: generation(&found), already: true });
         }
         if active(&cx.world().must_get(None, CLUSTER).await?) == Some(self.to) {
             return Err(switched_by_others(self.to));
@@ -146,10 +130,7 @@ impl ClusterActivity for PrepareMigration {
             refuse_unpaused_pools(cx.world()).await?;
         }
         refuse_request(cx.world(), self.to, self.features).await?;
-        let set: NetworkOperator = cx
-            .world()
-            .patch(None, CLUSTER, &Patch::Merge(patch))
-            .await?;
+        let set: NetworkOperator = cx.world().patch(None, CLUSTER, &Patch::Merge(patch)).await?;
         Ok(MigrationRequested {
             generation: set.metadata.generation.unwrap_or_default(),
             already: false,
@@ -168,9 +149,7 @@ fn still_requested() -> Premise {
 /// Also stops runs that an earlier build started, which did not pause the pools.
 async fn refuse_unpaused_pools(cluster: &Cluster) -> Result<(), ActivityError> {
     let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
-    let Some(pool) = pools
-        .iter()
-        .find(|pool| pool.status.machine_count > 0 && !pool.spec.paused)
+    let Some(pool) = pools.iter().find(|pool| pool.status.machine_count > 0 && !pool.spec.paused)
     else {
         return Ok(());
     };
@@ -211,18 +190,11 @@ impl ClusterActivity for ConfigurePlugin {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<NetworkOperator>(
-            None,
-            CLUSTER,
-            &Patch::Merge(self.patch()),
-        )]
+        vec![patch_line::<NetworkOperator>(None, CLUSTER, &Patch::Merge(self.patch()))]
     }
 
     fn assumed(&self) -> Option<MigrationRequested> {
-        Some(MigrationRequested {
-            generation: 0,
-            already: false,
-        })
+        Some(MigrationRequested { generation: 0, already: false })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -233,10 +205,7 @@ impl ClusterActivity for ConfigurePlugin {
         let mut found: RawNetworkOperator = cx.world().must_get(None, CLUSTER).await?;
         let already = contains(found.spec(), &self.patch()["spec"]);
         if !already {
-            found = cx
-                .world()
-                .patch(None, CLUSTER, &Patch::Merge(self.patch()))
-                .await?;
+            found = cx.world().patch(None, CLUSTER, &Patch::Merge(self.patch())).await?;
         }
         Ok(MigrationRequested {
             generation: found.metadata.generation.unwrap_or_default(),
@@ -331,9 +300,7 @@ impl ClusterActivity for EndMigration {
                 return Err(ActivityError::permanent("egress-ips-lost", why));
             }
         }
-        cx.world()
-            .patch::<NetworkOperator>(None, CLUSTER, &Self::patch())
-            .await?;
+        cx.world().patch::<NetworkOperator>(None, CLUSTER, &Self::patch()).await?;
         Ok(MigrationEnded { was: Some(was) })
     }
 }
@@ -379,10 +346,7 @@ impl ClusterActivity for AwaitNetworkOperator {
     }
 
     fn assumed(&self) -> Option<NetworkApplied> {
-        Some(NetworkApplied {
-            evidence: ASSUMED.to_owned(),
-            stall: None,
-        })
+        Some(NetworkApplied { evidence: ASSUMED.to_owned(), stall: None })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -414,21 +378,14 @@ impl ClusterActivity for AwaitNetworkOperator {
             let migration = network.status.migration.network_type;
             let seen = format!(
                 "status.networkType is {plugin}, status.migration {}",
-                if migration.is_empty() {
-                    "empty"
-                } else {
-                    &migration
-                }
+                if migration.is_empty() { "empty" } else { &migration }
             );
             // People may have ended the migration since its switch.
             let has_ended = self.migration == Some(self.applied) && migration.is_empty();
             if plugin == self.applied.name()
                 && (has_ended || migration == self.migration.map_or("", NetworkPlugin::name))
             {
-                return Ok(NetworkApplied {
-                    evidence: seen,
-                    stall: None,
-                });
+                return Ok(NetworkApplied { evidence: seen, stall: None });
             }
             let operator: ClusterOperator = cx.world().must_get(None, "network").await?;
             let is_late = cx.now().since(started) >= SILENCE;
@@ -454,20 +411,18 @@ impl ClusterActivity for AwaitNetworkOperator {
                 cx.sleep(PAUSE).await;
                 continue;
             }
-            cx.progress(
-                match (operator.holds("Degraded"), stall.cause(&cx).await?) {
-                    (Some(found), _) => format!(
-                        "!! the network operator is degraded ({}): {}; {seen}",
-                        found.reason,
-                        found.explanation()
-                    ),
-                    (None, Some(cause)) => format!("!! {cause}; {RESTART_OPERATOR}"),
-                    (None, None) if is_late => {
-                        format!("{seen}; the operator gives no reason, see `{OPERATOR_LOG}`")
-                    }
-                    (None, None) => seen,
-                },
-            );
+            cx.progress(match (operator.holds("Degraded"), stall.cause(&cx).await?) {
+                (Some(found), _) => format!(
+                    "!! the network operator is degraded ({}): {}; {seen}",
+                    found.reason,
+                    found.explanation()
+                ),
+                (None, Some(cause)) => format!("!! {cause}; {RESTART_OPERATOR}"),
+                (None, None) if is_late => {
+                    format!("{seen}; the operator gives no reason, see `{OPERATOR_LOG}`")
+                }
+                (None, None) => seen,
+            });
             cx.sleep(PAUSE).await;
         }
     }
@@ -502,12 +457,6 @@ async fn silent_operator(cluster: &Cluster) -> Option<Vec<Reason>> {
 /// An error that needs a manual config change. The operator retries other errors, and stopping for
 /// one after the switch would prolong the outage.
 pub(crate) fn refusal(operator: &ClusterOperator) -> Option<&Condition> {
-    let reasons = [
-        "InvalidOperatorConfig",
-        "InvalidClusterConfig",
-        "NetworkTypeMigrationFailed",
-    ];
-    operator
-        .holds("Degraded")
-        .filter(|found| reasons.contains(&found.reason.as_str()))
+    let reasons = ["InvalidOperatorConfig", "InvalidClusterConfig", "NetworkTypeMigrationFailed"];
+    operator.holds("Degraded").filter(|found| reasons.contains(&found.reason.as_str()))
 }

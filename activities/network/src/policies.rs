@@ -102,15 +102,10 @@ pub(crate) fn taken_interfaces(states: &[NodeNetworkState]) -> BTreeSet<&str> {
             .running
             .iter()
             .filter(|route| ["0.0.0.0/0", "::/0"].contains(&route.destination.as_str()));
-        let mut open: Vec<&str> = routes
-            .map(|route| route.next_hop_interface.as_str())
-            .collect();
+        let mut open: Vec<&str> = routes.map(|route| route.next_hop_interface.as_str()).collect();
         while let Some(name) = open.pop() {
             if taken.insert(name) {
-                let interface = state
-                    .interfaces
-                    .iter()
-                    .find(|interface| interface.name == name);
+                let interface = state.interfaces.iter().find(|interface| interface.name == name);
                 open.extend(interface.into_iter().flat_map(HostInterface::below));
             }
         }
@@ -123,14 +118,10 @@ pub(crate) fn taken_interfaces(states: &[NodeNetworkState]) -> BTreeSet<&str> {
 fn reason(interface: &HostInterface, taken: &BTreeSet<&str>) -> Option<String> {
     let name = interface.name.as_str();
     if taken.contains(name) || name == "br-ex" {
-        return Some(format!(
-            "it configures {name}, which has the hosts' default route"
-        ));
+        return Some(format!("it configures {name}, which has the hosts' default route"));
     }
     if name.contains("{{") {
-        return Some(format!(
-            "it configures {name}, which can only be checked on the hosts"
-        ));
+        return Some(format!("it configures {name}, which can only be checked on the hosts"));
     }
     let may_be = matches!(interface.kind.as_str(), "" | "ethernet" | "bond" | "vlan");
     (taken.is_empty() && may_be).then(|| {
@@ -185,24 +176,12 @@ impl ClusterActivity for BackUpHostPolicies {
         for policy in &self.policies {
             let found: Option<RawNodeNetworkPolicy> = cx.world().get(None, &policy.name).await?;
             items.extend(
-                found
-                    .filter(|found| found.uid_text() == policy.uid)
-                    .map(|found| found.to_create()),
+                found.filter(|found| found.uid_text() == policy.uid).map(|found| found.to_create()),
             );
         }
-        let text = format!(
-            "{:#}\n",
-            json!({"apiVersion": "v1", "kind": "List", "items": items})
-        );
-        let kept = cx
-            .world()
-            .keep_copy(&self.folder, "host-policies", &text)
-            .await?;
-        let names: Vec<&str> = self
-            .policies
-            .iter()
-            .map(|policy| policy.name.as_str())
-            .collect();
+        let text = format!("{:#}\n", json!({"apiVersion": "v1", "kind": "List", "items": items}));
+        let kept = cx.world().keep_copy(&self.folder, "host-policies", &text).await?;
+        let names: Vec<&str> = self.policies.iter().map(|policy| policy.name.as_str()).collect();
         let evidence = format!(
             "policies {} are saved in {} (sha256 {}); they are not restored automatically; `oc \
              create -f {}` restores them",
@@ -211,11 +190,7 @@ impl ClusterActivity for BackUpHostPolicies {
             kept.sha256,
             quote(&kept.path)
         );
-        Ok(PoliciesCopy {
-            path: kept.path,
-            sha256: kept.sha256,
-            evidence,
-        })
+        Ok(PoliciesCopy { path: kept.path, sha256: kept.sha256, evidence })
     }
 }
 
@@ -271,9 +246,7 @@ impl ClusterActivity for DeleteHostPolicy {
         if found.uid_text() != uid {
             return Ok(HostPolicyDeleted::Another);
         }
-        cx.world()
-            .delete::<NodeNetworkPolicy>(None, name, uid)
-            .await?;
+        cx.world().delete::<NodeNetworkPolicy>(None, name, uid).await?;
         Ok(HostPolicyDeleted::Deleted)
     }
 }
@@ -302,11 +275,7 @@ mod tests {
         }}}))
         .unwrap();
         let check = |interfaces: serde_json::Value, known: bool, expect: Option<&str>| {
-            let states = if known {
-                std::slice::from_ref(&state)
-            } else {
-                &[]
-            };
+            let states = if known { std::slice::from_ref(&state) } else { &[] };
             let found = in_the_way(&[policy("p", interfaces.clone())], states);
             assert_eq!(
                 found
@@ -321,16 +290,8 @@ mod tests {
             true,
             Some("which has the hosts' default route"),
         );
-        check(
-            json!([{"name": "eno9"}, {"name": "eno2", "type": "ethernet"}]),
-            true,
-            Some("eno2"),
-        );
-        check(
-            json!([{"name": "br-ex", "type": "ovs-bridge"}]),
-            true,
-            Some("br-ex"),
-        );
+        check(json!([{"name": "eno9"}, {"name": "eno2", "type": "ethernet"}]), true, Some("eno2"));
+        check(json!([{"name": "br-ex", "type": "ovs-bridge"}]), true, Some("br-ex"));
         check(
             json!([{"name": "br1", "type": "linux-bridge"}, {"name": "eno3", "type": "ethernet"}]),
             true,
@@ -341,16 +302,8 @@ mod tests {
             true,
             Some("can only be checked on the hosts"),
         );
-        check(
-            json!([{"name": "eno9", "type": "ethernet"}]),
-            false,
-            Some("no host reports"),
-        );
-        check(
-            json!([{"name": "br1", "type": "linux-bridge"}]),
-            false,
-            None,
-        );
+        check(json!([{"name": "eno9", "type": "ethernet"}]), false, Some("no host reports"));
+        check(json!([{"name": "br1", "type": "linux-bridge"}]), false, None);
     }
 
     #[test]

@@ -46,18 +46,11 @@ impl ClusterActivity for CheckPrepared {
     }
 
     fn assumed(&self) -> Option<NodesPrepared> {
-        Some(NodesPrepared {
-            evidence: ASSUMED.to_owned(),
-            boot_ids: BTreeSet::new(),
-        })
+        Some(NodesPrepared { evidence: ASSUMED.to_owned(), boot_ids: BTreeSet::new() })
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![
-            READ_OPERATOR,
-            on("list", "", "nodes"),
-            on("get", MACHINE_CONFIG, "machineconfigs"),
-        ]
+        vec![READ_OPERATOR, on("list", "", "nodes"), on("get", MACHINE_CONFIG, "machineconfigs")]
     }
 
     fn limits(&self) -> ActivityOptions {
@@ -81,10 +74,7 @@ impl ClusterActivity for CheckPrepared {
                 configs.len(),
                 self.to.exec_start()
             );
-            let boot_ids = nodes
-                .into_iter()
-                .map(|it| it.status.node_info.boot_id)
-                .collect();
+            let boot_ids = nodes.into_iter().map(|it| it.status.node_info.boot_id).collect();
             return Ok(NodesPrepared { evidence, boot_ids });
         }
         let operator: NetworkOperator = cx.world().must_get(None, CLUSTER).await?;
@@ -102,10 +92,7 @@ impl ClusterActivity for CheckPrepared {
              cause, then retry";
         Err(ActivityError::transient(
             "not-prepared",
-            format!(
-                "not every node is prepared for {}: {named}; {advice}",
-                self.to
-            ),
+            format!("not every node is prepared for {}: {named}; {advice}", self.to),
         ))
     }
 }
@@ -122,11 +109,7 @@ impl CheckPrepared {
         known: &Configs,
     ) -> Result<Configs, ActivityError> {
         let mut configs = known.clone();
-        for config in nodes
-            .iter()
-            .map(Node::current_config)
-            .filter(|config| !config.is_empty())
-        {
+        for config in nodes.iter().map(Node::current_config).filter(|config| !config.is_empty()) {
             if !configs.contains_key(config) {
                 // They are large: each is read once, by its name.
                 configs.insert(config.to_owned(), cluster.get(None, config).await?);
@@ -146,16 +129,11 @@ pub(crate) fn trouble(node: &Node, to: NetworkPlugin, configs: &Configs) -> Opti
         return Some(format!("{name} has no machine configuration"));
     }
     if current != desired || state != "Done" {
-        return Some(format!(
-            "{name} is {state}, moving from {current} to {desired}"
-        ));
+        return Some(format!("{name} is {state}, moving from {current} to {desired}"));
     }
     match configs.get(current) {
         Some(Some(config)) if prepares(config, to) => None,
-        Some(Some(_)) => Some(format!(
-            "{name} runs {current}, which has no `{}`",
-            to.exec_start()
-        )),
+        Some(Some(_)) => Some(format!("{name} runs {current}, which has no `{}`", to.exec_start())),
         Some(None) | None => Some(format!("{name} runs {current}, which no longer exists")),
     }
 }
@@ -163,13 +141,7 @@ pub(crate) fn trouble(node: &Node, to: NetworkPlugin, configs: &Configs) -> Opti
 /// Whether a configuration prepares its nodes for a plugin.
 pub(crate) fn prepares(config: &MachineConfig, to: NetworkPlugin) -> bool {
     let wanted = to.exec_start();
-    let unit = config
-        .spec
-        .config
-        .systemd
-        .units
-        .iter()
-        .find(|unit| unit.name == UNIT);
+    let unit = config.spec.config.systemd.units.iter().find(|unit| unit.name == UNIT);
     unit.is_some_and(|unit| unit.contents.lines().any(|line| line.trim() == wanted))
 }
 
@@ -189,10 +161,7 @@ mod tests {
         let ready = config("[Service]\nExecStart=/usr/local/bin/configure-ovs.sh OVNKubernetes\n");
         let configs = BTreeMap::from([
             ("new".to_owned(), ready),
-            (
-                "old".to_owned(),
-                config("ExecStart=/usr/local/bin/configure-ovs.sh OpenShiftSDN"),
-            ),
+            ("old".to_owned(), config("ExecStart=/usr/local/bin/configure-ovs.sh OpenShiftSDN")),
             (
                 "odd".to_owned(),
                 config("ExecStart=/usr/local/bin/configure-ovs.sh OVNKubernetesToo"),
@@ -214,27 +183,12 @@ mod tests {
             assert_eq!(found.as_deref(), expect);
         };
         check("new", "new", "Done", None);
-        check(
-            "old",
-            "new",
-            "Working",
-            Some("a is Working, moving from old to new"),
-        );
-        check(
-            "new",
-            "new",
-            "Degraded",
-            Some("a is Degraded, moving from new to new"),
-        );
+        check("old", "new", "Working", Some("a is Working, moving from old to new"));
+        check("new", "new", "Degraded", Some("a is Degraded, moving from new to new"));
         let lacks = "which has no `ExecStart=/usr/local/bin/configure-ovs.sh OVNKubernetes`";
         check("old", "old", "Done", Some(&format!("a runs old, {lacks}")));
         check("odd", "odd", "Done", Some(&format!("a runs odd, {lacks}")));
-        check(
-            "gone",
-            "gone",
-            "Done",
-            Some("a runs gone, which no longer exists"),
-        );
+        check("gone", "gone", "Done", Some("a runs gone, which no longer exists"));
         check("", "", "", Some("a has no machine configuration"));
     }
 }

@@ -35,11 +35,7 @@ pub(crate) const FEATURE_GATES: Permission = on("list", CONFIG, "featuregates");
 
 pub(crate) const CHECK_TO_OVN: &[Permission] = &[
     on("list", "k8s.cni.cncf.io", "network-attachment-definitions"),
-    on(
-        "list",
-        "sriovnetwork.openshift.io",
-        "sriovnetworknodestates",
-    ),
+    on("list", "sriovnetwork.openshift.io", "sriovnetworknodestates"),
     on("list", "ptp.openshift.io", "ptpconfigs"),
     on("list", "networking.k8s.io", "networkpolicies"),
 ];
@@ -61,15 +57,13 @@ pub(crate) const ONLY_ON_OVN: &[Permission] = &[
 pub fn narrowed(permission: Permission, from: NetworkPlugin, to: NetworkPlugin) -> Vec<Permission> {
     match (permission.verb, permission.resource, permission.name) {
         ("delete", "namespaces", None) => vec![permission.named(from.namespace())],
-        ("get", "namespaces", None) => vec![
-            permission.named(from.namespace()),
-            permission.named(to.namespace()),
-        ],
+        ("get", "namespaces", None) => {
+            vec![permission.named(from.namespace()), permission.named(to.namespace())]
+        }
         // Not in a Role: one namespace appears only at the switch, and the other is deleted.
-        ("get", "daemonsets", None) => vec![
-            permission.named(from.daemons()),
-            permission.named(to.daemons()),
-        ],
+        ("get", "daemonsets", None) => {
+            vec![permission.named(from.daemons()), permission.named(to.daemons())]
+        }
         ("list", "namespaces", None) => vec![permission],
         // Kuryr has no egress objects to compare.
         _ if from == NetworkPlugin::Kuryr && LIST_EGRESS.contains(&permission) => Vec::new(),
@@ -78,10 +72,9 @@ pub fn narrowed(permission: Permission, from: NetworkPlugin, to: NetworkPlugin) 
         {
             Vec::new()
         }
-        _ if permission == LIST_OLD_DAEMONS => vec![Permission {
-            namespace: Some(from.namespace()),
-            ..permission
-        }],
+        _ if permission == LIST_OLD_DAEMONS => {
+            vec![Permission { namespace: Some(from.namespace()), ..permission }]
+        }
         _ if from == NetworkPlugin::OvnKubernetes && CHECK_TO_OVN.contains(&permission) => {
             Vec::new()
         }
@@ -99,8 +92,5 @@ pub fn narrowed(permission: Permission, from: NetworkPlugin, to: NetworkPlugin) 
 /// adoption repeats the step. Only a permission on one named object is widened.
 pub fn beyond_old_namespace(permission: Permission, from: NetworkPlugin) -> Option<Permission> {
     let is_lost = permission.namespace == Some(from.namespace()) && permission.name.is_some();
-    is_lost.then_some(Permission {
-        namespace: None,
-        ..permission
-    })
+    is_lost.then_some(Permission { namespace: None, ..permission })
 }

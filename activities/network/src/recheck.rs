@@ -124,10 +124,7 @@ impl RecheckSubject for MigrationChecks {
         }
         let step = self.next.name();
         let mut found = RecheckFindings::default();
-        let check = CheckMigration {
-            reboot_by: self.reboot_by.clone(),
-            ..self.check.clone()
-        };
+        let check = CheckMigration { reboot_by: self.reboot_by.clone(), ..self.check.clone() };
         if let Some(network) = Box::pin(check.repeat(cx.world(), self.next)).await? {
             let mut parts = vec![Box::pin(self.check_access(cx)).await?, network];
             if !self.is_rollback() {
@@ -267,11 +264,7 @@ impl MigrationChecks {
             };
             writes.extend(request.lasting_writes());
         }
-        let switch = SwitchPlugin {
-            from,
-            to,
-            cluster_network: self.check.cluster_network.clone(),
-        };
+        let switch = SwitchPlugin { from, to, cluster_network: self.check.cluster_network.clone() };
         writes.extend(switch.lasting_writes());
         writes
     }
@@ -308,9 +301,7 @@ mod tests {
         }
         operator(snapshot, name, |it| {
             it.status.conditions.retain(|it| it.kind != kind);
-            it.status
-                .conditions
-                .push(condition(kind, status, "it has failed"));
+            it.status.conditions.push(condition(kind, status, "it has failed"));
         });
     }
 
@@ -344,9 +335,7 @@ mod tests {
             let health = findings(&snapshot, &[], &NextStep::End, &AcceptedFindings::new());
             let found = RecheckFindings::of_health("step", against_removal(health));
             let stops = found.obstacles.iter();
-            let stops: String = stops
-                .map(|it| if it.is_firm { "holds" } else { "asks" })
-                .collect();
+            let stops: String = stops.map(|it| if it.is_firm { "holds" } else { "asks" }).collect();
             assert_eq!(stops, *expect, "row {row}");
         }
     }

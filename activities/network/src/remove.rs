@@ -55,10 +55,7 @@ impl ClusterActivity for ClearPluginSettings {
     type Output = SettingsCleared;
 
     fn summary(&self) -> String {
-        format!(
-            "remove the settings of {} from the network operator's configuration",
-            self.plugin
-        )
+        format!("remove the settings of {} from the network operator's configuration", self.plugin)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -94,9 +91,7 @@ impl ClusterActivity for ClearPluginSettings {
             NetworkPlugin::Kuryr => network.kuryr.is_some(),
         };
         if there {
-            cx.world()
-                .patch::<NetworkOperator>(None, CLUSTER, &self.patch())
-                .await?;
+            cx.world().patch::<NetworkOperator>(None, CLUSTER, &self.patch()).await?;
         }
         Ok(SettingsCleared { already: !there })
     }
@@ -138,11 +133,7 @@ impl ClusterActivity for DeleteNamespace {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![
-            READ_OPERATOR,
-            on("get", "", "namespaces"),
-            on("delete", "", "namespaces"),
-        ]
+        vec![READ_OPERATOR, on("get", "", "namespaces"), on("delete", "", "namespaces")]
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<NamespaceDeleted, ActivityError> {
@@ -159,9 +150,7 @@ impl ClusterActivity for DeleteNamespace {
             if let Some(active) = active.filter(|it| it.namespace() == self.name) {
                 return Err(switched_by_others(active));
             }
-            cx.world()
-                .delete::<Namespace>(None, &self.name, &self.uid)
-                .await?;
+            cx.world().delete::<Namespace>(None, &self.name, &self.uid).await?;
         }
         Ok(NamespaceDeleted::Deleted)
     }
@@ -177,26 +166,14 @@ pub struct AwaitNamespaceGone {
 
 /// The namespace controller's explanation of what blocks deletion.
 fn what_holds(found: &Namespace) -> String {
-    let finalizers = found
-        .metadata
-        .finalizers
-        .iter()
-        .flatten()
-        .map(|one| format!("held by {one}"));
+    let finalizers = found.metadata.finalizers.iter().flatten().map(|one| format!("held by {one}"));
     let remaining = |condition: &&Condition| {
         condition.kind.starts_with("Namespace") && condition.status == Status::True
     };
-    let detail = found
-        .conditions()
-        .iter()
-        .filter(remaining)
-        .map(|condition| condition.message.clone());
+    let detail =
+        found.conditions().iter().filter(remaining).map(|condition| condition.message.clone());
     let all: Vec<String> = finalizers.chain(detail).collect();
-    if all.is_empty() {
-        String::new()
-    } else {
-        format!(": {}", all.join("; "))
-    }
+    if all.is_empty() { String::new() } else { format!(": {}", all.join("; ")) }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -214,17 +191,11 @@ impl ClusterActivity for AwaitNamespaceGone {
     }
 
     fn assumed(&self) -> Option<NamespaceGone> {
-        Some(NamespaceGone {
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(NamespaceGone { evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![
-            on("get", "", "namespaces"),
-            on("list", "", "pods"),
-            on("get", "", "nodes"),
-        ]
+        vec![on("get", "", "namespaces"), on("list", "", "pods"), on("get", "", "nodes")]
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -264,10 +235,7 @@ impl ClusterActivity for AwaitNamespaceGone {
 impl AwaitNamespaceGone {
     /// Why the deletion is late: first the silent nodes on which its pods can't end.
     async fn causes(&self, cluster: &Cluster, held: Reason) -> Result<Vec<Reason>, ActivityError> {
-        let within = Query {
-            namespace: Some(self.name.clone()),
-            ..Query::default()
-        };
+        let within = Query { namespace: Some(self.name.clone()), ..Query::default() };
         let pods: Vec<Pod> = cluster.list(&within).await?;
         let mut reasons = silent::under_pods(cluster, &pods).await?;
         reasons.push(

@@ -59,10 +59,7 @@ pub(crate) async fn boot_id_if_requested(
         let snapshot = snapshots.borrow();
         // A watch that has slept with its laptop does not know yet that it is behind.
         let is_fresh = snapshot.api() == ApiState::Reachable
-            && snapshot
-                .watches
-                .heard_at()
-                .is_some_and(|at| cx.now().since(at) < minutes(2));
+            && snapshot.watches.heard_at().is_some_and(|at| cx.now().since(at) < minutes(2));
         let watched = snapshot.nodes.get(node.as_str());
         if is_fresh && watched.is_some_and(|it| it.status.node_info.boot_id == before) {
             return Ok(before.to_owned());

@@ -137,15 +137,9 @@ mod tests {
         let settings: OvnSettings =
             serde_json::from_value(json!({"mtu": 1200, "v4_internal_subnet": "100.68.0.0/16"}))
                 .unwrap();
-        assert_eq!(
-            settings.to_config(),
-            json!({"mtu": 1200, "v4InternalSubnet": "100.68.0.0/16"})
-        );
+        assert_eq!(settings.to_config(), json!({"mtu": 1200, "v4InternalSubnet": "100.68.0.0/16"}));
         assert_eq!(OvnSettings::default().to_config(), json!({}));
-        let features = Features {
-            egress_ip: Some(false),
-            ..Features::default()
-        };
+        let features = Features { egress_ip: Some(false), ..Features::default() };
         assert_eq!(features.to_config(), json!({"egressIP": false}));
         // A typo from the vendor's own page, and an invalid number.
         assert!(

@@ -93,17 +93,11 @@ impl ClusterActivity for AwaitPods {
     type Output = PodsObservation;
 
     fn summary(&self) -> String {
-        format!(
-            "wait up to {} minutes for pods to come up on every node",
-            self.minutes
-        )
+        format!("wait up to {} minutes for pods to come up on every node", self.minutes)
     }
 
     fn assumed(&self) -> Option<PodsObservation> {
-        Some(PodsObservation {
-            stranded: Vec::new(),
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(PodsObservation { stranded: Vec::new(), evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -120,10 +114,8 @@ impl ClusterActivity for AwaitPods {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PodsObservation, ActivityError> {
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
-        let query = Query {
-            fields: Some("status.phase!=Succeeded".to_owned()),
-            ..Query::default()
-        };
+        let query =
+            Query { fields: Some("status.phase!=Succeeded".to_owned()), ..Query::default() };
         poll::until(&cx, PAUSE, Limit::After(limit), || async {
             let now = cx.world().time();
             let mut pods = Vec::new();
@@ -140,10 +132,7 @@ impl ClusterActivity for AwaitPods {
                 _ if !seen.stranded.is_empty() => seen.evidence.clone(),
                 nodes => format!("most pods are not ready on {}", count(nodes, "node")),
             };
-            Ok(Look::NotYet {
-                why,
-                at_limit: Ok(seen),
-            })
+            Ok(Look::NotYet { why, at_limit: Ok(seen) })
         })
         .await
     }
@@ -182,16 +171,11 @@ fn by_node<'a>(pods: &'a [NetworkPod], silent: &[SilentNode]) -> BTreeMap<&'a st
 }
 
 fn judge(nodes: &BTreeMap<&str, NodePods<'_>>, silent: &[SilentNode]) -> PodsObservation {
-    let stranded: Vec<Stranded> = nodes
-        .iter()
-        .filter_map(|(node, here)| here.stranded(node))
-        .collect();
+    let stranded: Vec<Stranded> =
+        nodes.iter().filter_map(|(node, here)| here.stranded(node)).collect();
     let evidence = match stranded.as_slice() {
         [] => {
-            let down = nodes
-                .values()
-                .filter(|it| is_most(it.down, it.ready))
-                .count();
+            let down = nodes.values().filter(|it| is_most(it.down, it.ready)).count();
             let mut parts = vec![format!("pods are up on {} nodes", nodes.len() - down)];
             parts.extend(
                 (down > 0).then(|| format!("most are not ready on {}", count(down, "node"))),
@@ -215,9 +199,7 @@ impl NodePods<'_> {
         if namespaces.len() > 1 {
             blamed.extend(&self.only_here);
         }
-        let example = blamed
-            .first()
-            .filter(|_| is_most(blamed.len(), self.ready))?;
+        let example = blamed.first().filter(|_| is_most(blamed.len(), self.ready))?;
         Some(Stranded {
             node: node.into(),
             why: format!(
@@ -269,11 +251,7 @@ mod tests {
             &[],
             "a: 2 of 3 pods are not ready, such as shop/web",
         );
-        check(
-            vec![up("a"), up("a"), down("a"), down("a"), up("b")],
-            &[],
-            fine,
-        );
+        check(vec![up("a"), up("a"), down("a"), down("a"), up("b")], &[], fine);
         check(
             vec![down("a"), down("a"), down("b"), down("b")],
             &[],
@@ -291,31 +269,20 @@ mod tests {
             &[],
             "a: 3 of 3 pods are not ready, such as shop/web",
         );
-        let silent = SilentNode {
-            node: "a".into(),
-            since: None,
-        };
+        let silent = SilentNode { node: "a".into(), since: None };
         check(
             vec![down("a"), down("a"), up("b")],
             &[silent],
             "pods are up on 1 nodes; not waited for: node a is silent",
         );
         let on_host = |ready| pod("a", ready, json!({"spec": {"hostNetwork": true}}));
-        check(
-            vec![on_host(false), on_host(false), up("a"), up("b")],
-            &[],
-            fine,
-        );
+        check(vec![on_host(false), on_host(false), up("a"), up("b")], &[], fine);
         check(
             vec![on_host(true), on_host(true), down("a"), down("a"), up("b")],
             &[],
             "a: 2 of 2 pods are not ready, such as shop/web",
         );
         let over = |phase: &str| pod("a", false, json!({"status": {"phase": phase}}));
-        check(
-            vec![over("Succeeded"), over("Failed"), up("a"), up("b")],
-            &[],
-            fine,
-        );
+        check(vec![over("Succeeded"), over("Failed"), up("a"), up("b")], &[], fine);
     }
 }

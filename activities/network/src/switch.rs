@@ -88,10 +88,7 @@ impl ClusterActivity for SwitchPlugin {
     }
 
     fn assumed(&self) -> Option<PluginSwitched> {
-        Some(PluginSwitched {
-            network_type: self.to.name().to_owned(),
-            already: false,
-        })
+        Some(PluginSwitched { network_type: self.to.name().to_owned(), already: false })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -102,10 +99,7 @@ impl ClusterActivity for SwitchPlugin {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
         let wished = network.spec.network_type.as_str();
         if wished == self.to.name() {
-            return Ok(PluginSwitched {
-                network_type: wished.to_owned(),
-                already: true,
-            });
+            return Ok(PluginSwitched { network_type: wished.to_owned(), already: true });
         }
         if wished != self.from.name() || network.status.migration.network_type != self.to.name() {
             let message = format!(
@@ -123,10 +117,7 @@ impl ClusterActivity for SwitchPlugin {
             return Err(ActivityError::permanent(UNCONVERTIBLE, message));
         }
         let set: ClusterNetwork = cx.world().patch(None, CLUSTER, &self.patch()).await?;
-        Ok(PluginSwitched {
-            network_type: set.spec.network_type,
-            already: false,
-        })
+        Ok(PluginSwitched { network_type: set.spec.network_type, already: false })
     }
 
     async fn check_outcome(
@@ -188,10 +179,7 @@ impl ClusterActivity for AwaitMultus {
     }
 
     fn assumed(&self) -> Option<MultusObservation> {
-        Some(MultusObservation {
-            complete: true,
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(MultusObservation { complete: true, evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -227,10 +215,7 @@ impl ClusterActivity for AwaitMultus {
                 complete: false,
                 evidence: format!("{evidence}; stopped waiting"),
             };
-            Ok(Look::NotYet {
-                why: evidence,
-                at_limit: Ok(incomplete),
-            })
+            Ok(Look::NotYet { why: evidence, at_limit: Ok(incomplete) })
         })
         .await
     }
@@ -243,9 +228,7 @@ fn silent_nodes(snapshot: &Snapshot) -> Vec<SilentNode> {
 
 fn is_rolled_out(set: &DaemonSet, silent_nodes: usize) -> bool {
     let status = &set.status;
-    let outdated = status
-        .desired_number_scheduled
-        .saturating_sub(status.updated_number_scheduled);
+    let outdated = status.desired_number_scheduled.saturating_sub(status.updated_number_scheduled);
     set.generation() <= status.observed_generation
         && usize::try_from(outdated).unwrap_or(0) <= silent_nodes
 }
@@ -269,12 +252,9 @@ mod tests {
     /// upstream: multus-only-restarts
     #[test]
     fn multus_need_only_be_updated_and_only_on_nodes_that_report() {
-        for (observed, updated, silent, expected) in [
-            (2, 5, 0, true),
-            (1, 5, 0, false),
-            (2, 4, 0, false),
-            (2, 4, 1, true),
-        ] {
+        for (observed, updated, silent, expected) in
+            [(2, 5, 0, true), (1, 5, 0, false), (2, 4, 0, false), (2, 4, 1, true)]
+        {
             let status = json!({"observedGeneration": observed, "desiredNumberScheduled": 5,
                 "updatedNumberScheduled": updated, "numberAvailable": 0});
             let set = json!({"metadata": {"generation": 2}, "status": status});

@@ -67,11 +67,7 @@ impl ClusterActivity for CheckTunnels {
     type Output = TunnelsObservation;
 
     fn summary(&self) -> String {
-        format!(
-            "check that cloud {} allows UDP {} between all nodes",
-            self.cloud,
-            self.port()
-        )
+        format!("check that cloud {} allows UDP {} between all nodes", self.cloud, self.port())
     }
 
     fn permissions() -> Vec<Permission> {
@@ -86,30 +82,19 @@ impl ClusterActivity for CheckTunnels {
         let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         nodes.sort_by(|a, b| a.metadata.name.cmp(&b.metadata.name));
         let cloud = cx.world().cloud(&self.cloud).await?;
-        let reads: Vec<_> = nodes
-            .iter()
-            .map(|node| TunnelEndpoint::read(&cloud, Boot::of(node)).boxed())
-            .collect();
-        let places: Vec<Result<TunnelEndpoint, ActivityError>> = futures::stream::iter(reads)
-            .buffered(CONCURRENCY)
-            .collect()
-            .await;
-        let places = places
-            .into_iter()
-            .collect::<Result<Vec<TunnelEndpoint>, _>>()?;
+        let reads: Vec<_> =
+            nodes.iter().map(|node| TunnelEndpoint::read(&cloud, Boot::of(node)).boxed()).collect();
+        let places: Vec<Result<TunnelEndpoint, ActivityError>> =
+            futures::stream::iter(reads).buffered(CONCURRENCY).collect().await;
+        let places = places.into_iter().collect::<Result<Vec<TunnelEndpoint>, _>>()?;
         let mut groups = BTreeMap::new();
-        for id in places
-            .iter()
-            .flat_map(|place| place.groups.iter().flatten())
-        {
+        for id in places.iter().flat_map(|place| place.groups.iter().flatten()) {
             if !groups.contains_key(id) {
                 let group: Option<SecurityGroup> = cloud.get(id).await?;
                 groups.insert(id.clone(), group.unwrap_or_default().rules);
             }
         }
-        Ok(TunnelsObservation {
-            blockers: self.judge(&places, &groups),
-        })
+        Ok(TunnelsObservation { blockers: self.judge(&places, &groups) })
     }
 }
 
@@ -125,18 +110,10 @@ impl TunnelEndpoint {
             return Ok(place);
         };
         let ports: Vec<Port> = cloud.list(&[("device_id", server.as_str())]).await?;
-        let is_open = ports.is_empty()
-            || ports
-                .iter()
-                .any(|port| port.port_security_enabled == Some(false));
-        let groups = ports
-            .into_iter()
-            .flat_map(|port| port.security_groups)
-            .collect();
-        Ok(Self {
-            groups: (!is_open).then_some(groups),
-            ..place
-        })
+        let is_open =
+            ports.is_empty() || ports.iter().any(|port| port.port_security_enabled == Some(false));
+        let groups = ports.into_iter().flat_map(|port| port.security_groups).collect();
+        Ok(Self { groups: (!is_open).then_some(groups), ..place })
     }
 }
 
@@ -154,9 +131,7 @@ impl CheckTunnels {
         let hears = |to: &TunnelEndpoint, from: &TunnelEndpoint| {
             let Some(own) = &to.groups else { return true };
             let rules = own.iter().filter_map(|id| groups.get(id)).flatten();
-            rules
-                .into_iter()
-                .any(|rule| lets_in(rule, port) && comes_from(rule, from))
+            rules.into_iter().any(|rule| lets_in(rule, port) && comes_from(rule, from))
         };
         let deaf = |to: &TunnelEndpoint| {
             places
@@ -169,12 +144,7 @@ impl CheckTunnels {
             return Vec::new();
         };
         let names: Vec<&str> = deaf.iter().map(|(to, _)| to.name.as_str()).collect();
-        let group = first
-            .groups
-            .iter()
-            .flatten()
-            .next()
-            .map_or("GROUP", String::as_str);
+        let group = first.groups.iter().flatten().next().map_or("GROUP", String::as_str);
         vec![format!(
             "cloud {} blocks UDP {port} to {} from some nodes, such as from {}: OVN-Kubernetes \
              needs it; run `openstack --os-cloud {} security group rule create --protocol udp \
@@ -237,15 +207,10 @@ mod tests {
                     ("masters".to_owned(), rules(masters)),
                     ("workers".to_owned(), rules(workers)),
                 ]);
-                let found = CheckTunnels {
-                    cloud: "prod".to_owned(),
-                    port: None,
-                }
-                .judge(&places, &groups);
+                let found =
+                    CheckTunnels { cloud: "prod".to_owned(), port: None }.judge(&places, &groups);
                 assert_eq!(
-                    found
-                        .first()
-                        .map(|line| line.split(" from some").next().unwrap_or_default()),
+                    found.first().map(|line| line.split(" from some").next().unwrap_or_default()),
                     expect
                 );
             };
@@ -264,20 +229,12 @@ mod tests {
         check(udp(nodes.clone()), udp(json!({})), None);
         check(udp(nodes.clone()), json!({"direction": "ingress"}), None);
         let nothing = |names: &str| format!("cloud prod blocks UDP 6081 to {names}");
-        check(
-            udp(nodes.clone()),
-            udp(json!({"protocol": "tcp"})),
-            Some(&nothing("b")),
-        );
+        check(udp(nodes.clone()), udp(json!({"protocol": "tcp"})), Some(&nothing("b")));
         check(
             udp(json!({"port_range_max": 6080, "port_range_min": 6080})),
             udp(json!({"direction": "egress"})),
             Some(&nothing("a, b")),
         );
-        check(
-            udp(json!({"remote_group_id": "workers"})),
-            udp(nodes),
-            Some(&nothing("a")),
-        );
+        check(udp(json!({"remote_group_id": "workers"})), udp(nodes), Some(&nothing("a")));
     }
 }

@@ -32,10 +32,7 @@ impl ClusterActivity for WithdrawMigration {
     type Output = bool;
 
     fn summary(&self) -> String {
-        format!(
-            "withdraw the migration to {}, unless the operator has accepted it",
-            self.to
-        )
+        format!("withdraw the migration to {}, unless the operator has accepted it", self.to)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -74,9 +71,6 @@ impl ClusterActivity for WithdrawMigration {
         if let Some(is_withdrawn) = settled {
             return Ok(is_withdrawn);
         }
-        EndMigration { applied: self.from }
-            .run(cx)
-            .await
-            .map(|_| true)
+        EndMigration { applied: self.from }.run(cx).await.map(|_| true)
     }
 }

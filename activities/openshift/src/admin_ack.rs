@@ -70,10 +70,7 @@ pub const UNKNOWN_UNTIL_HOP: &str = "what the vendor then asks for";
 pub fn unknown_gates(hops: u32) -> AdminGates {
     let key = UNKNOWN_UNTIL_HOP.to_owned();
     AdminGates {
-        missing: vec![AdminGate {
-            key,
-            text: format!("Known once hop {hops} is done."),
-        }],
+        missing: vec![AdminGate { key, text: format!("Known once hop {hops} is done.") }],
         acknowledged: Vec::new(),
     }
 }
@@ -84,10 +81,7 @@ pub async fn read(
 ) -> Result<(BTreeMap<String, String>, BTreeMap<String, String>), windlass_cluster::CallError> {
     let gates: Option<ConfigMap> = cluster.get(Some(GATES.0), GATES.1).await?;
     let acks: Option<ConfigMap> = cluster.get(Some(ACKS.0), ACKS.1).await?;
-    Ok((
-        gates.unwrap_or_default().data,
-        acks.unwrap_or_default().data,
-    ))
+    Ok((gates.unwrap_or_default().data, acks.unwrap_or_default().data))
 }
 
 /// The gates of the last completed release. Gates of other minor releases are ignored.
@@ -101,17 +95,11 @@ pub fn open_gates(
         .and_then(|entry| entry.version.parse().ok())
         .map(|version| Minor::of(&version));
     let mut found = AdminGates::default();
-    for (key, text) in gates
-        .iter()
-        .filter(|(key, _)| here.is_some() && minor_of(key) == here)
-    {
+    for (key, text) in gates.iter().filter(|(key, _)| here.is_some() && minor_of(key) == here) {
         if acks.get(key).is_some_and(|answer| answer == "true") {
             found.acknowledged.push(key.clone());
         } else {
-            found.missing.push(AdminGate {
-                key: key.clone(),
-                text: text.clone(),
-            });
+            found.missing.push(AdminGate { key: key.clone(), text: text.clone() });
         }
     }
     found
@@ -120,9 +108,7 @@ pub fn open_gates(
 /// The minor release that a gate guards: 4.16 of `ack-4.16-kube-1.30-api-removals-in-4.17`.
 fn minor_of(key: &str) -> Option<Minor> {
     let (minor, rest) = key.strip_prefix("ack-")?.split_once('-')?;
-    (!rest.is_empty() && !rest.starts_with('-'))
-        .then(|| minor.parse().ok())
-        .flatten()
+    (!rest.is_empty() && !rest.starts_with('-')).then(|| minor.parse().ok()).flatten()
 }
 
 /// Records a gate's acknowledgement in the cluster.
@@ -158,10 +144,7 @@ impl ClusterActivity for AcknowledgeGate {
     }
 
     fn assumed(&self) -> Option<GateAcknowledged> {
-        Some(GateAcknowledged {
-            key: self.gate.key.clone(),
-            already: false,
-        })
+        Some(GateAcknowledged { key: self.gate.key.clone(), already: false })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -176,26 +159,17 @@ impl ClusterActivity for AcknowledgeGate {
             Some(text) if !is_given => self.refuse_other_text(text)?,
             Some(_) | None => return Ok(GateAcknowledged { key, already: true }),
         }
-        match cx
-            .world()
-            .patch::<ConfigMap>(Some(ACKS.0), ACKS.1, &self.patch())
-            .await
-        {
+        match cx.world().patch::<ConfigMap>(Some(ACKS.0), ACKS.1, &self.patch()).await {
             Err(error) if error.is_not_found() => {
                 let object = json!({
                     "apiVersion": "v1", "kind": "ConfigMap",
                     "metadata": {"name": ACKS.1, "namespace": ACKS.0}, "data": self.data(),
                 });
-                cx.world()
-                    .create::<ConfigMap>(Some(ACKS.0), &object)
-                    .await?;
+                cx.world().create::<ConfigMap>(Some(ACKS.0), &object).await?;
             }
             outcome => drop(outcome?),
         }
-        Ok(GateAcknowledged {
-            key,
-            already: false,
-        })
+        Ok(GateAcknowledged { key, already: false })
     }
 }
 
@@ -231,30 +205,17 @@ mod tests {
     #[test]
     fn only_gates_of_completed_minor_count_and_only_true_acknowledges() {
         let snapshot = healthy();
-        let gates: BTreeMap<String, String> = [
-            "ack-4.16-kube-1.30-api-removals-in-4.17",
-            "ack-4.17-x",
-            "ack-4.16--y",
-            "ack-4.1-z",
-        ]
-        .map(|key| (key.to_owned(), "Check it.".to_owned()))
-        .into();
+        let gates: BTreeMap<String, String> =
+            ["ack-4.16-kube-1.30-api-removals-in-4.17", "ack-4.17-x", "ack-4.16--y", "ack-4.1-z"]
+                .map(|key| (key.to_owned(), "Check it.".to_owned()))
+                .into();
         let check = |answer: Option<&str>, missing: usize, acknowledged: usize| {
             let acks = answer.map(|answer| {
-                (
-                    "ack-4.16-kube-1.30-api-removals-in-4.17".to_owned(),
-                    answer.to_owned(),
-                )
+                ("ack-4.16-kube-1.30-api-removals-in-4.17".to_owned(), answer.to_owned())
             });
-            let found = open_gates(
-                snapshot.version().unwrap(),
-                &gates,
-                &acks.into_iter().collect(),
-            );
-            assert_eq!(
-                (found.missing.len(), found.acknowledged.len()),
-                (missing, acknowledged)
-            );
+            let found =
+                open_gates(snapshot.version().unwrap(), &gates, &acks.into_iter().collect());
+            assert_eq!((found.missing.len(), found.acknowledged.len()), (missing, acknowledged));
         };
         check(None, 1, 0);
         check(Some("true"), 0, 1);
@@ -264,10 +225,7 @@ mod tests {
 
     #[test]
     fn an_approval_holds_only_for_the_text_that_was_shown() {
-        let gate = AdminGate {
-            key: "ack-4.16-x".to_owned(),
-            text: "Check A.".to_owned(),
-        };
+        let gate = AdminGate { key: "ack-4.16-x".to_owned(), text: "Check A.".to_owned() };
         let acknowledge = AcknowledgeGate { gate };
         assert_eq!(acknowledge.refuse_other_text("Check A."), Ok(()));
         let refused = acknowledge.refuse_other_text("Check A and B.");

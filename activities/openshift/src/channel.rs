@@ -48,10 +48,7 @@ impl ClusterActivity for SetChannel {
     }
 
     fn assumed(&self) -> Option<ChannelSet> {
-        Some(ChannelSet {
-            channel: self.channel.clone(),
-            before: self.channel.clone(),
-        })
+        Some(ChannelSet { channel: self.channel.clone(), before: self.channel.clone() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -62,14 +59,9 @@ impl ClusterActivity for SetChannel {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let before = Channel::new(version.spec.channel.clone());
         if is_change(&version, &self.channel)? {
-            cx.world()
-                .patch::<ClusterVersion>(None, "version", &self.patch())
-                .await?;
+            cx.world().patch::<ClusterVersion>(None, "version", &self.patch()).await?;
         }
-        Ok(ChannelSet {
-            channel: self.channel,
-            before,
-        })
+        Ok(ChannelSet { channel: self.channel, before })
     }
 }
 
@@ -95,10 +87,8 @@ pub fn refuse_unoffered(version: &ClusterVersion, channel: &Channel) -> Result<(
         return Ok(());
     }
     let release = &version.status.desired.version;
-    let message = format!(
-        "{release} is not in channel {channel}; choose one of {}",
-        offered.join(", ")
-    );
+    let message =
+        format!("{release} is not in channel {channel}; choose one of {}", offered.join(", "));
     Err(ActivityError::permanent("channel-not-offered", message))
 }
 
@@ -132,23 +122,15 @@ impl ClusterActivity for AwaitUpdatesRetrieved {
 
     fn summary(&self) -> String {
         match &self.offers {
-            Some(release) => format!(
-                "wait until channel {} offers {}",
-                self.channel,
-                release.title()
-            ),
-            None => format!(
-                "wait until the updates in channel {} are loaded",
-                self.channel
-            ),
+            Some(release) => {
+                format!("wait until channel {} offers {}", self.channel, release.title())
+            }
+            None => format!("wait until the updates in channel {} are loaded", self.channel),
         }
     }
 
     fn assumed(&self) -> Option<UpdatesRetrieved> {
-        Some(UpdatesRetrieved {
-            recommended: Vec::new(),
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(UpdatesRetrieved { recommended: Vec::new(), evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -183,16 +165,9 @@ impl ClusterActivity for AwaitUpdatesRetrieved {
             }
             seen => seen?,
         };
-        let recommended = seen
-            .snapshot
-            .version()
-            .into_iter()
-            .flat_map(ClusterVersion::recommended);
+        let recommended = seen.snapshot.version().into_iter().flat_map(ClusterVersion::recommended);
         let recommended = recommended.map(|release| release.version.clone()).collect();
-        Ok(UpdatesRetrieved {
-            recommended,
-            evidence: seen.evidence,
-        })
+        Ok(UpdatesRetrieved { recommended, evidence: seen.evidence })
     }
 }
 

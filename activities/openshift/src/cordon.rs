@@ -50,11 +50,7 @@ impl ClusterActivity for CordonNode {
 
     fn assumed(&self) -> Option<NodeCordoned> {
         // The user cordoned it or skipped it; either way the run must not revert it.
-        Some(NodeCordoned {
-            node: self.node.clone(),
-            ours: false,
-            is_gone: false,
-        })
+        Some(NodeCordoned { node: self.node.clone(), ours: false, is_gone: false })
     }
 
     fn node(&self) -> Option<&NodeName> {
@@ -62,11 +58,7 @@ impl ClusterActivity for CordonNode {
     }
 
     fn without_node(&self) -> Result<Self::Output, ActivityError> {
-        Ok(NodeCordoned {
-            node: self.node.clone(),
-            ours: false,
-            is_gone: true,
-        })
+        Ok(NodeCordoned { node: self.node.clone(), ours: false, is_gone: true })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -92,11 +84,7 @@ impl ClusterActivity for CordonNode {
             .patch::<Node>(None, self.node.as_str(), &patch)
             .await
             .map_err(retry_on_conflict)?;
-        Ok(NodeCordoned {
-            ours: true,
-            is_gone: false,
-            node: self.node,
-        })
+        Ok(NodeCordoned { ours: true, is_gone: false, node: self.node })
     }
 
     async fn check_undone(
@@ -188,9 +176,7 @@ impl ClusterActivity for UncordonNode {
             .patch::<Node>(None, self.node.as_str(), &patch)
             .await
             .map_err(retry_on_conflict)?;
-        Ok(other.map_or(NodeUncordoned::Uncordoned, |by| {
-            NodeUncordoned::CordonedByOther { by }
-        }))
+        Ok(other.map_or(NodeUncordoned::Uncordoned, |by| NodeUncordoned::CordonedByOther { by }))
     }
 }
 

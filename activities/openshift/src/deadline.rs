@@ -115,11 +115,7 @@ impl ClusterActivity for ReadDeadlines {
         let pools = cx.world().list(&Query::default()).await?;
         let mut signers: Vec<TlsSecret> = Vec::new();
         for (namespace, name, _) in SIGNERS {
-            match cx
-                .world()
-                .get_metadata::<TlsSecret>(Some(namespace), name)
-                .await
-            {
+            match cx.world().get_metadata::<TlsSecret>(Some(namespace), name).await {
                 // Most logins should not have access to signer keys; preflight and plan report the
                 // dates as unchecked.
                 Err(error) if error.is_forbidden() => {}
@@ -127,12 +123,7 @@ impl ClusterActivity for ReadDeadlines {
             }
         }
         signers.retain(|signer| !is_short_lived_and_on_time(signer, cx.world().time()));
-        Ok(deadlines(&DeadlineFacts {
-            version,
-            pools,
-            signers,
-            paused: self.paused,
-        }))
+        Ok(deadlines(&DeadlineFacts { version, pools, signers, paused: self.paused }))
     }
 }
 
@@ -174,22 +165,13 @@ pub const SIGNERS: [(&str, &str, &str); 3] = [
 fn deadlines(facts: &DeadlineFacts) -> Vec<Deadline> {
     let mut paused = facts.paused.clone();
     let known: Vec<PoolName> = paused.iter().map(|pool| pool.pool.clone()).collect();
-    let found = facts
-        .pools
-        .iter()
-        .filter(|pool| pool.spec.paused && !known.contains(&pool.name().into()));
+    let found =
+        facts.pools.iter().filter(|pool| pool.spec.paused && !known.contains(&pool.name().into()));
     paused.extend(found.filter_map(paused_by_others));
     let mut deadlines: Vec<Deadline> = facts.signers.iter().filter_map(end_of_signer).collect();
     if !synced(&facts.version) {
-        let kubelet = facts
-            .signers
-            .iter()
-            .find(|signer| signer.name() == KUBELET_SIGNER);
-        deadlines.extend(
-            kubelet
-                .into_iter()
-                .flat_map(|signer| rotations(signer, &paused)),
-        );
+        let kubelet = facts.signers.iter().find(|signer| signer.name() == KUBELET_SIGNER);
+        deadlines.extend(kubelet.into_iter().flat_map(|signer| rotations(signer, &paused)));
     }
     deadlines.extend(paused.iter().map(pause_limit));
     deadlines.sort_by(|a, b| (a.at, &a.what).cmp(&(b.at, &b.what)));
@@ -199,9 +181,8 @@ fn deadlines(facts: &DeadlineFacts) -> Vec<Deadline> {
 /// Whether paused pools receive a new kubelet signer, based on the fully applied release. False if
 /// unknown.
 pub fn synced(version: &ClusterVersion) -> bool {
-    let applied = version
-        .completed()
-        .and_then(|entry| entry.version.parse::<semver::Version>().ok());
+    let applied =
+        version.completed().and_then(|entry| entry.version.parse::<semver::Version>().ok());
     applied.is_some_and(|version| Minor::of(&version) >= SYNCED_SINCE)
 }
 
@@ -217,9 +198,8 @@ pub fn is_short_lived_and_on_time(signer: &TlsSecret, now: Timestamp) -> bool {
 }
 
 fn end_of_signer(signer: &TlsSecret) -> Option<Deadline> {
-    let (namespace, name, consequence) = SIGNERS
-        .into_iter()
-        .find(|(_, name, _)| *name == signer.name())?;
+    let (namespace, name, consequence) =
+        SIGNERS.into_iter().find(|(_, name, _)| *name == signer.name())?;
     Some(Deadline {
         what: expiry_of(name),
         at: signer.not_after()?.into(),
@@ -234,9 +214,7 @@ fn rotations(signer: &TlsSecret, paused: &[PausedPool]) -> Vec<Deadline> {
     let Some(ends) = signer.not_after().map(Timestamp::from) else {
         return Vec::new();
     };
-    let begun = signer
-        .not_before()
-        .map_or_else(|| before(ends, SIGNER_LIFE), Timestamp::from);
+    let begun = signer.not_before().map_or_else(|| before(ends, SIGNER_LIFE), Timestamp::from);
     let consequence = "up to 4.12, nodes in paused pools don't get the new signer: their kubelets \
          reject the API server";
     let next = Deadline {
@@ -245,25 +223,22 @@ fn rotations(signer: &TlsSecret, paused: &[PausedPool]) -> Vec<Deadline> {
         source: "at 80% of its certificate's lifetime: day 292 of 365".to_owned(),
         consequence: consequence.to_owned(),
     };
-    let missed = paused
-        .iter()
-        .filter(|pool| pool.since < begun)
-        .map(|pool| Deadline {
-            what: of_pool(
-                pool.pool.as_str(),
-                &format!("missed the rotation of signer {KUBELET_SIGNER}"),
-            ),
-            at: begun,
-            source: format!(
-                "the signer is from {}, the pool has been paused since {}",
-                day(begun),
-                day(pool.since)
-            ),
-            consequence:
-                "its kubelets reject the API server until it is unpaused: no logs, exec, debug or \
+    let missed = paused.iter().filter(|pool| pool.since < begun).map(|pool| Deadline {
+        what: of_pool(
+            pool.pool.as_str(),
+            &format!("missed the rotation of signer {KUBELET_SIGNER}"),
+        ),
+        at: begun,
+        source: format!(
+            "the signer is from {}, the pool has been paused since {}",
+            day(begun),
+            day(pool.since)
+        ),
+        consequence:
+            "its kubelets reject the API server until it is unpaused: no logs, exec, debug or \
                  attach"
-                    .to_owned(),
-        });
+                .to_owned(),
+    });
     std::iter::once(next).chain(missed).collect()
 }
 
@@ -271,10 +246,7 @@ pub fn pause_limit(paused: &PausedPool) -> Deadline {
     Deadline {
         what: of_pool(paused.pool.as_str(), "has been paused for 60 days"),
         at: paused.since.plus(PAUSE_LIMIT),
-        source: format!(
-            "the vendor's limit for an EUS update; paused since {}",
-            day(paused.since)
-        ),
+        source: format!("the vendor's limit for an EUS update; paused since {}", day(paused.since)),
         consequence:
             "the vendor no longer supports the pool: its nodes miss fixes, and the next minor \
              update is refused"
@@ -285,10 +257,7 @@ pub fn pause_limit(paused: &PausedPool) -> Deadline {
 /// An externally paused pool. The field manager's last write is the latest possible pause time.
 fn paused_by_others(pool: &MachineConfigPool) -> Option<PausedPool> {
     let (_, since) = pool.paused_by()?;
-    Some(PausedPool {
-        pool: pool.name().into(),
-        since,
-    })
+    Some(PausedPool { pool: pool.name().into(), since })
 }
 
 fn day(at: Timestamp) -> String {

@@ -80,10 +80,7 @@ fn held_by_line(pool: &PoolName, owner: Option<&str>) -> String {
 
 /// A pool that was deleted needs no annotation.
 async fn annotate(cluster: &Cluster, pool: &str, owner: Option<&str>) -> Result<(), ActivityError> {
-    match cluster
-        .patch::<MachineConfigPool>(None, pool, &held_by(owner))
-        .await
-    {
+    match cluster.patch::<MachineConfigPool>(None, pool, &held_by(owner)).await {
         Err(error) if !error.is_not_found() => Err(error.into()),
         Ok(_) | Err(_) => Ok(()),
     }
@@ -137,16 +134,9 @@ impl ClusterActivity for EnforcePause {
     fn requests(&self) -> Vec<String> {
         let created = [
             format!("POST {} {}", AdmissionPolicy::RESOURCE.path(None), policy()),
-            format!(
-                "POST {} {}",
-                AdmissionPolicyBinding::RESOURCE.path(None),
-                binding()
-            ),
+            format!("POST {} {}", AdmissionPolicyBinding::RESOURCE.path(None), binding()),
         ];
-        let annotated = self
-            .pools
-            .iter()
-            .map(|pool| held_by_line(pool, Some("windlass/RUN")));
+        let annotated = self.pools.iter().map(|pool| held_by_line(pool, Some("windlass/RUN")));
         created.into_iter().chain(annotated).collect()
     }
 

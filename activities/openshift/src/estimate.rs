@@ -81,12 +81,7 @@ impl Default for Estimates {
             Estimated::Hop.subject(),
             planned(MEASURED_HOP)
         );
-        Self {
-            hop: MEASURED_HOP,
-            node,
-            source: vec![hop_source, node_source],
-            hop_nodes: None,
-        }
+        Self { hop: MEASURED_HOP, node, source: vec![hop_source, node_source], hop_nodes: None }
     }
 }
 
@@ -94,8 +89,7 @@ impl Estimates {
     /// How long a pool takes to update its nodes. `max_unavailable` is a number or a percentage as
     /// in the pool; it is rounded as the machine config operator does, down and to at least one.
     pub fn pool(&self, nodes: u32, max_unavailable: &str) -> Spread {
-        self.node
-            .times(nodes.div_ceil(at_once(nodes, max_unavailable)).into())
+        self.node.times(nodes.div_ceil(at_once(nodes, max_unavailable)).into())
     }
 
     /// Takes the times of this cluster's own nodes, in seconds, if there are enough.
@@ -107,10 +101,7 @@ impl Estimates {
         let p50_seconds = rank(&seconds, 50);
         // A drain that was blocked for hours says nothing about the next node.
         let p90_seconds = rank(&seconds, 90).min(p50_seconds * 3);
-        let node = Spread {
-            p50_seconds,
-            p90_seconds,
-        };
+        let node = Spread { p50_seconds, p90_seconds };
         let source = format!(
             "{}: {}, from {} nodes in earlier runs on this cluster",
             Estimated::Node.subject(),
@@ -146,12 +137,7 @@ impl Estimates {
         let own = own_hop(history, figure.p90_seconds);
         let hop_nodes = own.is_none().then_some(hop_nodes);
         let (hop, hop_source) = own.unwrap_or_else(|| (figure, vendors_source(figure)));
-        Self {
-            hop,
-            node,
-            source: vec![hop_source, node_source],
-            hop_nodes,
-        }
+        Self { hop, node, source: vec![hop_source, node_source], hop_nodes }
     }
 }
 
@@ -159,9 +145,7 @@ impl Estimates {
 pub fn at_once(nodes: u32, max_unavailable: &str) -> u32 {
     let written = max_unavailable.trim();
     let count = match written.strip_suffix('%') {
-        Some(share) => share
-            .parse()
-            .map_or(1, |share: u64| u64::from(nodes) * share / 100),
+        Some(share) => share.parse().map_or(1, |share: u64| u64::from(nodes) * share / 100),
         None => written.parse().unwrap_or(1),
     };
     u32::try_from(count).unwrap_or(u32::MAX).max(1)
@@ -181,10 +165,7 @@ pub fn usual_hop_seconds(history: &[HistoryEntry]) -> u64 {
 
 /// The control plane's `nodes` reboot one after another, each in its median time.
 fn vendors_hop(node: Spread, nodes: u32) -> Spread {
-    let each = Spread {
-        p90_seconds: node.p50_seconds,
-        ..node
-    };
+    let each = Spread { p90_seconds: node.p50_seconds, ..node };
     HOP_OPERATORS.plus(each.times(nodes.into()))
 }
 
@@ -210,10 +191,8 @@ fn own_hop(history: &[HistoryEntry], cap_seconds: u64) -> Option<(Spread, String
     seconds.sort_unstable();
     // A hop that was stuck for a day says nothing about the next one.
     let ordinary = rank(&seconds, 75).max(cap_seconds);
-    let spread = Spread {
-        p50_seconds: rank(&seconds, 50),
-        p90_seconds: rank(&seconds, 90).min(ordinary),
-    };
+    let spread =
+        Spread { p50_seconds: rank(&seconds, 50), p90_seconds: rank(&seconds, 90).min(ordinary) };
     let longer = seconds.iter().filter(|took| **took > spread.p90_seconds);
     let source = format!(
         "{}: {}, from {} past updates of this cluster; {} took longer, and a hop can't \
@@ -235,9 +214,7 @@ fn planned(spread: Spread) -> String {
 fn seconds_of(entry: &HistoryEntry) -> Option<u64> {
     let took = entry.completion_time? - entry.started_time?;
     let completed = entry.state == HistoryState::Completed;
-    u64::try_from(took.num_seconds())
-        .ok()
-        .filter(|seconds| completed && *seconds > 0)
+    u64::try_from(took.num_seconds()).ok().filter(|seconds| completed && *seconds > 0)
 }
 
 /// The nearest-rank percentile of sorted values; zero if empty.
@@ -258,10 +235,7 @@ fn node(platform: Option<&str>) -> (Spread, String) {
         }
         Some("BareMetal" | "EquinixMetal") => (Spread::minutes(18, 27), "bare metal"),
         // Without a platform integration the hardware is unknown; assume the slowest.
-        Some(_) | None => (
-            Spread::minutes(18, 27),
-            "unknown hardware, assumed to be bare metal",
-        ),
+        Some(_) | None => (Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal"),
     };
     let platform = platform.map_or_default(|it| format!(" ({it})"));
     let source = format!(
@@ -273,11 +247,7 @@ fn node(platform: Option<&str>) -> (Spread, String) {
 }
 
 fn described(spread: Spread) -> String {
-    format!(
-        "{} (P50), {} (P90)",
-        span(spread.p50_seconds),
-        span(spread.p90_seconds)
-    )
+    format!("{} (P50), {} (P90)", span(spread.p50_seconds), span(spread.p90_seconds))
 }
 
 /// Reads how long the long steps take on this cluster.
@@ -294,11 +264,7 @@ impl ClusterActivity for ReadEstimates {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![
-            READ_VERSION,
-            LIST_POOLS,
-            on("get", CONFIG, "infrastructures").named("cluster"),
-        ]
+        vec![READ_VERSION, LIST_POOLS, on("get", CONFIG, "infrastructures").named("cluster")]
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Estimates, ActivityError> {
@@ -342,11 +308,8 @@ mod tests {
     fn hop_estimate_uses_cluster_history_when_sufficient() {
         let check = |minutes: &[u64], expect: (u64, u64)| {
             // The installation, which is not an update, took a minute.
-            let entries = minutes
-                .iter()
-                .chain([&1])
-                .map(|minutes| entry(*minutes, "Completed"))
-                .collect();
+            let entries =
+                minutes.iter().chain([&1]).map(|minutes| entry(*minutes, "Completed")).collect();
             assert_eq!(
                 Estimates::from_facts(&history(entries), Some("AWS"), 3).hop,
                 Spread::minutes(expect.0, expect.1),
@@ -395,9 +358,8 @@ mod tests {
 
     #[test]
     fn abandoned_and_unfinished_updates_are_ignored() {
-        let mut entries: Vec<_> = [10, 20, 30, 40]
-            .map(|minutes| entry(minutes, "Completed"))
-            .into();
+        let mut entries: Vec<_> =
+            [10, 20, 30, 40].map(|minutes| entry(minutes, "Completed")).into();
         entries.push(entry(5000, "Partial"));
         entries.push(json!({
             "state": "Completed",
@@ -411,10 +373,7 @@ mod tests {
 
     #[test]
     fn a_pool_takes_as_many_rounds_as_its_nodes_need() {
-        let estimates = Estimates {
-            node: Spread::minutes(8, 10),
-            ..Estimates::default()
-        };
+        let estimates = Estimates { node: Spread::minutes(8, 10), ..Estimates::default() };
         let check = |nodes: u32, max_unavailable: &str, rounds: u64| {
             let expect = Spread::minutes(8 * rounds, 10 * rounds);
             assert_eq!(
@@ -456,34 +415,21 @@ mod tests {
             assert!(source.contains(&format!(" on {said}, ")), "{source}");
         };
         check(Some("AWS"), Spread::minutes(5, 12), "cloud machines (AWS)");
-        check(
-            Some("VSphere"),
-            Spread::minutes(6, 12),
-            "virtual machines (VSphere)",
-        );
-        check(
-            Some("BareMetal"),
-            Spread::minutes(18, 27),
-            "bare metal (BareMetal)",
-        );
+        check(Some("VSphere"), Spread::minutes(6, 12), "virtual machines (VSphere)");
+        check(Some("BareMetal"), Spread::minutes(18, 27), "bare metal (BareMetal)");
         check(
             Some("None"),
             Spread::minutes(18, 27),
             "unknown hardware, assumed to be bare metal (None)",
         );
-        check(
-            None,
-            Spread::minutes(18, 27),
-            "unknown hardware, assumed to be bare metal",
-        );
+        check(None, Spread::minutes(18, 27), "unknown hardware, assumed to be bare metal");
     }
 
     #[tokio::test(start_paused = true)]
     async fn estimates_are_read_from_the_cluster() {
         let server = FakeApiServer::healthy();
-        let updates: Vec<_> = [60, 60, 60, 60, 90, 1]
-            .map(|minutes| entry(minutes, "Completed"))
-            .into();
+        let updates: Vec<_> =
+            [60, 60, 60, 60, 90, 1].map(|minutes| entry(minutes, "Completed")).into();
         server.edit(VERSIONS, "version", |version| {
             version["status"]["history"] = updates.into();
         });

@@ -138,13 +138,7 @@ impl ClusterActivity for DrainNode {
                 return Err(ActivityError::transient("not-cordoned", message));
             }
             let fields = Some(format!("spec.nodeName={}", self.node));
-            let pods: Vec<Pod> = cx
-                .world()
-                .list(&Query {
-                    fields,
-                    ..Query::default()
-                })
-                .await?;
+            let pods: Vec<Pod> = cx.world().list(&Query { fields, ..Query::default() }).await?;
             let on_it = sort(&pods, self.evicts_bare);
             if on_it.movable.is_empty() {
                 return Ok(NodeDrained {
@@ -169,10 +163,7 @@ impl ClusterActivity for DrainNode {
                 until.min(since.plus(SILENCE_LIMIT))
             });
             let silence = silent.map(|silent| {
-                format!(
-                    "{silent}, so its pods can't end; {}",
-                    dead_node_remedy(&node)
-                )
+                format!("{silent}, so its pods can't end; {}", dead_node_remedy(&node))
             });
             if cx.now() >= gives_up_at {
                 let blocked = match silence {
@@ -187,10 +178,7 @@ impl ClusterActivity for DrainNode {
                     is_blocked: true,
                 });
             }
-            for pod in on_it
-                .movable
-                .iter()
-                .filter(|pod| pod.metadata.deletion_timestamp.is_none())
+            for pod in on_it.movable.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none())
             {
                 if evict(cx.world(), pod).await? {
                     gone.insert(pod.uid_text().to_owned());
@@ -200,10 +188,7 @@ impl ClusterActivity for DrainNode {
                 Some(hold) => reporter.give(&[hold.since(Some(began))]),
                 None => reporter.report_progress(silence.unwrap_or_else(|| {
                     let (evicted, left) = (gone.len(), on_it.movable.len());
-                    format!(
-                        "node {}: {evicted} pods evicted, {left} still on it",
-                        self.node
-                    )
+                    format!("node {}: {evicted} pods evicted, {left} still on it", self.node)
                 })),
             }
             cx.sleep(BETWEEN_ROUNDS).await;
@@ -219,10 +204,7 @@ async fn find_passing_hold(
 ) -> Result<Option<Reason>, CallError> {
     let mut budgets: Vec<Budget> = Vec::new();
     for namespace in namespaces_left(node, pods) {
-        let query = Query {
-            namespace: Some(namespace.to_owned()),
-            ..Query::default()
-        };
+        let query = Query { namespace: Some(namespace.to_owned()), ..Query::default() };
         budgets.extend(cluster.list::<Budget>(&query).await?);
     }
     let drain = blocked(node, pods, &budgets);
@@ -243,10 +225,7 @@ struct PodsOnNode<'a> {
 
 fn sort(pods: &[Pod], evicts_bare: bool) -> PodsOnNode<'_> {
     let has_owner = |pod: &&Pod| {
-        pod.metadata
-            .owner_references
-            .as_ref()
-            .is_some_and(|owners| !owners.is_empty())
+        pod.metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty())
     };
     let (movable, bare): (Vec<&Pod>, Vec<&Pod>) = pods
         .iter()
@@ -259,18 +238,12 @@ fn sort(pods: &[Pod], evicts_bare: bool) -> PodsOnNode<'_> {
             pod.name()
         )
     };
-    PodsOnNode {
-        movable,
-        bare: bare.into_iter().map(describe).collect(),
-    }
+    PodsOnNode { movable, bare: bare.into_iter().map(describe).collect() }
 }
 
 /// Returns whether this pod was evicted. A PDB that forbids it now may allow it later.
 pub async fn evict(cluster: &Cluster, pod: &Pod) -> Result<bool, ActivityError> {
-    match cluster
-        .evict(pod.namespace_name(), pod.name(), pod.uid_text())
-        .await
-    {
+    match cluster.evict(pod.namespace_name(), pod.name(), pod.uid_text()).await {
         Ok(()) => Ok(true),
         // Gone, or replaced by a pod with the same name.
         Err(error) if error.is_not_found() || error.is_precondition() => Ok(false),
@@ -335,11 +308,8 @@ mod tests {
             }
             let (cx, _) = attempt(&server.cluster().await);
             let began = cx.now();
-            let drain = DrainNode {
-                node: NodeName::new("worker-0"),
-                limit_minutes: 30,
-                evicts_bare,
-            };
+            let drain =
+                DrainNode { node: NodeName::new("worker-0"), limit_minutes: 30, evicts_bare };
             assert!(drain.run(cx.clone()).await.unwrap().is_blocked);
             assert_eq!(cx.now().since(began).as_secs() / 60, expected);
         }
@@ -358,11 +328,8 @@ mod tests {
             "status": {"phase": "Running"},
         })));
         let (cx, progress) = attempt(&server.cluster().await);
-        let drain = DrainNode {
-            node: NodeName::new("worker-0"),
-            limit_minutes: 30,
-            evicts_bare: true,
-        };
+        let drain =
+            DrainNode { node: NodeName::new("worker-0"), limit_minutes: 30, evicts_bare: true };
         let drained = drain.run(cx.clone()).await.unwrap();
         assert!(drained.is_blocked && cx.now() < at(5), "{}", cx.now());
         assert!(drained.left[0].starts_with("node worker-0 has been silent since 2026-03-01"));

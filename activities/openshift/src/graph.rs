@@ -83,11 +83,7 @@ pub enum NoPath {
     UnknownStart { from: Version },
     /// No edges lead to the target.
     #[error("there is no update path from {from} to {target}{advice}", advice = advice_text(.advice))]
-    NoEdges {
-        from: Version,
-        target: Minor,
-        advice: Vec<String>,
-    },
+    NoEdges { from: Version, target: Minor, advice: Vec<String> },
 }
 
 fn advice_text(advice: &[String]) -> String {
@@ -115,9 +111,8 @@ impl UpdateGraph {
         target: Minor,
         allowed: Allowed<'_>,
     ) -> Result<Path, NoPath> {
-        let start = self
-            .index_of(from)
-            .ok_or_else(|| NoPath::UnknownStart { from: from.clone() })?;
+        let start =
+            self.index_of(from).ok_or_else(|| NoPath::UnknownStart { from: from.clone() })?;
         let minors = Minor::of(from).path_to(target);
         let Some(found) = self.way(start, &minors, allowed, &mut BTreeSet::new()) else {
             return Err(NoPath::NoEdges {
@@ -126,19 +121,15 @@ impl UpdateGraph {
                 advice: self.advice(start, &minors, allowed),
             });
         };
-        let mut notes = found
-            .first()
-            .map_or_default(|first| self.passed_over(start, *first, allowed));
+        let mut notes =
+            found.first().map_or_default(|first| self.passed_over(start, *first, allowed));
         let mut last = start;
         let mut judged = allowed.judged;
         for next in &found {
             notes.extend(self.overruled(last, *next, judged));
             (last, judged) = (*next, &[]);
         }
-        Ok(Path {
-            releases: found.into_iter().map(|index| self.release(index)).collect(),
-            notes,
-        })
+        Ok(Path { releases: found.into_iter().map(|index| self.release(index)).collect(), notes })
     }
 
     /// Every release that a release may be updated to, newest first.
@@ -187,40 +178,27 @@ impl UpdateGraph {
         tried: &mut BTreeSet<usize>,
     ) -> Option<Vec<usize>> {
         let (first, rest) = minors.split_first()?;
-        let later = Allowed {
-            judged: &[],
-            ..allowed
-        };
-        self.next(start, *first, allowed)
-            .into_iter()
-            .find_map(|next| {
-                let onward = if rest.is_empty() {
-                    Vec::new()
-                } else if tried.insert(next) {
-                    self.way(next, rest, later, tried)?
-                } else {
-                    return None;
-                };
-                Some([vec![next], onward].concat())
-            })
+        let later = Allowed { judged: &[], ..allowed };
+        self.next(start, *first, allowed).into_iter().find_map(|next| {
+            let onward = if rest.is_empty() {
+                Vec::new()
+            } else if tried.insert(next) {
+                self.way(next, rest, later, tried)?
+            } else {
+                return None;
+            };
+            Some([vec![next], onward].concat())
+        })
     }
 
     /// The successors of a release within a minor, newest first.
     fn next(&self, from: usize, minor: Minor, allowed: Allowed<'_>) -> Vec<usize> {
         let usable = |(end, risks): &(usize, Vec<&ConditionalRisk>)| {
             allowed.judged.contains(&self.nodes[*end].version)
-                || risks
-                    .iter()
-                    .all(|risk| allowed.accepted.contains(&risk.name))
+                || risks.iter().all(|risk| allowed.accepted.contains(&risk.name))
         };
-        let usable = self
-            .offers_from(from)
-            .into_iter()
-            .filter(usable)
-            .map(|(end, _)| end);
-        let mut next: Vec<usize> = usable
-            .filter(|end| self.minor(*end) == Some(minor))
-            .collect();
+        let usable = self.offers_from(from).into_iter().filter(usable).map(|(end, _)| end);
+        let mut next: Vec<usize> = usable.filter(|end| self.minor(*end) == Some(minor)).collect();
         next.sort_by(|a, b| self.nodes[*b].version.cmp(&self.nodes[*a].version));
         next
     }
@@ -228,24 +206,15 @@ impl UpdateGraph {
     /// The releases and risks that the cluster-version operator offers from a release. An edge that
     /// is both plain and conditional counts as conditional; one in several groups is dropped.
     fn offers_from(&self, from: usize) -> BTreeMap<usize, Vec<&ConditionalRisk>> {
-        let plain = self
-            .edges
-            .iter()
-            .filter(|(begin, end)| *begin == from && *end < self.nodes.len());
+        let plain =
+            self.edges.iter().filter(|(begin, end)| *begin == from && *end < self.nodes.len());
         let mut offers: BTreeMap<usize, Vec<&ConditionalRisk>> =
             plain.map(|(_, end)| (*end, Vec::new())).collect();
-        let name = self
-            .nodes
-            .get(from)
-            .map_or_default(|node| node.version.to_string());
+        let name = self.nodes.get(from).map_or_default(|node| node.version.to_string());
         let mut conditional: BTreeMap<usize, Vec<&[ConditionalRisk]>> = BTreeMap::new();
         for group in &self.conditional_edges {
             for edge in group.edges.iter().filter(|edge| edge.from == name) {
-                if let Some(end) = edge
-                    .to
-                    .parse()
-                    .ok()
-                    .and_then(|version| self.index_of(&version))
+                if let Some(end) = edge.to.parse().ok().and_then(|version| self.index_of(&version))
                 {
                     conditional.entry(end).or_default().push(&group.risks);
                 }
@@ -267,9 +236,7 @@ impl UpdateGraph {
         let mut risky: Vec<(&Version, Vec<&str>)> = Vec::new();
         for (end, risks) in self.offers_from(from) {
             let version = &self.nodes[end].version;
-            let open = risks
-                .iter()
-                .filter(|risk| !allowed.accepted.contains(&risk.name));
+            let open = risks.iter().filter(|risk| !allowed.accepted.contains(&risk.name));
             let open: Vec<&str> = open.map(|risk| risk.name.as_str()).collect();
             if self.minor(end) == minor
                 && version > chosen
@@ -297,10 +264,7 @@ impl UpdateGraph {
             .remove(&to)
             .filter(|risks| !risks.is_empty() && !judged.contains(version))?;
         let names: Vec<&str> = risks.iter().map(|risk| risk.name.as_str()).collect();
-        Some(format!(
-            "{version} is used, with its risks accepted by name ({})",
-            names.join(", ")
-        ))
+        Some(format!("{version} is used, with its risks accepted by name ({})", names.join(", ")))
     }
 
     /// A later patch release of the current minor may have the missing path, or risks may close it.
@@ -308,20 +272,14 @@ impl UpdateGraph {
         let Some(here) = self.minor(start) else {
             return Vec::new();
         };
-        let later = Allowed {
-            judged: &[],
-            ..allowed
-        };
+        let later = Allowed { judged: &[], ..allowed };
         let mut tried = BTreeSet::new();
         let nearer = self
             .next(start, here, allowed)
             .into_iter()
             .find(|near| self.way(*near, minors, later, &mut tried).is_some());
         let update = nearer.map(|near| {
-            format!(
-                "update to {} first; there is a path from there",
-                self.nodes[near].version
-            )
+            format!("update to {} first; there is a path from there", self.nodes[near].version)
         });
         let risks = self.fewest_risks(start, minors, allowed);
         let accept = risks.map(|it| risks::advice(it.into_values()));
@@ -338,10 +296,7 @@ impl UpdateGraph {
 
     fn release(&self, index: usize) -> Release {
         let node = &self.nodes[index];
-        Release {
-            version: node.version.clone(),
-            image: node.payload.clone(),
-        }
+        Release { version: node.version.clone(), image: node.payload.clone() }
     }
 }
 
@@ -356,10 +311,7 @@ impl GraphQuery<'_> {
     /// In channel names, versions and architectures, only `+` needs escaping.
     fn text(&self, architecture: &str) -> String {
         let version = self.from.version.to_string().replace('+', "%2B");
-        format!(
-            "channel={}&arch={architecture}&version={version}",
-            self.channel
-        )
+        format!("channel={}&arch={architecture}&version={version}", self.channel)
     }
 }
 
@@ -393,9 +345,8 @@ mod tests {
         .unwrap()
     }
 
-    const NODES: [&str; 8] = [
-        "4.16.20", "4.16.30", "4.17.9", "4.17.12", "4.17.13", "4.18.1", "4.18.5", "4.18.4",
-    ];
+    const NODES: [&str; 8] =
+        ["4.16.20", "4.16.30", "4.17.9", "4.17.12", "4.17.13", "4.18.1", "4.18.5", "4.18.4"];
 
     fn assert_path(
         edges: &[(&str, &str)],
@@ -403,36 +354,21 @@ mod tests {
         judged: &[&str],
         expect: Result<&str, &str>,
     ) {
-        let judged: Vec<Version> = judged
-            .iter()
-            .map(|version| version.parse().unwrap())
-            .collect();
-        let allowed = Allowed {
-            judged: &judged,
-            accepted: &["SlowDisk".to_owned()],
-        };
+        let judged: Vec<Version> = judged.iter().map(|version| version.parse().unwrap()).collect();
+        let allowed = Allowed { judged: &judged, accepted: &["SlowDisk".to_owned()] };
         let outcome = graph(&NODES, edges, conditional).path(
             &"4.16.20".parse().unwrap(),
             "4.18".parse().unwrap(),
             allowed,
         );
         let shown = outcome.map(|path| {
-            let releases: Vec<String> = path
-                .releases
-                .iter()
-                .map(|release| release.version.to_string())
-                .collect();
-            [
-                releases,
-                path.notes.iter().map(|note| format!("[{note}]")).collect(),
-            ]
-            .concat()
-            .join(" ")
+            let releases: Vec<String> =
+                path.releases.iter().map(|release| release.version.to_string()).collect();
+            [releases, path.notes.iter().map(|note| format!("[{note}]")).collect()]
+                .concat()
+                .join(" ")
         });
-        assert_eq!(
-            shown.as_deref().map_err(ToString::to_string),
-            expect.map_err(str::to_owned)
-        );
+        assert_eq!(shown.as_deref().map_err(ToString::to_string), expect.map_err(str::to_owned));
     }
 
     #[test]
@@ -452,24 +388,17 @@ mod tests {
             &onward,
             &risky,
             &[],
-            Ok(
-                "4.17.12 4.18.5 [4.17.13 is newer than 4.17.12 but has a known risk for some \
-                 clusters (SlowBoot)]",
-            ),
+            Ok("4.17.12 4.18.5 [4.17.13 is newer than 4.17.12 but has a known risk for some \
+                 clusters (SlowBoot)]"),
         );
         assert_path(&onward, &risky, &["4.17.13"], Ok("4.17.13 4.18.5"));
-        let accepted = [
-            ("4.16.20", "4.17.13", "SlowDisk"),
-            ("4.17.13", "4.18.4", "SlowDisk"),
-        ];
+        let accepted = [("4.16.20", "4.17.13", "SlowDisk"), ("4.17.13", "4.18.4", "SlowDisk")];
         assert_path(
             &plain,
             &accepted,
             &[],
-            Ok(
-                "4.17.13 4.18.4 [4.17.13 is used, with its risks accepted by name (SlowDisk)] \
-                 [4.18.4 is used, with its risks accepted by name (SlowDisk)]",
-            ),
+            Ok("4.17.13 4.18.4 [4.17.13 is used, with its risks accepted by name (SlowDisk)] \
+                 [4.18.4 is used, with its risks accepted by name (SlowDisk)]"),
         );
         // Both plain and conditional: the risk counts.
         let both = [
@@ -482,10 +411,8 @@ mod tests {
             &both,
             &risky,
             &[],
-            Ok(
-                "4.17.9 4.18.1 [4.17.13 is newer than 4.17.9 but has a known risk for some \
-                 clusters (SlowBoot)]",
-            ),
+            Ok("4.17.9 4.18.1 [4.17.13 is newer than 4.17.9 but has a known risk for some \
+                 clusters (SlowBoot)]"),
         );
     }
 
@@ -501,17 +428,11 @@ mod tests {
             ),
         );
         assert_path(
-            &[
-                ("4.16.20", "4.16.30"),
-                ("4.16.30", "4.17.12"),
-                ("4.17.12", "4.18.5"),
-            ],
+            &[("4.16.20", "4.16.30"), ("4.16.30", "4.17.12"), ("4.17.12", "4.18.5")],
             &[],
             &[],
-            Err(
-                "there is no update path from 4.16.20 to 4.18; update to 4.16.30 first; there is \
-                 a path from there",
-            ),
+            Err("there is no update path from 4.16.20 to 4.18; update to 4.16.30 first; there is \
+                 a path from there"),
         );
     }
 
@@ -526,11 +447,7 @@ mod tests {
         let graph = graph(&NODES, &[], &risky);
         let path = |accepted: &[String]| {
             let judged = &[Version::new(4, 17, 9)];
-            graph.path(
-                &Version::new(4, 16, 20),
-                Minor::new(4, 18),
-                Allowed { judged, accepted },
-            )
+            graph.path(&Version::new(4, 16, 20), Minor::new(4, 18), Allowed { judged, accepted })
         };
         let refusal = path(&[]).unwrap_err().to_string();
         assert!(refusal.contains("\nLostMetrics: m u\n"), "{refusal}");
@@ -548,10 +465,8 @@ mod tests {
         ];
         let graph = graph(&NODES, &[("4.16.20", "4.17.9")], &twice);
         let successors = graph.successors(&"4.16.20".parse().unwrap());
-        let shown: Vec<String> = successors
-            .iter()
-            .map(|successor| successor.release.title())
-            .collect();
+        let shown: Vec<String> =
+            successors.iter().map(|successor| successor.release.title()).collect();
         assert_eq!(shown, ["4.17.12"]);
     }
 
@@ -559,12 +474,8 @@ mod tests {
     #[test]
     fn a_path_leads_over_two_minors_to_5_2() {
         let nodes = ["4.22.9", "5.0.4", "5.0.6", "5.1.3", "5.2.1"];
-        let edges = [
-            ("4.22.9", "5.0.4"),
-            ("4.22.9", "5.0.6"),
-            ("5.0.4", "5.1.3"),
-            ("5.1.3", "5.2.1"),
-        ];
+        let edges =
+            [("4.22.9", "5.0.4"), ("4.22.9", "5.0.6"), ("5.0.4", "5.1.3"), ("5.1.3", "5.2.1")];
         let path = graph(&nodes, &edges, &[]).path(
             &"4.22.9".parse().unwrap(),
             "5.2".parse().unwrap(),
@@ -578,11 +489,7 @@ mod tests {
     fn a_release_outside_the_graph_is_named() {
         let graph = graph(&["4.17.9"], &[], &[]);
         let error = graph
-            .path(
-                &"4.16.20".parse().unwrap(),
-                "4.18".parse().unwrap(),
-                Allowed::default(),
-            )
+            .path(&"4.16.20".parse().unwrap(), "4.18".parse().unwrap(), Allowed::default())
             .unwrap_err();
         assert_eq!(
             error.to_string(),
@@ -599,11 +506,7 @@ mod tests {
         .unwrap();
         assert!(
             broken
-                .path(
-                    &"4.16.20".parse().unwrap(),
-                    "4.18".parse().unwrap(),
-                    Allowed::default()
-                )
+                .path(&"4.16.20".parse().unwrap(), "4.18".parse().unwrap(), Allowed::default())
                 .is_err()
         );
     }

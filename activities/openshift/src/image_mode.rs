@@ -36,9 +36,7 @@ pub(crate) async fn await_image(
         let reasons = Vec::from_iter(build.filter(|_| is_awaited));
         Ok::<_, ActivityError>(Verdict::from_reasons(reasons, String::new))
     };
-    poll::until_met(cx, 1, &|| Box::pin(observe()))
-        .await
-        .map(drop)
+    poll::until_met(cx, 1, &|| Box::pin(observe())).await.map(drop)
 }
 
 /// The image that a round gives the pool's nodes together with `target`.
@@ -74,10 +72,7 @@ impl ImageMode {
     }
 
     fn of(configs: Vec<MachineOsConfig>) -> Self {
-        Self {
-            configs,
-            builds: Vec::new(),
-        }
+        Self { configs, builds: Vec::new() }
     }
 
     /// The builds for a configuration: the config's newest build if that is one, and else all.
@@ -93,9 +88,7 @@ impl ImageMode {
     }
 
     fn of_pool(&self, pool: &str) -> Option<&MachineOsConfig> {
-        self.configs
-            .iter()
-            .find(|config| config.spec.machine_config_pool.name == pool)
+        self.configs.iter().find(|config| config.spec.machine_config_pool.name == pool)
     }
 
     /// The pools outside the control plane whose nodes have such an image, or are to get one.
@@ -109,10 +102,7 @@ impl ImageMode {
             let has_image = node.desired_image().is_some() || self.of_pool(pool.name()).is_some();
             (has_image && !pool.is_required_for_upgrade()).then_some((pool.name(), pool))
         });
-        with_image
-            .collect::<BTreeMap<_, _>>()
-            .into_values()
-            .collect()
+        with_image.collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
     /// A config names its last image until the next is built. So that image belongs to `target` only
@@ -160,21 +150,13 @@ impl ImageMode {
         mut nodes: impl Iterator<Item = &'a Node>,
     ) -> Option<String> {
         const WHY: &str = "a node that changes pools is drained and reboots into another image";
-        let built = pools
-            .into_iter()
-            .find_map(|pool| Some((pool, self.of_pool(pool)?)));
+        let built = pools.into_iter().find_map(|pool| Some((pool, self.of_pool(pool)?)));
         let built = built.map(|(pool, config)| {
-            format!(
-                "MachineOSConfig {} builds an image for pool {pool}: {WHY}",
-                config.name()
-            )
+            format!("MachineOSConfig {} builds an image for pool {pool}: {WHY}", config.name())
         });
         built.or_else(|| {
             let node = nodes.find(|node| node.desired_image().is_some())?;
-            Some(format!(
-                "node {} runs an image that was built for its pool: {WHY}",
-                node.name()
-            ))
+            Some(format!("node {} runs an image that was built for its pool: {WHY}", node.name()))
         })
     }
 
@@ -199,9 +181,7 @@ impl ImageMode {
                 config.name()
             ));
         }
-        nodes
-            .any(|node| node.desired_image() != Some(newest))
-            .then(|| format!("image {newest}"))
+        nodes.any(|node| node.desired_image() != Some(newest)).then(|| format!("image {newest}"))
     }
 }
 
@@ -243,10 +223,7 @@ mod tests {
                 );
             });
         }
-        names
-            .iter()
-            .map(|name| (*snapshot.nodes[*name]).clone())
-            .collect()
+        names.iter().map(|name| (*snapshot.nodes[*name]).clone()).collect()
     }
 
     /// upstream: image-mode-by-pool-name
@@ -279,11 +256,7 @@ mod tests {
             [None; 2],
             Some("image registry.example.com/os/worker@sha256:aa"),
         );
-        check(
-            changed(|config| config.metadata.generation = Some(3)),
-            both,
-            Some(building),
-        );
+        check(changed(|config| config.metadata.generation = Some(3)), both, Some(building));
         let newer = |config: &mut MachineOsConfig| {
             config.metadata.annotations =
                 Some([(CURRENT.to_owned(), "layered-2".to_owned())].into());
@@ -306,10 +279,7 @@ mod tests {
             |configs: Vec<MachineOsConfig>, images: [Option<&str>; 2], expect: Option<&str>| {
                 let why = ImageMode::of(configs)
                     .reboots_on_move(["worker", "workerpool-canary"], workers(images).iter());
-                assert_eq!(
-                    why.as_deref().and_then(|why| why.split(": ").next()),
-                    expect
-                );
+                assert_eq!(why.as_deref().and_then(|why| why.split(": ").next()), expect);
             };
         check(vec![built_for("infra")], [None; 2], None);
         check(
@@ -350,21 +320,9 @@ mod tests {
         for (builds, minutes, awaited) in [
             (vec![("layered-1", "new", "Succeeded", IMAGE)], 60, None),
             (vec![("layered-0", "new", "Succeeded", IMAGE)], 60, None),
-            (
-                vec![("layered-1", "old", "Succeeded", IMAGE)],
-                59,
-                Some(Waiting),
-            ),
-            (
-                vec![("layered-1", "old", "Succeeded", IMAGE)],
-                60,
-                Some(Broken),
-            ),
-            (
-                vec![("layered-1", "new", "Succeeded", "newer")],
-                0,
-                Some(Waiting),
-            ),
+            (vec![("layered-1", "old", "Succeeded", IMAGE)], 59, Some(Waiting)),
+            (vec![("layered-1", "old", "Succeeded", IMAGE)], 60, Some(Broken)),
+            (vec![("layered-1", "new", "Succeeded", "newer")], 0, Some(Waiting)),
             (vec![("layered-1", "new", "Failed", "")], 0, Some(Broken)),
             (
                 vec![

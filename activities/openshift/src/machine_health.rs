@@ -62,10 +62,7 @@ const EDIT_HEALTH_CHECK: &[Permission] = &[
 /// Reads the machine health checks, without the platform's own; none on clusters that have no
 /// machine API.
 pub async fn health_checks(cluster: &Cluster) -> Result<Vec<MachineHealthCheck>, CallError> {
-    let query = Query {
-        namespace: Some(NAMESPACE.to_owned()),
-        ..Query::default()
-    };
+    let query = Query { namespace: Some(NAMESPACE.to_owned()), ..Query::default() };
     let mut checks = cluster.list_if_served::<MachineHealthCheck>(&query).await?;
     checks.retain(|check| check.name() != TERMINATION_HANDLER);
     checks.sort_by(|a, b| a.name().cmp(b.name()));
@@ -139,10 +136,9 @@ impl ClusterActivity for PauseHealthCheck {
     fn summary(&self) -> String {
         match &self.left_by {
             None => format!("pause machine health check {}", self.name),
-            Some(left_by) => format!(
-                "take over the pause of machine health check {} from {left_by}",
-                self.name
-            ),
+            Some(left_by) => {
+                format!("take over the pause of machine health check {} from {left_by}", self.name)
+            }
         }
     }
 
@@ -170,9 +166,7 @@ impl ClusterActivity for PauseHealthCheck {
         let owner = owner_of(cx.attempt().run);
         let name = self.name.as_str();
         let check: MachineHealthCheck = cx.world().must_get(Some(NAMESPACE), name).await?;
-        if let Some(by) = check
-            .annotation(PAUSED)
-            .filter(|by| self.left_by.as_deref() != Some(by))
+        if let Some(by) = check.annotation(PAUSED).filter(|by| self.left_by.as_deref() != Some(by))
         {
             return Ok(HealthCheckPaused {
                 ours: by == owner,
@@ -181,14 +175,8 @@ impl ClusterActivity for PauseHealthCheck {
             });
         }
         let patch = pause(&owner, check.metadata.resource_version.as_deref());
-        cx.world()
-            .patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch)
-            .await?;
-        Ok(HealthCheckPaused {
-            ours: true,
-            paused_by: owner,
-            name: self.name,
-        })
+        cx.world().patch::<MachineHealthCheck>(Some(NAMESPACE), name, &patch).await?;
+        Ok(HealthCheckPaused { ours: true, paused_by: owner, name: self.name })
     }
 
     async fn check_undone(
@@ -266,12 +254,8 @@ impl ClusterActivity for ResumeHealthCheck {
     }
 
     fn left_to_others(&self, output: &HealthCheckResumed) -> Option<String> {
-        matches!(output, HealthCheckResumed::PausedByOther { .. }).then(|| {
-            format!(
-                "machine health check {} stays paused by someone else",
-                self.name
-            )
-        })
+        matches!(output, HealthCheckResumed::PausedByOther { .. })
+            .then(|| format!("machine health check {} stays paused by someone else", self.name))
     }
 
     fn permissions() -> Vec<Permission> {
@@ -306,9 +290,7 @@ fn resumption(check: Option<&MachineHealthCheck>, owner: &str) -> HealthCheckRes
     match check.annotation(PAUSED) {
         None => HealthCheckResumed::AlreadyActive,
         Some(by) if by == owner => HealthCheckResumed::Resumed,
-        Some(by) => HealthCheckResumed::PausedByOther {
-            paused_by: by.to_owned(),
-        },
+        Some(by) => HealthCheckResumed::PausedByOther { paused_by: by.to_owned() },
     }
 }
 
@@ -329,16 +311,9 @@ mod tests {
         check(Some("windlass/1"), HealthCheckResumed::Resumed);
         check(
             Some("windlass/2"),
-            HealthCheckResumed::PausedByOther {
-                paused_by: "windlass/2".to_owned(),
-            },
+            HealthCheckResumed::PausedByOther { paused_by: "windlass/2".to_owned() },
         );
-        check(
-            Some(""),
-            HealthCheckResumed::PausedByOther {
-                paused_by: String::new(),
-            },
-        );
+        check(Some(""), HealthCheckResumed::PausedByOther { paused_by: String::new() });
         assert_eq!(resumption(None, "windlass/1"), HealthCheckResumed::Gone);
     }
 }

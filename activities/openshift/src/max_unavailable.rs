@@ -48,9 +48,7 @@ pub fn refusals(sizes: &PoolSizes, pools: &[PoolState]) -> Vec<String> {
             Some(pool) if pool.required => "updates with the control plane",
             Some(_) => return None,
         };
-        Some(format!(
-            "--max-unavailable names pool {name}, which {what}; leave it out"
-        ))
+        Some(format!("--max-unavailable names pool {name}, which {what}; leave it out"))
     };
     sizes.keys().filter_map(refusal).collect()
 }
@@ -157,11 +155,7 @@ impl ClusterActivity for SetMaxUnavailable {
             "metadata": {"annotations": {CHANGED: self.value.as_ref().map(|_| "BOTH VALUES")}},
             "spec": {"maxUnavailable": as_written(value)},
         }));
-        vec![patch_line::<MachineConfigPool>(
-            None,
-            self.pool.as_str(),
-            &patch,
-        )]
+        vec![patch_line::<MachineConfigPool>(None, self.pool.as_str(), &patch)]
     }
 
     /// The earlier value is welcome back.

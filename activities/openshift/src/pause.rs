@@ -18,10 +18,7 @@ pub const BY_HAND: &str = "--field-manager=admin";
 /// The command with which a person pauses a pool.
 pub fn pause_command(pool: &str) -> String {
     let pool = windlass_cluster::shell::quote(pool);
-    format!(
-        "oc patch mcp/{pool} --type=merge -p '{}' {BY_HAND}",
-        paused(true)
-    )
+    format!("oc patch mcp/{pool} --type=merge -p '{}' {BY_HAND}", paused(true))
 }
 
 /// The pauses that a run may lift: one that it has made, and the one that it has taken over.
@@ -65,17 +62,13 @@ pub async fn pause(
         patch["metadata"]["annotations"][MachineConfigPool::PAUSING_RUN] =
             cx.attempt().run.to_string().into();
     }
-    Ok(cluster
-        .patch(None, pool.name(), &Patch::Merge(patch))
-        .await?)
+    Ok(cluster.patch(None, pool.name(), &Patch::Merge(patch)).await?)
 }
 
 /// Closes a pool that a step has opened. It needs no read first.
 pub(crate) async fn pause_again(cluster: &Cluster, pool: &PoolName) -> Result<(), ActivityError> {
     let patch = Patch::Merge(paused(true));
-    cluster
-        .patch::<MachineConfigPool>(None, pool.as_str(), &patch)
-        .await?;
+    cluster.patch::<MachineConfigPool>(None, pool.as_str(), &patch).await?;
     Ok(())
 }
 
@@ -141,16 +134,11 @@ mod tests {
             });
             let pool = json!({"metadata": {"managedFields": [entry]}, "spec": {"paused": true}});
             let mut pool: MachineConfigPool = serde_json::from_value(pool).unwrap();
-            let record = (
-                MachineConfigPool::PAUSED_SINCE.to_owned(),
-                pool.pause_record(at(10)),
-            );
+            let record = (MachineConfigPool::PAUSED_SINCE.to_owned(), pool.pause_record(at(10)));
             let key = MachineConfigPool::PAUSING_RUN.to_owned();
             pool.metadata.annotations = recorded.map(|run| [record, (key, run.to_string())].into());
-            let taken_over = taken_over.map(|(by, minute)| PoolPause {
-                by: by.to_owned(),
-                since: at(minute),
-            });
+            let taken_over =
+                taken_over.map(|(by, minute)| PoolPause { by: by.to_owned(), since: at(minute) });
             let pauses = OwnPauses { taken_over };
             let found = pauses.other_owner(&pool, own);
             assert_eq!(found.is_none(), is_own, "{manager} {recorded:?} {pauses:?}");

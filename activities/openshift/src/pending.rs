@@ -165,15 +165,10 @@ fn pending_rollout(pools: &[MachineConfigPool], nodes: &[Node]) -> Option<String
             format!("node {name} is updating")
         }
     };
-    pool.map(of_pool)
-        .or_else(|| nodes.iter().find(moves).map(of_node))
-        .or_else(|| {
-            let marked = with_unfinished_playbook(nodes)?;
-            Some(format!(
-                "the playbook on node {} is unfinished",
-                marked.name()
-            ))
-        })
+    pool.map(of_pool).or_else(|| nodes.iter().find(moves).map(of_node)).or_else(|| {
+        let marked = with_unfinished_playbook(nodes)?;
+        Some(format!("the playbook on node {} is unfinished", marked.name()))
+    })
 }
 
 #[cfg(test)]
@@ -186,12 +181,9 @@ mod tests {
     /// upstream: pool-configuration-moves-last
     #[test]
     fn a_pool_rolls_until_its_nodes_are_updated_even_if_one_is_unavailable() {
-        for (paused, observed, updated, expected) in [
-            (false, 2, 2, true),
-            (false, 2, 3, false),
-            (false, 1, 3, true),
-            (true, 2, 2, false),
-        ] {
+        for (paused, observed, updated, expected) in
+            [(false, 2, 2, true), (false, 2, 3, false), (false, 1, 3, true), (true, 2, 2, false)]
+        {
             let pool = serde_json::json!({
                 "metadata": {"name": "worker", "generation": 2},
                 "spec": {"paused": paused, "configuration": {"name": "new"}},
@@ -213,26 +205,17 @@ mod tests {
             edit(&mut version);
             let found = pending_update(&version);
             assert_eq!(found.is_some(), expect.is_some(), "{found:?}");
-            assert!(
-                found
-                    .unwrap_or_default()
-                    .contains(expect.unwrap_or_default())
-            );
+            assert!(found.unwrap_or_default().contains(expect.unwrap_or_default()));
         };
         let ask = |version: &mut ClusterVersion, image: &str| {
-            version.spec.desired_update = Some(DesiredUpdate {
-                image: image.to_owned(),
-                ..DesiredUpdate::default()
-            });
+            version.spec.desired_update =
+                Some(DesiredUpdate { image: image.to_owned(), ..DesiredUpdate::default() });
         };
         check(&|_| {}, None);
         check(&|it| ask(it, ""), None);
         check(&|it| ask(it, &it.status.desired.image.clone()), None);
         check(&|it| ask(it, "r@sha256:9"), Some("r@sha256:9 is requested"));
-        check(
-            &|it| it.status.history[0].state = HistoryState::Partial,
-            Some("goes on updating"),
-        );
+        check(&|it| it.status.history[0].state = HistoryState::Partial, Some("goes on updating"));
     }
 
     #[test]

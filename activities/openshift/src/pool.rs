@@ -107,8 +107,7 @@ impl PoolState {
 
     /// How many nodes its rollout reboots.
     pub fn nodes_to_update(&self) -> u32 {
-        self.nodes
-            .saturating_sub(self.updated.map_or(0, NonZeroU32::get))
+        self.nodes.saturating_sub(self.updated.map_or(0, NonZeroU32::get))
     }
 
     /// A hop gives it a target that no node has.
@@ -220,10 +219,7 @@ impl ClusterActivity for PausePool {
     }
 
     fn assumed(&self) -> Option<PoolPaused> {
-        Some(PoolPaused {
-            pool: PoolState::unseen(&self.pool, true),
-            already: false,
-        })
+        Some(PoolPaused { pool: PoolState::unseen(&self.pool, true), already: false })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -241,16 +237,10 @@ impl ClusterActivity for PausePool {
             return Err(ActivityError::permanent("not-pausable", message));
         }
         if !self.is_due(&pool) {
-            return Ok(PoolPaused {
-                pool: PoolState::of(&pool),
-                already: true,
-            });
+            return Ok(PoolPaused { pool: PoolState::of(&pool), already: true });
         }
         let paused = pause(&cx, &pool).await?;
-        Ok(PoolPaused {
-            pool: PoolState::of(&paused),
-            already: false,
-        })
+        Ok(PoolPaused { pool: PoolState::of(&paused), already: false })
     }
 
     async fn check_undone(
@@ -341,10 +331,7 @@ impl ClusterActivity for ReleasePool {
     }
 
     fn assumed(&self) -> Option<PoolReleased> {
-        Some(PoolReleased {
-            already: false,
-            pool: PoolState::unseen(&self.pool, false),
-        })
+        Some(PoolReleased { already: false, pool: PoolState::unseen(&self.pool, false) })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -366,10 +353,7 @@ impl ClusterActivity for ReleasePool {
         } else {
             pool
         };
-        Ok(PoolReleased {
-            already,
-            pool: PoolState::of(&released),
-        })
+        Ok(PoolReleased { already, pool: PoolState::of(&released) })
     }
 
     async fn check_outcome(
@@ -461,24 +445,14 @@ impl PoolRolledOut {
 }
 
 impl ClusterActivity for AwaitPool {
-    card!(
-        "await-pool",
-        Observe,
-        KeyRead,
-        OwnLine,
-        Unstoppable,
-        RebootsControlPlane
-    );
+    card!("await-pool", Observe, KeyRead, OwnLine, Unstoppable, RebootsControlPlane);
     const PLANNING: Planning<Self> = Planning::Assume;
     const MEANING: Meaning<Self> =
         Meaning::<Self>::NONE.relies_on(|step| vec![pool_open(&step.pool)]);
     type Output = PoolRolledOut;
 
     fn summary(&self) -> String {
-        format!(
-            "wait until every node of pool {} is updated and back",
-            self.pool
-        )
+        format!("wait until every node of pool {} is updated and back", self.pool)
     }
 
     fn assumed(&self) -> Option<PoolRolledOut> {
@@ -535,11 +509,7 @@ impl ClusterActivity for AwaitPool {
             is_held: rollout.hold.is_held(),
             completed_at: pool.holds("Updated").and_then(Condition::since),
             evidence: seen.evidence,
-            stalled: stalled(
-                &seen.snapshot,
-                &rollout.input.pool,
-                rollout.input.stall_seconds,
-            ),
+            stalled: stalled(&seen.snapshot, &rollout.input.pool, rollout.input.stall_seconds),
         })
     }
 }
@@ -569,10 +539,7 @@ impl RolloutTracker {
             }
         }
         if let Some(node) = stalled(snapshot, &self.input.pool, self.input.stall_seconds) {
-            let evidence = format!(
-                "node {} runs RHEL, and is down until its playbook",
-                node.name
-            );
+            let evidence = format!("node {} runs RHEL, and is down until its playbook", node.name);
             return Verdict::Met { evidence };
         }
         let mut verdict = pool_rolled_out(snapshot, &self.input.pool, was);
@@ -615,12 +582,8 @@ mod tests {
     fn changed_target_is_followed_and_reported() {
         let mut snapshot = healthy();
         let input = AwaitPool::new("worker".into(), Some("rendered-worker-r0".into()));
-        let mut rollout = RolloutTracker {
-            hold: HoldTimer::default(),
-            input,
-            began: at(0),
-            targets: Vec::new(),
-        };
+        let mut rollout =
+            RolloutTracker { hold: HoldTimer::default(), input, began: at(0), targets: Vec::new() };
         let mut check = |config: &str, minute: i64, last_reason: Option<&str>| {
             pool(&mut snapshot, "worker", |pool| {
                 pool.spec.configuration.name = config.to_owned();
@@ -653,22 +616,15 @@ mod tests {
                  after rendered-worker-r1; waiting for that one",
             ),
         );
-        assert_eq!(
-            rollout.targets,
-            ["rendered-worker-r1".into(), "rendered-worker-r2".into()]
-        );
+        assert_eq!(rollout.targets, ["rendered-worker-r1".into(), "rendered-worker-r2".into()]);
     }
 
     #[test]
     fn a_pool_with_nothing_to_roll_out_is_let_through_after_a_while() {
         let snapshot = healthy();
         let input = AwaitPool::new("worker".into(), Some("rendered-worker-r0".into()));
-        let mut rollout = RolloutTracker {
-            hold: HoldTimer::default(),
-            input,
-            began: at(0),
-            targets: Vec::new(),
-        };
+        let mut rollout =
+            RolloutTracker { hold: HoldTimer::default(), input, began: at(0), targets: Vec::new() };
         assert!(!rollout.judge(&snapshot, at(9)).is_met());
         assert!(rollout.judge(&snapshot, at(10)).is_met());
     }

@@ -64,10 +64,7 @@ impl FailedSettings {
         for it in cluster.list_if_served::<KubeletConfig>(&all).await? {
             failed.extend(Self::of("KubeletConfig", &it.metadata, it.spec, &it.status));
         }
-        for it in cluster
-            .list_if_served::<ContainerRuntimeConfig>(&all)
-            .await?
-        {
+        for it in cluster.list_if_served::<ContainerRuntimeConfig>(&all).await? {
             let kind = "ContainerRuntimeConfig";
             failed.extend(Self::of(kind, &it.metadata, it.spec, &it.status));
         }

@@ -61,10 +61,7 @@ impl ClusterActivity for ReturnPool {
     type Output = PoolReturned;
 
     fn summary(&self) -> String {
-        format!(
-            "unpause pool {}, or leave it paused if nodes would reboot",
-            self.pool
-        )
+        format!("unpause pool {}, or leave it paused if nodes would reboot", self.pool)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -162,13 +159,8 @@ pub async fn outcome_of_unpause(
         let why = format!("{outdated}; unpaused, its nodes would reboot whenever it gets one");
         return Ok(PoolReturned::Owed { why, by: None });
     }
-    let image = ImageMode::read(cluster)
-        .await?
-        .pending(pool, members.iter());
-    Ok(returnable(
-        pool,
-        image.or_else(|| pending_config(pool, &members)),
-    ))
+    let image = ImageMode::read(cluster).await?.pending(pool, members.iter());
+    Ok(returnable(pool, image.or_else(|| pending_config(pool, &members))))
 }
 
 pub(crate) async fn members(
@@ -234,17 +226,9 @@ mod tests {
             PoolReturned::Owed { why, by: None }
         };
         check(&|_| {}, None, PoolReturned::Returned);
-        check(
-            &|_| {},
-            Some("image r@sha256:aa"),
-            owed("bring them to image r@sha256:aa"),
-        );
+        check(&|_| {}, Some("image r@sha256:aa"), owed("bring them to image r@sha256:aa"));
         let moved = owed("move them from rendered-worker-r0 to rendered-worker-r1");
-        check(
-            &|pool| pool.spec.configuration.name = "rendered-worker-r1".to_owned(),
-            None,
-            moved,
-        );
+        check(&|pool| pool.spec.configuration.name = "rendered-worker-r1".to_owned(), None, moved);
     }
 
     #[test]

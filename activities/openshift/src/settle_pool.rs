@@ -51,10 +51,7 @@ impl ClusterActivity for SettlePool {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![
-            paused_line(&self.pool, false),
-            paused_line(&self.pool, true),
-        ]
+        vec![paused_line(&self.pool, false), paused_line(&self.pool, true)]
     }
 
     fn assumed(&self) -> Option<PoolReturned> {
@@ -82,11 +79,8 @@ impl ClusterActivity for SettlePool {
         if pool.spec.paused {
             let outcome = outcome_of_unpause(cluster, &pool).await?;
             let hands_over = self.is_kept && PoolState::of(&pool).is_paused_by_us();
-            let is_due = hands_over
-                || members(cluster, &pool)
-                    .await?
-                    .iter()
-                    .any(Node::has_waiting_taint);
+            let is_due =
+                hands_over || members(cluster, &pool).await?.iter().any(Node::has_waiting_taint);
             let other = (self.own.as_ref()).and_then(|it| it.other_owner(&pool, cx.attempt().run));
             if outcome != PoolReturned::Returned || !is_due || other.is_some() {
                 return Ok(outcome);
@@ -114,11 +108,7 @@ impl ClusterActivity for SettlePool {
 
 impl SettlePool {
     fn describe(&self, if_held: &str) -> String {
-        let until = if self.is_kept {
-            "for the next change"
-        } else {
-            if_held
-        };
+        let until = if self.is_kept { "for the next change" } else { if_held };
         format!("leave pool {} paused {until}", self.pool)
     }
 

@@ -36,9 +36,7 @@ pub fn etcd_shortage(hosted: &HostedCluster, pods: &[Pod]) -> Option<String> {
 /// Waits until every hosted etcd has all its members. Returns at once on any other cluster, and
 /// for a login that may not list hosted clusters: the preflight has reported that.
 pub async fn await_hosted_etcds(cx: &ActivityContext<Cluster>) -> Result<(), ActivityError> {
-    poll::until_met(cx, 1, &|| Box::pin(observe(cx.world())))
-        .await
-        .map(drop)
+    poll::until_met(cx, 1, &|| Box::pin(observe(cx.world()))).await.map(drop)
 }
 
 async fn observe(cluster: &Cluster) -> Result<Verdict, ActivityError> {
@@ -48,10 +46,7 @@ async fn observe(cluster: &Cluster) -> Result<Verdict, ActivityError> {
     };
     let mut reasons = Vec::new();
     if !hosted.is_empty() {
-        let members = Query {
-            labels: Some("app=etcd".to_owned()),
-            ..Query::default()
-        };
+        let members = Query { labels: Some("app=etcd".to_owned()), ..Query::default() };
         let pods: Vec<Pod> = cluster.list(&members).await?;
         reasons.extend(hosted.iter().filter_map(|hosted| {
             let name = hosted.hosted_name();

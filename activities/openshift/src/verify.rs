@@ -69,20 +69,12 @@ impl ClusterActivity for CheckHealth {
     type Output = Healthy;
 
     fn summary(&self) -> String {
-        let further = if self.before_hop {
-            " and accepts a new minor release"
-        } else {
-            ""
-        };
+        let further = if self.before_hop { " and accepts a new minor release" } else { "" };
         format!("wait until the cluster is healthy{further}")
     }
 
     fn assumed(&self) -> Option<Healthy> {
-        Some(Healthy {
-            evidence: ASSUMED.to_owned(),
-            samples: 0,
-            is_held: false,
-        })
+        Some(Healthy { evidence: ASSUMED.to_owned(), samples: 0, is_held: false })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -112,27 +104,14 @@ impl ClusterActivity for CheckHealth {
                 lagging.for_each(|reason| reason.concern = Concern::Waiting);
             }
             let next = self.next.as_ref().filter(|_| self.ends_when_held);
-            or_held(
-                verdict,
-                snapshot,
-                next,
-                &self.accepted,
-                cx.now().since(began),
-            )
+            or_held(verdict, snapshot, next, &self.accepted, cx.now().since(began))
         };
         // A migration also waits for health to end its outage, which no storage may hold up.
-        let reads_storage = self
-            .next
-            .as_ref()
-            .is_some_and(|it| *it != NextStep::AllNodes);
+        let reads_storage = self.next.as_ref().is_some_and(|it| *it != NextStep::AllNodes);
         let seen = loop {
             let seen = match wait_despite(&cx, SETTLED, &self.accepted, judge).await {
                 Err(error) if error.code == NOT_HEALING => {
-                    return Ok(Healthy {
-                        evidence: error.message,
-                        samples: 0,
-                        is_held: true,
-                    });
+                    return Ok(Healthy { evidence: error.message, samples: 0, is_held: true });
                 }
                 seen => seen?,
             };
@@ -144,11 +123,7 @@ impl ClusterActivity for CheckHealth {
         if !self.ignore_hosted {
             await_hosted_etcds(&cx).await?;
         }
-        Ok(Healthy {
-            evidence: seen.evidence,
-            samples: SETTLED.samples,
-            is_held: false,
-        })
+        Ok(Healthy { evidence: seen.evidence, samples: SETTLED.samples, is_held: false })
     }
 }
 
@@ -213,10 +188,7 @@ fn or_held(
     {
         return verdict;
     }
-    Verdict::Failed {
-        code: NOT_HEALING,
-        message: verdict.to_string(),
-    }
+    Verdict::Failed { code: NOT_HEALING, message: verdict.to_string() }
 }
 
 fn add_new(reasons: &mut Vec<Reason>, more: &[Reason]) {
@@ -268,10 +240,7 @@ impl ClusterActivity for FinalVerification {
     type Output = Verified;
 
     fn summary(&self) -> String {
-        format!(
-            "verify that the whole cluster is at {}",
-            self.release.title()
-        )
+        format!("verify that the whole cluster is at {}", self.release.title())
     }
 
     fn assumed(&self) -> Option<Verified> {
@@ -300,13 +269,7 @@ impl ClusterActivity for FinalVerification {
         let next = self.ends_when_held.then_some(&NextStep::End);
         let seen = wait_despite(&cx, SETTLED, &self.accepted, |snapshot| {
             let verdict = arrived(snapshot, &self.release, self.allows_paused, &self.accepted);
-            or_held(
-                verdict,
-                snapshot,
-                next,
-                &self.accepted,
-                cx.now().since(began),
-            )
+            or_held(verdict, snapshot, next, &self.accepted, cx.now().since(began))
         });
         let seen = match seen.await {
             Err(error) if error.code == NOT_HEALING => {
@@ -365,11 +328,8 @@ fn arrived(
     // The findings judge the operators' health.
     reasons.retain(|reason| !SubjectKind::Operator.is_kind_of(&reason.subject));
     for pool in snapshot.pools.values() {
-        let is_settled = if pool.spec.paused {
-            allows_paused
-        } else {
-            Round::of(snapshot, pool).is_done()
-        };
+        let is_settled =
+            if pool.spec.paused { allows_paused } else { Round::of(snapshot, pool).is_done() };
         if is_settled || pool.is_required_for_upgrade() {
             continue;
         }
@@ -386,10 +346,8 @@ fn arrived(
     // Windows kubelets follow their own operator, which the user updates later.
     let managed = snapshot.nodes.values().filter(|node| !node.is_windows());
     for node in managed.filter(|node| node.kubelet_minor() != Some(wanted)) {
-        let what = format!(
-            "runs kubelet {}, not 1.{wanted}",
-            node.status.node_info.kubelet_version
-        );
+        let what =
+            format!("runs kubelet {}, not 1.{wanted}", node.status.node_info.kubelet_version);
         reasons.push(Reason::waiting(SubjectKind::Node.named(node.name()), what));
     }
     Verdict::from_reasons(reasons, || {
@@ -405,13 +363,9 @@ fn arrived(
 
 async fn leftovers(cluster: &Cluster) -> Result<Vec<String>, ActivityError> {
     let checks = health_checks(cluster).await?;
-    let paused = checks
-        .iter()
-        .map(described)
-        .filter(|check| check.paused.as_deref().is_some_and(is_ours));
-    Ok(paused
-        .map(|check| format!("machine health check {}", check.name))
-        .collect())
+    let paused =
+        checks.iter().map(described).filter(|check| check.paused.as_deref().is_some_and(is_ours));
+    Ok(paused.map(|check| format!("machine health check {}", check.name)).collect())
 }
 
 #[cfg(test)]
@@ -425,10 +379,7 @@ mod tests {
     use super::*;
 
     fn healthy(snapshot: &Snapshot, before_hop: bool) -> Verdict {
-        let check = CheckHealth {
-            before_hop,
-            ..CheckHealth::default()
-        };
+        let check = CheckHealth { before_hop, ..CheckHealth::default() };
         check.judge(snapshot)
     }
 
@@ -521,11 +472,8 @@ mod tests {
     fn just_finished_update_raises_no_alarm() {
         let mut snapshot = cluster();
         version(&mut snapshot, |version| {
-            let mut objection = condition(
-                "Upgradeable",
-                Status::False,
-                "An update is already in progress",
-            );
+            let mut objection =
+                condition("Upgradeable", Status::False, "An update is already in progress");
             objection.reason = "UpdateInProgress".to_owned();
             version.status.conditions.push(objection);
         });
@@ -538,11 +486,9 @@ mod tests {
     #[test]
     fn a_pause_may_outlast_a_run_but_not_in_the_control_plane() {
         let here = release("4.16.20");
-        for (name, allows_paused, is_met) in [
-            ("worker", true, true),
-            ("worker", false, false),
-            ("master", true, false),
-        ] {
+        for (name, allows_paused, is_met) in
+            [("worker", true, true), ("worker", false, false), ("master", true, false)]
+        {
             let mut snapshot = cluster();
             updated_to(&mut snapshot, &here);
             pool(&mut snapshot, name, |pool| pool.spec.paused = true);
@@ -583,11 +529,9 @@ mod tests {
 
     #[test]
     fn a_silent_node_ends_the_wait_sooner_than_an_unready_one() {
-        for (ready, minutes, is_held) in [
-            (Status::Unknown, 7, false),
-            (Status::Unknown, 8, true),
-            (Status::False, 8, false),
-        ] {
+        for (ready, minutes, is_held) in
+            [(Status::Unknown, 7, false), (Status::Unknown, 8, true), (Status::False, 8, false)]
+        {
             let mut snapshot = cluster();
             let since = windlass_cluster::testing::fixtures::at(-minutes);
             node(&mut snapshot, "worker-0", |it| {
@@ -601,11 +545,7 @@ mod tests {
                 &AcceptedFindings::new(),
                 Duration::ZERO,
             );
-            assert_eq!(
-                matches!(verdict, Verdict::Failed { .. }),
-                is_held,
-                "{verdict}"
-            );
+            assert_eq!(matches!(verdict, Verdict::Failed { .. }), is_held, "{verdict}");
         }
     }
 }

@@ -56,13 +56,9 @@ impl Wave {
         let Some(limit) = &self.max_unavailable else {
             return 1;
         };
-        let share = limit
-            .strip_suffix('%')
-            .and_then(|share| share.parse::<usize>().ok());
-        let count = share.map_or_else(
-            || limit.parse().unwrap_or(1),
-            |share| self.nodes.len() * share / 100,
-        );
+        let share = limit.strip_suffix('%').and_then(|share| share.parse::<usize>().ok());
+        let count = share
+            .map_or_else(|| limit.parse().unwrap_or(1), |share| self.nodes.len() * share / 100);
         count.clamp(1, self.nodes.len().max(1))
     }
 
@@ -104,15 +100,8 @@ impl Wave {
     /// the wave's own role would override its kubelet settings.
     pub fn config_selector(source: &str) -> LabelSelector {
         let values = vec![source.to_owned()];
-        let role = Requirement {
-            key: ROLE.to_owned(),
-            operator: "In".to_owned(),
-            values,
-        };
-        LabelSelector {
-            match_expressions: vec![role],
-            ..LabelSelector::default()
-        }
+        let role = Requirement { key: ROLE.to_owned(), operator: "In".to_owned(), values };
+        LabelSelector { match_expressions: vec![role], ..LabelSelector::default() }
     }
 
     fn node_selector(&self) -> LabelSelector {
@@ -123,11 +112,10 @@ impl Wave {
     }
 
     fn manifest(&self, owner: &str) -> Value {
-        let limit = self.max_unavailable.as_ref().map(|limit| {
-            limit
-                .parse::<u32>()
-                .map_or(json!(limit), |count| json!(count))
-        });
+        let limit = self
+            .max_unavailable
+            .as_ref()
+            .map(|limit| limit.parse::<u32>().map_or(json!(limit), |count| json!(count)));
         let mut spec = json!({
             "machineConfigSelector": {"matchExpressions": Self::config_selector(self.source.as_str()).match_expressions},
             "nodeSelector": {"matchLabels": self.node_selector().match_labels},
@@ -174,27 +162,15 @@ impl ClusterActivity for CreateWavePool {
     type Output = WavePool;
 
     fn summary(&self) -> String {
-        format!(
-            "create pool {} for {}",
-            self.wave.pool,
-            count(self.wave.nodes.len(), "node")
-        )
+        format!("create pool {} for {}", self.wave.pool, count(self.wave.nodes.len(), "node"))
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!(
-            "POST {} {}",
-            collection(),
-            self.wave.manifest("windlass/RUN")
-        )]
+        vec![format!("POST {} {}", collection(), self.wave.manifest("windlass/RUN"))]
     }
 
     fn assumed(&self) -> Option<WavePool> {
-        Some(WavePool {
-            pool: self.wave.pool.clone(),
-            uid: String::new(),
-            already: true,
-        })
+        Some(WavePool { pool: self.wave.pool.clone(), uid: String::new(), already: true })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -211,18 +187,10 @@ impl ClusterActivity for CreateWavePool {
         if let Some(there) = there {
             check_own(&there, &self.wave, &owner)
                 .map_err(|cause| ActivityError::permanent("foreign", cause))?;
-            return Ok(WavePool {
-                pool,
-                uid: there.uid_text().to_owned(),
-                already: true,
-            });
+            return Ok(WavePool { pool, uid: there.uid_text().to_owned(), already: true });
         }
         let made: MachineConfigPool = cx.world().create(None, &self.wave.manifest(&owner)).await?;
-        Ok(WavePool {
-            pool,
-            uid: made.uid_text().to_owned(),
-            already: false,
-        })
+        Ok(WavePool { pool, uid: made.uid_text().to_owned(), already: false })
     }
 }
 
@@ -248,11 +216,7 @@ fn check_own(pool: &MachineConfigPool, wave: &Wave, owner: &str) -> Result<(), S
         }
     }
     // Earlier builds selected the pool's own role too.
-    let mut selector = pool
-        .spec
-        .machine_config_selector
-        .clone()
-        .unwrap_or_default();
+    let mut selector = pool.spec.machine_config_selector.clone().unwrap_or_default();
     for role in &mut selector.match_expressions {
         role.values.retain(|value| value != name);
     }
@@ -277,11 +241,7 @@ pub mod fixtures {
     pub fn wave() -> Wave {
         let pool = PoolName::new("workerpool-canary");
         let rendered = RenderedConfig::new("rendered-worker-r0");
-        let node = CanaryNode {
-            name: "worker-0".into(),
-            boot_id: "b0".to_owned(),
-            rendered,
-        };
+        let node = CanaryNode { name: "worker-0".into(), boot_id: "b0".to_owned(), rendered };
         let label = Wave::label_of(&pool);
         Wave {
             name: "canary".to_owned(),
@@ -328,9 +288,7 @@ mod tests {
             let wave = fixtures::wave();
             let mut pool = fixtures::pool_of(&wave, "windlass/1", "r0", 0);
             edit(&mut pool);
-            let outcome = check_own(&pool, &wave, "windlass/1")
-                .err()
-                .unwrap_or_default();
+            let outcome = check_own(&pool, &wave, "windlass/1").err().unwrap_or_default();
             assert_eq!(outcome, expect);
         };
         check(&|_| {}, "");
@@ -360,10 +318,7 @@ mod tests {
 
     #[test]
     fn the_pool_renders_what_its_nodes_have_and_selects_them_by_label() {
-        let wave = Wave {
-            max_unavailable: Some("3".to_owned()),
-            ..fixtures::wave()
-        };
+        let wave = Wave { max_unavailable: Some("3".to_owned()), ..fixtures::wave() };
         let manifest = wave.manifest("windlass/1");
         let expect = json!({
             "machineConfigSelector": {

@@ -124,9 +124,7 @@ pub(crate) fn advance(
     let is_due =
         |it: &Tracked| it.is_ours() && (it.must_move(slot) || !only_needed && it.likes(slot));
     // One install plan carries all pending updates of a namespace.
-    let due = operators
-        .iter()
-        .filter(|it| is_due(it) && !it.id.is_extension());
+    let due = operators.iter().filter(|it| is_due(it) && !it.id.is_extension());
     let busy: Vec<String> = due.map(|it| it.id.namespace.clone()).collect();
     let step = |(operator, supply): (&mut Tracked, &Supply<'_>)| {
         let is_carried = busy.contains(&operator.id.namespace);
@@ -160,9 +158,7 @@ impl Tracked {
 
     fn likes(&self, slot: Slot) -> bool {
         let slots = self.rule.moves.as_ref();
-        slots.map_or(slot.kind() != SlotKind::Before, |it| {
-            it.contains(&slot.kind())
-        })
+        slots.map_or(slot.kind() != SlotKind::Before, |it| it.contains(&slot.kind()))
     }
 
     /// Whether its limit is in the way, or it is behind the channel that the user or a rule chose.
@@ -186,10 +182,7 @@ impl Tracked {
             Some(_) | None => None,
         };
         let dead_end = if is_left && slot.is_blocked_by(&self.limit) {
-            Some(format!(
-                "{} {}, and the rules leave it alone",
-                self.bundle.version, self.limit
-            ))
+            Some(format!("{} {}, and the rules leave it alone", self.bundle.version, self.limit))
         } else if pending.is_some_and(|reach| !reach.through.is_empty()) {
             let why = "the rules leave it alone, but its update would be in the same install plan \
                        as the others of its namespace";
@@ -197,11 +190,7 @@ impl Tracked {
         } else {
             None
         };
-        Move {
-            channel: self.channel.clone(),
-            dead_end,
-            ..Move::default()
-        }
+        Move { channel: self.channel.clone(), dead_end, ..Move::default() }
     }
 
     fn take(&mut self, supply: Supply<'_>, slot: Slot) -> Move {
@@ -297,10 +286,7 @@ impl Tracked {
         let candidates = self.candidates(offer, slot.at);
         let mut refusal = None;
         let mut passed_over = None;
-        for reach in candidates
-            .iter()
-            .filter_map(|it| self.reach(offer, it, range))
-        {
+        for reach in candidates.iter().filter_map(|it| self.reach(offer, it, range)) {
             if let Some(why) = self.manual_step(&reach) {
                 return Err(why);
             }
@@ -312,17 +298,11 @@ impl Tracked {
                     refusal.get_or_insert(why);
                 }
                 None if reach.channel != self.channel => {
-                    return Ok(Reach {
-                        passed_over,
-                        ..reach
-                    });
+                    return Ok(Reach { passed_over, ..reach });
                 }
                 None => {
                     let passed_over = refusal.map(|why| format!("it keeps its channel: {why}"));
-                    return Ok(Reach {
-                        passed_over,
-                        ..reach
-                    });
+                    return Ok(Reach { passed_over, ..reach });
                 }
             }
         }
@@ -343,12 +323,8 @@ impl Tracked {
     fn manual_step(&self, reach: &Reach<'_>) -> Option<String> {
         let step = self.rule.by_hand.as_ref()?;
         let to = &reach.through.last()?.bundle.version;
-        (self.bundle.version < step.version && *to >= step.version).then(|| {
-            format!(
-                "the update to {} must be done by hand: {}",
-                step.version, step.why
-            )
-        })
+        (self.bundle.version < step.version && *to >= step.version)
+            .then(|| format!("the update to {} must be done by hand: {}", step.version, step.why))
     }
 
     fn refusal(&self, reach: &Reach<'_>, slot: Slot, range: Option<&str>) -> Option<String> {
@@ -373,11 +349,7 @@ impl Tracked {
     }
 
     fn no_edge(&self, channel: &str) -> String {
-        format!(
-            "channel {} has no edge from {}",
-            shown(channel),
-            self.bundle.version
-        )
+        format!("channel {} has no edge from {}", shown(channel), self.bundle.version)
     }
 
     /// `None` if the channel is not served.
@@ -400,17 +372,11 @@ impl Tracked {
             // It can be told where to go. A subscription can only be stopped on OLM's way.
             entries.truncate(entries.iter().rposition(fits).map_or(0, |last| last + 1));
         }
-        let skips_all = entries
-            .last()
-            .is_some_and(|head| head.follows(&self.bundle));
+        let skips_all = entries.last().is_some_and(|head| head.follows(&self.bundle));
         let has_edges = !self.is_guess && (!offer.lacks_edges || skips_all);
         let is_wanted = !entries.is_empty();
         let is_allowed = entries.iter().any(fits);
-        let mut through = if has_edges {
-            path(&entries, &self.bundle)
-        } else {
-            entries
-        };
+        let mut through = if has_edges { path(&entries, &self.bundle) } else { entries };
         let is_cut_off = is_wanted && through.is_empty();
         // Without edges, an entry with a lower number may lie behind, unless it is the head.
         let head = through.last().copied();
@@ -438,11 +404,7 @@ fn numbered(channel: &str) -> Option<(&str, (u64, u64))> {
 }
 
 pub(crate) fn shown(channel: &str) -> &str {
-    if channel.is_empty() {
-        "(default)"
-    } else {
-        channel
-    }
+    if channel.is_empty() { "(default)" } else { channel }
 }
 
 #[cfg(test)]
@@ -451,11 +413,7 @@ mod tests {
 
     #[test]
     fn a_label_is_read_as_released() {
-        let slot = Slot {
-            number: 1,
-            at: Minor::new(4, 17),
-            next: None,
-        };
+        let slot = Slot { number: 1, at: Minor::new(4, 17), next: None };
         assert_eq!(slot.label(), "operators at 4.17");
         assert!(Slot::is_label(&slot.label()) && !Slot::is_label("pools"));
     }

@@ -151,12 +151,7 @@ impl<'a> Concerns<'a> {
     }
 
     fn of_files(&mut self, forecast: &Forecast) {
-        let ForecastOperators {
-            settings,
-            from,
-            hops,
-            hosted,
-        } = self.asked;
+        let ForecastOperators { settings, from, hops, hosted } = self.asked;
         for file in &settings.catalogs {
             let is_known = |name: &String| forecast.catalogs.iter().any(|it| it.id.is_called(name));
             let why = match &file.name {
@@ -171,8 +166,7 @@ impl<'a> Concerns<'a> {
                 }
                 Some(_) | None => continue,
             };
-            self.warnings
-                .push(format!("{} is not used: {why}", file.file));
+            self.warnings.push(format!("{} is not used: {why}", file.file));
         }
     }
 
@@ -186,19 +180,13 @@ impl<'a> Concerns<'a> {
         let unused: Vec<&String> = packages.chain(catalogs).collect();
         if !unused.is_empty() && !self.asked.hosted {
             let names = and_more(&unused, NAMED);
-            (self.warnings).push(format!(
-                "the rules name what this cluster does not have: {names}"
-            ));
+            (self.warnings)
+                .push(format!("the rules name what this cluster does not have: {names}"));
         }
     }
 
     fn of_catalogs(&mut self, forecast: &Forecast) {
-        let ForecastOperators {
-            settings,
-            from,
-            hops,
-            ..
-        } = self.asked;
+        let ForecastOperators { settings, from, hops, .. } = self.asked;
         for catalog in &forecast.catalogs {
             let id = &catalog.id;
             let is_moved = |hop| settings.update && catalog.images.contains_key(hop);
@@ -328,9 +316,8 @@ impl<'a> Concerns<'a> {
                     let repair = space.reinstallation(csv, subscription);
                     self.repairs.push(format!("{text}; {repair}"));
                 }
-                None => (self.repairs).push(format!(
-                    "{text}, and has no subscription; update or remove it by hand"
-                )),
+                None => (self.repairs)
+                    .push(format!("{text}, and has no subscription; update or remove it by hand")),
             }
         }
     }
@@ -368,9 +355,5 @@ fn waiting_plan(plan: &InstallPlan, all: &[InstallPlan]) -> String {
     } else {
         "waits for approval; the run replaces it if it is out of date"
     };
-    format!(
-        "install plan {}/{} {fate}",
-        plan.namespace_name(),
-        plan.name()
-    )
+    format!("install plan {}/{} {fate}", plan.namespace_name(), plan.name())
 }

@@ -81,9 +81,7 @@ impl OperatorForecast {
     /// What must hold before the pools are paused. Its slot would find a sick product too late.
     pub fn rules_at_start(&self) -> Vec<ObjectRule> {
         let Rule { before, ready, .. } = &self.rule;
-        let ready = ready
-            .iter()
-            .filter(|it| self.is_due() && !before.contains(it));
+        let ready = ready.iter().filter(|it| self.is_due() && !before.contains(it));
         before.iter().chain(ready).cloned().collect()
     }
 }
@@ -91,9 +89,6 @@ impl OperatorForecast {
 impl Forecast {
     /// What an approval of this slot covers. A new patch release in a catalog does not change it.
     pub fn approved(&self, slot: usize) -> Vec<String> {
-        self.operators
-            .iter()
-            .filter_map(|it| it.approved(slot))
-            .collect()
+        self.operators.iter().filter_map(|it| it.approved(slot)).collect()
     }
 }

@@ -39,10 +39,7 @@ impl fmt::Display for OperatorId {
 
 impl CatalogId {
     pub(crate) fn of<K: View>(catalog: &K) -> Self {
-        Self {
-            namespace: catalog.namespace_name().to_owned(),
-            name: catalog.name().to_owned(),
-        }
+        Self { namespace: catalog.namespace_name().to_owned(), name: catalog.name().to_owned() }
     }
 
     /// Whether a user means this one by `NAME` or `NAMESPACE/NAME`.

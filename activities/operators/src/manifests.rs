@@ -21,13 +21,7 @@ pub(crate) fn without_manifests(yaml: &str) -> String {
     let mut place = LinePlace::Outside;
     for line in yaml.split_inclusive('\n') {
         place = place.of_next(line);
-        if matches!(
-            place,
-            LinePlace::InProperty {
-                is_needed: false,
-                ..
-            }
-        ) {
+        if matches!(place, LinePlace::InProperty { is_needed: false, .. }) {
             kept.push('\n');
         } else {
             kept.push_str(line);
@@ -47,10 +41,7 @@ impl LinePlace {
         match self {
             Self::InProperty { dash, .. } if indent > dash => self,
             Self::BeforeFirstProperty | Self::InProperty { .. } if text.starts_with('-') => {
-                Self::InProperty {
-                    dash: indent,
-                    is_needed: !UNNEEDED.contains(&text),
-                }
+                Self::InProperty { dash: indent, is_needed: !UNNEEDED.contains(&text) }
             }
             _ if indent == 0 && text == "properties:" => Self::BeforeFirstProperty,
             Self::Outside | Self::BeforeFirstProperty | Self::InProperty { .. } => Self::Outside,
@@ -91,9 +82,7 @@ x  value: {data: e30=}
         for line_end in ["\n", "\r\n"] {
             let lines: Vec<&str> = MARKED.lines().map(|line| &line[1..]).collect();
             let kept = without_manifests(&lines.join(line_end));
-            let expected = MARKED
-                .lines()
-                .map(|line| line.strip_prefix('.').unwrap_or(""));
+            let expected = MARKED.lines().map(|line| line.strip_prefix('.').unwrap_or(""));
             assert!(kept.lines().eq(expected), "{kept}");
         }
     }

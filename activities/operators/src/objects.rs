@@ -45,10 +45,7 @@ pub async fn unmet(
 ) -> Result<Vec<String>, ActivityError> {
     let mut lines = Vec::new();
     for rule in rules {
-        let kind = ApiResource {
-            api_version: &rule.api_version,
-            plural: &rule.resource,
-        };
+        let kind = ApiResource { api_version: &rule.api_version, plural: &rule.resource };
         for object in cluster.list_untyped(kind, None).await? {
             lines.extend(rule.unmet_by(&object, version));
         }

@@ -23,18 +23,12 @@ impl Bundle {
         let in_name = || {
             let text = name.split_once('.')?.1.trim_start_matches('v');
             // A name can't have the `+` of a rebuild, which follows its original.
-            match text
-                .rsplit_once("-0.")
-                .filter(|(_, it)| it.split('.').nth(1) == Some("p"))
-            {
+            match text.rsplit_once("-0.").filter(|(_, it)| it.split('.').nth(1) == Some("p")) {
                 Some((original, build)) => format!("{original}+0.{build}").parse().ok(),
                 None => text.parse().ok(),
             }
         };
-        Some(Self {
-            name: name.to_owned(),
-            version: version.parse().ok().or_else(in_name)?,
-        })
+        Some(Self { name: name.to_owned(), version: version.parse().ok().or_else(in_name)? })
     }
 }
 
@@ -130,10 +124,8 @@ pub(crate) fn higher<'a>(entries: &[&'a Entry], from: &Bundle) -> Vec<&'a Entry>
 
 /// The chain of `replaces` that ends at the channel's head. `None` unless there is one head.
 fn chain<'a>(entries: &[&'a Entry]) -> Option<Vec<&'a Entry>> {
-    let superseded: BTreeSet<&String> = entries
-        .iter()
-        .flat_map(|it| it.skips.iter().chain([&it.replaces]))
-        .collect();
+    let superseded: BTreeSet<&String> =
+        entries.iter().flat_map(|it| it.skips.iter().chain([&it.replaces])).collect();
     let mut chain = entries.to_vec();
     chain.retain(|it| !superseded.contains(&it.bundle.name));
     if chain.len() != 1 {
@@ -190,18 +182,11 @@ fn entries(channel: &PackageChannel) -> Vec<Entry> {
 /// The versions that OLM installs one after the other: always the last entry that has an edge, and
 /// none that another one skips.
 pub(crate) fn path<'a>(entries: &[&'a Entry], from: &Bundle) -> Vec<&'a Entry> {
-    let is_skipped = |entry: &Entry| {
-        entries
-            .iter()
-            .any(|it| it.skips.contains(&entry.bundle.name))
-    };
+    let is_skipped = |entry: &Entry| entries.iter().any(|it| it.skips.contains(&entry.bundle.name));
     let mut path = Vec::new();
     let mut rest = entries;
     let mut at = from;
-    while let Some(next) = rest
-        .iter()
-        .rposition(|it| it.follows(at) && !is_skipped(it))
-    {
+    while let Some(next) = rest.iter().rposition(|it| it.follows(at) && !is_skipped(it)) {
         path.push(rest[next]);
         at = &rest[next].bundle;
         rest = &rest[next + 1..];

@@ -91,9 +91,7 @@ impl ClusterActivity for PinOperators {
             if !falls_short {
                 return Ok(Look::Done(pinned));
             }
-            Ok(Look::Silent {
-                at_limit: Ok(pinned),
-            })
+            Ok(Look::Silent { at_limit: Ok(pinned) })
         })
         .await
     }
@@ -147,9 +145,7 @@ impl PinOperators {
             let image = image.map_or_default(|it| format!("; its catalog has the image {it}"));
             (pinned.news).extend(news.map(|text| format!("{} {slot}: {text}{image}", operator.id)));
             let package = Some(&operator.id.package);
-            let dependents = everything
-                .iter()
-                .filter(|it| it.managed_by.as_ref() == package);
+            let dependents = everything.iter().filter(|it| it.managed_by.as_ref() == package);
             let dependents = dependents.map(|it| it.id.clone()).collect();
             pinned.targets.extend(target(operator, step, dependents));
         }
@@ -170,11 +166,7 @@ impl PinOperators {
             let mut moves = forecast.moves.iter();
             moves.any(|it| it.is_unresolvable)
         });
-        is_accepted
-            && state
-                .namespace(&id.namespace)
-                .resolution_failure()
-                .is_some()
+        is_accepted && state.namespace(&id.namespace).resolution_failure().is_some()
     }
 
     fn foreseen(&self, id: &OperatorId, slot: Slot) -> Option<(&OperatorForecast, &Move)> {
@@ -188,12 +180,7 @@ impl PinOperators {
             let (step, earlier) = operator.moves.get(..=self.slot?.number)?.split_last()?;
             let reached = earlier.iter().rev().find_map(|it| it.to.as_ref());
             let from = reached.unwrap_or(&operator.installed).clone();
-            let Version {
-                major,
-                minor,
-                patch,
-                ..
-            } = from.version;
+            let Version { major, minor, patch, .. } = from.version;
             let newer = step.to.clone().filter(|to| *to != from);
             let to = newer.unwrap_or_else(|| Bundle {
                 name: format!("{}.next", operator.id.package),
@@ -206,20 +193,14 @@ impl PinOperators {
                 from,
                 expected: vec![to.clone()],
                 to,
-                old_channel: earlier
-                    .last()
-                    .map_or(&operator.channel, |it| &it.channel)
-                    .clone(),
+                old_channel: earlier.last().map_or(&operator.channel, |it| &it.channel).clone(),
                 channel: step.channel.clone(),
                 edges: step.edges.unwrap_or(1).max(1),
                 dependents: dependents.map(|it| it.id.clone()).collect(),
                 rule: operator.rule.clone(),
             })
         };
-        Pinned {
-            targets: self.operators.iter().filter_map(target).collect(),
-            news: Vec::new(),
-        }
+        Pinned { targets: self.operators.iter().filter_map(target).collect(), news: Vec::new() }
     }
 }
 
@@ -240,11 +221,7 @@ fn is_short_of(step: &Move, foreseen: &Move) -> bool {
     let is_elsewhere = step.is_due && foreseen.is_due && step.channel != foreseen.channel;
     step.dead_end.is_some() && foreseen.dead_end.is_none()
         || is_elsewhere
-        || step
-            .to
-            .as_ref()
-            .zip(foreseen.to.as_ref())
-            .is_some_and(is_lower)
+        || step.to.as_ref().zip(foreseen.to.as_ref()).is_some_and(is_lower)
 }
 
 fn news(operator: &Tracked, step: &Move, foreseen: Option<&Move>) -> Option<String> {
@@ -252,22 +229,14 @@ fn news(operator: &Tracked, step: &Move, foreseen: Option<&Move>) -> Option<Stri
         // One that the plan showed has been accepted.
         return (step.dead_end.clone()).filter(|_| foreseen.is_none_or(|it| it.dead_end.is_none()));
     }
-    let to = &step
-        .to
-        .as_ref()
-        .filter(|_| changes(operator, step))?
-        .version;
+    let to = &step.to.as_ref().filter(|_| changes(operator, step))?.version;
     let channel = shown(&step.channel);
     let Some(foreseen) = foreseen.filter(|it| it.is_due) else {
-        return Some(format!(
-            "it goes to {to} in channel {channel}; the plan did not move it"
-        ));
+        return Some(format!("it goes to {to} in channel {channel}; the plan did not move it"));
     };
     if step.channel != foreseen.channel {
         let planned = shown(&foreseen.channel);
-        return Some(format!(
-            "it goes to {to} in channel {channel}; the plan has {planned}"
-        ));
+        return Some(format!("it goes to {to} in channel {channel}; the plan has {planned}"));
     }
     let range = foreseen.range.as_ref().filter(|range| !is_in(range, to))?;
     Some(format!("it goes to {to}; the plan has {range}"))

@@ -16,11 +16,7 @@ pub(crate) async fn look_at(
     cluster: &Cluster,
     forecast: &mut Forecast,
 ) -> Result<(), ActivityError> {
-    let mut look = ProductLook {
-        cluster,
-        checks: Vec::new(),
-        migrations: None,
-    };
+    let mut look = ProductLook { cluster, checks: Vec::new(), migrations: None };
     for operator in &forecast.operators {
         match look.at(operator).await {
             Err(error) if error.kind == FailureKind::Permanent => {
@@ -55,25 +51,16 @@ impl ProductLook<'_> {
                  or before the first hop; no window holds that back"
             ));
         }
-        let troubles = unmet(
-            self.cluster,
-            &operator.rules_at_start(),
-            &operator.installed.version,
-        )
-        .await?;
+        let troubles =
+            unmet(self.cluster, &operator.rules_at_start(), &operator.installed.version).await?;
         if !troubles.is_empty() {
             let troubles = and_more(&troubles, 3);
-            self.warn(&format!(
-                "{title} is not ready, and the run will wait for it: {troubles}"
-            ));
+            self.warn(&format!("{title} is not ready, and the run will wait for it: {troubles}"));
         }
         let Some(hold) = rule.hold.as_ref().filter(|_| !rule.leave) else {
             return Ok(());
         };
-        let kind = ApiResource {
-            api_version: &hold.api_version,
-            plural: &hold.resource,
-        };
+        let kind = ApiResource { api_version: &hold.api_version, plural: &hold.resource };
         let field = hold.field.trim_start_matches("spec.");
         let pointer = format!("/{}", field.replace('.', "/"));
         let mut objects = self.cluster.list_untyped(kind, None).await?;

@@ -44,12 +44,7 @@ impl Catalog {
             return Err(CATALOG.too_large().into());
         }
         read.map_err(|error| format!("{error}; {RENDER_AGAIN}"))?;
-        Ok(Self {
-            file,
-            release,
-            name: None,
-            packages: parts.join()?,
-        })
+        Ok(Self { file, release, name: None, packages: parts.join()? })
     }
 }
 
@@ -86,12 +81,7 @@ impl ChannelEntry {
     fn bytes(&self) -> usize {
         let texts = [&self.name, &self.replaces, &self.skip_range];
         let bytes = |text: &String| size_of::<String>() + text.len();
-        ENTRY_BYTES
-            + texts
-                .into_iter()
-                .chain(&self.skips)
-                .map(bytes)
-                .sum::<usize>()
+        ENTRY_BYTES + texts.into_iter().chain(&self.skips).map(bytes).sum::<usize>()
     }
 }
 
@@ -149,13 +139,7 @@ impl Parts {
                 offer.default_channel = object.default_channel;
             }
             "olm.channel" => {
-                self.keep(
-                    own + object
-                        .entries
-                        .iter()
-                        .map(ChannelEntry::bytes)
-                        .sum::<usize>(),
-                )?;
+                self.keep(own + object.entries.iter().map(ChannelEntry::bytes).sum::<usize>())?;
                 let key = (object.package, object.name);
                 self.channels.insert(key, object.entries);
             }
@@ -201,10 +185,7 @@ impl Parts {
                     limit,
                 })
             };
-            let entries = listed
-                .into_iter()
-                .map(entry)
-                .collect::<Result<_, String>>()?;
+            let entries = listed.into_iter().map(entry).collect::<Result<_, String>>()?;
             let offer = self.packages.entry(package).or_default();
             offer.channels.insert(channel, entries);
         }

@@ -23,9 +23,7 @@ static SHIPPED: LazyLock<Rules> = LazyLock::new(|| {
     let mut rules =
         Rules::from_yaml(include_str!("products.yaml")).expect("products.yaml is valid");
     for (package, rule) in &mut rules.operators {
-        rule.channel = listed_channels(package)
-            .map(ByRelease::Each)
-            .or(rule.channel.take());
+        rule.channel = listed_channels(package).map(ByRelease::Each).or(rule.channel.take());
     }
     rules
 });
@@ -77,10 +75,7 @@ pub struct Rule {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) moves: Option<Vec<SlotKind>>,
     /// The packages whose subscriptions the product manages itself.
-    #[serde(
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub(crate) manages: Vec<String>,
     /// A `version` that needs a manual update, and `why`.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,16 +84,10 @@ pub struct Rule {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub hold: Option<HeldSetting>,
     /// What must hold before the pools are paused.
-    #[serde(
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub before: Vec<ObjectRule>,
     /// What must hold after each of its updates.
-    #[serde(
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub ready: Vec<ObjectRule>,
     /// What an update restarts.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -178,10 +167,7 @@ impl Rule {
 
     pub fn edge_time(&self) -> Spread {
         let seconds = u64::from(self.minutes.unwrap_or(EDGE_MINUTES)) * 60;
-        Spread {
-            p50_seconds: seconds,
-            p90_seconds: seconds * 2,
-        }
+        Spread { p50_seconds: seconds, p90_seconds: seconds * 2 }
     }
 
     pub(crate) fn channel_at(&self, release: Minor) -> Option<String> {
@@ -276,9 +262,7 @@ fn permission(verb: &'static str, api_version: &'static str, resource: &'static 
 pub fn rule_permissions() -> Vec<Permission> {
     let rules = SHIPPED.operators.values();
     let objects = rules.flat_map(|rule| rule.before.iter().chain(&rule.ready));
-    objects
-        .map(|it| permission("list", &it.api_version, &it.resource))
-        .collect()
+    objects.map(|it| permission("list", &it.api_version, &it.resource)).collect()
 }
 
 pub(crate) fn shipped_holds() -> impl Iterator<Item = &'static HeldSetting> {

@@ -79,12 +79,7 @@ pub(crate) struct OlmState {
 
 impl OlmState {
     pub(crate) fn permissions() -> Vec<Permission> {
-        let v0 = [
-            "subscriptions",
-            "clusterserviceversions",
-            "installplans",
-            "catalogsources",
-        ];
+        let v0 = ["subscriptions", "clusterserviceversions", "installplans", "catalogsources"];
         let v1 = ["clusterextensions", "clustercatalogs"];
         let v0 = v0.map(|resource| on("list", "operators.coreos.com", resource));
         let v1 = v1.map(|resource| on("list", "olm.operatorframework.io", resource));
@@ -246,16 +241,9 @@ impl OlmState {
                 name: extension.name().to_owned(),
                 package: filter.package_name.clone(),
             },
-            catalog: catalog.map(|name| CatalogId {
-                namespace: String::new(),
-                name: name.clone(),
-            }),
+            catalog: catalog.map(|name| CatalogId { namespace: String::new(), name: name.clone() }),
             bundle: Bundle::new(&installed.name, &installed.version)?,
-            limit: if is_refused {
-                Limit::UpTo(at)
-            } else {
-                Limit::Unknown
-            },
+            limit: if is_refused { Limit::UpTo(at) } else { Limit::Unknown },
             channel: filter.channels.join(","),
             is_automatic,
             rule,

@@ -36,11 +36,7 @@ impl Forecast {
     /// Without the operators that a product manages.
     pub fn table(&self) -> Vec<ForecastRow> {
         let shown = |it: &&OperatorForecast| it.managed_by.is_none();
-        self.operators
-            .iter()
-            .filter(shown)
-            .map(|it| self.row(it))
-            .collect()
+        self.operators.iter().filter(shown).map(|it| self.row(it)).collect()
     }
 
     fn row(&self, operator: &OperatorForecast) -> ForecastRow {
@@ -79,10 +75,7 @@ impl Forecast {
 impl ForecastRow {
     pub fn headings(&self) -> Vec<String> {
         let slots = self.slots.iter().map(|it| it.when.clone());
-        ["operator".to_owned(), "now".to_owned()]
-            .into_iter()
-            .chain(slots)
-            .collect()
+        ["operator".to_owned(), "now".to_owned()].into_iter().chain(slots).collect()
     }
 
     pub fn cells(&self) -> Vec<String> {
@@ -95,13 +88,7 @@ impl ForecastRow {
 /// As one line, where a table does not fit.
 impl fmt::Display for ForecastRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} {} {}",
-            self.title,
-            self.version,
-            shown(&self.channel)
-        )?;
+        write!(f, "{} {} {}", self.title, self.version, shown(&self.channel))?;
         for cell in self.slots.iter().filter(|cell| cell.summary != "-") {
             write!(f, "; {}: {}", cell.when, cell.summary)?;
         }

@@ -24,12 +24,8 @@ use crate::survey::{OlmState, in_scope};
 const MARKETPLACE: &str = "openshift-marketplace";
 
 /// The platform's own ClusterCatalogs, without the `openshift-` before their names.
-const DEFAULT_CATALOGS: [&str; 4] = [
-    "certified-operators",
-    "community-operators",
-    "redhat-marketplace",
-    "redhat-operators",
-];
+const DEFAULT_CATALOGS: [&str; 4] =
+    ["certified-operators", "community-operators", "redhat-marketplace", "redhat-operators"];
 
 impl ClusterActivity for ForecastOperators {
     card!("read-operator-forecast", Observe);
@@ -79,10 +75,7 @@ impl ForecastOperators {
     }
 
     pub(crate) fn forecast(&self, state: &OlmState) -> Forecast {
-        let mut tracked = in_scope(
-            state.operators(&self.settings.rules, self.from),
-            self.hosted,
-        );
+        let mut tracked = in_scope(state.operators(&self.settings.rules, self.from), self.hosted);
         for operator in tracked.iter_mut().filter(|it| it.limit == Limit::Unknown) {
             let files = self.settings.catalogs.iter();
             let mut offers = files.filter_map(|it| it.packages.get(&operator.id.package));
@@ -241,10 +234,7 @@ impl ForecastOperators {
             let is_there = |it: &&Tracked| file.packages.contains_key(&it.id.package);
             siblings().filter(is_there).count()
         };
-        let best = files
-            .clone()
-            .filter(|it| it.name.is_none())
-            .max_by_key(shared);
+        let best = files.clone().filter(|it| it.name.is_none()).max_by_key(shared);
         let best = best.filter(|file| shared(file) * 2 >= siblings().count());
         // Extensions without a selector need not share a catalog.
         let has_it = |file: &&Catalog| file.packages.contains_key(&of.id.package);

@@ -90,10 +90,7 @@ impl ClusterActivity for BackUpDatabase {
         let sources = central.raft(self.database).map_or_default(sources);
         let mut failures = Vec::new();
         for source in sources {
-            cx.progress(format!(
-                "copying the {} database from pod {}",
-                self.database, source.pod
-            ));
+            cx.progress(format!("copying the {} database from pod {}", self.database, source.pod));
             match self.fetch(&cx, &folder, &source).await? {
                 Ok(copy) => return self.keep(&folder, copy, &source).await,
                 Err(why) => failures.push(format!("pod {}: {why}", source.pod)),
@@ -132,10 +129,7 @@ fn sources(raft: &Raft) -> Vec<BackupSource> {
         server.standing == RaftMemberState::Follower && server.behind.unwrap_or_default() == 0
     };
     let of = |server: &RaftMember, role| server.pod.clone().map(|pod| BackupSource { pod, role });
-    let followers = raft
-        .voters()
-        .filter(caught_up)
-        .filter_map(|server| of(server, "follower"));
+    let followers = raft.voters().filter(caught_up).filter_map(|server| of(server, "follower"));
     let leaders = raft
         .voters()
         .filter(|server| server.standing == RaftMemberState::Leader)
@@ -153,22 +147,12 @@ impl BackUpDatabase {
     ) -> Result<Result<Copy, String>, ActivityError> {
         let attempt = cx.attempt();
         let schema = self.database.schema();
-        let path = folder.join(format!(
-            ".{}-{}.part",
-            self.database.file(),
-            attempt.command.0
-        ));
+        let path = folder.join(format!(".{}-{}.part", self.database.file(), attempt.command.0));
         let mut file = copies::create(&path).await?;
         let socket = format!("unix:{}", self.database.socket());
         // Per its documentation, the client may otherwise skip followers; this one is caught up.
-        let words = [
-            "ovsdb-client",
-            "--no-leader-only",
-            COMMAND_LIMIT,
-            "backup",
-            socket.as_str(),
-            schema,
-        ];
+        let words =
+            ["ovsdb-client", "--no-leader-only", COMMAND_LIMIT, "backup", socket.as_str(), schema];
         let exec = Exec {
             namespace: self.namespace.as_str(),
             pod: &source.pod,
@@ -203,15 +187,8 @@ impl BackUpDatabase {
         copy: Copy,
         source: &BackupSource,
     ) -> Result<DatabaseCopy, ActivityError> {
-        let path = folder.join(format!(
-            "{}-{}.db",
-            self.database.schema(),
-            &copy.sha256[..16]
-        ));
-        if copies::sha256_of(&path)
-            .await
-            .is_ok_and(|it| it == copy.sha256)
-        {
+        let path = folder.join(format!("{}-{}.db", self.database.schema(), &copy.sha256[..16]));
+        if copies::sha256_of(&path).await.is_ok_and(|it| it == copy.sha256) {
             // A leftover file is harmless and easy to spot.
             let _ = fs::remove_file(&copy.path).await;
         } else {

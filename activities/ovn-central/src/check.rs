@@ -32,12 +32,7 @@ mod version;
 pub const CENTRAL_CHECKS: CheckFamily = CheckFamily {
     row: families::OVN_CENTRAL,
     shares: &[],
-    others: &[
-        table::RECONCILERS.id,
-        table::WEBHOOKS.id,
-        UNKNOWN_VERSION,
-        DISK_PRESSURE,
-    ],
+    others: &[table::RECONCILERS.id, table::WEBHOOKS.id, UNKNOWN_VERSION, DISK_PRESSURE],
 };
 
 /// With `--add-first`, the image does not show Kube-OVN's version. Accept that if you know the
@@ -115,9 +110,7 @@ impl CentralReport {
     }
 
     pub fn namespace(&self) -> OvnNamespace {
-        self.installation
-            .as_ref()
-            .map_or_default(|found| found.namespace.clone())
+        self.installation.as_ref().map_or_default(|found| found.namespace.clone())
     }
 
     fn members_afterwards(&self) -> Vec<IpAddr> {
@@ -130,11 +123,7 @@ impl CentralReport {
     /// How to keep the next Kube-OVN upgrade from undoing the change.
     pub fn upgrade_advice(&self) -> Option<String> {
         let members = self.members_afterwards();
-        Some(
-            self.installation
-                .as_ref()?
-                .upgrade_advice(&members, self.central.version.as_ref()),
-        )
+        Some(self.installation.as_ref()?.upgrade_advice(&members, self.central.version.as_ref()))
     }
 }
 
@@ -156,17 +145,8 @@ pub struct Leaving {
 impl Leaving {
     /// Its node and its address.
     pub fn describe(&self) -> String {
-        let Self {
-            node,
-            address,
-            gone,
-            ..
-        } = self;
-        if *gone {
-            format!("{address} (its node is gone)")
-        } else {
-            format!("{node} ({address})")
-        }
+        let Self { node, address, gone, .. } = self;
+        if *gone { format!("{address} (its node is gone)") } else { format!("{node} ({address})") }
     }
 }
 

@@ -123,10 +123,7 @@ impl ClusterActivity for ListClients {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<OvnClient>, ActivityError> {
-        let query = Query {
-            namespace: Some(self.namespace.to_string()),
-            ..Query::default()
-        };
+        let query = Query { namespace: Some(self.namespace.to_string()), ..Query::default() };
         let sets: Vec<DaemonSet> = cx.world().list(&query).await?;
         let deployments: Vec<Deployment> = cx.world().list(&query).await?;
         let sets = sets.iter().map(|set| {
@@ -149,22 +146,12 @@ impl ClusterActivity for ListClients {
             )?;
             Ok(found
                 .into_iter()
-                .map(|client| OvnClient {
-                    per_member: runs_per_member(one, &client),
-                    ..client
-                })
+                .map(|client| OvnClient { per_member: runs_per_member(one, &client), ..client })
                 .collect())
         });
-        let mut found = sets
-            .chain(deployments)
-            .collect::<Result<Vec<_>, _>>()?
-            .concat();
-        let place = |name: &str| {
-            FIRST
-                .iter()
-                .position(|first| *first == name)
-                .unwrap_or(FIRST.len())
-        };
+        let mut found = sets.chain(deployments).collect::<Result<Vec<_>, _>>()?.concat();
+        let place =
+            |name: &str| FIRST.iter().position(|first| *first == name).unwrap_or(FIRST.len());
         found.sort_by(|a, b| {
             (place(&a.name), &a.name, a.kind).cmp(&(place(&b.name), &b.name, b.kind))
         });
@@ -210,10 +197,7 @@ fn clients(
 
 /// With more replicas than labelled nodes, such a controller's rollout never completes.
 fn runs_per_member(deployment: &Deployment, client: &OvnClient) -> bool {
-    let replicas = deployment
-        .spec
-        .replicas
-        .and_then(|replicas| usize::try_from(replicas).ok());
+    let replicas = deployment.spec.replicas.and_then(|replicas| usize::try_from(replicas).ok());
     client.name == CONTROLLER
         && replicas == Some(client.addresses.len())
         && required_label(&deployment.spec.template.spec).is_some()
@@ -283,11 +267,7 @@ impl ClusterActivity for SetDatabaseAddresses {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            READ_CENTRAL,
-            &[READ_DEPLOYMENT, PATCH_DEPLOYMENT, READ_SET, PATCH_SET],
-        ]
-        .concat()
+        [READ_CENTRAL, &[READ_DEPLOYMENT, PATCH_DEPLOYMENT, READ_SET, PATCH_SET]].concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<AddressesSet, ActivityError> {
@@ -336,10 +316,7 @@ impl SetDatabaseAddresses {
         })
         .await?;
         let patch = self.patch(configured.change(&self.addresses));
-        found
-            .patch(cx.world(), &patch)
-            .await
-            .map_err(retry_on_conflict)?;
+        found.patch(cx.world(), &patch).await.map_err(retry_on_conflict)?;
         Ok(AddressesSet { already: false })
     }
 }

@@ -211,9 +211,8 @@ impl Raft {
 
     /// A one-line summary: cluster, term, leader and server states.
     pub fn describe(&self) -> String {
-        let cluster = self
-            .cluster
-            .map_or_else(|| "no cluster".to_owned(), |id| format!("cluster {id}"));
+        let cluster =
+            self.cluster.map_or_else(|| "no cluster".to_owned(), |id| format!("cluster {id}"));
         let servers: Vec<String> = self.servers.iter().map(RaftMember::describe).collect();
         format!("{cluster}, term {}: {}", self.term, servers.join(", "))
     }
@@ -274,9 +273,6 @@ impl RaftMember {
 
     /// Whether it currently participates in consensus.
     pub fn is_live(&self) -> bool {
-        matches!(
-            self.standing,
-            RaftMemberState::Leader | RaftMemberState::Follower
-        )
+        matches!(self.standing, RaftMemberState::Leader | RaftMemberState::Follower)
     }
 }

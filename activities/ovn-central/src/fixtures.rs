@@ -86,10 +86,8 @@ pub(crate) fn raft(members: &[MemberFixture]) -> Raft {
 
 fn status(member: u8, members: &[MemberFixture]) -> RaftStatus {
     let is = members[usize::from(member) - 1];
-    let leader = (1..)
-        .zip(members)
-        .find(|(_, is)| **is == MemberFixture::Leading)
-        .map(|(member, _)| member);
+    let leader =
+        (1..).zip(members).find(|(_, is)| **is == MemberFixture::Leading).map(|(member, _)| member);
     let leads = is == MemberFixture::Leading;
     let (role, known) = match (is, leader) {
         (MemberFixture::Leading, _) => (Role::Leader, ServerRef::Oneself),
@@ -101,21 +99,13 @@ fn status(member: u8, members: &[MemberFixture]) -> RaftStatus {
     };
     RaftStatus {
         database: "OVN_Northbound".to_owned(),
-        cluster: Some(if is == MemberFixture::Foreign {
-            OTHER
-        } else {
-            CLUSTER
-        }),
+        cluster: Some(if is == MemberFixture::Foreign { OTHER } else { CLUSTER }),
         server: id(member),
         address: raft_address(member),
         membership: membership(is),
         changes: Vec::new(),
         role,
-        term: if matches!(is, MemberFixture::Seeking | MemberFixture::Cut) {
-            6
-        } else {
-            5
-        },
+        term: if matches!(is, MemberFixture::Seeking | MemberFixture::Cut) { 6 } else { 5 },
         leader: known,
         vote: ServerRef::Unknown,
         election: None,
@@ -126,11 +116,7 @@ fn status(member: u8, members: &[MemberFixture]) -> RaftStatus {
         not_committed: 0,
         not_applied: 0,
         connections: others(member, members)
-            .map(|other| RaftConnection {
-                server: short(other),
-                outgoing: true,
-                up: true,
-            })
+            .map(|other| RaftConnection { server: short(other), outgoing: true, up: true })
             .collect(),
         disconnections: 0,
         servers: (1..)
@@ -143,9 +129,7 @@ fn status(member: u8, members: &[MemberFixture]) -> RaftStatus {
 fn membership(is: MemberFixture) -> Membership {
     match is {
         MemberFixture::Cut => Membership::Disconnected,
-        MemberFixture::Joining => Membership::Joining {
-            remotes: Vec::new(),
-        },
+        MemberFixture::Joining => Membership::Joining { remotes: Vec::new() },
         MemberFixture::Leaving => Membership::Leaving,
         MemberFixture::Leading
         | MemberFixture::Following
@@ -158,10 +142,7 @@ fn membership(is: MemberFixture) -> Membership {
 
 fn others(member: u8, members: &[MemberFixture]) -> impl Iterator<Item = u8> {
     let heard = |is: &MemberFixture| {
-        !matches!(
-            is,
-            MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign
-        )
+        !matches!(is, MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign)
     };
     (1..)
         .zip(members)
@@ -170,15 +151,9 @@ fn others(member: u8, members: &[MemberFixture]) -> impl Iterator<Item = u8> {
 }
 
 fn server(other: u8, is: MemberFixture, oneself: bool, by_leader: bool) -> RaftPeer {
-    let behind = if let MemberFixture::Lagging(behind) = is {
-        behind
-    } else {
-        0
-    };
-    let heard = if matches!(
-        is,
-        MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign
-    ) {
+    let behind = if let MemberFixture::Lagging(behind) = is { behind } else { 0 };
+    let heard = if matches!(is, MemberFixture::Silent | MemberFixture::Cut | MemberFixture::Foreign)
+    {
         60_000
     } else {
         80

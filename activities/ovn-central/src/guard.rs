@@ -62,17 +62,8 @@ pub struct QuorumRefusal {
 
 impl fmt::Display for QuorumRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            act,
-            database,
-            why,
-            seen,
-        } = self;
-        write!(
-            f,
-            "it is not safe to {act} ({database} database): {}; seen: {seen}",
-            why.join("; ")
-        )
+        let Self { act, database, why, seen } = self;
+        write!(f, "it is not safe to {act} ({database} database): {}; seen: {seen}", why.join("; "))
     }
 }
 
@@ -136,17 +127,9 @@ pub(crate) fn allow_along(
         }
     };
     if why.is_empty() {
-        return Ok(Evidence {
-            text: raft.describe(),
-            stops_writes,
-        });
+        return Ok(Evidence { text: raft.describe(), stops_writes });
     }
-    Err(QuorumRefusal {
-        act,
-        database: raft.database,
-        why,
-        seen: raft.describe(),
-    })
+    Err(QuorumRefusal { act, database: raft.database, why, seen: raft.describe() })
 }
 
 pub(crate) fn quorum(voters: usize) -> usize {
@@ -167,10 +150,7 @@ fn tolerates(raft: &Raft, act: DisruptiveAction, along: &[IpAddr], trouble: &Raf
             act == DisruptiveAction::RestartOne { address: *at }
                 || raft.voters().all(|server| server.address != *at)
         };
-        let is_mild = matches!(
-            trouble.kind,
-            RaftProblemKind::Amiss | RaftProblemKind::Disagree
-        );
+        let is_mild = matches!(trouble.kind, RaftProblemKind::Amiss | RaftProblemKind::Disagree);
         is_mild && !trouble.concerns.is_empty() && trouble.concerns.iter().all(is_spared)
     };
     match act {
@@ -200,10 +180,7 @@ fn kick(raft: &Raft, address: IpAddr, along: &[IpAddr], why: &mut Vec<String>) -
         why.push(UNKNOWN.to_owned());
         return false;
     }
-    let named = raft
-        .voters()
-        .filter(|server| server.address == address)
-        .count();
+    let named = raft.voters().filter(|server| server.address == address).count();
     if named != 1 {
         why.push(format!("{named} members have the address {address}"));
     }
@@ -235,10 +212,7 @@ fn restart_one(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
     if !raft.voters().any(|server| server.address == address) {
         why.push(format!("{address} is not a member"));
     }
-    let others = raft
-        .voters()
-        .filter(|server| server.address != address && counts(server))
-        .count();
+    let others = raft.voters().filter(|server| server.address != address && counts(server)).count();
     if voters > 2 {
         if others < quorum(voters) {
             why.push(format!(
@@ -264,18 +238,12 @@ fn require_healthy(raft: &Raft, why: &mut Vec<String>) {
     }
     let lost = raft.voters().filter(|server| !counts(server));
     why.extend(lost.map(|server| {
-        format!(
-            "every member must be alive and caught up, and {} is not",
-            server.label()
-        )
+        format!("every member must be alive and caught up, and {} is not", server.label())
     }));
 }
 
 fn no_member(raft: &Raft, address: IpAddr, why: &mut Vec<String>) -> bool {
-    let listed = raft
-        .servers
-        .iter()
-        .filter(|server| server.address == address && server.votes);
+    let listed = raft.servers.iter().filter(|server| server.address == address && server.votes);
     why.extend(
         listed.map(|server| format!("{} is a member: it must be removed first", server.label())),
     );

@@ -34,9 +34,8 @@ impl std::str::FromStr for OvnNamespace {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let is_plain = text
-            .chars()
-            .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+        let is_plain =
+            text.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
         if is_plain && (1..=63).contains(&text.len()) && text.trim_matches('-') == text {
             return Ok(Self(text.to_owned()));
         }
@@ -58,10 +57,7 @@ impl OvnNamespace {
             Err(error) if error.is_forbidden() => Some(error),
             Err(error) => return Err(error.into()),
         };
-        let query = Query {
-            fields: Some(format!("metadata.name={CENTRAL}")),
-            ..Query::default()
-        };
+        let query = Query { fields: Some(format!("metadata.name={CENTRAL}")), ..Query::default() };
         let found: Vec<Deployment> = match cluster.list(&query).await {
             Err(error) if error.is_forbidden() => {
                 let error = ActivityError::from(denied.unwrap_or(error));
@@ -105,12 +101,7 @@ pub enum Installer {
 
 impl Installer {
     pub(crate) fn of(deployment: &Deployment) -> Self {
-        if deployment
-            .spec
-            .selector
-            .match_labels
-            .contains_key("app.kubernetes.io/name")
-        {
+        if deployment.spec.selector.match_labels.contains_key("app.kubernetes.io/name") {
             Self::ChartV2
         } else if deployment.annotation("meta.helm.sh/release-name").is_some() {
             Self::Chart
@@ -140,9 +131,7 @@ impl fmt::Display for Installation {
             "namespace {}, databases in {}, nodes selected by {}",
             self.namespace, self.directory, self.selector
         )?;
-        self.placement
-            .switch_to()
-            .map_or(Ok(()), |label| write!(f, ", afterwards by {label}"))
+        self.placement.switch_to().map_or(Ok(()), |label| write!(f, ", afterwards by {label}"))
     }
 }
 
@@ -166,11 +155,8 @@ impl Installation {
         version: Option<&semver::Version>,
     ) -> String {
         let has_count = version.is_some_and(|version| (version.major, version.minor) <= (1, 12));
-        let count = if has_count {
-            format!(", replicaCount: {}", members.len())
-        } else {
-            String::new()
-        };
+        let count =
+            if has_count { format!(", replicaCount: {}", members.len()) } else { String::new() };
         let members = list(members);
         let label = self.placement.switch_to();
         let values = if self.installer == Installer::ChartV2 {
@@ -185,10 +171,7 @@ impl Installation {
             format!("masterNodes: [{members}]{}", label.unwrap_or_default())
         } else {
             let label = label.map(|label| format!(" and MASTER_NODES_LABEL: \"{label}\""));
-            format!(
-                "MASTER_NODES: \"{members}\"{count}{}",
-                label.unwrap_or_default()
-            )
+            format!("MASTER_NODES: \"{members}\"{count}{}", label.unwrap_or_default())
         };
         let script = if self.installer == Installer::Unmarked {
             " (in install.sh, set LABEL to kube-ovn/role=master)"

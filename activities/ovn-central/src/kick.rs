@@ -67,9 +67,8 @@ impl ClusterActivity for KickServer {
     card!("kick-ovn-server", Once);
     const PLANNING: Planning<Self> = Planning::Assume;
     /// The run's next steps accept it if people finish this removal.
-    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
-        .marks(&[WorkMark::Begins(Harm::OvnQuorum)])
-        .sends(|kick| {
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::Begins(Harm::OvnQuorum)]).sends(|kick| {
             let mut voters = kick.voters.clone();
             voters.retain(|it| *it != kick.address && !kick.along.contains(it));
             FieldValue::members(voters)
@@ -77,18 +76,14 @@ impl ClusterActivity for KickServer {
     type Output = ServerKicked;
 
     fn summary(&self) -> String {
-        format!(
-            "remove {} ({}) from the {} database",
-            self.address, self.short, self.database
-        )
+        format!("remove {} ({}) from the {} database", self.address, self.short, self.database)
     }
 
     fn requests(&self) -> Vec<String> {
         let namespace = &self.namespace;
-        let id = self.id.map_or_else(
-            || format!("{} at {}", self.short, self.address),
-            |id| id.to_string(),
-        );
+        let id = self
+            .id
+            .map_or_else(|| format!("{} at {}", self.short, self.address), |id| id.to_string());
         let words = self.words(&id).join(" ");
         vec![format!(
             "POST /api/v1/namespaces/{namespace}/pods/(one that is not at {})/exec {words}",
@@ -97,9 +92,7 @@ impl ClusterActivity for KickServer {
     }
 
     fn assumed(&self) -> Option<ServerKicked> {
-        Some(ServerKicked {
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(ServerKicked { evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -118,22 +111,13 @@ impl ClusterActivity for KickServer {
         }
         let order = match self.next(&cx).await? {
             KickDecision::Gone(evidence) => {
-                return Ok(ServerKicked {
-                    evidence: already(evidence),
-                });
+                return Ok(ServerKicked { evidence: already(evidence) });
             }
             KickDecision::Kick(order) => order,
         };
         let words = self.words(&order.server);
-        let ended = cx
-            .world()
-            .exec(&exec(
-                &self.namespace,
-                &order.pod,
-                &words,
-                CommandEffect::Write,
-            ))
-            .await;
+        let ended =
+            cx.world().exec(&exec(&self.namespace, &order.pod, &words, CommandEffect::Write)).await;
         let reply = match ended {
             // The pod was replaced since the check; nothing was sent.
             Err(error) if error.is_not_found() => {
@@ -144,33 +128,21 @@ impl ClusterActivity for KickServer {
         let reply = match reply {
             KickReply::Under(reply) => reply,
             KickReply::NotDone(reply) => {
-                return Err(ActivityError::transient(
-                    "kick-not-done",
-                    order.answered(&reply),
-                ));
+                return Err(ActivityError::transient("kick-not-done", order.answered(&reply)));
             }
             KickReply::Refused(reply) => {
-                return Err(ActivityError::permanent(
-                    "kick-refused",
-                    order.answered(&reply),
-                ));
+                return Err(ActivityError::permanent("kick-refused", order.answered(&reply)));
             }
             KickReply::Unclear(reply) => {
-                return Err(ActivityError::unknown(
-                    "kick-unclear",
-                    order.answered(&reply),
-                ));
+                return Err(ActivityError::unknown("kick-unclear", order.answered(&reply)));
             }
         };
         match self.settle(&cx).await {
-            Ok(KickOutcome::Gone(seen)) => Ok(ServerKicked {
-                evidence: format!("{}; {seen}", order.answered(&reply)),
-            }),
+            Ok(KickOutcome::Gone(seen)) => {
+                Ok(ServerKicked { evidence: format!("{}; {seen}", order.answered(&reply)) })
+            }
             Ok(KickOutcome::Still(seen)) => {
-                let lost = format!(
-                    "{}, and the removal was lost: {seen}",
-                    order.answered(&reply)
-                );
+                let lost = format!("{}, and the removal was lost: {seen}", order.answered(&reply));
                 Err(ActivityError::transient("removal-lost", lost))
             }
             Ok(KickOutcome::NotYet(seen)) => Err(ActivityError::unknown(
@@ -190,9 +162,7 @@ impl ClusterActivity for KickServer {
     ) -> Result<OutcomeCheck<ServerKicked>, ActivityError> {
         Ok(match self.settle(&cx).await? {
             KickOutcome::Gone(evidence) => OutcomeCheck::Happened {
-                output: ServerKicked {
-                    evidence: evidence.clone(),
-                },
+                output: ServerKicked { evidence: evidence.clone() },
                 evidence,
             },
             KickOutcome::Still(seen) => OutcomeCheck::DidNotHappen(seen),
@@ -221,10 +191,7 @@ struct KickRequest {
 
 impl KickRequest {
     fn answered(&self, reply: &str) -> String {
-        format!(
-            "told to remove {}, pod {} said {reply:?}",
-            self.server, self.pod
-        )
+        format!("told to remove {}, pod {} said {reply:?}", self.server, self.pod)
     }
 }
 
@@ -260,11 +227,7 @@ impl KickServer {
 
     /// Refuses if the steps after the kick could not keep the pods on the remaining members.
     async fn check_placement(&self, cluster: &Cluster) -> Result<(), ActivityError> {
-        let template = deployment(cluster, &self.namespace)
-            .await?
-            .spec
-            .template
-            .spec;
+        let template = deployment(cluster, &self.namespace).await?.spec.template.spec;
         let leaving = self.leaving();
         let rest = self.staying();
         let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
@@ -275,13 +238,8 @@ impl KickServer {
     /// Polls until the guard allows it or the refusal persists.
     async fn next(&self, cx: &ActivityContext<Cluster>) -> Result<KickDecision, ActivityError> {
         poll::until(cx, PAUSE, Limit::Looks(POLLS), || async {
-            let (raft, nodes) = look_at(
-                cx.world(),
-                &self.namespace,
-                self.database,
-                Some(self.cluster),
-            )
-            .await?;
+            let (raft, nodes) =
+                look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await?;
             match self.decide(&raft) {
                 Err(error) if error.kind == FailureKind::Transient => {
                     let message =
@@ -299,10 +257,7 @@ impl KickServer {
 
     /// Decides between no action, a removal request, and an error describing the mismatch.
     fn decide(&self, raft: &Raft) -> Result<KickDecision, ActivityError> {
-        let foreign = raft
-            .troubles
-            .iter()
-            .find(|trouble| trouble.kind == RaftProblemKind::Foreign);
+        let foreign = raft.troubles.iter().find(|trouble| trouble.kind == RaftProblemKind::Foreign);
         if let (None, Some(foreign)) = (raft.voters().next(), foreign) {
             let text = format!(
                 "the {} database is no longer cluster {}: {foreign}; plan again",
@@ -325,19 +280,12 @@ impl KickServer {
             )));
         }
         let same = judge::is_pinned(self, target);
-        if !same
-            || target
-                .id
-                .is_some_and(|now| self.id.is_some_and(|pinned| now != pinned))
-        {
+        if !same || target.id.is_some_and(|now| self.id.is_some_and(|pinned| now != pinned)) {
             let was = self.pinned();
-            let is = target
-                .id
-                .map_or_else(|| target.short.clone(), |id| id.to_string());
-            return Err(self.drifted(&format!(
-                "the server at {} was {was} and is now {is}",
-                self.address
-            )));
+            let is = target.id.map_or_else(|| target.short.clone(), |id| id.to_string());
+            return Err(
+                self.drifted(&format!("the server at {} was {was} and is now {is}", self.address))
+            );
         }
         self.guard(raft)?;
         let teller = |server: &&RaftMember| {
@@ -360,10 +308,8 @@ impl KickServer {
 
     /// The server is no longer listed: it left, or an earlier request removed it.
     fn without(&self, raft: &Raft) -> Result<KickDecision, ActivityError> {
-        let rest: Vec<IpAddr> = sorted(&self.voters)
-            .into_iter()
-            .filter(|voter| *voter != self.address)
-            .collect();
+        let rest: Vec<IpAddr> =
+            sorted(&self.voters).into_iter().filter(|voter| *voter != self.address).collect();
         let voters = addresses(raft.voters());
         if voters != rest {
             return Err(self.drifted(&format!(
@@ -373,9 +319,9 @@ impl KickServer {
             )));
         }
         match judge::judge(self, raft) {
-            KickOutcome::Gone(seen) => Ok(KickDecision::Gone(format!(
-                "it was removed before anything was sent: {seen}"
-            ))),
+            KickOutcome::Gone(seen) => {
+                Ok(KickDecision::Gone(format!("it was removed before anything was sent: {seen}")))
+            }
             KickOutcome::Still(seen) | KickOutcome::NotYet(seen) => {
                 Err(ActivityError::transient("kick-unsettled", seen))
             }
@@ -395,29 +341,20 @@ impl KickServer {
     fn drifted(&self, what: &str) -> ActivityError {
         ActivityError::permanent(
             "members-changed",
-            format!(
-                "the {} database has changed: {what}; plan again",
-                self.database
-            ),
+            format!("the {} database has changed: {what}; plan again", self.database),
         )
     }
 
     fn pinned(&self) -> String {
-        self.id
-            .map_or_else(|| self.short.clone(), |id| id.to_string())
+        self.id.map_or_else(|| self.short.clone(), |id| id.to_string())
     }
 
     /// Polls for a limited time until the request's outcome is clear.
     async fn settle(&self, cx: &ActivityContext<Cluster>) -> Result<KickOutcome, ActivityError> {
         let mut settling = KickTracker::begun(cx.now());
         loop {
-            let looked = look_at(
-                cx.world(),
-                &self.namespace,
-                self.database,
-                Some(self.cluster),
-            )
-            .await;
+            let looked =
+                look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await;
             let settled = match looked {
                 Ok((raft, nodes)) => {
                     let needed = NeededNode::of_members(&nodes, &self.staying());
@@ -454,11 +391,7 @@ fn sorted(addresses: &[IpAddr]) -> Vec<IpAddr> {
 }
 
 fn join(addresses: &[IpAddr]) -> String {
-    addresses
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(", ")
+    addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

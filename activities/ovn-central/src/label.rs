@@ -26,19 +26,14 @@ const ROLE: (&str, &str) = ("kube-ovn/role", "master");
 
 impl Default for NodeLabel {
     fn default() -> Self {
-        Self {
-            key: ROLE.0.to_owned(),
-            value: Some(ROLE.1.to_owned()),
-        }
+        Self { key: ROLE.0.to_owned(), value: Some(ROLE.1.to_owned()) }
     }
 }
 
 impl fmt::Display for NodeLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.key)?;
-        self.value
-            .iter()
-            .try_for_each(|value| write!(f, "={value}"))
+        self.value.iter().try_for_each(|value| write!(f, "={value}"))
     }
 }
 
@@ -84,11 +79,7 @@ pub struct NodeLabelled {
 
 impl LabelNode {
     fn patch(&self) -> Patch {
-        let value = if self.central {
-            json!(self.label.value())
-        } else {
-            Value::Null
-        };
+        let value = if self.central { json!(self.label.value()) } else { Value::Null };
         Patch::Merge(json!({"metadata": {"labels": {&self.label.key: value}}}))
     }
 }
@@ -101,11 +92,7 @@ impl ClusterActivity for LabelNode {
     type Output = NodeLabelled;
 
     fn summary(&self) -> String {
-        let Self {
-            node,
-            central,
-            label,
-        } = self;
+        let Self { node, central, label } = self;
         if *central {
             format!("label node {node} {}={}", label.key, label.value())
         } else {
@@ -141,9 +128,7 @@ impl ClusterActivity for LabelNode {
         if self.label.is_on(&node) == self.central {
             return Ok(NodeLabelled { already: true });
         }
-        cx.world()
-            .patch::<Node>(None, self.node.as_str(), &self.patch())
-            .await?;
+        cx.world().patch::<Node>(None, self.node.as_str(), &self.patch()).await?;
         Ok(NodeLabelled { already: false })
     }
 }
@@ -184,13 +169,7 @@ mod tests {
                 assert_eq!(error.kind, FailureKind::Unknown, "{error}");
                 let again = label(central).run(attempt(&cluster).0).await.unwrap();
                 assert_eq!(again.already, fault == Fault::ResetAfter);
-                assert!(
-                    label(central)
-                        .run(attempt(&cluster).0)
-                        .await
-                        .unwrap()
-                        .already
-                );
+                assert!(label(central).run(attempt(&cluster).0).await.unwrap().already);
                 assert_eq!(server.writes().len(), before + 1, "{fault:?}");
                 assert_eq!(
                     server.read(NODES, "worker-0")["metadata"]["labels"]["kube-ovn/role"],
@@ -209,11 +188,7 @@ mod tests {
         });
         let cluster = server.cluster().await;
         let label = async |node: &str, central| {
-            let step = LabelNode {
-                node: node.into(),
-                central,
-                label: NodeLabel::default(),
-            };
+            let step = LabelNode { node: node.into(), central, label: NodeLabel::default() };
             windlass_common::gone::run(step, attempt(&cluster).0).await
         };
         assert!(label("worker-9", false).await.unwrap().already);
@@ -225,13 +200,9 @@ mod tests {
     #[test]
     fn a_plan_shows_the_request() {
         let label = |central| {
-            LabelNode {
-                node: "a".into(),
-                central,
-                label: NodeLabel::default(),
-            }
-            .requests()
-            .remove(0)
+            LabelNode { node: "a".into(), central, label: NodeLabel::default() }
+                .requests()
+                .remove(0)
         };
         assert_eq!(
             label(true),

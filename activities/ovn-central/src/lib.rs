@@ -61,11 +61,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 /// Formats addresses for `NODE_IPS`: `172.18.0.3,172.18.0.4`.
 pub fn list(addresses: &[IpAddr]) -> String {
-    addresses
-        .iter()
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(",")
+    addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
 /// The command that scales a workload, given with its namespace. It is a patch, because the run's

@@ -65,9 +65,7 @@ impl ClusterActivity for AwaitMembers {
     }
 
     fn assumed(&self) -> Option<MembersAgree> {
-        Some(MembersAgree {
-            evidence: windlass_common::text::requests::ASSUMED.to_owned(),
-        })
+        Some(MembersAgree { evidence: windlass_common::text::requests::ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -87,13 +85,8 @@ impl ClusterActivity for AwaitMembers {
         let begun = cx.now();
         let mut watch = MembershipTracker::default();
         loop {
-            let looked = look_at(
-                cx.world(),
-                &self.namespace,
-                self.database,
-                Some(self.cluster),
-            )
-            .await;
+            let looked =
+                look_at(cx.world(), &self.namespace, self.database, Some(self.cluster)).await;
             let not_yet = match looked {
                 Ok((raft, nodes)) => match watch.take(&self, &raft, cx.now()) {
                     MembershipVerdict::Met(evidence) => return Ok(MembersAgree { evidence }),
@@ -187,11 +180,7 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
     let members: BTreeSet<IpAddr> = wait.members.iter().copied().collect();
     let voters: BTreeSet<IpAddr> = raft.voters().map(|server| server.address).collect();
     let names = |addresses: BTreeSet<&IpAddr>| {
-        addresses
-            .into_iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join(", ")
+        addresses.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
     };
     let missing: BTreeSet<_> = members.difference(&voters).collect();
     let more: BTreeSet<_> = voters.difference(&members).collect();
@@ -208,18 +197,10 @@ fn judge(wait: &AwaitMembers, raft: &Raft) -> MembershipVerdict {
     };
     let tolerated =
         |trouble: &&RaftProblem| trouble.kind != RaftProblemKind::Changing && elsewhere(trouble);
-    why.extend(
-        raft.troubles
-            .iter()
-            .filter(|trouble| !tolerated(trouble))
-            .map(ToString::to_string),
-    );
+    why.extend(raft.troubles.iter().filter(|trouble| !tolerated(trouble)).map(ToString::to_string));
     for server in &raft.servers {
         if server.standing == RaftMemberState::Joining && members.contains(&server.address) {
-            why.push(format!(
-                "if {} keeps asking, {CHECK_RAFT_PORTS}",
-                server.address
-            ));
+            why.push(format!("if {} keeps asking, {CHECK_RAFT_PORTS}", server.address));
         }
     }
     if why.is_empty() && raft.leader.is_some() && raft.voters().all(counts) {

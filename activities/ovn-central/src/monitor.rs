@@ -45,11 +45,7 @@ impl ClusterActivity for MoveMonitor {
     fn requests(&self) -> Vec<String> {
         let namespace = Some(self.namespace.as_str());
         let patch = |label| {
-            patch_line::<Deployment>(
-                namespace,
-                MONITOR,
-                &Patch::Json(json!(planned_switch(label))),
-            )
+            patch_line::<Deployment>(namespace, MONITOR, &Patch::Json(json!(planned_switch(label))))
         };
         let delete = format!(
             "DELETE {}/{MONITOR}-… with its uid, if its node has left",
@@ -67,13 +63,7 @@ impl ClusterActivity for MoveMonitor {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![
-            READ_DEPLOYMENT,
-            PATCH_DEPLOYMENT,
-            LIST_PODS,
-            DELETE_POD,
-            on("list", "", "nodes"),
-        ]
+        vec![READ_DEPLOYMENT, PATCH_DEPLOYMENT, LIST_PODS, DELETE_POD, on("list", "", "nodes")]
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<MonitorMoved, ActivityError> {
@@ -112,10 +102,7 @@ impl ClusterActivity for MoveMonitor {
             })
         };
         for pod in pods.iter().filter(is_stranded) {
-            match cluster
-                .delete::<Pod>(namespace, pod.name(), pod.uid_text())
-                .await
-            {
+            match cluster.delete::<Pod>(namespace, pod.name(), pod.uid_text()).await {
                 Ok(()) => moved.deleted.push(pod.name().to_owned()),
                 Err(error) if error.is_not_found() || error.is_precondition() => {}
                 Err(error) => return Err(error.into()),

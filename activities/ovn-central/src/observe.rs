@@ -57,9 +57,7 @@ impl Central {
     /// If the API server is unreachable, a permission is missing, or ovn-central is not a
     /// Deployment using `NODE_IPS`. An unresponsive pod is a Raft problem, not an error.
     pub async fn look(cluster: &Cluster) -> Result<Self, ActivityError> {
-        Ok(look(cluster, &OvnNamespace::find(cluster).await?)
-            .await?
-            .central)
+        Ok(look(cluster, &OvnNamespace::find(cluster).await?).await?.central)
     }
 }
 
@@ -77,31 +75,17 @@ pub(crate) async fn look(
     let raft = |(database, answers): (Database, Result<Vec<StatusResponse>, CallError>)| {
         Ok::<_, CallError>(Raft::of_cluster(database, None, &answers?))
     };
-    let databases = Database::BOTH
-        .into_iter()
-        .zip(answers)
-        .map(raft)
-        .collect::<Result<_, _>>()?;
+    let databases = Database::BOTH.into_iter().zip(answers).map(raft).collect::<Result<_, _>>()?;
     let central = Central {
         version: version_of(&settings.image),
         image: settings.image,
         replicas: settings.replicas,
-        nodes: central_nodes(
-            &deployment.spec.template.spec,
-            &nodes,
-            &pods,
-            &settings.node_ips,
-        ),
+        nodes: central_nodes(&deployment.spec.template.spec, &nodes, &pods, &settings.node_ips),
         node_ips: settings.node_ips,
         pods,
         databases,
     };
-    Ok(CentralObservation {
-        central,
-        nodes,
-        namespace: namespace.clone(),
-        deployment,
-    })
+    Ok(CentralObservation { central, nodes, namespace: namespace.clone(), deployment })
 }
 
 /// Observes one database, and also returns all nodes. `known` is the expected cluster ID, if any.
@@ -144,17 +128,12 @@ impl CentralSettings {
             .find(|container| container.name == CENTRAL);
         let container = container.ok_or_else(|| other_mode("it has no container of that name"))?;
         let text = container.variable("NODE_IPS").unwrap_or_default();
-        let parts = text
-            .split(',')
-            .map(str::trim)
-            .filter(|part| !part.is_empty());
+        let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
         let node_ips = parts
             .map(|part| part.trim_matches(['[', ']']).parse().map_err(|_| part))
             .collect::<Result<Vec<IpAddr>, _>>();
         let node_ips = node_ips.map_err(|part| {
-            other_mode(&format!(
-                "NODE_IPS has {part:?}, which is not an IP address"
-            ))
+            other_mode(&format!("NODE_IPS has {part:?}, which is not an IP address"))
         })?;
         if node_ips.is_empty() {
             return Err(other_mode(
@@ -220,13 +199,9 @@ async fn pods(
 /// uses.
 pub(crate) fn address_of(node: &Node, node_ips: &[IpAddr]) -> Option<IpAddr> {
     let family = |address: &IpAddr| {
-        node_ips
-            .first()
-            .is_none_or(|first| first.is_ipv4() == address.is_ipv4())
+        node_ips.first().is_none_or(|first| first.is_ipv4() == address.is_ipv4())
     };
-    let known = node
-        .internal_addresses()
-        .find(|address| node_ips.contains(address));
+    let known = node.internal_addresses().find(|address| node_ips.contains(address));
     known
         .or_else(|| node.internal_addresses().find(family))
         .or_else(|| node.internal_addresses().next())
@@ -239,11 +214,7 @@ fn central_nodes(
     node_ips: &[IpAddr],
 ) -> Vec<CentralNode> {
     let carries = |node: &Node| {
-        pods.iter().any(|pod| {
-            pod.node
-                .as_ref()
-                .is_some_and(|name| name.as_str() == node.name())
-        })
+        pods.iter().any(|pod| pod.node.as_ref().is_some_and(|name| name.as_str() == node.name()))
     };
     let of = |node: &Node| {
         Some(CentralNode {
@@ -290,12 +261,7 @@ async fn ask(
         {
             *why = format!("{silent} ({why})");
         }
-        Ok(StatusResponse {
-            pod: pod.name.clone(),
-            address: pod.address,
-            runs: pod.runs,
-            report,
-        })
+        Ok(StatusResponse { pod: pod.name.clone(), address: pod.address, runs: pod.runs, report })
     });
     join_all(each).await.into_iter().collect()
 }
@@ -317,14 +283,8 @@ async fn pod_report(
         Ok(status) => status,
         Err(error) => return Ok(PodReport::Unreadable(error.to_string())),
     };
-    let storage = appctl(
-        cluster,
-        namespace,
-        database,
-        pod,
-        "ovsdb-server/get-db-storage-status",
-    )
-    .await?;
+    let storage =
+        appctl(cluster, namespace, database, pod, "ovsdb-server/get-db-storage-status").await?;
     Ok(match storage {
         Ok(storage) => PodReport::Status(Box::new(status), storage),
         Err(report) => report,
@@ -343,25 +303,14 @@ async fn appctl(
     pod: &str,
     command: &str,
 ) -> Result<Result<String, PodReport>, CallError> {
-    let words = [
-        "ovn-appctl",
-        "-t",
-        database.control(),
-        command,
-        database.schema(),
-    ];
-    match cluster
-        .exec(&exec(namespace, pod, &words, CommandEffect::Read))
-        .await
-    {
+    let words = ["ovn-appctl", "-t", database.control(), command, database.schema()];
+    match cluster.exec(&exec(namespace, pod, &words, CommandEffect::Read)).await {
         Err(error) if error.is_forbidden() || error.is_unauthorized() => Err(error),
         Err(error) => Ok(Err(PodReport::Nothing(error.to_string()))),
-        Ok(CommandOutput {
-            code: 0,
-            stdout,
-            stderr,
-        }) if stderr.is_empty() => Ok(String::from_utf8(stdout)
-            .map_err(|_| PodReport::Unreadable(format!("the output of {command} is not text")))),
+        Ok(CommandOutput { code: 0, stdout, stderr }) if stderr.is_empty() => {
+            Ok(String::from_utf8(stdout)
+                .map_err(|_| PodReport::Unreadable(format!("the output of {command} is not text"))))
+        }
         Ok(ended) if ended.code == 0 => Ok(Err(PodReport::Unreadable(ended.describe()))),
         Ok(ended) => Ok(Err(PodReport::Nothing(ended.describe()))),
     }
@@ -395,9 +344,7 @@ mod tests {
     fn version_is_parsed_from_the_image_tag() {
         let check = |image: &str, expect: Option<&str>| {
             assert_eq!(
-                version_of(image)
-                    .map(|version| version.to_string())
-                    .as_deref(),
+                version_of(image).map(|version| version.to_string()).as_deref(),
                 expect,
                 "{image}"
             );
@@ -424,11 +371,7 @@ mod tests {
             match (found, expect) {
                 (Ok(found), Ok(ips)) => {
                     assert_eq!(
-                        found
-                            .node_ips
-                            .iter()
-                            .map(ToString::to_string)
-                            .collect::<Vec<_>>(),
+                        found.node_ips.iter().map(ToString::to_string).collect::<Vec<_>>(),
                         ips
                     );
                     assert_eq!(found.replicas, 3);
@@ -445,10 +388,7 @@ mod tests {
                 "env": [{"name": "NODE_IPS", "value": ips}],
             }])
         };
-        check(
-            central("172.18.0.3,172.18.0.4"),
-            Ok(&["172.18.0.3", "172.18.0.4"]),
-        );
+        check(central("172.18.0.3,172.18.0.4"), Ok(&["172.18.0.3", "172.18.0.4"]));
         check(central("[fd00::3], fd00::4"), Ok(&["fd00::3", "fd00::4"]));
         check(central(""), Err("no NODE_IPS"));
         check(central("172.18.0.3,node-b"), Err("NODE_IPS has \"node-b\""));

@@ -48,18 +48,14 @@ impl MemberPlacement {
         if let Some(label) = required_label(pod).filter(admits) {
             return Self::Label(label);
         }
-        if stages.iter().all(|members| {
-            nodes
-                .iter()
-                .all(|node| selects(pod, node) == is_among(node, members))
-        }) {
+        if stages
+            .iter()
+            .all(|members| nodes.iter().all(|node| selects(pod, node) == is_among(node, members)))
+        {
             return Self::Unchanged;
         }
         let label = own_labels(pod).next().unwrap_or_default();
-        Self::Switch(NodeLabel {
-            value: Some(label.value().to_owned()),
-            ..label
-        })
+        Self::Switch(NodeLabel { value: Some(label.value().to_owned()), ..label })
     }
 
     /// The label that is added to a node that joins and removed from one that leaves.
@@ -103,15 +99,9 @@ pub(crate) fn guard(
     let fault = |node: &Node| match (is_among(node, members), selects(&pod, node)) {
         (true, true) => repelling(&pod, node)
             .map(|taint| format!("the taint {} keeps them off {}", taint.key, node.name())),
-        (true, false) => Some(format!(
-            "{} would be a member but not eligible",
-            node.name()
-        )),
+        (true, false) => Some(format!("{} would be a member but not eligible", node.name())),
         // Taints come and go, so they don't count as keeping a pod away.
-        (false, true) => Some(format!(
-            "{} would be eligible but not a member",
-            node.name()
-        )),
+        (false, true) => Some(format!("{} would be eligible but not a member", node.name())),
         (false, false) => None,
     };
     let faults: Vec<String> = nodes.iter().filter_map(fault).collect();
@@ -129,33 +119,18 @@ pub(crate) fn guard(
 }
 
 fn is_among(node: &Node, addresses: &[IpAddr]) -> bool {
-    node.internal_addresses()
-        .any(|address| addresses.contains(&address))
+    node.internal_addresses().any(|address| addresses.contains(&address))
 }
 
 /// Whether both the node selector and the required node affinity admit a node.
 pub(crate) fn selects(pod: &PodSpec, node: &Node) -> bool {
-    pod.node_selector
-        .iter()
-        .all(|(key, value)| node.label(key) == Some(value))
-        && pod
-            .affinity
-            .node_affinity
-            .required
-            .selects(node.name(), node.metadata.labels.as_ref())
+    pod.node_selector.iter().all(|(key, value)| node.label(key) == Some(value))
+        && pod.affinity.node_affinity.required.selects(node.name(), node.metadata.labels.as_ref())
 }
 
 fn repelling<'a>(pod: &PodSpec, node: &'a Node) -> Option<&'a Taint> {
-    let mut hard = node
-        .spec
-        .taints
-        .iter()
-        .filter(|taint| taint.effect != "PreferNoSchedule");
-    hard.find(|taint| {
-        !pod.tolerations
-            .iter()
-            .any(|toleration| toleration.bears(taint))
-    })
+    let mut hard = node.spec.taints.iter().filter(|taint| taint.effect != "PreferNoSchedule");
+    hard.find(|taint| !pod.tolerations.iter().any(|toleration| toleration.bears(taint)))
 }
 
 fn terms(pod: &PodSpec) -> &[NodeSelectorTerm] {
@@ -171,11 +146,7 @@ pub(crate) fn check_readable(pod: &PodSpec) -> Result<(), ActivityError> {
     let is_known = |on: &Requirement| {
         ["In", "NotIn", "Exists", "DoesNotExist"].contains(&on.operator.as_str())
     };
-    let Some(on) = terms(pod)
-        .iter()
-        .flat_map(requirements)
-        .find(|on| !is_known(on))
-    else {
+    let Some(on) = terms(pod).iter().flat_map(requirements).find(|on| !is_known(on)) else {
         return Ok(());
     };
     let message = format!(
@@ -188,40 +159,26 @@ pub(crate) fn check_readable(pod: &PodSpec) -> Result<(), ActivityError> {
 
 fn label_of(on: &Requirement) -> Option<NodeLabel> {
     match (on.operator.as_str(), &on.values[..]) {
-        ("In", [value]) => Some(NodeLabel {
-            key: on.key.clone(),
-            value: Some(value.clone()),
-        }),
-        ("Exists", _) => Some(NodeLabel {
-            key: on.key.clone(),
-            value: None,
-        }),
+        ("In", [value]) => Some(NodeLabel { key: on.key.clone(), value: Some(value.clone()) }),
+        ("Exists", _) => Some(NodeLabel { key: on.key.clone(), value: None }),
         _ => None,
     }
 }
 
 fn own_labels(pod: &PodSpec) -> impl Iterator<Item = NodeLabel> {
-    let selector = pod.node_selector.iter().map(|(key, value)| NodeLabel {
-        key: key.clone(),
-        value: Some(value.clone()),
-    });
-    let affinity = terms(pod)
+    let selector = pod
+        .node_selector
         .iter()
-        .flat_map(|term| &term.match_expressions)
-        .filter_map(label_of);
-    selector
-        .chain(affinity)
-        .filter(|label| label.key.starts_with("kube-ovn/"))
+        .map(|(key, value)| NodeLabel { key: key.clone(), value: Some(value.clone()) });
+    let affinity = terms(pod).iter().flat_map(|term| &term.match_expressions).filter_map(label_of);
+    selector.chain(affinity).filter(|label| label.key.starts_with("kube-ovn/"))
 }
 
 /// The Kube-OVN label that every eligible node needs. Affinity terms are alternatives.
 pub(crate) fn required_label(pod: &PodSpec) -> Option<NodeLabel> {
     own_labels(pod).find(|label| {
         let requires = |term: &NodeSelectorTerm| {
-            term.match_expressions
-                .iter()
-                .filter_map(label_of)
-                .any(|one| one == *label)
+            term.match_expressions.iter().filter_map(label_of).any(|one| one == *label)
         };
         pod.node_selector.contains_key(&label.key) || terms(pod).iter().all(requires)
     })
@@ -231,11 +188,7 @@ fn switched(pod: &PodSpec, label: &NodeLabel) -> PodSpec {
     let mut node_selector: BTreeMap<String, String> = pod.node_selector.clone();
     node_selector.retain(|key, _| PLATFORM.contains(&key.as_str()));
     node_selector.insert(label.key.clone(), label.value().to_owned());
-    PodSpec {
-        node_selector,
-        affinity: Affinity::default(),
-        ..pod.clone()
-    }
+    PodSpec { node_selector, affinity: Affinity::default(), ..pod.clone() }
 }
 
 const SELECTOR: &str = "/spec/template/spec/nodeSelector";
@@ -267,21 +220,11 @@ pub(crate) fn describe(pod: &PodSpec) -> String {
             |label| label.to_string(),
         )
     };
-    let selector = pod
-        .node_selector
-        .iter()
-        .filter(|(key, _)| !PLATFORM.contains(&key.as_str()));
-    let mut parts: Vec<String> = selector
-        .map(|(key, value)| format!("{key}={value}"))
-        .collect();
+    let selector = pod.node_selector.iter().filter(|(key, _)| !PLATFORM.contains(&key.as_str()));
+    let mut parts: Vec<String> = selector.map(|(key, value)| format!("{key}={value}")).collect();
     let alternatives: Vec<String> = terms(pod)
         .iter()
-        .map(|term| {
-            requirements(term)
-                .map(requirement)
-                .collect::<Vec<_>>()
-                .join(" and ")
-        })
+        .map(|term| requirements(term).map(requirement).collect::<Vec<_>>().join(" and "))
         .collect();
     if alternatives.len() > 1 {
         parts.push(format!("({})", alternatives.join(" or ")));
@@ -289,9 +232,5 @@ pub(crate) fn describe(pod: &PodSpec) -> String {
         parts.extend(alternatives);
     }
     parts.dedup();
-    if parts.is_empty() {
-        "no label".to_owned()
-    } else {
-        parts.join(" and ")
-    }
+    if parts.is_empty() { "no label".to_owned() } else { parts.join(" and ") }
 }

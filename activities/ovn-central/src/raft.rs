@@ -40,10 +40,7 @@ pub(crate) enum PodReport {
 impl StatusResponse {
     /// For a response that has given no usable status: whether the server did send one.
     fn is_unreadable(&self) -> bool {
-        matches!(
-            self.report,
-            PodReport::Unreadable(_) | PodReport::Status(..)
-        )
+        matches!(self.report, PodReport::Unreadable(_) | PodReport::Status(..))
     }
 }
 
@@ -86,19 +83,11 @@ impl Raft {
         let mut raft = Self {
             database,
             cluster: views.cluster,
-            term: views
-                .own
-                .iter()
-                .map(|view| view.status.term)
-                .max()
-                .unwrap_or_default(),
+            term: views.own.iter().map(|view| view.status.term).max().unwrap_or_default(),
             leader: leader.map(|view| view.address),
             unconfirmed_leader: match leader {
                 Some(_) => None,
-                None => views
-                    .own
-                    .iter()
-                    .find_map(|view| views.leader_heard_by(view)),
+                None => views.own.iter().find_map(|view| views.leader_heard_by(view)),
             },
             unreadable: (views.mute.iter())
                 .filter(|(answer, _)| answer.is_unreadable())
@@ -158,12 +147,7 @@ impl<'a> RaftViews<'a> {
         let own =
             |view: &RaftView<'_>| view.status.cluster.is_none() || view.status.cluster == cluster;
         let (own, foreign) = views.into_iter().partition(own);
-        Self {
-            own,
-            foreign,
-            mute,
-            cluster,
-        }
+        Self { own, foreign, mute, cluster }
     }
 
     /// The self-declared leader that a majority of its members follow; there is at most one.
@@ -216,20 +200,14 @@ impl<'a> RaftViews<'a> {
             .status
             .servers
             .iter()
-            .filter(|listed| {
-                self.own
-                    .iter()
-                    .any(|view| view.is(listed) && view.follows(leader))
-            })
+            .filter(|listed| self.own.iter().any(|view| view.is(listed) && view.follows(leader)))
             .count()
     }
 
     fn election_timer(&self, leader: Option<RaftView<'_>>) -> u64 {
         let longest = || self.own.iter().map(|view| view.status.election_timer).max();
-        let timer = leader
-            .map(|view| view.status.election_timer)
-            .or_else(longest)
-            .unwrap_or_default();
+        let timer =
+            leader.map(|view| view.status.election_timer).or_else(longest).unwrap_or_default();
         u64::try_from(timer.as_millis()).unwrap_or(u64::MAX)
     }
 
@@ -237,17 +215,13 @@ impl<'a> RaftViews<'a> {
     fn members(&self, leader: Option<RaftView<'a>>) -> Vec<&'a status::RaftPeer> {
         let lists = match leader {
             Some(leader) => vec![leader.status],
-            None => self
-                .own
-                .iter()
-                .filter(|view| view.is_bound())
-                .map(|view| view.status)
-                .collect(),
+            None => {
+                self.own.iter().filter(|view| view.is_bound()).map(|view| view.status).collect()
+            }
         };
         let mut seen = BTreeSet::new();
         let all = lists.into_iter().flat_map(|status| &status.servers);
-        all.filter(|server| seen.insert((server.address.as_str(), server.id.as_str())))
-            .collect()
+        all.filter(|server| seen.insert((server.address.as_str(), server.id.as_str()))).collect()
     }
 
     fn add_voters(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
@@ -255,10 +229,7 @@ impl<'a> RaftViews<'a> {
             let Some(address) = address_of(&listed.address) else {
                 // Without it the voters cannot be counted, so no action is safe.
                 raft.leader = None;
-                raft.amiss(
-                    [],
-                    format!("a member's raft address is not valid: {}", listed.address),
-                );
+                raft.amiss([], format!("a member's raft address is not valid: {}", listed.address));
                 continue;
             };
             if raft.servers.iter().any(|known| known.address == address) {
@@ -288,10 +259,7 @@ impl<'a> RaftViews<'a> {
     /// Adds non-members that responded.
     fn add_others(&self, leader: Option<RaftView<'a>>, raft: &mut Raft) {
         let members = self.members(leader);
-        let own = self
-            .own
-            .iter()
-            .filter(|view| !members.iter().any(|listed| view.is(listed)));
+        let own = self.own.iter().filter(|view| !members.iter().any(|listed| view.is(listed)));
         for view in own.chain(&self.foreign) {
             raft.servers.push(RaftMember {
                 address: view.address,
@@ -320,10 +288,7 @@ impl RaftView<'_> {
 
     /// Whether its member list is meaningful: not while joining, nor after removal.
     fn is_bound(&self) -> bool {
-        !matches!(
-            self.status.membership,
-            Membership::Joining { .. } | Membership::Left
-        )
+        !matches!(self.status.membership, Membership::Joining { .. } | Membership::Left)
     }
 
     fn follows(&self, leader: &RaftView<'_>) -> bool {
@@ -360,11 +325,7 @@ impl Raft {
         concerns: impl IntoIterator<Item = IpAddr>,
         text: String,
     ) {
-        self.troubles.push(RaftProblem {
-            kind,
-            concerns: concerns.into_iter().collect(),
-            text,
-        });
+        self.troubles.push(RaftProblem { kind, concerns: concerns.into_iter().collect(), text });
     }
 
     fn amiss(&mut self, concerns: impl IntoIterator<Item = IpAddr>, text: String) {
@@ -392,16 +353,8 @@ pub(crate) fn address_of(raft: &str) -> Option<IpAddr> {
 
 /// The most frequently reported cluster ID; `None` on a tie, since either could hold the data.
 fn most_told(views: &[RaftView<'_>]) -> Option<Uuid> {
-    let member_ids: BTreeSet<Uuid> = views
-        .iter()
-        .filter_map(|view| view.status.cluster)
-        .collect();
-    let count = |id: Uuid| {
-        views
-            .iter()
-            .filter(|view| view.status.cluster == Some(id))
-            .count()
-    };
+    let member_ids: BTreeSet<Uuid> = views.iter().filter_map(|view| view.status.cluster).collect();
+    let count = |id: Uuid| views.iter().filter(|view| view.status.cluster == Some(id)).count();
     let most = member_ids.iter().map(|id| count(*id)).max()?;
     let mut first = member_ids.into_iter().filter(|id| count(*id) == most);
     first.next().filter(|_| first.next().is_none())

@@ -19,12 +19,8 @@ pub(crate) const READ_DEPLOYMENT: Permission = within(NAMESPACE, "get", "apps", 
 pub(crate) const PATCH_DEPLOYMENT: Permission = within(NAMESPACE, "patch", "apps", "deployments");
 pub(crate) const READ_SET: Permission = within(NAMESPACE, "get", "apps", "daemonsets");
 pub(crate) const LIST_PODS: Permission = within(NAMESPACE, "list", "", "pods");
-pub(crate) const READ_CLIENT: &[Permission] = &[
-    READ_DEPLOYMENT,
-    READ_SET,
-    LIST_PODS,
-    on("list", "", "nodes"),
-];
+pub(crate) const READ_CLIENT: &[Permission] =
+    &[READ_DEPLOYMENT, READ_SET, LIST_PODS, on("list", "", "nodes")];
 pub(crate) const DELETE_POD: Permission = within(NAMESPACE, "delete", "", "pods");
 
 /// For the disk access pod. Exec in it needs no more than observing ovn-central does.
@@ -50,11 +46,7 @@ pub fn in_namespace(
         .contains(&READ_DEPLOYMENT)
         .then_some(on("list", "apps", "deployments").named("ovn-central"));
     let moved = |one: Permission| {
-        if one.namespace == Some(NAMESPACE) {
-            Permission { namespace, ..one }
-        } else {
-            one
-        }
+        if one.namespace == Some(NAMESPACE) { Permission { namespace, ..one } } else { one }
     };
     permissions.into_iter().map(moved).chain(find).collect()
 }

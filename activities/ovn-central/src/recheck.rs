@@ -80,8 +80,7 @@ impl CentralChecks {
 /// Only a leader's list is certain.
 fn voters(report: &CentralReport) -> Vec<(Database, BTreeSet<IpAddr>)> {
     let led = (report.central.databases.iter()).filter(|raft| raft.leader.is_some());
-    led.map(|raft| (raft.database, raft.voters().map(|it| it.address).collect()))
-        .collect()
+    led.map(|raft| (raft.database, raft.voters().map(|it| it.address).collect())).collect()
 }
 
 impl RecheckSubject for CentralChecks {
@@ -96,11 +95,7 @@ impl RecheckSubject for CentralChecks {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            CheckCentral::permissions(),
-            FindCentralInterference::permissions(),
-        ]
-        .concat()
+        [CheckCentral::permissions(), FindCentralInterference::permissions()].concat()
     }
 
     async fn find(

@@ -113,10 +113,7 @@ pub(crate) fn troubles(pods: &[Pod]) -> Vec<String> {
 }
 
 fn place(pod: &Pod) -> String {
-    pod.spec
-        .node_name
-        .as_ref()
-        .map_or_default(|node| format!(" on {node}"))
+    pod.spec.node_name.as_ref().map_or_default(|node| format!(" on {node}"))
 }
 
 fn trouble(pod: &Pod) -> String {
@@ -128,10 +125,7 @@ fn trouble(pod: &Pod) -> String {
         return words;
     }
     let unready = pod.status.conditions.iter().find(|one| one.kind == "Ready");
-    match (
-        unready.filter(|one| !one.message.is_empty()),
-        pod.status.phase.as_deref(),
-    ) {
+    match (unready.filter(|one| !one.message.is_empty()), pod.status.phase.as_deref()) {
         (Some(condition), _) => format!("is not ready: {}", condition.message),
         (None, Some(phase)) => format!("is not ready: {phase}"),
         (None, None) => "is not ready".to_owned(),
@@ -142,11 +136,7 @@ fn trouble(pod: &Pod) -> String {
 /// does not.
 fn stopped(container: &ContainerStatus) -> Option<String> {
     let waiting = container.state.waiting.as_ref();
-    let ended = container
-        .state
-        .terminated
-        .as_ref()
-        .or(container.last_state.terminated.as_ref());
+    let ended = container.state.terminated.as_ref().or(container.last_state.terminated.as_ref());
     let reason = waiting.map(|waiting| waiting.reason.as_str()).or(container
         .state
         .terminated
@@ -208,19 +198,11 @@ mod tests {
                 "spec": {"replicas": 3},
                 "status": status,
             });
-            assert_eq!(
-                words(&of_deployment(&serde_json::from_value(object).unwrap())),
-                expect
-            );
+            assert_eq!(words(&of_deployment(&serde_json::from_value(object).unwrap())), expect);
         };
         check(4, [3, 3, 3], "", "done");
         check(5, [3, 3, 3], "", "waiting: its change is not observed yet");
-        check(
-            5,
-            [3, 3, 3],
-            "ProgressDeadlineExceeded",
-            "waiting: its change is not observed yet",
-        );
+        check(5, [3, 3, 3], "ProgressDeadlineExceeded", "waiting: its change is not observed yet");
         check(4, [3, 3, 2], "ProgressDeadlineExceeded", "stuck: as told");
         check(4, [3, 2, 2], "", "waiting: 2 of 3 pods are updated");
         check(4, [4, 3, 3], "", "waiting: 1 old pods are still there");
@@ -238,10 +220,7 @@ mod tests {
                 "numberAvailable": available,
             });
             let object = json!({"metadata": {"generation": generation}, "status": status});
-            assert_eq!(
-                words(&of_daemon_set(&serde_json::from_value(object).unwrap())),
-                expect
-            );
+            assert_eq!(words(&of_daemon_set(&serde_json::from_value(object).unwrap())), expect);
         };
         check(2, 3, 3, "done");
         check(3, 3, 3, "waiting: its change is not observed yet");
@@ -260,10 +239,7 @@ mod tests {
             json!({"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}),
             &[],
         );
-        check(
-            json!({"phase": "Pending"}),
-            &["pod c-1 on b is not ready: Pending"],
-        );
+        check(json!({"phase": "Pending"}), &["pod c-1 on b is not ready: Pending"]);
         check(
             json!({
                 "conditions": [{
@@ -287,10 +263,8 @@ mod tests {
             json!({"name": "main", "restartCount": 3, "state": waiting, "lastState": ended});
         check(
             json!({"containerStatuses": [crashing]}),
-            &[
-                "pod c-1 on b (main) is not ready: CrashLoopBackOff, 4 starts, ended with 1: host \
-                 ip not in env NODE_IPS",
-            ],
+            &["pod c-1 on b (main) is not ready: CrashLoopBackOff, 4 starts, ended with 1: host \
+                 ip not in env NODE_IPS"],
         );
         let pulling = json!({
             "name": "main",

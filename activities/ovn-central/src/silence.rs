@@ -42,10 +42,7 @@ impl NeededNode {
     pub(crate) fn before_first_change(silent: SilentNode) -> Self {
         let remedy = "it is to join, so bring it back. Or end this run, which has changed no \
              member, and repeat `windlass start` with another node";
-        Self {
-            silent,
-            remedy: remedy.to_owned(),
-        }
+        Self { silent, remedy: remedy.to_owned() }
     }
 
     /// Puts the node and the remedy before what the step has seen.
@@ -129,9 +126,6 @@ mod tests {
         assert!(progress.contains("`windlass start ovn-central-remove --node node-2`"));
         assert_eq!(wait("Unknown", 2, 239).unwrap(), progress);
         let error = wait("Unknown", 2, 240).unwrap_err();
-        assert_eq!(
-            (error.kind, error.message),
-            (FailureKind::Permanent, progress)
-        );
+        assert_eq!((error.kind, error.message), (FailureKind::Permanent, progress));
     }
 }

@@ -195,10 +195,7 @@ impl RaftStatus {
         for (line, content) in (1..).zip(text.lines()) {
             let content = content.trim();
             if !content.is_empty() {
-                draft.take(&RaftStatusLine {
-                    number: line,
-                    content,
-                })?;
+                draft.take(&RaftStatusLine { number: line, content })?;
             }
         }
         draft.finish()
@@ -261,11 +258,7 @@ impl PartialStatus {
         if !self.nickname {
             // The first line is the server's short ID, which is redundant.
             self.nickname = true;
-            return if line.content.contains([':', ' ']) {
-                Err(line.unknown())
-            } else {
-                Ok(())
-            };
+            return if line.content.contains([':', ' ']) { Err(line.unknown()) } else { Ok(()) };
         }
         for (prefix, adding) in [("Adding server ", true), ("Removing server ", false)] {
             if let Some(rest) = line.content.strip_prefix(prefix) {

@@ -19,18 +19,9 @@ pub(crate) struct AddressVariable {
 impl AddressVariable {
     /// Reads the variable; fails with a reason if it is missing or invalid.
     pub(crate) fn read(spec: &PodSpec, container: &str, variable: &str) -> Result<Self, String> {
-        let found = spec
-            .containers
-            .iter()
-            .enumerate()
-            .find(|(_, one)| one.name == container);
+        let found = spec.containers.iter().enumerate().find(|(_, one)| one.name == container);
         let (at, found) = found.ok_or_else(|| format!("there is no container {container}"))?;
-        let last = found
-            .env
-            .iter()
-            .enumerate()
-            .rev()
-            .find(|(_, one)| one.name == variable);
+        let last = found.env.iter().enumerate().rev().find(|(_, one)| one.name == variable);
         let (index, last) =
             last.ok_or_else(|| format!("container {container} has no {variable}"))?;
         let text = last.value.clone().ok_or_else(|| {
@@ -72,13 +63,8 @@ pub(crate) fn describe_change(container: &str, variable: &str, to: &[IpAddr]) ->
 
 /// Parses comma-separated addresses; the error is the first invalid entry.
 fn addresses(text: &str) -> Result<Vec<IpAddr>, String> {
-    let words = text
-        .split(',')
-        .map(str::trim)
-        .filter(|word| !word.is_empty());
-    words
-        .map(|word| word.parse().map_err(|_| word.to_owned()))
-        .collect()
+    let words = text.split(',').map(str::trim).filter(|word| !word.is_empty());
+    words.map(|word| word.parse().map_err(|_| word.to_owned())).collect()
 }
 
 #[cfg(test)]
@@ -97,16 +83,9 @@ mod tests {
         let check = |env: Value, expect: Result<&str, &str>| {
             let read = AddressVariable::read(&spec(&env), "main", "IPS")
                 .map(|it| crate::list(&it.addresses));
-            assert_eq!(
-                read,
-                expect.map(str::to_owned).map_err(str::to_owned),
-                "{env}"
-            );
+            assert_eq!(read, expect.map(str::to_owned).map_err(str::to_owned), "{env}");
         };
-        check(
-            json!([{"name": "IPS", "value": "10.0.0.1, fd00::2"}]),
-            Ok("10.0.0.1,fd00::2"),
-        );
+        check(json!([{"name": "IPS", "value": "10.0.0.1, fd00::2"}]), Ok("10.0.0.1,fd00::2"));
         check(
             json!([{"name": "IPS", "value": "10.0.0.1"}, {"name": "IPS", "value": "10.0.0.2"}]),
             Ok("10.0.0.2"),
@@ -121,10 +100,7 @@ mod tests {
             json!([{"name": "IPS", "valueFrom": {"fieldRef": {}}}]),
             Err("IPS of container main comes from another object"),
         );
-        check(
-            json!([{"name": "OTHER", "value": "10.0.0.1"}]),
-            Err("container main has no IPS"),
-        );
+        check(json!([{"name": "OTHER", "value": "10.0.0.1"}]), Err("container main has no IPS"));
         assert_eq!(
             AddressVariable::read(&spec(&json!([])), "else", "IPS").unwrap_err(),
             "there is no container else"
@@ -153,9 +129,6 @@ mod tests {
                 "value": "10.0.0.1",
             },
         ]);
-        assert_eq!(
-            Value::from(configured.change(&["10.0.0.1".parse().unwrap()])),
-            expect
-        );
+        assert_eq!(Value::from(configured.change(&["10.0.0.1".parse().unwrap()])), expect);
     }
 }

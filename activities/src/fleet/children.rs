@@ -28,10 +28,7 @@ impl Activity for ChooseMember {
     type Output = Option<String>;
 
     fn summary(&self) -> String {
-        format!(
-            "find the cluster of wave {} whose window opens first",
-            self.wave
-        )
+        format!("find the cluster of wave {} whose window opens first", self.wave)
     }
 
     async fn run(self, cx: PortContext) -> Result<Option<String>, ActivityError> {

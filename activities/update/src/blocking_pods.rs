@@ -37,17 +37,9 @@ impl BlockingPod {
 
 impl fmt::Display for BlockingPod {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            namespace,
-            name,
-            node,
-            ..
-        } = self;
+        let Self { namespace, name, node, .. } = self;
         let budgets = self.budgets.join(" and ");
-        write!(
-            f,
-            "pod {namespace}/{name} on node {node}, held by PDB {budgets}"
-        )
+        write!(f, "pod {namespace}/{name} on node {node}, held by PDB {budgets}")
     }
 }
 
@@ -202,10 +194,7 @@ async fn read_blocking(
     namespace: &str,
     nodes: &[NodeName],
 ) -> Result<Vec<Candidate>, CallError> {
-    let query = Query {
-        namespace: Some(namespace.to_owned()),
-        ..Query::default()
-    };
+    let query = Query { namespace: Some(namespace.to_owned()), ..Query::default() };
     let budgets: Vec<Budget> = cluster.list(&query).await?;
     let pods = cluster.select_pods_for_drains(&query).await?;
     Ok(blocking(deletion, nodes, &pods, &budgets))
@@ -228,10 +217,7 @@ fn blocking(
         let Some(hold) = index.refusal(pod) else {
             continue;
         };
-        let is_losing_one = hold
-            .budgets
-            .iter()
-            .any(|it| index.under(it).any(is_terminating));
+        let is_losing_one = hold.budgets.iter().any(|it| index.under(it).any(is_terminating));
         if deletion.covers(pod, &hold.budgets) && !is_losing_one {
             let grace = pod.spec.termination_grace_period_seconds;
             let grace = grace.unwrap_or(DEFAULT_GRACE_SECONDS);
@@ -297,10 +283,7 @@ impl ClusterActivity for DeleteBlockingPod {
 
     fn requests(&self) -> Vec<String> {
         let path = Pod::RESOURCE.path(Some(&self.pod.namespace));
-        vec![format!(
-            "DELETE {path}/{}, with the pod's uid",
-            self.pod.name
-        )]
+        vec![format!("DELETE {path}/{}, with the pod's uid", self.pod.name)]
     }
 
     fn assumed(&self) -> Option<()> {
@@ -327,10 +310,7 @@ impl ClusterActivity for DeleteBlockingPod {
         if !blocking.iter().any(|it| it.pod == pod && !it.is_needed) {
             return Err(needless());
         }
-        match cluster
-            .delete::<Pod>(Some(&pod.namespace), &pod.name, &pod.uid)
-            .await
-        {
+        match cluster.delete::<Pod>(Some(&pod.namespace), &pod.name, &pod.uid).await {
             Err(error) if error.is_not_found() || error.is_precondition() => Err(needless()),
             Err(error) => Err(error.into()),
             Ok(()) => {
@@ -344,17 +324,9 @@ impl ClusterActivity for DeleteBlockingPod {
         &self,
         cx: ActivityContext<Cluster>,
     ) -> Result<OutcomeCheck<()>, ActivityError> {
-        let BlockingPod {
-            namespace,
-            name,
-            uid,
-            ..
-        } = &self.pod;
+        let BlockingPod { namespace, name, uid, .. } = &self.pod;
         let pods: Vec<Pod> = list_named(cx.world(), Some(namespace), name).await?;
-        if pods
-            .iter()
-            .any(|it| it.uid_text() == uid && !is_terminating(it))
-        {
+        if pods.iter().any(|it| it.uid_text() == uid && !is_terminating(it)) {
             return Ok(OutcomeCheck::DidNotHappen(format!(
                 "pod {namespace}/{name} is still there"
             )));
@@ -375,10 +347,7 @@ mod tests {
 
     fn watch() -> WatchBlockingPods {
         WatchBlockingPods {
-            deletion: PodDeletion {
-                namespaces: ["shop".to_owned()].into(),
-                after_seconds: 600,
-            },
+            deletion: PodDeletion { namespaces: ["shop".to_owned()].into(), after_seconds: 600 },
             pool: PoolName::new("worker"),
             chosen: None,
             since: BTreeMap::new(),
@@ -415,12 +384,7 @@ mod tests {
             });
             serde_json::from_value::<Budget>(budget).unwrap()
         });
-        blocking(
-            &watch().deletion,
-            &[NodeName::new("worker-0")],
-            pods,
-            &budgets,
-        )
+        blocking(&watch().deletion, &[NodeName::new("worker-0")], pods, &budgets)
     }
 
     #[test]
@@ -430,10 +394,7 @@ mod tests {
         pods[3].spec.node_name = Some("worker-1".to_owned());
         pods[3].metadata.deletion_timestamp =
             serde_json::from_value(json!("2026-03-01T12:00:00Z")).unwrap();
-        let names = found(&pods)
-            .into_iter()
-            .map(|it| it.pod.name)
-            .collect::<Vec<_>>();
+        let names = found(&pods).into_iter().map(|it| it.pod.name).collect::<Vec<_>>();
         assert_eq!(names, ["cart-1"]);
     }
 
@@ -461,17 +422,9 @@ mod tests {
             let found = found_with(&pods, healthy, expected);
             let mut watch = watch();
             let case = (is_ready, peer, healthy, expected);
-            assert_eq!(
-                watch.fate(&found[0]) == PodFate::Deleted,
-                is_deleted,
-                "{case:?}"
-            );
+            assert_eq!(watch.fate(&found[0]) == PodFate::Deleted, is_deleted, "{case:?}");
             watch.overdue(&found, at(0), at(0));
-            assert_eq!(
-                watch.overdue(&found, at(10), at(10)).is_some(),
-                is_deleted,
-                "{case:?}"
-            );
+            assert_eq!(watch.overdue(&found, at(10), at(10)).is_some(), is_deleted, "{case:?}");
         }
     }
 

@@ -24,14 +24,8 @@ const WITHOUT_REBOOT: [(&str, Minor); 9] = [
     (MIRROR_RULES, ALWAYS),
     ("/etc/kubernetes/kubelet-ca.crt", ALWAYS),
     ("/etc/containers/policy.json", ALWAYS),
-    (
-        "/etc/machine-config-daemon/no-reboot/containers-gpg.pub",
-        ALWAYS,
-    ),
-    (
-        "/etc/pki/ca-trust/source/anchors/openshift-config-user-ca-bundle.crt",
-        Minor::new(4, 14),
-    ),
+    ("/etc/machine-config-daemon/no-reboot/containers-gpg.pub", ALWAYS),
+    ("/etc/pki/ca-trust/source/anchors/openshift-config-user-ca-bundle.crt", Minor::new(4, 14)),
     ("/etc/containers/registries.d", Minor::new(4, 16)),
     ("/etc/nmstate/openshift", Minor::new(4, 16)),
     ("/etc/crio/policies", Minor::new(4, 18)),
@@ -84,9 +78,7 @@ impl ClusterActivity for FindConfigChange {
         by_config.retain(|config, _| !config.is_empty() && *config != self.to.as_str());
         let new = read_parts(cluster, self.to.as_str()).await?;
         let version = release_of(cluster, self.to.as_str()).await?;
-        let release = version
-            .and_then(|it| it.parse().ok())
-            .map_or(ALWAYS, |it| Minor::of(&it));
+        let release = version.and_then(|it| it.parse().ok()).map_or(ALWAYS, |it| Minor::of(&it));
         let mut change = ConfigChange::default();
         for (config, count) in by_config {
             let changed = match (read_parts(cluster, config).await?, &new) {
@@ -94,9 +86,7 @@ impl ClusterActivity for FindConfigChange {
                 (None, _) | (_, None) => BTreeSet::new(),
             };
             let is_spared = !changed.is_empty()
-                && changed
-                    .iter()
-                    .all(|it| it.needs_no_reboot(release) && !it.may_drain());
+                && changed.iter().all(|it| it.needs_no_reboot(release) && !it.may_drain());
             if is_spared {
                 change.spared += count;
             }
@@ -247,10 +237,7 @@ mod tests {
             *new["spec"].pointer_mut(field).unwrap() = json!("secret");
             let changed = difference(&parts(old.clone()), &parts(new));
             assert_eq!(names(&changed), [name]);
-            assert_eq!(
-                changed.iter().all(|it| it.needs_no_reboot(ALWAYS)),
-                is_spared
-            );
+            assert_eq!(changed.iter().all(|it| it.needs_no_reboot(ALWAYS)), is_spared);
         }
     }
 }

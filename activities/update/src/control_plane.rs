@@ -56,9 +56,7 @@ impl ClusterActivity for ReadUpdateState {
     const MEANING: Meaning<Self> = Meaning::<Self>::NONE.finds(|_, seen| {
         let head = seen.head.iter().map(|it| (&it.version, &it.image));
         let both = head.chain(seen.asked.iter().map(|it| (&it.version, &it.image)));
-        Some(FieldReading::latest(
-            both.map(|(version, image)| FieldValue::release(version, image)),
-        ))
+        Some(FieldReading::latest(both.map(|(version, image)| FieldValue::release(version, image))))
     });
     type Output = UpdateState;
 
@@ -71,9 +69,7 @@ impl ClusterActivity for ReadUpdateState {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateState, ActivityError> {
-        Ok(UpdateState::of(
-            &cx.world().must_get(None, "version").await?,
-        ))
+        Ok(UpdateState::of(&cx.world().must_get(None, "version").await?))
     }
 }
 
@@ -94,9 +90,7 @@ impl UpdateState {
 impl UpdateState {
     /// Whether `release` is the requested update.
     pub fn asks_for(&self, release: &Release) -> bool {
-        self.asked
-            .as_ref()
-            .is_some_and(|asked| asked.image == release.image)
+        self.asked.as_ref().is_some_and(|asked| asked.image == release.image)
     }
 }
 
@@ -188,11 +182,8 @@ impl ClusterActivity for RequestUpdate {
             }
             UpdateRequestState::Untouched(_) => {
                 let patch = Patch::Json(self.request(&version));
-                let asked: ClusterVersion = cx
-                    .world()
-                    .patch(None, "version", &patch)
-                    .await
-                    .map_err(retry_on_conflict)?;
+                let asked: ClusterVersion =
+                    cx.world().patch(None, "version", &patch).await.map_err(retry_on_conflict)?;
                 format!(
                     "spec.desiredUpdate names it since generation {}{}",
                     UpdateState::of(&asked).generation,
@@ -200,11 +191,7 @@ impl ClusterActivity for RequestUpdate {
                 )
             }
         };
-        Ok(UpdateRequested {
-            release: self.release,
-            evidence,
-            already,
-        })
+        Ok(UpdateRequested { release: self.release, evidence, already })
     }
 
     async fn check_outcome(
@@ -260,17 +247,10 @@ impl RequestUpdate {
     fn standing(&self, version: &ClusterVersion) -> UpdateRequestState {
         let image = &self.release.image;
         let now = UpdateState::of(version);
-        if now
-            .asked
-            .as_ref()
-            .is_some_and(|asked| asked.image == *image)
-        {
+        if now.asked.as_ref().is_some_and(|asked| asked.image == *image) {
             return UpdateRequestState::Ours(format!("spec.desiredUpdate names {image}"));
         }
-        if self
-            .entries_since(version)
-            .any(|entry| entry.image == *image)
-        {
+        if self.entries_since(version).any(|entry| entry.image == *image) {
             return UpdateRequestState::Ours(format!("the history has {image}"));
         }
         if version.status.desired.image == *image {
@@ -375,24 +355,14 @@ pub struct ControlPlaneUpdated {
 }
 
 impl ClusterActivity for AwaitControlPlane {
-    card!(
-        "await-control-plane",
-        Observe,
-        KeyRead,
-        OwnLine,
-        Unstoppable,
-        RebootsControlPlane
-    );
+    card!("await-control-plane", Observe, KeyRead, OwnLine, Unstoppable, RebootsControlPlane);
     const PLANNING: Planning<Self> = Planning::Assume;
     const MEANING: Meaning<Self> = Meaning::<Self>::NONE
         .moves_release(|step, _| Some(ReleaseStage::Awaited.of(None, &step.release)));
     type Output = ControlPlaneUpdated;
 
     fn summary(&self) -> String {
-        format!(
-            "wait until the control plane is at {}",
-            self.release.title()
-        )
+        format!("wait until the control plane is at {}", self.release.title())
     }
 
     fn assumed(&self) -> Option<ControlPlaneUpdated> {
@@ -426,27 +396,16 @@ impl ClusterActivity for AwaitControlPlane {
                 .unwrap_or_else(|| control_plane_done(snapshot, &self.release))
         };
         let seen = wait_for(&cx, WaitOptions::default(), judge).await?;
-        let entry = seen
-            .snapshot
-            .version()
-            .and_then(|version| version.status.history.first());
+        let entry = seen.snapshot.version().and_then(|version| version.status.history.first());
         // The cluster now knows the version of an image requested by digest only.
-        let requested = entry
-            .and_then(|entry| entry.version.parse().ok())
-            .filter(|_| !self.release.is_named());
+        let requested =
+            entry.and_then(|entry| entry.version.parse().ok()).filter(|_| !self.release.is_named());
         let version = requested.unwrap_or(self.release.version);
         Ok(ControlPlaneUpdated {
-            started_at: entry
-                .and_then(|entry| entry.started_time)
-                .map(Timestamp::from),
-            completed_at: entry
-                .and_then(|entry| entry.completion_time)
-                .map(Timestamp::from),
+            started_at: entry.and_then(|entry| entry.started_time).map(Timestamp::from),
+            completed_at: entry.and_then(|entry| entry.completion_time).map(Timestamp::from),
             evidence: seen.evidence,
-            release: Release {
-                version,
-                image: self.release.image,
-            },
+            release: Release { version, image: self.release.image },
         })
     }
 }

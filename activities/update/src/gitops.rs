@@ -55,20 +55,13 @@ impl ClusterActivity for FindVersionManager {
         let accepted = &version.status.desired;
         let release = match &version.spec.desired_update {
             Some(asked) if !asked.image.is_empty() && asked.image != accepted.image => {
-                RequestedRelease {
-                    version: asked.version.clone(),
-                    image: asked.image.clone(),
-                }
+                RequestedRelease { version: asked.version.clone(), image: asked.image.clone() }
             }
             Some(_) | None => RequestedRelease {
                 version: accepted.version.clone(),
                 image: accepted.image.clone(),
             },
         };
-        Ok(Some(ManagedVersion {
-            evidence,
-            release,
-            channel: version.spec.channel.clone(),
-        }))
+        Ok(Some(ManagedVersion { evidence, release, channel: version.spec.channel.clone() }))
     }
 }

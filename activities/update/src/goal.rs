@@ -124,11 +124,7 @@ impl FindReached {
                 }
             },
         };
-        let remark = if order.is_gt() {
-            ", past the target"
-        } else {
-            ""
-        };
+        let remark = if order.is_gt() { ", past the target" } else { "" };
         Ok(order.is_ge().then_some(remark))
     }
 }

@@ -44,10 +44,7 @@ pub struct Inventory {
 const LAYERED: [(&str, &str); 5] = [
     ("odf-operator", "OpenShift Data Foundation"),
     ("ocs-operator", "OpenShift Data Foundation"),
-    (
-        "kubevirt-hyperconverged-operator",
-        "OpenShift Virtualization",
-    ),
+    ("kubevirt-hyperconverged-operator", "OpenShift Virtualization"),
     ("advanced-cluster-management", "Advanced Cluster Management"),
     ("local-storage-operator", "Local Storage Operator"),
 ];
@@ -118,10 +115,7 @@ impl ClusterActivity for FindLayeredBehind {
         behind.extend(installed.iter().filter_map(|operator| {
             let limit = Limit::of(operator);
             let next = self.next.filter(|next| limit.blocks(*next))?;
-            Some(format!(
-                "{} {limit}, so the cluster refuses {next}",
-                operator.name()
-            ))
+            Some(format!("{} {limit}, so the cluster refuses {next}", operator.name()))
         }));
         Ok(behind)
     }
@@ -154,10 +148,7 @@ fn by_pool(pools: &[MachineConfigPool], nodes: &[Node]) -> BTreeMap<String, Vec<
     let mut by_pool: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for node in nodes {
         let pool = membership(node, pools.iter()).map_or("no pool", |pool| pool.name());
-        by_pool
-            .entry(pool.to_owned())
-            .or_default()
-            .push(node.name().to_owned());
+        by_pool.entry(pool.to_owned()).or_default().push(node.name().to_owned());
     }
     for nodes in by_pool.values_mut() {
         nodes.sort();
@@ -176,10 +167,7 @@ impl Inventory {
     /// The lines of [`Self::conditional`] that are about this release.
     pub fn conditional_offers_of(&self, version: &semver::Version) -> Vec<&String> {
         let start = format!("{version} ");
-        self.conditional
-            .iter()
-            .filter(|offer| offer.starts_with(&start))
-            .collect()
+        self.conditional.iter().filter(|offer| offer.starts_with(&start)).collect()
     }
 }
 
@@ -211,9 +199,7 @@ fn conditional(version: &ClusterVersion) -> Vec<String> {
 fn layered<'a>(installed: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut found: Vec<String> = installed
         .filter_map(|name| {
-            LAYERED
-                .iter()
-                .find(|(operator, _)| name.split('.').next() == Some(*operator))
+            LAYERED.iter().find(|(operator, _)| name.split('.').next() == Some(*operator))
         })
         .map(|(_, product)| (*product).to_owned())
         .collect();
@@ -232,16 +218,9 @@ mod tests {
     #[test]
     fn nodes_are_listed_by_the_pool_that_they_are_in() {
         let snapshot = healthy();
-        let pools: Vec<MachineConfigPool> = snapshot
-            .pools
-            .values()
-            .map(|pool| (**pool).clone())
-            .collect();
-        let nodes: Vec<Node> = snapshot
-            .nodes
-            .values()
-            .map(|node| (**node).clone())
-            .collect();
+        let pools: Vec<MachineConfigPool> =
+            snapshot.pools.values().map(|pool| (**pool).clone()).collect();
+        let nodes: Vec<Node> = snapshot.nodes.values().map(|node| (**node).clone()).collect();
         let found = by_pool(&pools, &nodes);
         assert_eq!(found["worker"], ["worker-0", "worker-1"]);
         assert_eq!(found["master"].len(), 3);
@@ -252,10 +231,7 @@ mod tests {
         let check = |installed: &[&str], expect: &[&str]| {
             assert_eq!(layered(installed.iter().copied()), expect);
         };
-        check(
-            &["odf-operator.v4.16.3", "ocs-operator.v4.16.3"],
-            &["OpenShift Data Foundation"],
-        );
+        check(&["odf-operator.v4.16.3", "ocs-operator.v4.16.3"], &["OpenShift Data Foundation"]);
         check(&["web-terminal.v1.10.0", "odf-operators.v1"], &[]);
     }
 
@@ -304,10 +280,7 @@ mod tests {
     fn an_offer_is_read_as_released() {
         let offers =
             ["4.17.1", "4.17.11"].map(|to| conditional_offer(to, "not judged", &["A", "B"]));
-        let inventory = Inventory {
-            conditional: offers.into(),
-            ..Inventory::default()
-        };
+        let inventory = Inventory { conditional: offers.into(), ..Inventory::default() };
         assert_eq!(
             inventory.conditional_offers_of(&semver::Version::new(4, 17, 1)),
             ["4.17.1 (not judged; risks: A, B)"]

@@ -159,12 +159,9 @@ mod tests {
 
     #[test]
     fn a_finding_is_harmless_only_if_all_its_pools_are_empty() {
-        for (pools, is_harmless) in [
-            (&[true][..], true),
-            (&[true, true], true),
-            (&[false], false),
-            (&[false, true], false),
-        ] {
+        for (pools, is_harmless) in
+            [(&[true][..], true), (&[true, true], true), (&[false], false), (&[false, true], false)]
+        {
             let lines: Vec<String> = pools.iter().map(|it| describe("gpu", *it)).collect();
             assert_eq!(is_about_empty_pools(&lines.join("; ")), is_harmless);
         }

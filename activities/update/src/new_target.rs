@@ -35,10 +35,7 @@ impl ClusterActivity for FindNewTarget {
     type Output = Option<RenderedConfig>;
 
     fn summary(&self) -> String {
-        format!(
-            "find out whether pool {} has another configuration",
-            self.pool
-        )
+        format!("find out whether pool {} has another configuration", self.pool)
     }
 
     fn assumed(&self) -> Option<Self::Output> {

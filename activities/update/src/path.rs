@@ -76,10 +76,7 @@ impl ClusterActivity for ResolvePath {
         if !self.images.is_empty() {
             return format!("resolve the update path to {} by digest", self.target);
         }
-        format!(
-            "resolve the update path to {} in channel {}",
-            self.target, self.channel
-        )
+        format!("resolve the update path to {} in channel {}", self.target, self.channel)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -90,10 +87,7 @@ impl ClusterActivity for ResolvePath {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         let from = present(&version)?;
         let (ahead, notes) = exact::still_ahead(&self.exact, &from.version, self.target)?;
-        let rest = Self {
-            exact: ahead.clone(),
-            ..self
-        };
+        let rest = Self { exact: ahead.clone(), ..self };
         let mut path = Box::pin(rest.resolve(&cx, version, from)).await?;
         exact::refuse_others(&ahead, &path.hops)?;
         path.notes.extend(notes);
@@ -127,10 +121,7 @@ impl ResolvePath {
             architecture: architecture(&version, &nodes),
             from: &from,
         };
-        let upstream = self
-            .upstream
-            .as_deref()
-            .or(version.spec.upstream.as_deref());
+        let upstream = self.upstream.as_deref().or(version.spec.upstream.as_deref());
         let read = if self.graphs.is_empty() {
             service::fetch(cx.world(), upstream, &query).await
         } else {
@@ -164,10 +155,7 @@ impl ResolvePath {
     /// A misspelled risk would otherwise be silently accepted and never match.
     fn refuse_unknown_risks(&self, graph: &UpdateGraph) -> Result<(), ActivityError> {
         let known = graph.risk_names();
-        let unknown = self
-            .accept_risks
-            .iter()
-            .find(|name| !known.contains(name.as_str()));
+        let unknown = self.accept_risks.iter().find(|name| !known.contains(name.as_str()));
         unknown.map_or(Ok(()), |name| {
             let known = if known.is_empty() {
                 "none".to_owned()
@@ -190,23 +178,18 @@ impl ResolvePath {
         source: String,
     ) -> Result<UpdatePath, String> {
         // The cluster has evaluated the conditional edges from its release; the graph alone cannot.
-        let judged: Vec<Version> = version
-            .recommended()
-            .filter_map(|release| release.version.parse().ok())
-            .collect();
+        let judged: Vec<Version> =
+            version.recommended().filter_map(|release| release.version.parse().ok()).collect();
         let path = graph.path_through(
             &from.version,
             self.target,
             &self.exact,
-            Allowed {
-                judged: &judged,
-                accepted: &self.accept_risks,
-            },
+            Allowed { judged: &judged, accepted: &self.accept_risks },
         )?;
-        let hops = path.releases.into_iter().map(|release| Hop {
-            minor: Minor::of(&release.version),
-            release: Some(release),
-        });
+        let hops = path
+            .releases
+            .into_iter()
+            .map(|release| Hop { minor: Minor::of(&release.version), release: Some(release) });
         Ok(UpdatePath {
             channel: self.channel,
             from,
@@ -231,13 +214,8 @@ impl ResolvePath {
             ));
         }
         let minors = Minor::of(&from.version).path_to(self.target);
-        let mut hops: Vec<Hop> = minors
-            .into_iter()
-            .map(|minor| Hop {
-                minor,
-                release: None,
-            })
-            .collect();
+        let mut hops: Vec<Hop> =
+            minors.into_iter().map(|minor| Hop { minor, release: None }).collect();
         if let Some(first) = hops.first_mut() {
             let named = exact::in_own_list(&self, version, first.minor, why)?;
             first.release =
@@ -255,13 +233,7 @@ impl ResolvePath {
              graph all are pinned now (--graph FILE)",
             self.target
         )];
-        Ok(UpdatePath {
-            channel: self.channel,
-            from,
-            hops,
-            source: OWN_LIST.to_owned(),
-            notes,
-        })
+        Ok(UpdatePath { channel: self.channel, from, hops, source: OWN_LIST.to_owned(), notes })
     }
 }
 
@@ -275,25 +247,17 @@ pub fn list_unread(version: &ClusterVersion, channel: &Channel, why: &str) -> St
              updates, or {save}"
         );
     }
-    let retrieval = version
-        .condition("RetrievedUpdates")
-        .filter(|retrieved| retrieved.status == Status::False);
-    let retrieval = retrieval.map_or("no updates were retrieved yet", |retrieved| {
-        retrieved.explanation()
-    });
+    let retrieval =
+        version.condition("RetrievedUpdates").filter(|retrieved| retrieved.status == Status::False);
+    let retrieval =
+        retrieval.map_or("no updates were retrieved yet", |retrieved| retrieved.explanation());
     format!("{why}, and the cluster has no list of updates either ({retrieval}); {save}")
 }
 
 fn none_recommended(version: &ClusterVersion, minor: Minor) -> String {
-    let offered: Vec<&str> = version
-        .recommended()
-        .map(|release| release.version.as_str())
-        .collect();
-    let offered = if offered.is_empty() {
-        "none".to_owned()
-    } else {
-        offered.join(", ")
-    };
+    let offered: Vec<&str> =
+        version.recommended().map(|release| release.version.as_str()).collect();
+    let offered = if offered.is_empty() { "none".to_owned() } else { offered.join(", ") };
     let risky = version.status.conditional_updates.iter().filter(|it| {
         let release = it.release.version.parse();
         !it.risks.is_empty() && release.is_ok_and(|release| Minor::of(&release) == minor)
@@ -379,10 +343,7 @@ fn newest_acceptable(
     accepted: &[String],
 ) -> Option<Release> {
     let parsed = version.acceptable(accepted).filter_map(|offer| {
-        Some(Release {
-            version: offer.version.parse().ok()?,
-            image: offer.image.clone(),
-        })
+        Some(Release { version: offer.version.parse().ok()?, image: offer.image.clone() })
     });
     parsed
         .filter(|release| Minor::of(&release.version) == minor)
@@ -424,10 +385,7 @@ impl ClusterActivity for ResolveHop {
 fn unknown_release(minor: Minor) -> Release {
     let mut version = minor.first();
     version.pre = semver::Prerelease::new("newest").unwrap_or_default();
-    Release {
-        version,
-        image: windlass_common::release::PINNED_LATER.to_owned(),
-    }
+    Release { version, image: windlass_common::release::PINNED_LATER.to_owned() }
 }
 
 #[cfg(test)]
@@ -532,11 +490,8 @@ mod tests {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| {
             version.spec.channel = "eus-4.18".to_owned();
-            version.status.available_updates = Some(vec![
-                offer("4.17.9", &[]),
-                offer("4.17.12", &[]),
-                offer("4.16.30", &[]),
-            ]);
+            version.status.available_updates =
+                Some(vec![offer("4.17.9", &[]), offer("4.17.12", &[]), offer("4.16.30", &[])]);
         });
         let ask = |channel: &str, edit: &dyn Fn(&mut ClusterVersion)| {
             let mut snapshot = snapshot.clone();
@@ -558,27 +513,14 @@ mod tests {
         };
         let path = ask("eus-4.18", &|_| {}).unwrap();
         assert_eq!(path.hops[0].release, Some(release("4.17.12")));
-        assert_eq!(
-            path.hops[1],
-            Hop {
-                minor: "4.18".parse().unwrap(),
-                release: None
-            }
-        );
+        assert_eq!(path.hops[1], Hop { minor: "4.18".parse().unwrap(), release: None });
         let refused = |channel: &str, edit: &dyn Fn(&mut ClusterVersion), expect: &str| {
             let message = ask(channel, edit).unwrap_err().message;
             assert!(message.contains(expect), "{message}");
         };
-        refused(
-            "eus-4.20",
-            &|_| {},
-            "no route; run `oc adm upgrade channel eus-4.20`",
-        );
+        refused("eus-4.20", &|_| {}, "no route; run `oc adm upgrade channel eus-4.20`");
         let unread = |version: &mut ClusterVersion| {
-            version
-                .status
-                .conditions
-                .retain(|condition| condition.kind != "RetrievedUpdates");
+            version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
             version.status.available_updates = None;
         };
         refused(

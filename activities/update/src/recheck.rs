@@ -85,11 +85,8 @@ impl NextHop {
     /// Whether someone has asked for a release meanwhile. The run's request deals with that.
     fn is_preempted(&self, version: &ClusterVersion) -> bool {
         UpdateState::of(version).asked.is_some_and(|asked| {
-            let is_own_start = self
-                .seen
-                .head
-                .as_ref()
-                .is_some_and(|head| head.image == asked.image);
+            let is_own_start =
+                self.seen.head.as_ref().is_some_and(|head| head.image == asked.image);
             !is_own_start && self.seen.asked != Some(asked)
         })
     }
@@ -97,10 +94,7 @@ impl NextHop {
 
 impl UpdateChecks {
     fn named_steps(&self) -> Vec<(String, NextStep)> {
-        let hop = self
-            .hop
-            .iter()
-            .map(|hop| (hop.name.clone(), hop.step.clone()));
+        let hop = self.hop.iter().map(|hop| (hop.name.clone(), hop.step.clone()));
         let pools = self.pools.iter().map(|pool| {
             let step = NextStep::Pool {
                 pool: pool.clone(),
@@ -127,9 +121,7 @@ impl UpdateChecks {
     fn judge_offer(&self, version: &ClusterVersion, found: &mut RecheckFindings) {
         let Some(hop) = &self.hop else { return };
         if hop.is_preempted(version) {
-            found
-                .obstacles
-                .retain(|it| it.key.check != "version" || it.key.names_object());
+            found.obstacles.retain(|it| it.key.check != "version" || it.key.names_object());
             return;
         }
         let is_listed = hop.offered_in == Some(Channel::new(version.spec.channel.clone()));
@@ -245,9 +237,7 @@ impl RecheckSubject for UpdateChecks {
         let steps = self.named_steps();
         let cordoned = self.cordoned(&facts.pools, &facts.nodes);
         let drains = self.further_drains(&facts.pools, &facts.nodes);
-        let mut found = self
-            .preflight
-            .judge_steps_draining(facts, &steps, &drains, accepted);
+        let mut found = self.preflight.judge_steps_draining(facts, &steps, &drains, accepted);
         found.cordoned = cordoned;
         if let Some(other) = &self.other {
             other.narrow(&mut found);
@@ -311,10 +301,7 @@ mod tests {
         let snapshot = healthy();
         let mut pools: Vec<_> = snapshot.pools.values().map(|it| (**it).clone()).collect();
         let nodes: Vec<Node> = snapshot.nodes.values().map(|it| (**it).clone()).collect();
-        let beside = UpdateChecks {
-            beside: vec!["worker".into()],
-            ..checks()
-        };
+        let beside = UpdateChecks { beside: vec!["worker".into()], ..checks() };
         assert!(beside.further_drains(&pools, &nodes).is_empty());
         for pool in &mut pools {
             pool.spec.configuration.name = "new".to_owned();
@@ -345,11 +332,7 @@ mod tests {
         let left: Vec<_> = left.map(|it| (&*it.step, &*it.key.check)).collect();
         assert_eq!(left, [("slot", "operators"), ("hop-2", "budgets")]);
 
-        let checks = UpdateChecks {
-            hop: None,
-            other: Some(slot),
-            ..checks()
-        };
+        let checks = UpdateChecks { hop: None, other: Some(slot), ..checks() };
         assert_eq!(checks.steps(), ["slot", "hop-2", "pool-worker"]);
     }
 
@@ -389,9 +372,7 @@ mod tests {
             checks().judge_offer(&version, &mut found);
             let firm = found.obstacles.iter().filter(|it| it.is_firm);
             let symptoms = firm.map(|it| it.key.symptom.as_str());
-            let said: String = symptoms
-                .chain(found.unread.iter().map(|_| "unread"))
-                .collect();
+            let said: String = symptoms.chain(found.unread.iter().map(|_| "unread")).collect();
             assert_eq!(said, *expect);
         }
     }
@@ -410,20 +391,10 @@ mod tests {
         let cluster = server.cluster().await;
         let (cx, _) = attempt(&cluster);
         let before = server.requests().len();
-        let activities = RunActivities {
-            required: Vec::new(),
-            known: Vec::new(),
-        };
-        let found = checks()
-            .find(&cx, &AcceptedFindings::new(), &activities)
-            .await
-            .unwrap();
+        let activities = RunActivities { required: Vec::new(), known: Vec::new() };
+        let found = checks().find(&cx, &AcceptedFindings::new(), &activities).await.unwrap();
         let is_found = |it: &Obstacle| it.key.check == RECONCILERS.id;
         assert!(found.obstacles.iter().any(is_found), "{found:?}");
-        assert!(
-            server.requests().len() - before < 45,
-            "{:#?}",
-            server.requests()
-        );
+        assert!(server.requests().len() - before < 45, "{:#?}", server.requests());
     }
 }

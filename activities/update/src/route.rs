@@ -45,11 +45,7 @@ pub fn runs(mut here: Minor, target: Minor, plugin: &str, has_nodes_behind: bool
             legs.push(Leg::Eus { from, to: eus });
         } else {
             // The target keeps its name, since 4.23 and 5.0 are different releases.
-            here = if from.next() == target {
-                target
-            } else {
-                from.next()
-            };
+            here = if from.next() == target { target } else { from.next() };
             legs.push(Leg::Minor { from, to: here });
         }
     }
@@ -84,13 +80,11 @@ mod tests {
         ];
         for (here, target, plugin, is_behind, expect) in rows {
             let [from, to]: [Minor; 2] = [here, target].map(|it| it.parse().unwrap());
-            let words = runs(from, to, plugin, is_behind)
-                .into_iter()
-                .map(|leg| match leg {
-                    Leg::Eus { to, .. } => format!("eus {to}"),
-                    Leg::Minor { to, .. } => format!("minor {to}"),
-                    Leg::Migration => "migrate".to_owned(),
-                });
+            let words = runs(from, to, plugin, is_behind).into_iter().map(|leg| match leg {
+                Leg::Eus { to, .. } => format!("eus {to}"),
+                Leg::Minor { to, .. } => format!("minor {to}"),
+                Leg::Migration => "migrate".to_owned(),
+            });
             let words = words.collect::<Vec<_>>().join(", ");
             assert_eq!(words, expect, "{here} to {target} with {plugin}");
         }

@@ -39,12 +39,7 @@ fn server() -> FakeApiServer {
 }
 
 fn gate() -> AcknowledgeGate {
-    AcknowledgeGate {
-        gate: AdminGate {
-            key: "ack-4.16-x".to_owned(),
-            text: "Check.".to_owned(),
-        },
-    }
+    AcknowledgeGate { gate: AdminGate { key: "ack-4.16-x".to_owned(), text: "Check.".to_owned() } }
 }
 
 fn request(server: &FakeApiServer) -> RequestUpdate {
@@ -80,31 +75,13 @@ fn assert_one_write(server: &FakeApiServer, fault: Fault) {
 async fn idempotent_write_applies_once_whichever_response_is_lost() {
     for fault in LOST_RESPONSES {
         let pausing = server();
-        declared(
-            PausePool {
-                pool: "worker".into(),
-                even_required: false,
-            },
-            &pausing,
-            fault,
-        )
-        .await;
+        declared(PausePool { pool: "worker".into(), even_required: false }, &pausing, fault).await;
         assert_eq!(pausing.read(POOLS, "worker")["spec"]["paused"], true);
         assert_one_write(&pausing, fault);
 
         let channel = server();
-        let set = declared(
-            SetChannel {
-                channel: "eus-4.18".into(),
-            },
-            &channel,
-            fault,
-        )
-        .await;
-        assert_eq!(
-            channel.read(VERSIONS, "version")["spec"]["channel"],
-            "eus-4.18"
-        );
+        let set = declared(SetChannel { channel: "eus-4.18".into() }, &channel, fault).await;
+        assert_eq!(channel.read(VERSIONS, "version")["spec"]["channel"], "eus-4.18");
         assert_eq!(set.channel, "eus-4.18".into());
         assert_one_write(&channel, fault);
 
@@ -115,10 +92,7 @@ async fn idempotent_write_applies_once_whichever_response_is_lost() {
         });
         acks.put(&serde_json::from_value::<ConfigMap>(there).unwrap());
         declared(gate(), &acks, fault).await;
-        assert_eq!(
-            acks.read(ACKS, "admin-acks")["data"],
-            json!({"ack-4.16-x": "true"})
-        );
+        assert_eq!(acks.read(ACKS, "admin-acks")["data"], json!({"ack-4.16-x": "true"}));
         assert_one_write(&acks, fault);
     }
 }
@@ -127,33 +101,14 @@ async fn idempotent_write_applies_once_whichever_response_is_lost() {
 async fn health_check_is_paused_once_and_resumed_whichever_response_is_lost() {
     for fault in LOST_RESPONSES {
         let health = server();
-        let paused = declared(
-            PauseHealthCheck {
-                name: "workers".into(),
-                left_by: None,
-            },
-            &health,
-            fault,
-        )
-        .await;
+        let paused =
+            declared(PauseHealthCheck { name: "workers".into(), left_by: None }, &health, fault)
+                .await;
         assert!(paused.ours);
         assert_one_write(&health, fault);
-        let resumed = declared(
-            ResumeHealthCheck {
-                name: "workers".into(),
-            },
-            &health,
-            fault,
-        )
-        .await;
-        assert!(matches!(
-            resumed,
-            HealthCheckResumed::Resumed | HealthCheckResumed::AlreadyActive
-        ));
-        assert_eq!(
-            health.read(CHECKS, "workers")["metadata"]["annotations"],
-            json!({})
-        );
+        let resumed = declared(ResumeHealthCheck { name: "workers".into() }, &health, fault).await;
+        assert!(matches!(resumed, HealthCheckResumed::Resumed | HealthCheckResumed::AlreadyActive));
+        assert_eq!(health.read(CHECKS, "workers")["metadata"]["annotations"], json!({}));
     }
 }
 
@@ -162,48 +117,23 @@ async fn a_goal_that_is_reached_already_writes_nothing() {
     let server = server();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
-    PausePool {
-        pool: "worker".into(),
-        even_required: false,
-    }
-    .run(cx.clone())
-    .await
-    .unwrap();
-    let again = PausePool {
-        pool: "worker".into(),
-        even_required: false,
-    }
-    .run(cx.clone())
-    .await
-    .unwrap();
+    PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
+    let again =
+        PausePool { pool: "worker".into(), even_required: false }.run(cx.clone()).await.unwrap();
     assert!(again.already);
     let acknowledged = gate().run(cx.clone()).await.unwrap();
-    assert_eq!(
-        acknowledged,
-        GateAcknowledged {
-            key: "ack-4.16-x".to_owned(),
-            already: false
-        }
-    );
+    assert_eq!(acknowledged, GateAcknowledged { key: "ack-4.16-x".to_owned(), already: false });
     assert!(gate().run(cx.clone()).await.unwrap().already);
-    let returned = ReturnPool {
-        own: None,
-        is_guarded: false,
-        pool: "worker".into(),
-    }
-    .run(cx.clone())
-    .await
-    .unwrap();
-    assert_eq!(returned, PoolReturned::Returned);
-    assert_eq!(
-        ReturnPool {
-            own: None,
-            is_guarded: false,
-            pool: "worker".into()
-        }
+    let returned = ReturnPool { own: None, is_guarded: false, pool: "worker".into() }
         .run(cx.clone())
         .await
-        .unwrap(),
+        .unwrap();
+    assert_eq!(returned, PoolReturned::Returned);
+    assert_eq!(
+        ReturnPool { own: None, is_guarded: false, pool: "worker".into() }
+            .run(cx.clone())
+            .await
+            .unwrap(),
         PoolReturned::AlreadyReturned
     );
     let expect = [
@@ -213,13 +143,8 @@ async fn a_goal_that_is_reached_already_writes_nothing() {
         format!("PATCH {POOLS}/worker"),
     ];
     assert_eq!(server.writes(), expect);
-    let error = PausePool {
-        pool: "master".into(),
-        even_required: false,
-    }
-    .run(cx)
-    .await
-    .unwrap_err();
+    let error =
+        PausePool { pool: "master".into(), even_required: false }.run(cx).await.unwrap_err();
     assert_eq!(error.code, "not-pausable");
 }
 
@@ -294,10 +219,7 @@ async fn update_request_does_not_overwrite_an_external_change() {
     assert!(error.unwrap_err().is_precondition());
     // The next attempt rereads and finds no conflicting request.
     request.clone().run(cx.clone()).await.unwrap();
-    assert_eq!(
-        server.read(VERSIONS, "version")["spec"]["desiredUpdate"]["version"],
-        "4.17.9"
-    );
+    assert_eq!(server.read(VERSIONS, "version")["spec"]["desiredUpdate"]["version"], "4.17.9");
     // A repeat only reads.
     let writes = server.writes().len();
     request.run(cx).await.unwrap();
@@ -339,27 +261,14 @@ async fn external_pause_is_neither_claimed_nor_reverted() {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     assert!(
-        !PauseHealthCheck {
-            name: "workers".into(),
-            left_by: None
-        }
-        .run(cx.clone())
-        .await
-        .unwrap()
-        .ours
+        !PauseHealthCheck { name: "workers".into(), left_by: None }
+            .run(cx.clone())
+            .await
+            .unwrap()
+            .ours
     );
-    let left = ResumeHealthCheck {
-        name: "workers".into(),
-    }
-    .run(cx)
-    .await
-    .unwrap();
-    assert_eq!(
-        left,
-        HealthCheckResumed::PausedByOther {
-            paused_by: String::new()
-        }
-    );
+    let left = ResumeHealthCheck { name: "workers".into() }.run(cx).await.unwrap();
+    assert_eq!(left, HealthCheckResumed::PausedByOther { paused_by: String::new() });
     assert!(server.writes().is_empty());
 }
 
@@ -368,13 +277,7 @@ async fn a_pause_names_the_run() {
     let server = server();
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
-    let paused = PauseHealthCheck {
-        name: "workers".into(),
-        left_by: None,
-    }
-    .run(cx)
-    .await
-    .unwrap();
+    let paused = PauseHealthCheck { name: "workers".into(), left_by: None }.run(cx).await.unwrap();
     assert_eq!(paused.paused_by, format!("windlass/{}", run()));
 }
 
@@ -386,23 +289,13 @@ async fn only_the_runs_own_pause_request_is_removed() {
         let server = server();
         let object = json!({"metadata": {"name": "workers"}, "spec": {"pauseRequests": before}});
         server.put(&serde_json::from_value::<NodeHealthCheck>(object).unwrap());
-        let pause = PauseNodeHealthCheck {
-            name: "workers".into(),
-        };
-        let resume = ResumeNodeHealthCheck {
-            name: "workers".into(),
-        };
+        let pause = PauseNodeHealthCheck { name: "workers".into() };
+        let resume = ResumeNodeHealthCheck { name: "workers".into() };
         let paused: NodeHealthCheckPaused = declared(pause, &server, Fault::ResetAfter).await;
-        assert_eq!(
-            paused.pause_requests.last(),
-            Some(&format!("windlass/{}", run()))
-        );
+        assert_eq!(paused.pause_requests.last(), Some(&format!("windlass/{}", run())));
         let resumed = declared(resume, &server, Fault::ResetBefore).await;
         assert_eq!(
-            (
-                resumed,
-                &server.read(NODE_CHECKS, "workers")["spec"]["pauseRequests"]
-            ),
+            (resumed, &server.read(NODE_CHECKS, "workers")["spec"]["pauseRequests"]),
             (expect, &after)
         );
         assert_eq!(server.writes().len(), 2);
@@ -410,18 +303,11 @@ async fn only_the_runs_own_pause_request_is_removed() {
     check(json!([]), HealthCheckResumed::Resumed, json!(null)).await;
     check(
         json!(["move"]),
-        HealthCheckResumed::PausedByOther {
-            paused_by: "move".to_owned(),
-        },
+        HealthCheckResumed::PausedByOther { paused_by: "move".to_owned() },
         json!(["move"]),
     )
     .await;
-    check(
-        json!(["windlass/ended"]),
-        HealthCheckResumed::Resumed,
-        json!(null),
-    )
-    .await;
+    check(json!(["windlass/ended"]), HealthCheckResumed::Resumed, json!(null)).await;
 }
 
 #[tokio::test(start_paused = true)]

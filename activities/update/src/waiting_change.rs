@@ -282,10 +282,7 @@ fn leaves<'a>(name: &'a str, value: &'a Value) -> Vec<(&'a str, &'a Value)> {
     match value {
         Value::Null => Vec::new(),
         Value::Array(items) => items.iter().flat_map(|it| leaves(name, it)).collect(),
-        Value::Object(fields) => fields
-            .iter()
-            .flat_map(|(key, it)| leaves(key, it))
-            .collect(),
+        Value::Object(fields) => fields.iter().flat_map(|(key, it)| leaves(key, it)).collect(),
         Value::Bool(_) | Value::Number(_) | Value::String(_) => vec![(name, value)],
     }
 }
@@ -311,12 +308,7 @@ impl ClusterActivity for FindWaitingChange {
     }
 
     fn permissions() -> Vec<Permission> {
-        vec![
-            READ_VERSION,
-            LIST_POOLS,
-            READ_RENDERED,
-            on("list", "", "nodes"),
-        ]
+        vec![READ_VERSION, LIST_POOLS, READ_RENDERED, on("list", "", "nodes")]
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaitingChange, ActivityError> {
@@ -348,10 +340,7 @@ mod tests {
     #[test]
     fn a_change_has_names_and_an_effect_but_no_content() {
         let node: Node = from_value(json!({"metadata": {"name": "worker-0"}})).unwrap();
-        let [secret, rules] = [
-            "/var/lib/kubelet/config.json",
-            "/etc/containers/registries.conf",
-        ];
+        let [secret, rules] = ["/var/lib/kubelet/config.json", "/etc/containers/registries.conf"];
         let arguments = |list: &[&str]| json!({"kernelArguments": list});
         for (old, new, what, effect) in [
             (
@@ -422,11 +411,7 @@ mod tests {
         }
         let with = |contents: &str| parts(json!({"spec": file("/a", contents)}));
         assert!(contributes(&with("new"), &with("old"), &with("new")));
-        assert!(!contributes(
-            &with("overridden"),
-            &with("old"),
-            &with("new")
-        ));
+        assert!(!contributes(&with("overridden"), &with("old"), &with("new")));
     }
 
     #[test]

@@ -169,10 +169,8 @@ mod tests {
             image: "registry.example.com/release@sha256:9".to_owned(),
         };
         let mut version = healthy().version().unwrap().clone();
-        version.spec.desired_update = Some(DesiredUpdate {
-            image: release.image.clone(),
-            ..DesiredUpdate::default()
-        });
+        version.spec.desired_update =
+            Some(DesiredUpdate { image: release.image.clone(), ..DesiredUpdate::default() });
         let server = FakeApiServer::healthy();
         server.put(&version);
         let cluster = server.cluster().await;

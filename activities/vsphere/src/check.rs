@@ -40,11 +40,8 @@ pub const VSPHERE_CHECKS: CheckFamily = CheckFamily {
     others: &[HOSTS, MISSING, TEMPLATES],
 };
 
-const TEMPLATE_PRIVILEGES: [&str; 3] = [
-    UPGRADE,
-    "VirtualMachine.Provisioning.MarkAsTemplate",
-    "VirtualMachine.Provisioning.MarkAsVM",
-];
+const TEMPLATE_PRIVILEGES: [&str; 3] =
+    [UPGRADE, "VirtualMachine.Provisioning.MarkAsTemplate", "VirtualMachine.Provisioning.MarkAsVM"];
 const POOL_PRIVILEGE: &str = "Resource.AssignVMToPool";
 
 /// Fewer members of etcd have no quorum while one is down.
@@ -135,10 +132,9 @@ impl ClusterActivity for CheckHardware {
             checks = shared::before_reboots(&cx, &[].into(), false).await?.checks;
         }
         let mut report = survey.finish();
-        report.findings.merge(PlanFindings {
-            nodes: report.nodes.len(),
-            ..PlanFindings::of(checks)
-        });
+        report
+            .findings
+            .merge(PlanFindings { nodes: report.nodes.len(), ..PlanFindings::of(checks) });
         Ok(report)
     }
 }
@@ -345,10 +341,7 @@ impl<'a> HardwareSurvey<'a> {
             return Ok(());
         }
         if let Some(why) = self.why_not_template(session, vm).await? {
-            self.block_acceptably(
-                TEMPLATES,
-                format!("template {name} can't be upgraded: {why}"),
-            );
+            self.block_acceptably(TEMPLATES, format!("template {name} can't be upgraded: {why}"));
             self.report.left_out.push(name.clone());
             return Ok(());
         }
@@ -375,9 +368,7 @@ impl<'a> HardwareSurvey<'a> {
         vm: &Vm,
     ) -> Result<Option<String>, ActivityError> {
         if !vm.is_off() || !vm.is_connected() {
-            return Ok(Some(
-                "it is running, or its host is disconnected".to_owned(),
-            ));
+            return Ok(Some("it is running, or its host is disconnected".to_owned()));
         }
         let compute = self.computes.of(session, vm).await?;
         let mut reasons = Vec::from_iter(compute.why_not(self.goal.version));
@@ -411,10 +402,7 @@ impl<'a> HardwareSurvey<'a> {
         let HardwareGoal { version, vcenters } = self.goal;
         let mut old = count(self.report.nodes.len(), "node");
         if !self.is_scheduled {
-            old = format!(
-                "{old} and {}",
-                count(self.report.templates.len(), "template")
-            );
+            old = format!("{old} and {}", count(self.report.templates.len(), "template"));
         }
         let passed = format!("{old} below hardware version {version}");
         let vcenters: Vec<String> = vcenters.iter().map(ToString::to_string).collect();

@@ -20,12 +20,8 @@ const COOKIE: &str = "vmware_soap_session=";
 const SESSION_ENDED: &str = "NotAuthenticated";
 
 /// Faults that may be gone a minute later.
-const PASSING: [&str; 4] = [
-    SESSION_ENDED,
-    "ConcurrentAccess",
-    "HostNotConnected",
-    "TaskInProgress",
-];
+const PASSING: [&str; 4] =
+    [SESSION_ENDED, "ConcurrentAccess", "HostNotConnected", "TaskInProgress"];
 
 /// The same, but the host may have got the request.
 const UNSETTLED: [&str; 2] = ["HostCommunication", "HostNotReachable"];
@@ -257,9 +253,7 @@ impl<'a> Session<'a> {
         let collector = self.manager("propertyCollector");
         let mut found = Vec::new();
         loop {
-            let page = self
-                .call(Call::Read, method, &collector, &arguments)
-                .await?;
+            let page = self.call(Call::Read, method, &collector, &arguments).await?;
             let page = page.get("returnval");
             let objects = page.all("objects").map(|it| self.with_properties(it));
             let objects: Result<Vec<Element>, ActivityError> = objects.collect();
@@ -278,10 +272,8 @@ impl<'a> Session<'a> {
             let what = format!("to read {}", missing.get("path").text);
             return Err(self.localized(&what, missing.get("fault")));
         }
-        let property = |it: &Element| Element {
-            name: it.get("name").text.clone(),
-            ..it.get("val").clone()
-        };
+        let property =
+            |it: &Element| Element { name: it.get("name").text.clone(), ..it.get("val").clone() };
         Ok(Element {
             children: content.all("propSet").map(property).collect(),
             ..content.get("obj").clone()

@@ -18,11 +18,8 @@ use crate::node::has_vote;
 use crate::vm::{Vm, VmRef, version_in};
 
 pub(crate) const UPGRADE: &str = "VirtualMachine.Config.UpgradeVirtualHardware";
-pub(crate) const NODE_PRIVILEGES: [&str; 3] = [
-    UPGRADE,
-    "VirtualMachine.Interact.PowerOff",
-    "VirtualMachine.Interact.PowerOn",
-];
+pub(crate) const NODE_PRIVILEGES: [&str; 3] =
+    [UPGRADE, "VirtualMachine.Interact.PowerOff", "VirtualMachine.Interact.PowerOn"];
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -43,10 +40,7 @@ pub struct NodeVm {
 impl NodeVm {
     pub(crate) fn of(node: &Node, vm: &Vm) -> Self {
         Self {
-            boot: Boot {
-                control_plane: has_vote(node),
-                ..Boot::of(node)
-            },
+            boot: Boot { control_plane: has_vote(node), ..Boot::of(node) },
             vm: vm.reference.clone(),
         }
     }

@@ -62,11 +62,7 @@ impl Session<'_> {
         let members: String = members
             .flat_map(|it| ["<objectSet>".to_owned(), it, "</objectSet>".to_owned()])
             .collect();
-        let paths = [
-            "name",
-            "runtime.connectionState",
-            "runtime.inMaintenanceMode",
-        ];
+        let paths = ["name", "runtime.connectionState", "runtime.inMaintenanceMode"];
         let hosts = self.retrieve("HostSystem", &paths, &members).await?;
         let host = |it: &Element| EsxiHost {
             id: it.text.clone(),

@@ -148,10 +148,7 @@ mod tests {
         let check = |text: &str, expect: &str| {
             let read = VcenterName::try_from(text.to_owned());
             let shown = read.map_or_else(|why| why, |name| format!("={name}="));
-            assert!(
-                shown.contains(expect) && !shown.contains("hunter"),
-                "{shown}"
-            );
+            assert!(shown.contains(expect) && !shown.contains("hunter"), "{shown}");
         };
         check("VC.example.com", "=vc.example.com=");
         check("https://vc.example.com:443/sdk/", "=vc.example.com=");
@@ -175,10 +172,7 @@ mod tests {
 
     #[test]
     fn a_fault_does_not_repeat_the_login() {
-        let login = Login {
-            user: "ana@corp".to_owned(),
-            password: "a<b".to_owned(),
-        };
+        let login = Login { user: "ana@corp".to_owned(), password: "a<b".to_owned() };
         let hidden = login.hide_in("ana@corp, CORP\\ana, a<b, a&lt;b");
         assert_eq!(hidden, "(login), CORP(login), (login), (login)");
     }

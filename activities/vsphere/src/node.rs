@@ -62,9 +62,7 @@ pub(crate) async fn quorum_troubles(
 
 /// Whether etcd's operator says `2 of 3 members are available, NODE is unhealthy` of this node alone.
 fn blames_only(condition: &Condition, node: &NodeName) -> bool {
-    let blamed = condition
-        .explanation()
-        .split_once(" members are available, ");
+    let blamed = condition.explanation().split_once(" members are available, ");
     condition.kind == "EtcdMembersDegraded"
         && blamed.is_some_and(|(_, blamed)| blamed == format!("{node} is unhealthy"))
 }
@@ -148,10 +146,7 @@ impl ClusterActivity for AwaitNodeBack {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         // Operators are expected to miss their pods on this node.
-        let wait = WaitOptions {
-            alone: true,
-            ..WaitOptions::default()
-        };
+        let wait = WaitOptions { alone: true, ..WaitOptions::default() };
         let seen = wait_for(&cx, wait, |snapshot| self.judge(snapshot)).await?;
         Ok(seen.evidence)
     }
@@ -194,10 +189,7 @@ mod tests {
     fn only_the_leaving_member_may_be_unhealthy() {
         let is_excused = |kind: &str, blamed: &str| {
             let message = format!("2 of 3 members are available, {blamed}");
-            blames_only(
-                &condition(kind, Status::True, &message),
-                &NodeName::new("m-1"),
-            )
+            blames_only(&condition(kind, Status::True, &message), &NodeName::new("m-1"))
         };
         let degraded = "EtcdMembersDegraded";
         assert!(is_excused(degraded, "m-1 is unhealthy"));
@@ -208,10 +200,9 @@ mod tests {
 
     #[test]
     fn a_node_that_stays_silent_after_its_upgrade_is_a_problem() {
-        for (minutes, expected) in [
-            (14, "node worker-0 has not booted yet"),
-            (15, "!! node worker-0 is silent"),
-        ] {
+        for (minutes, expected) in
+            [(14, "node worker-0 has not booted yet"), (15, "!! node worker-0 is silent")]
+        {
             let mut snapshot = healthy();
             node(&mut snapshot, "worker-0", |node| {
                 node.status.conditions[0].status = Status::Unknown;

@@ -76,21 +76,13 @@ impl ClusterActivity for UpgradeVm {
             vec![not_back(&node.boot.node, &node.boot.boot_id).yields_to_repairs()]
         })
         .changes(|Self { node, .. }| {
-            vec![ObjectPart::of::<Node>(
-                None,
-                node.boot.node.as_str(),
-                "status",
-            )]
+            vec![ObjectPart::of::<Node>(None, node.boot.node.as_str(), "status")]
         });
     type Output = VmUpgrade;
 
     fn summary(&self) -> String {
         let boot = &self.node.boot;
-        let role = if boot.control_plane {
-            "control-plane "
-        } else {
-            ""
-        };
+        let role = if boot.control_plane { "control-plane " } else { "" };
         let what = format!("the VM of {role}node {}", boot.node);
         let upgrade = format!("to hardware version {}", self.version);
         match self.stop {
@@ -148,9 +140,7 @@ impl ClusterActivity for UpgradeVm {
         cx: ActivityContext<Cluster>,
     ) -> Result<OutcomeCheck<VmUpgrade>, ActivityError> {
         let may_be_off = |error| may_be_off(&self.node, error);
-        let session = Session::open(&cx, &self.node.vm.vcenter)
-            .await
-            .map_err(may_be_off)?;
+        let session = Session::open(&cx, &self.node.vm.vcenter).await.map_err(may_be_off)?;
         let seen = Box::pin(self.await_stop(&session, false));
         let seen = unless_gone(&session, &self.node.vm, Some(VmUpgrade::Gone), seen);
         let node = &self.node.boot.node;
@@ -252,9 +242,7 @@ impl UpgradeVm {
             stops.postpone_if_stopped(session.cx).await?;
         }
         let sent = if self.stop == Stop::Power {
-            session
-                .reach(vm, Call::Write, "PowerOffVM_Task", "", &Vm::is_off)
-                .await
+            session.reach(vm, Call::Write, "PowerOffVM_Task", "", &Vm::is_off).await
         } else {
             let object = vm.object();
             let shutdown = session.call(Call::Write, "ShutdownGuest", &object, "");
@@ -382,19 +370,13 @@ fn may_be_off(node: &NodeVm, error: ActivityError) -> ActivityError {
 }
 
 fn in_doubt(error: ActivityError) -> ActivityError {
-    ActivityError {
-        kind: FailureKind::Unknown,
-        ..error
-    }
+    ActivityError { kind: FailureKind::Unknown, ..error }
 }
 
 const POWER_ON: &str = "PowerOnVM_Task";
 
 pub(crate) async fn power_on(session: &Session<'_>, vm: &VmRef) -> Result<(), ActivityError> {
-    let refusal = match session
-        .reach(vm, Call::Rescue, POWER_ON, "", &Vm::is_on)
-        .await
-    {
+    let refusal = match session.reach(vm, Call::Rescue, POWER_ON, "", &Vm::is_on).await {
         Err(error) if error.kind == FailureKind::Permanent => error,
         started => return started,
     };
@@ -402,9 +384,7 @@ pub(crate) async fn power_on(session: &Session<'_>, vm: &VmRef) -> Result<(), Ac
     let own = session.vm(vm).await?.host();
     let other = session.compute_of(&own).await?.instead_of(&own);
     let host = other.ok_or(refusal)?.named("host");
-    session
-        .reach(vm, Call::Rescue, POWER_ON, &host, &Vm::is_on)
-        .await
+    session.reach(vm, Call::Rescue, POWER_ON, &host, &Vm::is_on).await
 }
 
 /// Powers a node's machine on, if it is off and still exists. Returns whether that was needed.
@@ -460,12 +440,8 @@ impl ClusterActivity for PowerOnVm {
             session.close_after(work).await
         };
         let is_off = is_off.await.map_err(|error| may_be_off(&self.0, error))?;
-        Ok(is_off.then(|| {
-            format!(
-                "the VM of node {} was off while the run stood still",
-                boot.node
-            )
-        }))
+        Ok(is_off
+            .then(|| format!("the VM of node {} was off while the run stood still", boot.node)))
     }
 
     /// No other actor is behind it.

@@ -65,11 +65,7 @@ impl HardwareChecks {
     /// How the cluster's health is judged for this turn. A control-plane node reboots as in an update
     /// of the control plane: not while an operator rolls out a revision, nor beside a node that is down.
     pub fn judged_as(&self) -> NextStep {
-        if self.is_control_plane {
-            NextStep::PatchHop
-        } else {
-            NextStep::Other
-        }
+        if self.is_control_plane { NextStep::PatchHop } else { NextStep::Other }
     }
 
     fn next_step(&self) -> String {
@@ -159,9 +155,7 @@ impl RecheckSubject for HardwareChecks {
         // What stops the next turn stops all, and is listed once.
         let of_next = found.obstacles.iter().filter(|it| it.step == step);
         let of_next: BTreeSet<_> = of_next.map(|it| it.key.clone()).collect();
-        found
-            .obstacles
-            .retain(|it| it.step == step || !of_next.contains(&it.key));
+        found.obstacles.retain(|it| it.step == step || !of_next.contains(&it.key));
         Ok(found)
     }
 }
@@ -182,21 +176,12 @@ mod tests {
         operator(&mut snapshot, "etcd", |it| {
             let conditions = &mut it.status.conditions;
             conditions.retain(|it| it.kind != "Progressing");
-            conditions.push(condition(
-                "Progressing",
-                Status::True,
-                "1 node is at revision 8",
-            ));
+            conditions.push(condition("Progressing", Status::True, "1 node is at revision 8"));
         });
         let goal = serde_json::from_value(json!({"version": 19, "vcenters": []})).unwrap();
         for (is_control_plane, expect) in [(true, Bearing::Delays), (false, Bearing::Passes)] {
             let checks = HardwareChecks::new(&goal, &NodeName::new("a"), is_control_plane, []);
-            let found = findings(
-                &snapshot,
-                &[],
-                &checks.judged_as(),
-                &AcceptedFindings::new(),
-            );
+            let found = findings(&snapshot, &[], &checks.judged_as(), &AcceptedFindings::new());
             let bearings: Vec<Bearing> = found.iter().map(|it| it.bearing).collect();
             assert_eq!(bearings, [expect]);
         }

@@ -37,9 +37,7 @@ impl ClusterActivity for ScheduleUpgrades {
 
     fn requests(&self) -> Vec<String> {
         let key = version_key(self.goal.version);
-        vec![format!(
-            "SOAP on each older VM: ReconfigVM_Task {POLICY} {key}"
-        )]
+        vec![format!("SOAP on each older VM: ReconfigVM_Task {POLICY} {key}")]
     }
 
     fn assumed(&self) -> Option<()> {
@@ -94,10 +92,7 @@ impl ScheduleUpgrades {
                 let Some(session) = vcenters.0.iter().find(is_its) else {
                     continue;
                 };
-                match session
-                    .reach(vm, Call::Write, "ReconfigVM_Task", &spec, goal)
-                    .await
-                {
+                match session.reach(vm, Call::Write, "ReconfigVM_Task", &spec, goal).await {
                     Err(error) if is_gone(&error) => {}
                     Err(error) if !is_final(&error) => return Err(error),
                     set => outcome = outcome.and(set),

@@ -49,11 +49,7 @@ mod tests {
             // A person has started the run despite it.
             (StopKind::Freeze, None, false),
         ] {
-            let stop = Stop {
-                kind,
-                run,
-                ..Stop::default()
-            };
+            let stop = Stop { kind, run, ..Stop::default() };
             assert!(KnownStops(Vec::new()).may_hold(&stop, ours), "{stop:?}");
             let known = KnownStops(vec![stop.clone()]);
             assert_eq!(known.may_hold(&stop, ours), holds_if_known, "{stop:?}");

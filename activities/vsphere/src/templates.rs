@@ -15,18 +15,12 @@ use crate::find::Vcenters;
 use crate::stops::KnownStops;
 use crate::vm::{KIND, Vm, VmRef, is_gone, version_key};
 
-const MACHINE_SETS: ApiResource<'static> = ApiResource {
-    api_version: "machine.openshift.io/v1beta1",
-    plural: "machinesets",
-};
-const CONTROL_PLANE_SETS: ApiResource<'static> = ApiResource {
-    api_version: "machine.openshift.io/v1",
-    plural: "controlplanemachinesets",
-};
-const INFRASTRUCTURES: ApiResource<'static> = ApiResource {
-    api_version: "config.openshift.io/v1",
-    plural: "infrastructures",
-};
+const MACHINE_SETS: ApiResource<'static> =
+    ApiResource { api_version: "machine.openshift.io/v1beta1", plural: "machinesets" };
+const CONTROL_PLANE_SETS: ApiResource<'static> =
+    ApiResource { api_version: "machine.openshift.io/v1", plural: "controlplanemachinesets" };
+const INFRASTRUCTURES: ApiResource<'static> =
+    ApiResource { api_version: "config.openshift.io/v1", plural: "infrastructures" };
 
 pub(crate) const READS: [Permission; 3] = [
     within(MACHINES, "list", MACHINE, MACHINE_SETS.plural),
@@ -124,8 +118,7 @@ impl TemplateName {
 
 impl Session<'_> {
     async fn mark_as_template(&self, vm: &VmRef) -> Result<(), ActivityError> {
-        self.reach(vm, Call::Write, "MarkAsTemplate", "", &Vm::is_template)
-            .await
+        self.reach(vm, Call::Write, "MarkAsTemplate", "", &Vm::is_template).await
     }
 }
 
@@ -204,10 +197,7 @@ impl ClusterActivity for UpgradeTemplate {
         if version < self.version {
             return Ok(OutcomeCheck::DidNotHappen(evidence));
         }
-        Ok(OutcomeCheck::Happened {
-            output: true,
-            evidence,
-        })
+        Ok(OutcomeCheck::Happened { output: true, evidence })
     }
 }
 
@@ -232,9 +222,7 @@ impl UpgradeTemplate {
             let host = host.unwrap_or_else(|| seen.host());
             let arguments = compute.pool.named("pool") + &host.named("host");
             session
-                .reach(vm, Call::Write, "MarkAsVirtualMachine", &arguments, &|vm| {
-                    !vm.is_template()
-                })
+                .reach(vm, Call::Write, "MarkAsVirtualMachine", &arguments, &|vm| !vm.is_template())
                 .await?;
         }
         let upgraded = session.upgrade(vm, self.version).await;

@@ -156,10 +156,9 @@ impl Session<'_> {
     pub(crate) async fn vm(&self, wanted: &VmRef) -> Result<Vm, ActivityError> {
         let vm = poll::until(self.cx, POLL, Limit::After(PATIENCE), || async {
             match self.vm_at(&wanted.object()).await {
-                Err(error) if !is_final(&error) => Ok(Look::NotYet {
-                    why: format!("trying again: {error}"),
-                    at_limit: Err(error),
-                }),
+                Err(error) if !is_final(&error) => {
+                    Ok(Look::NotYet { why: format!("trying again: {error}"), at_limit: Err(error) })
+                }
                 read => read.map(Look::Done),
             }
         })
@@ -238,9 +237,6 @@ impl Session<'_> {
     /// Always with a version: without one, it gets the newest of its host.
     pub(crate) async fn upgrade(&self, vm: &VmRef, version: u8) -> Result<(), ActivityError> {
         let arguments = field("version", version_key(version));
-        self.reach(vm, Call::Write, "UpgradeVM_Task", &arguments, &|vm| {
-            vm.version >= version
-        })
-        .await
+        self.reach(vm, Call::Write, "UpgradeVM_Task", &arguments, &|vm| vm.version >= version).await
     }
 }

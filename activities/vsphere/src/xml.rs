@@ -17,12 +17,8 @@ pub(crate) struct Element {
     pub(crate) children: Vec<Element>,
 }
 
-static ABSENT: Element = Element {
-    name: String::new(),
-    kind: String::new(),
-    text: String::new(),
-    children: Vec::new(),
-};
+static ABSENT: Element =
+    Element { name: String::new(), kind: String::new(), text: String::new(), children: Vec::new() };
 
 impl Element {
     /// The response or the fault in an envelope.
@@ -80,10 +76,7 @@ pub(crate) struct Object {
 
 impl Object {
     pub(crate) fn new(kind: &str, id: &str) -> Self {
-        Self {
-            kind: kind.to_owned(),
-            id: id.to_owned(),
-        }
+        Self { kind: kind.to_owned(), id: id.to_owned() }
     }
 
     /// As the argument `name`.

@@ -49,8 +49,7 @@ mod tests {
     #[test]
     fn jemalloc_takes_every_setting() {
         let mut this = Command::new(env::current_exe().unwrap());
-        this.arg("--list")
-            .env("_RJEM_MALLOC_CONF", "confirm_conf:true");
+        this.arg("--list").env("_RJEM_MALLOC_CONF", "confirm_conf:true");
         let output = this.output();
         let told = String::from_utf8(output.unwrap().stderr).unwrap();
         for setting in SETTINGS.to_str().unwrap().split(',') {

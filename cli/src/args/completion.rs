@@ -48,10 +48,7 @@ pub(crate) fn shells() -> Vec<&'static str> {
 pub(crate) fn script(shell: &str) -> Option<String> {
     let shells = Shells::builtins();
     // If invoked by path, use that path for completion too.
-    let called = std::env::args()
-        .next()
-        .filter(|name| name.contains('/'))
-        .map(PathBuf::from);
+    let called = std::env::args().next().filter(|name| name.contains('/')).map(PathBuf::from);
     let called = called.and_then(|path| std::path::absolute(path).ok());
     let program = called.map_or_else(|| "windlass".to_owned(), |path| path.display().to_string());
     let mut script = Vec::new();
@@ -63,35 +60,24 @@ pub(crate) fn script(shell: &str) -> Option<String> {
 }
 
 fn command() -> Command {
-    root::command()
-        .mut_args(with_values)
-        .mut_subcommands(|command| {
-            let any = ABOUT_ANY_RUN.contains(&command.get_name());
-            command.mut_args(|arg| match arg.get_id().as_str() {
-                "run" => arg.add(ArgValueCompleter::new(move |started: &OsStr| {
-                    runs(started, any)
-                })),
-                "gate" => arg.add(ArgValueCompleter::new(gates)),
-                "step" => arg.add(ArgValueCompleter::new(steps)),
-                _ => arg,
-            })
+    root::command().mut_args(with_values).mut_subcommands(|command| {
+        let any = ABOUT_ANY_RUN.contains(&command.get_name());
+        command.mut_args(|arg| match arg.get_id().as_str() {
+            "run" => arg.add(ArgValueCompleter::new(move |started: &OsStr| runs(started, any))),
+            "gate" => arg.add(ArgValueCompleter::new(gates)),
+            "step" => arg.add(ArgValueCompleter::new(steps)),
+            _ => arg,
         })
+    })
 }
 
 fn with_values(arg: Arg) -> Arg {
-    if arg.get_id() == "context" {
-        arg.add(ArgValueCompleter::new(contexts))
-    } else {
-        arg
-    }
+    if arg.get_id() == "context" { arg.add(ArgValueCompleter::new(contexts)) } else { arg }
 }
 
 /// The words typed so far, as passed by the script.
 fn typed() -> Vec<String> {
-    std::env::args()
-        .skip_while(|word| word != "--")
-        .skip(1)
-        .collect()
+    std::env::args().skip_while(|word| word != "--").skip(1).collect()
 }
 
 /// The value of an option that was typed.
@@ -146,10 +132,7 @@ fn runs(started: &OsStr, any: bool) -> Vec<CompletionCandidate> {
     let about = |run: &OpenRun| format!("{}, {}", run.workflow, local_time::moment(run.started_at));
     let ids = runs.iter().rev().map(|run| {
         let name = labels::name(run).map(|name| format!("{}: ", one_line(&name, NAME_WIDTH)));
-        (
-            format!("{:#}", run.run),
-            name.unwrap_or_default() + &about(run),
-        )
+        (format!("{:#}", run.run), name.unwrap_or_default() + &about(run))
     });
     let mut names = BTreeMap::new();
     for run in &runs {
@@ -167,23 +150,17 @@ fn gates(started: &OsStr) -> Vec<CompletionCandidate> {
     fitting(
         started,
         runs.iter().flat_map(|run| {
-            run.open_gates()
-                .map(|gate| (gate.to_owned(), format!("run {:#}", run.run)))
+            run.open_gates().map(|gate| (gate.to_owned(), format!("run {:#}", run.run)))
         }),
     )
 }
 
 fn steps(started: &OsStr) -> Vec<CompletionCandidate> {
     let runs = chosen();
-    let steps = runs.iter().flat_map(|run| {
-        run.open
-            .keys()
-            .filter_map(|step| Some((step, run.activity(*step)?)))
-    });
-    fitting(
-        started,
-        steps.map(|(step, activity)| (step.0.to_string(), activity.summary.clone())),
-    )
+    let steps = runs
+        .iter()
+        .flat_map(|run| run.open.keys().filter_map(|step| Some((step, run.activity(*step)?))));
+    fitting(started, steps.map(|(step, activity)| (step.0.to_string(), activity.summary.clone())))
 }
 
 fn chosen() -> Vec<OpenRun> {
@@ -193,24 +170,12 @@ fn chosen() -> Vec<OpenRun> {
     };
     let mut runs = journal.runs().runs;
     runs.retain(|run| run.ended.is_none());
-    let named = typed
-        .iter()
-        .skip(2)
-        .find_map(|word| journal.resolve(word).ok());
+    let named = typed.iter().skip(2).find_map(|word| journal.resolve(word).ok());
     runs.retain(|run| named.is_none_or(|named| named == run.run));
     runs
 }
 
 fn contexts(started: &OsStr) -> Vec<CompletionCandidate> {
-    let connection = Connection {
-        kubeconfig: value_of(&typed(), "--kubeconfig"),
-        context: None,
-    };
-    fitting(
-        started,
-        connection
-            .contexts()
-            .into_iter()
-            .map(|name| (name, String::new())),
-    )
+    let connection = Connection { kubeconfig: value_of(&typed(), "--kubeconfig"), context: None };
+    fitting(started, connection.contexts().into_iter().map(|name| (name, String::new())))
 }

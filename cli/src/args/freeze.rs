@@ -83,9 +83,7 @@ impl FreezeDates {
 /// The first instant of a day, also where the clocks skip midnight.
 fn dawn(day: NaiveDate, zone: &impl TimeZone) -> Timestamp {
     let hours = (0..24).filter_map(|hour| day.and_hms_opt(hour, 0, 0));
-    let first = hours
-        .filter_map(|at| zone.from_local_datetime(&at).earliest())
-        .min();
+    let first = hours.filter_map(|at| zone.from_local_datetime(&at).earliest()).min();
     let midnight = day.and_time(NaiveTime::MIN).and_utc();
     first.map_or(midnight, |at| at.with_timezone(&Utc)).into()
 }
@@ -97,10 +95,7 @@ mod tests {
     use super::*;
 
     fn span(days: Option<&str>, until: Option<&str>) -> Result<String, String> {
-        let dates = FreezeDates {
-            days: days.map(str::to_owned),
-            until: until.map(str::to_owned),
-        };
+        let dates = FreezeDates { days: days.map(str::to_owned), until: until.map(str::to_owned) };
         let now: DateTime<Utc> = "2026-12-01T10:00:00Z".parse().unwrap();
         let zone = FixedOffset::east_opt(3600).unwrap();
         let (since, until) = dates.span_in(&zone, now.into()).map_err(|it| it.message)?;
@@ -113,27 +108,15 @@ mod tests {
         for (days, until, expected) in [
             (None, None, ".."),
             (Some("2026-12-24"), None, "12-23 23:00..12-24 23:00"),
-            (
-                Some("2026-12-24..2027-01-02"),
-                None,
-                "12-23 23:00..01-02 23:00",
-            ),
+            (Some("2026-12-24..2027-01-02"), None, "12-23 23:00..01-02 23:00"),
             (None, Some("4h"), "..12-01 14:00"),
             (None, Some("2026-12-24 06:00 CET"), "..12-24 05:00"),
         ] {
             assert_eq!(span(days, until).as_deref(), Ok(expected));
         }
-        assert!(
-            span(Some("tomorrow"), None)
-                .unwrap_err()
-                .contains("neither a day")
-        );
+        assert!(span(Some("tomorrow"), None).unwrap_err().contains("neither a day"));
         let zone = span(Some("2026-12-24 Asia/Tokyo"), None).unwrap_err();
         assert!(zone.contains("Asia/Tokyo"), "{zone}");
-        assert!(
-            span(None, Some("soon"))
-                .unwrap_err()
-                .contains("not a valid time")
-        );
+        assert!(span(None, Some("soon")).unwrap_err().contains("not a valid time"));
     }
 }

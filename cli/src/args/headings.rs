@@ -45,28 +45,13 @@ const HEADINGS: [(&str, &[&str]); 17] = [
         ],
     ),
     ("Reboots", &["reboot-by", "reboot-interval"]),
-    (
-        "Alerts",
-        &[
-            "alerts",
-            "accept-alert",
-            "block-alert",
-            "silence",
-            "silence-alert",
-        ],
-    ),
+    ("Alerts", &["alerts", "accept-alert", "block-alert", "silence", "silence-alert"]),
     ("Workloads", &["workloads", "protect"]),
     ("Operators", &["pause-for", "catalog", "operator-rules"]),
     ("etcd backups", &["etcd-backup-upload", "etcd-backup-ssh"]),
     ("Update service", &["channel", "upstream", "graph"]),
-    (
-        "Images and registries",
-        &["to-image", "registry-auth", "registry-ca", "graph-image"],
-    ),
-    (
-        "Cloud credentials",
-        &["credentials-manifests", "credentials-commands", "ccoctl"],
-    ),
+    ("Images and registries", &["to-image", "registry-auth", "registry-ca", "graph-image"]),
+    ("Cloud credentials", &["credentials-manifests", "credentials-commands", "ccoctl"]),
     ("RHEL nodes", &["rhel-inventory", "rhel-playbooks"]),
     ("vSphere", &["vsphere-hardware", "vcenter"]),
     (
@@ -82,23 +67,16 @@ const HEADINGS: [(&str, &[&str]); 17] = [
             "no-inherit",
         ],
     ),
-    (
-        "Behind a proxy",
-        &["proxy-listen", "proxy-header", "proxy-groups-header"],
-    ),
-    (
-        "Replica of the journal",
-        &["replica", "replica-required", "replica-lost"],
-    ),
+    ("Behind a proxy", &["proxy-listen", "proxy-header", "proxy-groups-header"]),
+    ("Replica of the journal", &["replica", "replica-required", "replica-lost"]),
     ("Notifications", &["notify"]),
 ];
 
 /// Gives each option its heading and its place. The options in `example` come first.
 pub(super) fn arrange(mut command: Command, example: &str) -> Command {
     let options = command.get_arguments().filter(|arg| !arg.is_positional());
-    let mut options: Vec<_> = options
-        .map(|arg| (Place::of(arg, example), arg.get_id().clone()))
-        .collect();
+    let mut options: Vec<_> =
+        options.map(|arg| (Place::of(arg, example), arg.get_id().clone())).collect();
     options.sort_by_key(|(place, _)| *place);
     // clap prints headings in the order of their first options, and `mut_arg` moves one to the end.
     for (order, (place, id)) in options.into_iter().enumerate() {

@@ -28,20 +28,9 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ),
     (
         "Inspect and control a run",
-        &[
-            "list",
-            "leftovers",
-            "reject",
-            "pause",
-            "unpause",
-            "reschedule",
-            "note",
-        ],
+        &["list", "leftovers", "reject", "pause", "unpause", "reschedule", "note"],
     ),
-    (
-        "Fix a stuck step",
-        &["retry", "skip", "mark-done", "set-timeout"],
-    ),
+    ("Fix a stuck step", &["retry", "skip", "mark-done", "set-timeout"]),
     ("Other ways to work", &["apply", "serve", "watch"]),
     ("Prepare and practise", &["rbac", "snapshot", "sim"]),
     ("Take over", &["adopt", "adopt-procedure"]),
@@ -59,64 +48,35 @@ const GROUPS: [(&str, &[&str]); 8] = [
             "journal",
         ],
     ),
-    (
-        "This program",
-        &["config", "completion", "man", "version", HELP],
-    ),
+    ("This program", &["config", "completion", "man", "version", HELP]),
 ];
 
 /// Commands that are easily confused. The page of each says how they differ.
 const ALIKE: [&[(&str, &str)]; 4] = [
     &[
-        (
-            "resume",
-            "continues a run, and offers to adopt one from another machine",
-        ),
-        (
-            "adopt",
-            "takes over a run that windlass began on another machine",
-        ),
-        (
-            "adopt-procedure",
-            "takes over a migration that people began without windlass",
-        ),
+        ("resume", "continues a run, and offers to adopt one from another machine"),
+        ("adopt", "takes over a run that windlass began on another machine"),
+        ("adopt-procedure", "takes over a migration that people began without windlass"),
     ],
     &[
         ("preflight", "tests the cluster: is it ready for the work?"),
-        (
-            "check",
-            "tests this version of windlass: can it continue the open runs?",
-        ),
+        ("check", "tests this version of windlass: can it continue the open runs?"),
         ("verify", "tests the journal or an export: is it intact?"),
     ],
     &[
         ("repair", "is for a journal that is damaged"),
-        (
-            "recover",
-            "is for a journal that was restored from a backup",
-        ),
+        ("recover", "is for a journal that was restored from a backup"),
     ],
     &[
         ("pause", "stops one run and its work, until you unpause it"),
-        (
-            "freeze",
-            "stops the disruptions of every run on a cluster, from any machine",
-        ),
-        (
-            "reschedule --blackout",
-            "keeps one run from working on certain days",
-        ),
+        ("freeze", "stops the disruptions of every run on a cluster, from any machine"),
+        ("reschedule --blackout", "keeps one run from working on certain days"),
     ],
 ];
 
 /// The workflows that lead each list of them.
-const EVERYDAY_WORKFLOWS: [&str; 5] = [
-    "eus-update",
-    "cluster-update",
-    "hosted-update",
-    "sdn-to-ovn",
-    "ovn-to-sdn",
-];
+const EVERYDAY_WORKFLOWS: [&str; 5] =
+    ["eus-update", "cluster-update", "hosted-update", "sdn-to-ovn", "ovn-to-sdn"];
 
 /// The global options that `-h` shows.
 const EVERYDAY_GLOBALS: [&str; 4] = ["journal", "context", "output", "verbose"];
@@ -144,22 +104,13 @@ const EXAMPLES: &[(&str, &str)] = &[
         "windlass plan eus-update --to 4.18 --out plan.json\nwindlass plan -f update.yaml -o \
          markdown",
     ),
-    (
-        "rbac",
-        "windlass rbac eus-update --to-user ana | oc apply -f -",
-    ),
-    (
-        "apply",
-        "windlass apply -f update.yaml\nwindlass apply -f update.yaml --yes --detach",
-    ),
+    ("rbac", "windlass rbac eus-update --to-user ana | oc apply -f -"),
+    ("apply", "windlass apply -f update.yaml\nwindlass apply -f update.yaml --yes --detach"),
     (
         "start",
         "windlass start eus-update --to 4.18\nwindlass start --plan plan.json --reason CHG-4711",
     ),
-    (
-        "resume",
-        "windlass resume\nwindlass resume 708192a3 --now --reason 'agreed with the shop'",
-    ),
+    ("resume", "windlass resume\nwindlass resume 708192a3 --now --reason 'agreed with the shop'"),
     (
         "serve",
         "windlass serve\nwindlass serve --listen 0.0.0.0:8642 --tls-cert tls.crt --tls-key tls.key",
@@ -167,28 +118,16 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("adopt", "windlass adopt --reason 'night shift'"),
     ("watch", "windlass watch --context prod --reason CHG-4711"),
     ("list", "windlass list --open"),
-    (
-        "status",
-        "windlass status\nwindlass status 708192a3 -o json",
-    ),
+    ("status", "windlass status\nwindlass status 708192a3 -o json"),
     ("explain", "windlass explain"),
     (
         "history",
         "windlass history --follow\nwindlass history --failures\nwindlass history 708192a3 --step 34",
     ),
     ("leftovers", "windlass leftovers"),
-    (
-        "approve",
-        "windlass approve 708192a3 release-pool-worker --reason 'graphs are quiet'",
-    ),
-    (
-        "reject",
-        "windlass reject 708192a3 release-pool-worker --reason 'big sale tonight'",
-    ),
-    (
-        "pause",
-        "windlass pause 708192a3 --reason 'incident INC-12'",
-    ),
+    ("approve", "windlass approve 708192a3 release-pool-worker --reason 'graphs are quiet'"),
+    ("reject", "windlass reject 708192a3 release-pool-worker --reason 'big sale tonight'"),
+    ("pause", "windlass pause 708192a3 --reason 'incident INC-12'"),
     ("unpause", "windlass unpause 708192a3"),
     ("freeze", "windlass freeze --reason 'incident INC-12'"),
     (
@@ -196,45 +135,27 @@ const EXAMPLES: &[(&str, &str)] = &[
         "windlass reschedule 708192a3 --blackout '2026-12-24..2027-01-02 freeze' --reason CHG-4712",
     ),
     ("cancel", "windlass cancel 708192a3 --reason 'window over'"),
-    (
-        "note",
-        "windlass note 708192a3 'replaced the fan of worker-3'",
-    ),
-    (
-        "retry",
-        "windlass retry 708192a3 21 --reason 'the registry is back'",
-    ),
+    ("note", "windlass note 708192a3 'replaced the fan of worker-3'"),
+    ("retry", "windlass retry 708192a3 21 --reason 'the registry is back'"),
     ("skip", "windlass skip 708192a3 21 --reason 'done by hand'"),
     (
         "mark-done",
         "windlass mark-done 708192a3 21 --evidence 'oc get mcp worker' --reason 'done by hand'",
     ),
-    (
-        "set-timeout",
-        "windlass set-timeout 708192a3 21 6h --reason 'slow disks'",
-    ),
+    ("set-timeout", "windlass set-timeout 708192a3 21 6h --reason 'slow disks'"),
     (
         "rehearse",
         "windlass rehearse eus-update\nwindlass rehearse eus-update --from cluster.yaml --faults \
          harsh",
     ),
-    (
-        "sim",
-        "windlass sim --speed 600\nwindlass sim --speed 60 --faults F1",
-    ),
+    ("sim", "windlass sim --speed 600\nwindlass sim --speed 60 --faults F1"),
     ("snapshot", "windlass snapshot > cluster.yaml"),
     ("check", "windlass check"),
     ("verify", "windlass verify\nwindlass verify run.jsonl"),
     ("repair", "windlass repair"),
-    (
-        "recover",
-        "windlass recover\nwindlass recover 708192a3 --end --reason 'INC-12'",
-    ),
+    ("recover", "windlass recover\nwindlass recover 708192a3 --end --reason 'INC-12'"),
     ("export", "windlass export 708192a3 run.jsonl"),
-    (
-        "bug-report",
-        "windlass bug-report 708192a3 --out report.json",
-    ),
+    ("bug-report", "windlass bug-report 708192a3 --out report.json"),
     ("replay", "windlass replay run.jsonl"),
     ("import", "windlass import run.jsonl --signer KEY"),
     (
@@ -266,8 +187,7 @@ pub(crate) fn pages(extent: Extent) -> Command {
         .mut_args(|arg| {
             let is_everyday = EVERYDAY_GLOBALS.contains(&arg.get_id().as_str());
             // To clap, a command is not bare if the environment sets one of its options.
-            arg.env(None)
-                .hide(extent == Extent::Everyday && !is_everyday)
+            arg.env(None).hide(extent == Extent::Everyday && !is_everyday)
         })
         .mut_subcommands(|command| page(command, extent));
     first_page(command, extent)
@@ -299,11 +219,7 @@ fn first_page(command: Command, extent: Extent) -> Command {
             page.extend(["\n", &headed(heading, group), &lines]);
         }
     }
-    page.extend([
-        "\n",
-        &headed(heading, "Global options"),
-        "{options}{after-help}",
-    ]);
+    page.extend(["\n", &headed(heading, "Global options"), "{options}{after-help}"]);
     let end = match extent {
         Extent::Everyday => format!(
             "Other commands: {}\n\nAll commands and options: windlass --help",
@@ -352,9 +268,8 @@ fn differences(command: &Command) -> Option<String> {
     let alike = ALIKE.into_iter().find(|group| group.iter().any(is_it))?;
     let width = alike.iter().map(|(typed, _)| typed.len()).max()?;
     let lines = alike.iter();
-    let lines: Vec<String> = lines
-        .map(|(typed, what)| format!("  {typed:<width$}  {what}"))
-        .collect();
+    let lines: Vec<String> =
+        lines.map(|(typed, what)| format!("  {typed:<width$}  {what}")).collect();
     Some(headed(command.get_styles().get_header(), "Similar commands") + &lines.join("\n"))
 }
 
@@ -396,11 +311,7 @@ fn finish(
 }
 
 fn examples_text(command: &Command, lines: &str) -> String {
-    let title = if lines.contains('\n') {
-        "Examples"
-    } else {
-        "Example"
-    };
+    let title = if lines.contains('\n') { "Examples" } else { "Example" };
     let lines: String = lines.lines().flat_map(|line| ["  ", line, "\n"]).collect();
     headed(command.get_styles().get_header(), title) + lines.trim_end()
 }
@@ -408,9 +319,7 @@ fn examples_text(command: &Command, lines: &str) -> String {
 /// Whether the command takes a workflow subcommand.
 pub(crate) fn takes_workflow(command: &Command) -> bool {
     let is_workflow = |name: &str| name.contains("-to-") || !needed_options(name).is_empty();
-    command
-        .get_subcommands()
-        .any(|workflow| is_workflow(workflow.get_name()))
+    command.get_subcommands().any(|workflow| is_workflow(workflow.get_name()))
 }
 
 fn example_of(command: &str, workflow: &str) -> String {
@@ -431,13 +340,7 @@ mod tests {
     fn every_example_can_be_typed() {
         let lines = EXAMPLES.iter().flat_map(|(_, lines)| lines.lines());
         for line in lines.filter(|line| !line.starts_with("source")) {
-            let typed = line
-                .split(" | ")
-                .next()
-                .unwrap()
-                .split(" > ")
-                .next()
-                .unwrap();
+            let typed = line.split(" | ").next().unwrap().split(" > ").next().unwrap();
             let parsed = root::command().try_get_matches_from(shlex::split(typed).unwrap());
             assert!(parsed.is_ok(), "{line}: {}", parsed.unwrap_err());
         }
@@ -464,11 +367,7 @@ mod tests {
             let text = std::fs::read_to_string(&page).unwrap();
             // Every second part is a fenced code block.
             let typed = text.split("\n```").skip(1).step_by(2).flat_map(|block| {
-                block
-                    .replace("\\\n", " ")
-                    .lines()
-                    .map(str::to_owned)
-                    .collect::<Vec<_>>()
+                block.replace("\\\n", " ").lines().map(str::to_owned).collect::<Vec<_>>()
             });
             for line in typed.filter(|line| line.starts_with("windlass ")) {
                 let command = [" #", "   ", " | ", " > ", " &", " <"]
@@ -492,22 +391,16 @@ mod tests {
     fn command_line(words: &[String]) -> Result<(), String> {
         let words: Vec<std::ffi::OsString> = words.iter().map(std::ffi::OsString::from).collect();
         match crate::args::usage::parse(&words) {
-            Err(error) if error.use_stderr() => Err(error
-                .to_string()
-                .lines()
-                .next()
-                .unwrap_or_default()
-                .to_owned()),
+            Err(error) if error.use_stderr() => {
+                Err(error.to_string().lines().next().unwrap_or_default().to_owned())
+            }
             _ => Ok(()),
         }
     }
 
     fn each_page(command: &Command, path: &str, visit: &mut impl FnMut(&str, &Command)) {
         visit(path, command);
-        for below in command
-            .get_subcommands()
-            .filter(|one| one.get_name() != HELP)
-        {
+        for below in command.get_subcommands().filter(|one| one.get_name() != HELP) {
             each_page(below, &format!("{path} {}", below.get_name()), visit);
         }
     }
@@ -542,19 +435,11 @@ mod tests {
     fn the_first_page_fits_a_narrow_terminal() {
         let mut command = pages(Extent::All).term_width(80);
         let page = command.render_help().to_string();
-        assert!(
-            page.lines().all(|line| line.chars().count() <= 80),
-            "{page}"
-        );
-        assert!(
-            !page.contains(OTHERS),
-            "a command stands in no group:\n{page}"
-        );
+        assert!(page.lines().all(|line| line.chars().count() <= 80), "{page}");
+        assert!(!page.contains(OTHERS), "a command stands in no group:\n{page}");
         for (_, names) in GROUPS {
             assert!(
-                names
-                    .iter()
-                    .all(|name| page.contains(&format!("\n  {name} "))),
+                names.iter().all(|name| page.contains(&format!("\n  {name} "))),
                 "{names:?}\n{page}"
             );
         }

@@ -37,9 +37,7 @@ impl InheritArgs {
                 inherited.local_parts(),
                 inherited.from
             );
-            self.local
-                .require(&app.ui, &source, &inherited.new_local_use)
-                .await?;
+            self.local.require(&app.ui, &source, &inherited.new_local_use).await?;
         }
         Ok((input, inherited))
     }
@@ -64,20 +62,13 @@ impl InheritArgs {
         workflow: &Procedure,
     ) -> Result<PreparedRun, Failure> {
         let (input, inherited) = self.input(app, planner, workflow).await?;
-        if let Some(inherited) = inherited
-            .as_ref()
-            .filter(|_| app.ui.format != Format::Table)
-        {
+        if let Some(inherited) = inherited.as_ref().filter(|_| app.ui.format != Format::Table) {
             app.ui.info(&format!("inherits the {inherited}"));
         }
         let _reading = ReadProgress::of(planner.cluster(), &app.ui);
         let mut prepared = planner.plan(input, !workflow.names_layered()).await?;
-        let fact = |inherited| {
-            (
-                "inherits".to_owned(),
-                format!("{inherited} (--no-inherit drops them)"),
-            )
-        };
+        let fact =
+            |inherited| ("inherits".to_owned(), format!("{inherited} (--no-inherit drops them)"));
         prepared.outline.facts.extend(inherited.map(fact));
         Ok(prepared)
     }

@@ -12,12 +12,7 @@ use crate::output::ui::Ui;
 pub(crate) struct LocalConsent {
     /// Allow what someone else's plan or run does on this machine, by the digest printed with that
     /// list; --yes does not
-    #[arg(
-        long,
-        value_name = "DIGEST",
-        overrides_with = "allow_local",
-        global = true
-    )]
+    #[arg(long, value_name = "DIGEST", overrides_with = "allow_local", global = true)]
     allow_local: Option<String>,
 }
 

@@ -46,13 +46,8 @@ pub(crate) struct ConfiguredTarget {
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 enum TargetKind {
-    Webhook {
-        url: SecretSource,
-        key: Option<SecretSource>,
-    },
-    Slack {
-        url: SecretSource,
-    },
+    Webhook { url: SecretSource, key: Option<SecretSource> },
+    Slack { url: SecretSource },
     Command(String),
 }
 
@@ -74,9 +69,7 @@ pub(crate) fn parse(
         Failure::usage(message, NEXT)
     };
     let Some(section) = section.as_object() else {
-        return Err(refuse(
-            "must have a name for each target, with its settings below",
-        ));
+        return Err(refuse("must have a name for each target, with its settings below"));
     };
     let target = |(name, settings): (&String, &Value)| {
         if !is_name(name) {
@@ -89,9 +82,7 @@ pub(crate) fn parse(
             folder: file.parent().unwrap_or(Path::new("")),
             left: settings.as_object().cloned().unwrap_or_default(),
         };
-        settings
-            .into_target(name, file, line)
-            .map_err(|fault| refusal(file, line, name, &fault))
+        settings.into_target(name, file, line).map_err(|fault| refusal(file, line, name, &fault))
     };
     section.iter().map(target).collect()
 }
@@ -112,17 +103,13 @@ impl ConfiguredTarget {
             events: self.wanted_events(),
             clusters: self.clusters.clone(),
             timeout: self.timeout,
-            policy: CallPolicy {
-                is_grouped: self.is_grouped(),
-                quiet,
-            },
+            policy: CallPolicy { is_grouped: self.is_grouped(), quiet },
         })
     }
 
     /// A webhook is usually a ticket system, which wants each gate at once.
     fn is_grouped(&self) -> bool {
-        self.group
-            .unwrap_or(!matches!(self.kind, TargetKind::Webhook { .. }))
+        self.group.unwrap_or(!matches!(self.kind, TargetKind::Webhook { .. }))
     }
 
     /// A target that does not group gets `resolved` only if it names that.
@@ -184,11 +171,7 @@ impl ConfiguredTarget {
             parts.push(format!("clusters {}", self.clusters.join(", ")));
         }
         parts.extend(self.group.map(|group| format!("group {group}")));
-        [
-            format!("{KEY}.{}", self.name),
-            parts.join("; "),
-            format!("line {}", self.line),
-        ]
+        [format!("{KEY}.{}", self.name), parts.join("; "), format!("line {}", self.line)]
     }
 }
 
@@ -209,11 +192,9 @@ impl TargetKind {
     /// The type, and where the address and the key come from.
     fn describe(&self) -> (&'static str, Option<String>, Option<String>) {
         match self {
-            Self::Webhook { url, key } => (
-                "webhook",
-                Some(url.describe()),
-                key.as_ref().map(SecretSource::describe),
-            ),
+            Self::Webhook { url, key } => {
+                ("webhook", Some(url.describe()), key.as_ref().map(SecretSource::describe))
+            }
             Self::Slack { url } => ("slack", Some(url.describe()), None),
             Self::Command(_) => ("command", None, None),
         }
@@ -288,9 +269,7 @@ impl TargetSettings<'_> {
                 url: self.secret("url")?.ok_or(no_url)?,
                 key: self.secret("key")?,
             },
-            Some("slack") => TargetKind::Slack {
-                url: self.secret("url")?.ok_or(no_url)?,
-            },
+            Some("slack") => TargetKind::Slack { url: self.secret("url")?.ok_or(no_url)? },
             Some("command") => {
                 TargetKind::Command(self.text("command")?.ok_or("it needs a command")?)
             }
@@ -301,9 +280,7 @@ impl TargetSettings<'_> {
     fn events(&mut self) -> Result<Vec<NotifyEvent>, String> {
         let names = self.list("events")?;
         let event = |name: &String| {
-            let found = NotifyEvent::ALL
-                .into_iter()
-                .find(|event| event.as_str() == name);
+            let found = NotifyEvent::ALL.into_iter().find(|event| event.as_str() == name);
             found.ok_or_else(|| {
                 let known = event_names(&NotifyEvent::ALL);
                 format!("there is no event {name}; the events are {known}")
@@ -328,9 +305,7 @@ impl TargetSettings<'_> {
             return Ok(SEND_LIMIT);
         };
         let allowed = Duration::from_secs(1)..=LONGEST_TIMEOUT;
-        let timeout = format::parse_duration(&text)
-            .ok()
-            .filter(|time| allowed.contains(time));
+        let timeout = format::parse_duration(&text).ok().filter(|time| allowed.contains(time));
         timeout.ok_or_else(|| "timeout must be between 1s and 5m".to_owned())
     }
 
@@ -342,18 +317,14 @@ impl TargetSettings<'_> {
         // Paths and variable names get printed.
         let is_secret = |text: &String| text.contains("://") || text.starts_with("whsec_");
         if file.iter().chain(&variable).any(is_secret) {
-            return Err(format!(
-                "{key}-file and {key}-env say where the {key} is; use {key}"
-            ));
+            return Err(format!("{key}-file and {key}-env say where the {key} is; use {key}"));
         }
         match (inline, file, variable) {
             (None, None, None) => Ok(None),
             (Some(text), None, None) => Ok(Some(SecretSource::Inline(text))),
             (None, Some(path), None) => Ok(Some(SecretSource::File(self.folder.join(path)))),
             (None, None, Some(name)) => Ok(Some(SecretSource::Variable(name))),
-            _ => Err(format!(
-                "it has more than one of {key}, {key}-file and {key}-env"
-            )),
+            _ => Err(format!("it has more than one of {key}, {key}-file and {key}-env")),
         }
     }
 
@@ -389,8 +360,5 @@ fn event_names(events: &[NotifyEvent]) -> String {
 }
 
 fn refusal(file: &Path, line: usize, name: &str, fault: &str) -> Failure {
-    Failure::usage(
-        format!("{} line {line}: target {name}: {fault}", file.display()),
-        NEXT,
-    )
+    Failure::usage(format!("{} line {line}: target {name}: {fault}", file.display()), NEXT)
 }

@@ -24,20 +24,16 @@ impl RequestTarget {
             });
         };
         match journal.resolve(word) {
-            Err(failure) if failure.kind == FailureClass::NotFound => Ok(Self {
-                run: journal.only_open()?,
-                part: Some(word.to_owned()),
-            }),
+            Err(failure) if failure.kind == FailureClass::NotFound => {
+                Ok(Self { run: journal.only_open()?, part: Some(word.to_owned()) })
+            }
             Ok(run) if journal.resolve_id(word).is_err() && is_gate(journal, word) => {
                 Err(Failure::usage(
                     format!("{word} is the name of run {run:#}, and also of an open gate"),
                     "name both the run and the gate",
                 ))
             }
-            found => Ok(Self {
-                run: found?,
-                part: None,
-            }),
+            found => Ok(Self { run: found?, part: None }),
         }
     }
 

@@ -36,10 +36,7 @@ const READING: [&str; 17] = [
 
 /// Commands familiar from other tools, and what to suggest instead.
 const MEANT: [(&[&str], &str); 9] = [
-    (
-        &["upgrade", "update", "eus-update"],
-        "plan eus-update --help",
-    ),
+    (&["upgrade", "update", "eus-update"], "plan eus-update --help"),
     (&["run", "begin", "launch"], "start --help"),
     (&["continue", "go", "unpark"], "resume --help"),
     (&["stop", "abort", "kill", "delete"], "cancel --help"),
@@ -51,22 +48,15 @@ const MEANT: [(&[&str], &str); 9] = [
 ];
 
 /// The same for options.
-const MEANT_OPTIONS: [(&str, &str); 4] = [
-    ("--version", "--to"),
-    ("--target", "--to"),
-    ("--release", "--to"),
-    ("--watch", "--follow"),
-];
+const MEANT_OPTIONS: [(&str, &str); 4] =
+    [("--version", "--to"), ("--target", "--to"), ("--release", "--to"), ("--watch", "--follow")];
 
 /// Tasks on hosted clusters that the vendor's tools do in one request.
 const VENDOR_COMMANDS: [(&str, &str); 4] = [
     ("hosted-create", "hcp create cluster --help"),
     ("hosted-destroy", "hcp destroy cluster --help"),
     ("hosted-pool-add", "hcp create nodepool --help"),
-    (
-        "hosted-scale",
-        "oc scale nodepool/NAME -n NAMESPACE --replicas=N",
-    ),
+    ("hosted-scale", "oc scale nodepool/NAME -n NAMESPACE --replicas=N"),
 ];
 
 /// Parses a command line, moving workflow options after their workflow.
@@ -76,14 +66,9 @@ pub(crate) fn parse(words: &[OsString]) -> Result<ArgMatches, clap::Error> {
         Err(error) => return Err(with_page(error, words)),
         outcome => return outcome,
     };
-    let texts: Vec<String> = words
-        .iter()
-        .map(|word| word.to_string_lossy().into_owned())
-        .collect();
+    let texts: Vec<String> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
     let moved = reordered(&texts).map(|order| order.into_iter().map(|place| words[place].clone()));
-    moved
-        .and_then(|words| root::command().try_get_matches_from(words).ok())
-        .ok_or(error)
+    moved.and_then(|words| root::command().try_get_matches_from(words).ok()).ok_or(error)
 }
 
 /// If the answer is a help page, lays it out. Other command lines don't pay for that.
@@ -139,9 +124,7 @@ fn option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
         Some(long) => {
             let long = long.split('=').next().unwrap_or_default();
             arg.get_long() == Some(long)
-                || arg
-                    .get_all_aliases()
-                    .is_some_and(|aliases| aliases.contains(&long))
+                || arg.get_all_aliases().is_some_and(|aliases| aliases.contains(&long))
         }
         None => {
             word.starts_with('-')
@@ -154,26 +137,18 @@ fn option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
 
 /// Whether the next word is the option's value.
 fn takes_next(option: &Arg, word: &str) -> bool {
-    let apart = if word.starts_with("--") {
-        !word.contains('=')
-    } else {
-        word.chars().count() == 2
-    };
+    let apart =
+        if word.starts_with("--") { !word.contains('=') } else { word.chars().count() == 2 };
     apart
         && option.get_action().takes_values()
-        && option
-            .get_num_args()
-            .is_none_or(|count| count.min_values() > 0)
+        && option.get_num_args().is_none_or(|count| count.min_values() > 0)
 }
 
 /// The error for an invalid command line.
 pub(crate) fn failure(error: &clap::Error, words: &[String]) -> Failure {
     let mut root = root::command();
     root.build();
-    let typed = PartialCommand {
-        path: path(&root, words),
-        words,
-    };
+    let typed = PartialCommand { path: path(&root, words), words };
     let context = |kind| match error.get(kind) {
         Some(ContextValue::String(text)) => Some(text.clone()),
         Some(ContextValue::Strings(texts)) => texts.first().cloned(),
@@ -227,11 +202,7 @@ impl<'a> PartialCommand<'a> {
     }
 
     fn name(&self) -> String {
-        self.path
-            .iter()
-            .map(|command| command.get_name())
-            .collect::<Vec<_>>()
-            .join(" ")
+        self.path.iter().map(|command| command.get_name()).collect::<Vec<_>>().join(" ")
     }
 
     /// The page that lists what can be typed here.
@@ -269,16 +240,12 @@ impl<'a> PartialCommand<'a> {
             .collect();
         let close = closest(name, &there);
         let mut message = if is_workflow {
-            format!(
-                "there is no workflow {name}; there are {}",
-                there.join(", ")
-            )
+            format!("there is no workflow {name}; there are {}", there.join(", "))
         } else {
             format!("there is no command {name}")
         };
-        if let Some((_, meant)) = MEANT
-            .iter()
-            .find(|(names, _)| !is_workflow && names.contains(&name))
+        if let Some((_, meant)) =
+            MEANT.iter().find(|(names, _)| !is_workflow && names.contains(&name))
         {
             return Failure::usage(message, format!("windlass {meant}"));
         }
@@ -288,18 +255,13 @@ impl<'a> PartialCommand<'a> {
         if !is_workflow {
             message = format!("{message}; did you mean {close}?");
         }
-        let corrected = self
-            .words
-            .iter()
-            .map(|word| if word == name { close } else { word.as_str() });
+        let corrected =
+            self.words.iter().map(|word| if word == name { close } else { word.as_str() });
         let next = self.reads(close).then(|| typeable(corrected)).flatten();
         // `windlass help strat` is about a command, too.
         let name = self.name();
         let above = name.strip_suffix(" help").unwrap_or(&name);
-        Failure::usage(
-            message,
-            next.unwrap_or_else(|| format!("{above} {close} --help")),
-        )
+        Failure::usage(message, next.unwrap_or_else(|| format!("{above} {close} --help")))
     }
 
     fn no_option(&self, word: &str, similar: Option<String>) -> Failure {
@@ -321,19 +283,12 @@ impl<'a> PartialCommand<'a> {
                 next,
             );
         }
-        let workflows = here
-            .get_subcommands()
-            .filter(|workflow| option(workflow, word).is_some());
+        let workflows = here.get_subcommands().filter(|workflow| option(workflow, word).is_some());
         let knowing: Vec<&str> = workflows.map(Command::get_name).collect();
-        if let Some(first) = knowing
-            .iter()
-            .find(|name| **name == "eus-update")
-            .or(knowing.first())
+        if let Some(first) = knowing.iter().find(|name| **name == "eus-update").or(knowing.first())
         {
-            let message = format!(
-                "{word} is an option of {}; name one of them first",
-                knowing.join(", ")
-            );
+            let message =
+                format!("{word} is an option of {}; name one of them first", knowing.join(", "));
             return Failure::usage(message, format!("{name} {first} --help"));
         }
         let same_kind = MEANT_OPTIONS
@@ -347,15 +302,10 @@ impl<'a> PartialCommand<'a> {
             .map(|long| format!("--{long}"))
             .collect();
         let long: Vec<&str> = long.iter().map(String::as_str).collect();
-        let meant = same_kind
-            .filter(|meant| option(here, meant).is_some())
-            .or(similar);
+        let meant = same_kind.filter(|meant| option(here, meant).is_some()).or(similar);
         let meant = meant.or_else(|| closest(word, &long).map(str::to_owned));
         let question = meant.map_or_default(|meant| format!("; did you mean {meant}?"));
-        Failure::usage(
-            format!("`{name}` has no option {word}{question}"),
-            self.page(),
-        )
+        Failure::usage(format!("`{name}` has no option {word}{question}"), self.page())
     }
 }
 
@@ -364,19 +314,10 @@ fn closest<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
     let word = word.to_lowercase();
     let slips = |name: &str| {
         let started = word.len() >= 3 && name.starts_with(&word);
-        if started {
-            0
-        } else {
-            strsim::damerau_levenshtein(&word, name)
-        }
+        if started { 0 } else { strsim::damerau_levenshtein(&word, name) }
     };
-    let ranked = names
-        .iter()
-        .map(|name| (slips(name), !READING.contains(name), *name));
-    ranked
-        .min()
-        .filter(|(slips, ..)| slips * 3 <= word.len())
-        .map(|(.., name)| name)
+    let ranked = names.iter().map(|name| (slips(name), !READING.contains(name), *name));
+    ranked.min().filter(|(slips, ..)| slips * 3 <= word.len()).map(|(.., name)| name)
 }
 
 /// The words quoted for a shell, if they form a valid command line.
@@ -425,11 +366,7 @@ mod tests {
             "there is no command upgrade",
             "windlass plan eus-update --help",
         );
-        check(
-            "windlass nonsense",
-            "there is no command nonsense",
-            "windlass --help",
-        );
+        check("windlass nonsense", "there is no command nonsense", "windlass --help");
         check(
             "windlass pln eus-update --to 4.18",
             "there is no command pln; did you mean plan?",
@@ -481,10 +418,7 @@ mod tests {
                 let path = path(&root, words);
                 let next = PartialCommand { path, words }.no_command(&slip).next;
                 let command = next.split(' ').nth(1).unwrap();
-                assert!(
-                    next.ends_with(" --help") || READING.contains(&command),
-                    "{slip}: {next}"
-                );
+                assert!(next.ends_with(" --help") || READING.contains(&command), "{slip}: {next}");
             }
         }
         for typed in MEANT

@@ -61,19 +61,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         backup_dir: args.etcd_backup.as_deref().map(backup_dir).transpose()?,
         replica: args.replica.options(),
     };
-    let prompt = ConsentPrompt {
-        ui: &app.ui,
-        consent: &args.local,
-    };
-    let Adopted {
-        session,
-        runs,
-        paused,
-        is_handover,
-    } = app
-        .runner
-        .adopt(&app.cluster_access(), &options, &prompt)
-        .await?;
+    let prompt = ConsentPrompt { ui: &app.ui, consent: &args.local };
+    let Adopted { session, runs, paused, is_handover } =
+        app.runner.adopt(&app.cluster_access(), &options, &prompt).await?;
     let mut goes_on = Ok(!args.no_drive && paused < runs.len());
     if is_handover && app.ui.asks && matches!(goes_on, Ok(true)) {
         goes_on = offer_to_continue(app, &runs).await;
@@ -95,14 +85,10 @@ async fn offer_to_continue(app: &App, runs: &[RunId]) -> Result<bool, Failure> {
 
 fn backup_dir(dir: &Path) -> Result<PathBuf, Failure> {
     let dir = std::path::absolute(dir).map_err(|error| Failure::io("finding", dir, &error))?;
-    let settings = BackupSettings {
-        dir: Some(dir.display().to_string()),
-        ..BackupSettings::default()
-    };
+    let settings =
+        BackupSettings { dir: Some(dir.display().to_string()), ..BackupSettings::default() };
     let advice = "give --etcd-backup a directory that you may write to";
-    settings
-        .check()
-        .map_err(|why| Failure::usage(why, advice))?;
+    settings.check().map_err(|why| Failure::usage(why, advice))?;
     Ok(dir)
 }
 
@@ -120,9 +106,5 @@ async fn print_next(app: &App, runs: &[RunId], paused: usize) -> Outcome {
         let next = Adviser::of_own(&state).next(Suggestion::Resume);
         app.ui.info(&format!("{NEXT}`{next}`"));
     }
-    if paused > 0 {
-        Ok(Exit::NeedsPerson)
-    } else {
-        Ok(Exit::Done)
-    }
+    if paused > 0 { Ok(Exit::NeedsPerson) } else { Ok(Exit::Done) }
 }

@@ -26,9 +26,5 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    Box::pin(start::run(
-        app,
-        &start::Args::adopting(&args.workflow, &args.consent),
-    ))
-    .await
+    Box::pin(start::run(app, &start::Args::adopting(&args.workflow, &args.consent))).await
 }

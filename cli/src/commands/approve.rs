@@ -121,20 +121,9 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
             return Ok(Exit::NeedsPerson);
         }
     }
-    let seen = args
-        .digest
-        .map(|digest| digest.trim().to_ascii_lowercase())
-        .or(shown);
-    let what = Action::Approve {
-        gate: gate.clone(),
-        in_advance: false,
-        seen,
-        plan: args.plan,
-    };
-    let delivery = app
-        .runner
-        .send(user_request(run, args.reason, what), &app.clock())
-        .await?;
+    let seen = args.digest.map(|digest| digest.trim().to_ascii_lowercase()).or(shown);
+    let what = Action::Approve { gate: gate.clone(), in_advance: false, seen, plan: args.plan };
+    let delivery = app.runner.send(user_request(run, args.reason, what), &app.clock()).await?;
     let done = if is_about_findings(&gate) {
         "the preflight's findings are accepted".to_owned()
     } else {
@@ -175,10 +164,7 @@ fn fleet_clusters(
 /// The run, and each gate once. The first word may be a gate of the only open run's plan.
 fn named_gates(journal: &JournalView, args: &Args) -> Result<(RunId, Vec<String>), Failure> {
     let first = args.run.as_deref();
-    let plan = journal
-        .only_open()
-        .ok()
-        .and_then(|run| journal.plan_of(run));
+    let plan = journal.only_open().ok().and_then(|run| journal.plan_of(run));
     let is_gate = plan.is_some_and(|plan| plan.gates().iter().any(|it| Some(it.as_str()) == first));
     let second = args.gate.first().map(String::as_str);
     let RequestTarget { run, part } = match RequestTarget::of(journal, first, second) {
@@ -229,11 +215,7 @@ pub(super) async fn withdraw(
     let clock = app.clock();
     let mut refused = None;
     for gate in gates {
-        match app
-            .runner
-            .withdraw_approval(run, gate, reason, &clock)
-            .await
-        {
+        match app.runner.withdraw_approval(run, gate, reason, &clock).await {
             Ok(_) => {
                 let done = if gate.starts_with(DESPITE_GATE) {
                     "answer withdrawn; the run asks again about what it still finds".to_owned()
@@ -259,10 +241,7 @@ async fn approve_ahead(app: &App, run: RunId, gates: &[String], reason: Option<&
     let view = journal.run(run)?.view;
     let ahead = GatesAhead::of(&view, &steps);
     if gates.is_empty() {
-        return Err(Failure::usage(
-            "--ahead needs the name of a gate",
-            ahead.choices(),
-        ));
+        return Err(Failure::usage("--ahead needs the name of a gate", ahead.choices()));
     }
     let gates = &ahead.named(gates)?;
     let mut delivery = Delivery::Worker;
@@ -294,8 +273,7 @@ fn print_approved_ahead(app: &App, run: RunId, gate: &PlannedGate) {
     let name = &gate.name;
     if let Some(at) = gate.expected_at {
         let at = local_time::moment(at);
-        app.ui
-            .info(&format!("The plan expects gate {name} at {at}."));
+        app.ui.info(&format!("The plan expects gate {name} at {at}."));
     }
     app.ui.info(if gate.allows.is_empty() {
         "It has no change between this gate and the next."
@@ -337,15 +315,9 @@ pub(super) fn only_gate<'a>(
         )),
         [first, ..] => {
             let names: Vec<&str> = open.iter().map(|gate| gate.name.as_str()).collect();
-            let message = format!(
-                "{} gates of run {run:#} are open: {}",
-                names.len(),
-                names.join(", ")
-            );
-            Err(Failure::usage(
-                message,
-                format!("windlass {verb} {run:#} {}", first.name),
-            ))
+            let message =
+                format!("{} gates of run {run:#} are open: {}", names.len(), names.join(", "));
+            Err(Failure::usage(message, format!("windlass {verb} {run:#} {}", first.name)))
         }
     }
 }
@@ -378,9 +350,8 @@ fn same_plan(journal: &JournalView, run: RunId, named: &str) -> Result<(), Failu
             format!("run {run:#} follows plan {digest}, not {named}"),
             format!("read it with `windlass history {run:#}`, then approve with --plan {digest}"),
         )),
-        None => Err(Failure::usage(
-            format!("run {run:#} has no recorded plan"),
-            "leave --plan out",
-        )),
+        None => {
+            Err(Failure::usage(format!("run {run:#} has no recorded plan"), "leave --plan out"))
+        }
     }
 }

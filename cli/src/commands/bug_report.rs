@@ -93,15 +93,12 @@ async fn layout(app: &App, args: &Args, first: &Event) -> Result<Value, &'static
     if args.no_layout {
         return Err("--no-layout was given");
     }
-    if let Event::RunStarted {
-        cluster: Some(id), ..
-    } = first
+    if let Event::RunStarted { cluster: Some(id), .. } = first
         && id != Cluster::NONE
     {
         return capture(app, id).await.map_err(|failure| {
             let cause = failure.message;
-            app.ui
-                .notice(&format!("warning: the report has no layout: {cause}"));
+            app.ui.notice(&format!("warning: the report has no layout: {cause}"));
             "it could not be read from the cluster"
         });
     }
@@ -147,14 +144,9 @@ fn print(app: &App, args: &Args, report: &BugReport) -> Result<(), Failure> {
         text.line(format!("checked: {}", report.replay));
     }
     if let Some(legend) = &args.legend {
-        text.line(format!(
-            "{} has the real names: keep it to yourself",
-            legend.display()
-        ));
+        text.line(format!("{} has the real names: keep it to yourself", legend.display()));
     }
     app.ui.data(&text)?;
-    app.ui.info(&format!(
-        "{NEXT}read the file before you pass it on; --redact TEXT replaces more"
-    ));
+    app.ui.info(&format!("{NEXT}read the file before you pass it on; --redact TEXT replaces more"));
     Ok(())
 }

@@ -59,11 +59,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     if let Some(fleet) = app.runner.fleet_table(run)? {
         runs.extend([fleet.open_children(false), fleet.open_children(true)].concat());
     }
-    let stop = if args.abandon {
-        Stop::Abandon
-    } else {
-        Stop::End
-    };
+    let stop = if args.abandon { Stop::Abandon } else { Stop::End };
     if !steer::agrees_to(app, &runs, found.standing(), stop).await? {
         return Ok(Exit::NeedsPerson);
     }
@@ -71,8 +67,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
         let has_rest = app.runner.cannot_replay(run);
         let state = abandon(app, run, reason).await?;
         for change in state.held.values() {
-            app.ui
-                .notice(&format!("not reverted: {}", change::describe(change)));
+            app.ui.notice(&format!("not reverted: {}", change::describe(change)));
         }
         if has_rest {
             let model = app.runner.model(run).await?.model;
@@ -98,10 +93,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     if found.elsewhere().is_none()
         && let Err(failure) = super::resume::overtaken::explain(app, run).await
     {
-        app.ui.notice(&format!(
-            "warning: can't tell what is left: {}",
-            failure.message
-        ));
+        app.ui.notice(&format!("warning: can't tell what is left: {}", failure.message));
     }
     Ok(exit)
 }

@@ -21,11 +21,7 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     let journal = app.runs().await?;
-    let only = args
-        .run
-        .as_ref()
-        .map(|run| journal.resolve(run))
-        .transpose()?;
+    let only = args.run.as_ref().map(|run| journal.resolve(run)).transpose()?;
     let registry = offline_registry();
     let read = journal.named_runs();
     let wanted = |run: &OpenRun| only.map_or(run.ended.is_none(), |only| only == run.run);
@@ -59,10 +55,7 @@ fn conclude(app: &App, verdicts: &[ReplayCheck], on_context: &str) -> Outcome {
         return Ok(Exit::Done);
     }
     let runs = format::count(verdicts.len(), "run") + on_context;
-    let bad: Vec<&ReplayCheck> = verdicts
-        .iter()
-        .filter(|verdict| !verdict.is_good())
-        .collect();
+    let bad: Vec<&ReplayCheck> = verdicts.iter().filter(|verdict| !verdict.is_good()).collect();
     let build = env!("CARGO_PKG_VERSION");
     let Some(first) = bad.first() else {
         app.ui.info(&format!(

@@ -49,22 +49,14 @@ fn init(app: &App, path: &Path) -> Result<(), Failure> {
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder).map_err(|error| Failure::io("creating", folder, &error))?;
     }
-    let file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path);
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
     let mut file = file.map_err(|error| {
         if error.kind() == ErrorKind::AlreadyExists {
-            return Failure::usage(
-                format!("{} already exists", path.display()),
-                "windlass config",
-            );
+            return Failure::usage(format!("{} already exists", path.display()), "windlass config");
         }
         Failure::io("writing", path, &error)
     })?;
-    file.write_all(template().as_bytes())
-        .map_err(|error| Failure::io("writing", path, &error))?;
+    file.write_all(template().as_bytes()).map_err(|error| Failure::io("writing", path, &error))?;
     app.ui.info(&format!(
         "{} has every setting, commented out; edit it, then check it with `windlass config`",
         path.display()
@@ -80,14 +72,8 @@ fn show(app: &App, config: &Config, path: &Path) -> Result<(), Failure> {
             .iter()
             .map(|entry| (entry.setting.key.to_owned(), json!(entry.values)))
             .collect();
-        let targets: Vec<_> = config
-            .targets
-            .iter()
-            .map(ConfiguredTarget::object)
-            .collect();
-        return app
-            .ui
-            .value(&json!({ "path": path, "settings": values, "targets": targets }));
+        let targets: Vec<_> = config.targets.iter().map(ConfiguredTarget::object).collect();
+        return app.ui.value(&json!({ "path": path, "settings": values, "targets": targets }));
     }
     let mut rows = Vec::new();
     for setting in &SETTINGS {
@@ -95,25 +81,16 @@ fn show(app: &App, config: &Config, path: &Path) -> Result<(), Failure> {
             Some(entry) => {
                 for (number, value) in entry.values.iter().enumerate() {
                     let key = if number == 0 { setting.key } else { "" };
-                    rows.push([
-                        key.to_owned(),
-                        value.clone(),
-                        format!("line {}", entry.line),
-                    ]);
+                    rows.push([key.to_owned(), value.clone(), format!("line {}", entry.line)]);
                 }
             }
             None => rows.push([setting.key.to_owned(), "-".to_owned(), String::new()]),
         }
     }
     rows.extend(config.targets.iter().map(ConfiguredTarget::row));
-    app.ui.data(&format!(
-        "{}\n\n{}",
-        path.display(),
-        columns(&rows, app.ui.out_width())
-    ))?;
+    app.ui.data(&format!("{}\n\n{}", path.display(), columns(&rows, app.ui.out_width())))?;
     if !path.exists() {
-        app.ui
-            .info("this file does not exist yet; `windlass config init` creates it");
+        app.ui.info("this file does not exist yet; `windlass config init` creates it");
     }
     Ok(())
 }

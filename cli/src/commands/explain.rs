@@ -19,17 +19,12 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let located = Located::find(app, Purpose::View, Some(&args.run), |runs| {
-        runs.resolve(&args.run)
-    })
-    .await?;
+    let located =
+        Located::find(app, Purpose::View, Some(&args.run), |runs| runs.resolve(&args.run)).await?;
     let app = located.app();
     let run = located.run;
     let found = StatusSources::load(app, run, located.elsewhere()).await?;
-    let width = app
-        .ui
-        .out_width()
-        .filter(|_| app.ui.format == Format::Table);
+    let width = app.ui.out_width().filter(|_| app.ui.format == Format::Table);
     let details = found.details();
     let state = &details.run.view.state;
     let mut answer = explain(&details, width);

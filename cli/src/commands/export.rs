@@ -60,17 +60,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         .as_deref()
         .map(|path| text_file::read(path, "the values to redact"))
         .transpose()?;
-    let listed = listed
-        .iter()
-        .flat_map(|text| text.lines())
-        .map(str::trim)
-        .filter(|line| !line.is_empty());
-    let named: Vec<String> = args
-        .redact
-        .iter()
-        .cloned()
-        .chain(listed.map(str::to_owned))
-        .collect();
+    let listed =
+        listed.iter().flat_map(|text| text.lines()).map(str::trim).filter(|line| !line.is_empty());
+    let named: Vec<String> = args.redact.iter().cloned().chain(listed.map(str::to_owned)).collect();
     let redactor = if args.no_redact {
         None
     } else {
@@ -107,9 +99,7 @@ fn write_html(
     let mut file = temp_file_beside(path)?;
     let state = app.runner.first_state(source.run);
     let cluster = state.map_or_default(|state| app.runner.run_label(&state));
-    let redacted = redactor
-        .cloned()
-        .and_then(|mut one| one.redact_text(&cluster));
+    let redacted = redactor.cloned().and_then(|mut one| one.redact_text(&cluster));
     let mut parts = source.parts(redactor, Some(path))?;
     let records = records_in(&parts.texts[0].1)?;
     for (run, text) in &parts.texts[1..] {
@@ -121,8 +111,7 @@ fn write_html(
     let page =
         windlass_server::html_export(&redacted.unwrap_or(cluster), &records, &parts.clusters)
             .ok_or_else(|| no_such_run(&format!("{:#}", source.run)))?;
-    file.write_all(page.as_bytes())
-        .map_err(|e| Failure::io("writing", path, &e))?;
+    file.write_all(page.as_bytes()).map_err(|e| Failure::io("writing", path, &e))?;
     publish(file, path)?;
     report_written(app, &parts.total, path);
     conclude(parts.total)
@@ -169,18 +158,14 @@ pub(super) fn temp_file_beside(path: &Path) -> Result<NamedTempFile, Failure> {
     if path.exists() {
         return Err(exists(path));
     }
-    let folder = path
-        .parent()
-        .filter(|folder| !folder.as_os_str().is_empty())
-        .unwrap_or(Path::new("."));
+    let folder =
+        path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     NamedTempFile::new_in(folder).map_err(|e| Failure::io("creating", path, &e))
 }
 
 /// Syncs the file and renames it into place. Never overwrites.
 pub(super) fn publish(file: NamedTempFile, path: &Path) -> Result<(), Failure> {
-    file.as_file()
-        .sync_all()
-        .map_err(|e| Failure::io("writing", path, &e))?;
+    file.as_file().sync_all().map_err(|e| Failure::io("writing", path, &e))?;
     match file.persist_noclobber(path) {
         Ok(_) => Ok(()),
         Err(e) if e.error.kind() == io::ErrorKind::AlreadyExists => Err(exists(path)),
@@ -197,9 +182,7 @@ fn exists(path: &Path) -> Failure {
 
 /// Fails if unreadable records are missing from the export.
 fn conclude(exported: Exported) -> Outcome {
-    exported
-        .damage
-        .map_or(Ok(Exit::Done), |damage| Err(damage.into()))
+    exported.damage.map_or(Ok(Exit::Done), |damage| Err(damage.into()))
 }
 
 struct Stdout<'a>(&'a Ui);
@@ -207,9 +190,7 @@ struct Stdout<'a>(&'a Ui);
 impl Write for Stdout<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = std::str::from_utf8(bytes).map_err(io::Error::other)?;
-        self.0
-            .exact(text)
-            .map_err(|failure| io::Error::other(failure.message))?;
+        self.0.exact(text).map_err(|failure| io::Error::other(failure.message))?;
         Ok(bytes.len())
     }
 

@@ -140,19 +140,15 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         printer.catch_up(&app.ui)?;
         return Ok(Exit::Done);
     }
-    let found = Located::find(app, Purpose::History, Some(&args.run), |runs| {
-        runs.resolve(&args.run)
-    })
-    .await?;
+    let found =
+        Located::find(app, Purpose::History, Some(&args.run), |runs| runs.resolve(&args.run))
+            .await?;
     let run = found.run;
     let later = documents::notes_after_end(app, run);
     let app = found.app();
     if let Some(other) = found.elsewhere().filter(|it| args.follow && it.is_open()) {
         let message = format!("run {run:#} is in the journal of {}", other.machine());
-        return Err(Failure::usage(
-            message,
-            "leave out --follow, or use it there",
-        ));
+        return Err(Failure::usage(message, "leave out --follow, or use it there"));
     }
     let journal = app.runs().await?;
     let first = app.runner.first_state(run);
@@ -245,17 +241,9 @@ async fn print_view(app: &App, args: &Args) -> Outcome {
     }
     let history = traced_history(&records);
     let (what, objects, table) = if args.nodes {
-        (
-            "update of a node",
-            history.node_objects(),
-            history.node_tables(ui.out_width()),
-        )
+        ("update of a node", history.node_objects(), history.node_tables(ui.out_width()))
     } else if args.operators {
-        (
-            "update of an operator",
-            history.operator_objects(),
-            history.operator_tables(),
-        )
+        ("update of an operator", history.operator_objects(), history.operator_tables())
     } else {
         let requests = requests_in(&records);
         let objects = requests.iter().map(RecordedRequest::object).collect();
@@ -269,9 +257,7 @@ async fn print_view(app: &App, args: &Args) -> Outcome {
         Format::Table if objects.is_empty() => ui.info(&format!("this run has recorded no {what}")),
         Format::Table => ui.data(&table)?,
         Format::Json | Format::Yaml => {
-            objects
-                .iter()
-                .try_for_each(|object| write_object(ui, object))?;
+            objects.iter().try_for_each(|object| write_object(ui, object))?;
         }
     }
     Ok(Exit::Done)
@@ -308,22 +294,14 @@ type ExportedHistory = (Vec<Record>, Vec<ClusterRun>);
 async fn exported(app: &App, name: &str) -> Result<Option<ExportedHistory>, Failure> {
     let file = Path::new(name);
     match file.is_file().then(|| read_file(app, file)).transpose() {
-        Err(_)
-            if app
-                .runs()
-                .await
-                .is_ok_and(|runs| runs.resolve(name).is_ok()) =>
-        {
-            Ok(None)
-        }
+        Err(_) if app.runs().await.is_ok_and(|runs| runs.resolve(name).is_ok()) => Ok(None),
         read => read,
     }
 }
 
 fn read_file(app: &App, file: &Path) -> Result<ExportedHistory, Failure> {
     if let Some(report) = BugReport::read(file)? {
-        app.ui
-            .info("note: a bug report has pseudonyms, and is not signed");
+        app.ui.info("note: a bug report has pseudonyms, and is not signed");
         return Ok((report.records()?, Vec::new()));
     }
     let (exported, mut histories) = archive_file::read_runs(file)?;
@@ -454,9 +432,7 @@ impl Printer {
         cluster: Option<String>,
     ) -> Self {
         let is_text = ui.format == Format::Table;
-        let logbook = Logbook::new(ui.text_style())
-            .with_files(is_file_missing)
-            .detailed(args.all);
+        let logbook = Logbook::new(ui.text_style()).with_files(is_file_missing).detailed(args.all);
         let failures = args.failures.then_some(LogFilter::Failures);
         let people = args.people.then_some(LogFilter::People);
         let filters: Vec<LogFilter> = failures.into_iter().chain(people).collect();
@@ -539,12 +515,7 @@ impl Printer {
 
     fn print(&mut self, ui: &Ui, record: Record) -> Result<(), Failure> {
         let searched = self.failures.as_mut().map(|it| &mut it.records);
-        if let Some(records) = self
-            .by_step
-            .as_mut()
-            .or(searched)
-            .or(self.of_people.as_mut())
-        {
+        if let Some(records) = self.by_step.as_mut().or(searched).or(self.of_people.as_mut()) {
             records.push(record);
             return Ok(());
         }
@@ -564,9 +535,7 @@ impl Printer {
             while let Some(record) = unread.next_if(|it| it.at <= setback.at) {
                 self.print_event(ui, record)?;
             }
-            let entry = self
-                .logbook
-                .lay_out(setback.at, Tone::Bad, &setback.to_string());
+            let entry = self.logbook.lay_out(setback.at, Tone::Bad, &setback.to_string());
             self.offer(ui, RenderedRecord::LogEntry(entry), setback.until)?;
         }
         unread.try_for_each(|record| self.print_event(ui, record))
@@ -659,8 +628,7 @@ impl Printer {
             ui.info(&format!("this run has recorded {what}{when}"));
         }
         let kept = self.kept.take().map_or_default(|(_, kept)| kept);
-        kept.into_iter()
-            .try_for_each(|rendered| self.write(ui, rendered))
+        kept.into_iter().try_for_each(|rendered| self.write(ui, rendered))
     }
 
     fn write(&mut self, ui: &Ui, rendered: RenderedRecord) -> Result<(), Failure> {

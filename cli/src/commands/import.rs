@@ -29,9 +29,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     for run in archives().map(|archive| archive.run) {
         let records = histories.remove(&run).unwrap_or_default();
         match app.runner.import(&args.file, run, records, &app.clock())? {
-            0 => app
-                .ui
-                .info(&format!("run {run:#} is already in this journal")),
+            0 => app.ui.info(&format!("run {run:#} is already in this journal")),
             new => {
                 app.ui.hint(&format!(
                     "run {run:#}: {} imported; `windlass history {run:#}` shows them",

@@ -84,11 +84,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     match &args.action {
         JournalAction::Copy { from, to, runs } => copy(app, from, to, runs),
         JournalAction::SetAside { run, export_to } => set_aside(app, run, export_to.as_deref()),
-        JournalAction::Prune {
-            older_than,
-            export_to,
-            dry_run,
-        } => {
+        JournalAction::Prune { older_than, export_to, dry_run } => {
             let retention = Retention::new(older_than, export_to)?;
             let mut cutoff = retention.cutoff();
             let needed = Box::pin(app.runner.first_with_unrecorded()).await?;
@@ -123,8 +119,7 @@ fn set_aside(app: &App, run: &str, export_to: Option<&Path>) -> Outcome {
         app.ui.data(&text)?;
     } else {
         let export = path.display().to_string();
-        app.ui
-            .value(&json!({"run": run.to_string(), "export": export}))?;
+        app.ui.value(&json!({"run": run.to_string(), "export": export}))?;
     }
     let state = journal.run(run)?.view.state;
     if !state.held.is_empty() {
@@ -153,9 +148,7 @@ fn copy(app: &App, from: &Path, to: &Path, named: &[String]) -> Outcome {
     let copied = from.copy_to(&to, named, &clock, &mut |run, outcome| {
         done.push((run, outcome));
     });
-    let has_moved = done
-        .iter()
-        .any(|(_, outcome)| *outcome == CopyOutcome::Moved);
+    let has_moved = done.iter().any(|(_, outcome)| *outcome == CopyOutcome::Moved);
     if app.ui.format == Format::Table {
         for (run, outcome) in &done {
             let text = match outcome {
@@ -167,18 +160,14 @@ fn copy(app: &App, from: &Path, to: &Path, named: &[String]) -> Outcome {
             app.ui.data(&format!("{run:#}  {text}\n"))?;
         }
     } else {
-        let rows = done.into_iter().map(|(run, outcome)| CopiedRun {
-            run: run.to_string(),
-            outcome,
-        });
+        let rows =
+            done.into_iter().map(|(run, outcome)| CopiedRun { run: run.to_string(), outcome });
         app.ui.value(&rows.collect::<Vec<_>>())?;
     }
     copied?;
     if has_moved {
         let windlass = format!("windlass --journal {}", quote(to.journal_location()?));
-        app.ui.info(&format!(
-            "{NEXT}`{windlass} unpause RUN`, then `{windlass} resume`"
-        ));
+        app.ui.info(&format!("{NEXT}`{windlass} unpause RUN`, then `{windlass} resume`"));
     }
     Ok(Exit::Done)
 }
@@ -187,9 +176,8 @@ fn print_plan(app: &App, plan: &PrunePlan, verb: &str) -> Result<(), Failure> {
     if app.ui.format != Format::Table {
         let removed: Vec<String> = plan.removed.iter().map(ToString::to_string).collect();
         let kept = plan.kept.iter();
-        let kept: Vec<_> = kept
-            .map(|(run, why)| json!({"run": run.to_string(), "reason": why}))
-            .collect();
+        let kept: Vec<_> =
+            kept.map(|(run, why)| json!({"run": run.to_string(), "reason": why})).collect();
         return app.ui.value(&json!({"removed": removed, "kept": kept}));
     }
     for run in &plan.removed {

@@ -69,11 +69,7 @@ pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
         unreplicated = found.unreplicated.as_ref().and_then(RunStanding::summary);
         Box::pin(owners::print_alarms(app, found)).await?;
     }
-    Box::pin(
-        app.runner
-            .add_unrecorded(&mut runs, &others, taken, &mut survey),
-    )
-    .await;
+    Box::pin(app.runner.add_unrecorded(&mut runs, &others, taken, &mut survey)).await;
     let current = marked.as_ref().map(|it| it.cluster.as_str());
     has_foreign |= print_foreign_runs(app, &survey, current);
     let known = (runs.iter().chain(&foreign.going_on)).chain(others.iter().map(|it| &it.state));
@@ -144,10 +140,7 @@ fn print_marked(
     others: &[RunElsewhere],
 ) {
     let replicated = || others.last().map(|it| format!("run {:#}", it.state.run));
-    if let Some(open) = unreplicated
-        .or_else(replicated)
-        .filter(|_| !marked.is_empty())
-    {
+    if let Some(open) = unreplicated.or_else(replicated).filter(|_| !marked.is_empty()) {
         app.ui.notice(&format!(
             "warning: the cluster's lease shows an open run: {open}. Revert the following only if \
              that run is lost"
@@ -186,9 +179,8 @@ fn refuse_unchecked(unasked: Option<Failure>, has_failed_read: bool) -> Result<(
 /// Drops the changes of ended runs that their clusters no longer have, and says so.
 fn drop_reverted(app: &App, journal: &JournalView, survey: &ChangeSurvey, runs: &mut [OpenRun]) {
     for (cluster, cause) in &survey.failures {
-        app.ui.notice(&format!(
-            "can't check cluster {cluster}, so its changes stay listed: {cause}"
-        ));
+        app.ui
+            .notice(&format!("can't check cluster {cluster}, so its changes stay listed: {cause}"));
     }
     // A colleague may read a journal, but not write to it.
     if let Err(failure) = survey.record(journal, runs) {
@@ -201,10 +193,7 @@ fn drop_reverted(app: &App, journal: &JournalView, survey: &ChangeSurvey, runs: 
         for (key, held) in std::mem::take(&mut run.held) {
             if survey.is_reverted(run, &key) {
                 let what = change::describe(&held);
-                app.ui.info(&format!(
-                    "run {:#}: no longer true, and dropped: {what}",
-                    run.run
-                ));
+                app.ui.info(&format!("run {:#}: no longer true, and dropped: {what}", run.run));
             } else {
                 run.held.insert(key, held);
             }

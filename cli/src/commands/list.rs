@@ -96,11 +96,7 @@ async fn watch(app: &App, args: &Args, journal: &JournalView) -> Outcome {
             let lines: Vec<String> = text
                 .lines()
                 .map(visible)
-                .chain(
-                    list.notes()
-                        .iter()
-                        .map(|note| visible(&app.ui.hints.complete(note))),
-                )
+                .chain(list.notes().iter().map(|note| visible(&app.ui.hints.complete(note))))
                 .collect();
             // The newest are last, and the header stays.
             let hidden = (lines.len() + 1).saturating_sub(canvas.height);
@@ -148,16 +144,11 @@ impl RunList {
             journal.named_runs()
         };
         if args.open {
-            read.runs
-                .retain(|run| run.ended.is_none() || Unfinished::is_possible(run));
+            read.runs.retain(|run| run.ended.is_none() || Unfinished::is_possible(run));
         }
         // Programs and files get everything.
         let folds = !args.all && app.ui.format == Format::Table && app.ui.out_width().is_some();
-        let folded = if folds {
-            fold(&mut read.runs, RECENT)
-        } else {
-            0
-        };
+        let folded = if folds { fold(&mut read.runs, RECENT) } else { 0 };
         let mut live = read.runs.clone();
         live.retain(|run| run.ended.is_none() || Unfinished::is_possible(run));
         models.refresh(&app.runner, journal, &live).await?;
@@ -245,9 +236,7 @@ impl RunList {
         }
         notes.extend(list::needs(&entries));
         if entries.iter().any(ListEntry::awaits_resume) {
-            notes.push(format!(
-                "{NEXT}`windlass resume` continues the interrupted runs"
-            ));
+            notes.push(format!("{NEXT}`windlass resume` continues the interrupted runs"));
         }
         notes
     }
@@ -260,10 +249,8 @@ fn fold(runs: &mut Vec<OpenRun>, recent: usize) -> usize {
         .filter(|run| run.ended.is_some() && !Unfinished::is_possible(run))
         .map(|run| run.run)
         .collect();
-    let old: BTreeSet<RunId> = ended[..ended.len().saturating_sub(recent)]
-        .iter()
-        .copied()
-        .collect();
+    let old: BTreeSet<RunId> =
+        ended[..ended.len().saturating_sub(recent)].iter().copied().collect();
     runs.retain(|run| !old.contains(&run.run));
     old.len()
 }

@@ -20,9 +20,6 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
         .map_err(|error| Failure::io("creating", &args.dir, &error))?;
     clap_mangen::generate_to(help::pages(Extent::All), &args.dir)
         .map_err(|error| Failure::io("writing to", &args.dir, &error))?;
-    app.ui.info(&format!(
-        "the man pages are in {}; start with `man windlass`",
-        args.dir.display()
-    ));
+    app.ui.info(&format!("the man pages are in {}; start with `man windlass`", args.dir.display()));
     Ok(Exit::Done)
 }

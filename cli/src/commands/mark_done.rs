@@ -38,11 +38,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let output = args.result.as_deref().map(json).transpose()?;
     let (run, step) = RequestTarget::step(&app.runs().await?, &args.run, args.step.as_deref())?;
     let done = format!("step {step} marked as done");
-    let what = Action::MarkDone {
-        step,
-        evidence: args.evidence,
-        output,
-    };
+    let what = Action::MarkDone { step, evidence: args.evidence, output };
     steer::send(app, run, Some(args.reason), what, &done).await
 }
 

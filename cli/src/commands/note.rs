@@ -38,11 +38,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
             outcome => return outcome,
         }
     }
-    let note = Note {
-        by: current_user(),
-        text,
-        at: app.clock().now(),
-    };
+    let note = Note { by: current_user(), text, at: app.clock().now() };
     app.runner.add_note_after_end(run, note).await?;
     let done = "note added; the run has ended, so the note is no part of its history or exports";
     steer::print_done(app, run, done);

@@ -115,10 +115,7 @@ impl Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let FileArgs {
-        file,
-        leave_out_blocked,
-    } = &args.file;
+    let FileArgs { file, leave_out_blocked } = &args.file;
     let is_for_a_person = matches!(args.subject, Some(CommandTarget::Cluster(_)))
         && args.out.is_none()
         && !app.global.is_runbook();
@@ -166,11 +163,9 @@ async fn plan_application(app: &App, args: &Args, file: &FleetFile) -> Outcome {
         if let ProposedWork::Fleet(plan) = &proposal.work {
             print_members(app, args, plan)?;
         }
-        app.ui
-            .data(&proposal.text_in(&app.apply_context(), args.layout(app)))?;
+        app.ui.data(&proposal.text_in(&app.apply_context(), args.layout(app)))?;
     } else {
-        app.ui
-            .data(&application.text(&app.apply_context(), app.ui.out_width()))?;
+        app.ui.data(&application.text(&app.apply_context(), app.ui.out_width()))?;
     }
     match &application {
         Application::Start(proposal) => proposal.refuse_blocked(args.file.leave_out_blocked)?,
@@ -185,15 +180,12 @@ fn print_fleet(app: &App, args: &Args, file: &FleetFile, plan: &FleetPlan) -> Re
         let approved = plan.approved_by(file);
         let mut review = PlanReview::of_fleet(plan, &approved);
         let reason = args.reason.as_ref().or(file.reason.as_ref());
-        review
-            .facts
-            .insert(0, ("Reason", reason.cloned().unwrap_or_default()));
+        review.facts.insert(0, ("Reason", reason.cloned().unwrap_or_default()));
         app.ui.data(&review.markdown())?;
         print_pages(app, args, file, plan)
     } else if app.ui.format == Format::Table {
         print_members(app, args, plan)?;
-        app.ui
-            .data(&fleet::render::text_within(plan, app.ui.out_width()))
+        app.ui.data(&fleet::render::text_within(plan, app.ui.out_width()))
     } else {
         app.ui.value(&fleet::render::value(plan))
     }
@@ -221,10 +213,7 @@ fn print_members(app: &App, args: &Args, plan: &FleetPlan) -> Result<(), Failure
     let members = plan.input.members();
     for (_, member) in members.filter(|_| args.requests || app.ui.verbose()) {
         let PreparedRun { plan, outline, .. } = &plan.members[&member.id].prepared;
-        let layout = Layout {
-            in_full: args.requests,
-            ..args.layout(app)
-        };
+        let layout = Layout { in_full: args.requests, ..args.layout(app) };
         let text = plan_text::text(plan, outline, layout);
         app.ui.data(&format!("cluster {}\n{text}\n", member.name))?;
     }
@@ -283,16 +272,14 @@ async fn plan_cluster(app: &App, args: &Args, workflow: &Procedure) -> Outcome {
             app.ui.data(&page.markdown())?;
         }
         Format::Table => {
-            let layout = Layout {
-                open_run: open.as_ref().map(BlockingRun::id),
-                ..args.layout(app)
-            };
+            let layout =
+                Layout { open_run: open.as_ref().map(BlockingRun::id), ..args.layout(app) };
             let plan = plan_text::with_hints(plan, &app.ui.hints);
             app.ui.data(&plan_text::text(&plan, outline, layout))?;
         }
-        Format::Json | Format::Yaml => app
-            .ui
-            .value(&plan_text::value(plan, outline).map_err(|e| unwritable(&e))?)?,
+        Format::Json | Format::Yaml => {
+            app.ui.value(&plan_text::value(plan, outline).map_err(|e| unwritable(&e))?)?
+        }
     }
     if let Err(failure) = prepared.refuse_blocked_as_printed() {
         return Err(match &open {
@@ -331,14 +318,9 @@ fn write_file(
     app.ui.info(&format!(
         "The file expires on {}{}.",
         local_time::weekday_moment(expires_at),
-        if is_early {
-            ", before its first window"
-        } else {
-            ""
-        }
+        if is_early { ", before its first window" } else { "" }
     ));
-    app.ui
-        .info("A colleague starts it with --signer KEY. Send that key separately from the file.");
+    app.ui.info("A colleague starts it with --signer KEY. Send that key separately from the file.");
     app.ui.info(&format!("{NEXT}windlass start --plan {path}"));
     Ok(())
 }

@@ -91,10 +91,7 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
             return Err(Failure::usage("there is no open run to check", name_one));
         }
         Err(failure) if failure.kind == FailureClass::Usage => {
-            return Err(Failure::usage(
-                failure.message,
-                "choose a cluster with --context",
-            ));
+            return Err(Failure::usage(failure.message, "choose a cluster with --context"));
         }
         found => found?,
     };
@@ -104,10 +101,7 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
         // Its checks may use the hosts or the cloud that a stranger has named.
         let uses = local_use_of(&other.state.workflow, &other.state.input);
         let source = format!("Run {run:#}, of which this repeats only the checks,");
-        args.inherit
-            .local
-            .require(&app.ui, &source, &uses.lines())
-            .await?;
+        args.inherit.local.require(&app.ui, &source, &uses.lines()).await?;
     }
     let report = located.app().runner.recheck(run).await?;
     let verdict = format!("the preflight of run {run:#} {}", recheck::verdict(&report));
@@ -116,9 +110,8 @@ async fn check_open_run(app: &App, args: &Args) -> Outcome {
         Format::Table => {
             let hints = located.app().hints(run);
             let width = app.ui.out_width().unwrap_or(usize::MAX);
-            let remedies = recheck::remedies(blockers)
-                .into_iter()
-                .map(|it| format!("advice: {it}"));
+            let remedies =
+                recheck::remedies(blockers).into_iter().map(|it| format!("advice: {it}"));
             let mut lines = wrap(&verdict, width, 2);
             let findings = recheck::findings(&report).into_iter();
             for line in findings.chain(remedies).chain(recheck::accepted(&report)) {
@@ -155,11 +148,7 @@ fn blocked(report: &PreflightReport) -> Option<Failure> {
     let mut ids: Vec<&str> = report.blockers().map(|check| check.id.as_str()).collect();
     let mut seen = std::collections::BTreeSet::new();
     ids.retain(|id| seen.insert(*id));
-    let message = format!(
-        "{} failed: {}",
-        format::count(ids.len(), "check"),
-        ids.join(", ")
-    );
+    let message = format!("{} failed: {}", format::count(ids.len(), "check"), ids.join(", "));
     let can_be_accepted =
         |check: &Check| why_firm(&check.id).is_none() && !check.has_firm_finding();
     let next = if report.blockers().any(can_be_accepted) {

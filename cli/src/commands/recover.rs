@@ -113,12 +113,7 @@ fn describe(reviews: &[RunReview]) -> String {
             RunFate::Pause => "will be paused, as before the restore",
             RunFate::End => "will be ended; nothing is repeated or reverted",
         };
-        let RunReview {
-            name,
-            workflow,
-            run,
-            ..
-        } = review;
+        let RunReview { name, workflow, run, .. } = review;
         text.line(format!("{name}, run {run:#} ({workflow}): {verdict}"));
         for line in review.lines() {
             text.line(format!("  {line}"));

@@ -37,10 +37,7 @@ pub(crate) async fn run(app: &App, args: Args) -> Outcome {
     let RequestTarget { run, part } = select(&app.runs().await?)?;
     if args.withdraw {
         let view = app.runner.view()?.run(run)?.view;
-        let mut gates = view
-            .gates
-            .iter()
-            .filter(|it| it.name.starts_with(DESPITE_GATE));
+        let mut gates = view.gates.iter().filter(|it| it.name.starts_with(DESPITE_GATE));
         let is_named = |it: &&GateView| part.as_ref().is_none_or(|name| *name == it.name);
         let is_rejected = |it: &GateView| it.decision.as_ref().is_some_and(|it| !it.approved);
         let Some(gate) = gates.rfind(|it| is_named(it) && is_rejected(it)) else {

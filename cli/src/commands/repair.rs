@@ -36,12 +36,9 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
                 app.ui
                     .value(&json!({"damage": null, "kept": report.records, "repaired": false}))?;
             }
-            let records = format::count(
-                usize::try_from(report.records).unwrap_or(usize::MAX),
-                "record",
-            );
-            app.ui
-                .info(&format!("nothing to repair: {records}, all valid"));
+            let records =
+                format::count(usize::try_from(report.records).unwrap_or(usize::MAX), "record");
+            app.ui.info(&format!("nothing to repair: {records}, all valid"));
             return Ok(Exit::Done);
         }
     };
@@ -84,21 +81,12 @@ async fn confirm(app: &App) -> bool {
     if let Some(advice) = app.runner.replica_advice() {
         app.ui.prose(&advice);
     }
-    app.ui
-        .confirm("Repair the journal and lose this? [y/N]")
-        .await
+    app.ui.confirm("Repair the journal and lose this? [y/N]").await
 }
 
 /// Describes the loss for review before the repair.
 fn describe(loss: &Loss) -> String {
-    let Loss {
-        damage,
-        kept,
-        readable,
-        accounted,
-        runs,
-        ..
-    } = loss;
+    let Loss { damage, kept, readable, accounted, runs, .. } = loss;
     let mut text = format!("{}\n", verify::describe(damage));
     let readable = format::count(usize::try_from(*readable).unwrap_or(usize::MAX), "record");
     text.line(format!(
@@ -118,12 +106,7 @@ fn describe(loss: &Loss) -> String {
 }
 
 fn of_run(lost: &RunLoss, accounted: bool) -> String {
-    let RunLoss {
-        last_good,
-        last_seen,
-        ended,
-        ..
-    } = *lost;
+    let RunLoss { last_good, last_seen, ended, .. } = *lost;
     let keeps = if last_good == 0 {
         "is lost completely".to_owned()
     } else {

@@ -41,11 +41,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
     };
     records.retain(|record| !is_imposed_end(&record.event));
     let outcome = replay(records, &offline_registry());
-    let report = ReplayReport {
-        archive: &archive,
-        view: &view,
-        outcome: &outcome,
-    };
+    let report = ReplayReport { archive: &archive, view: &view, outcome: &outcome };
     match app.ui.format {
         Format::Table => app.ui.data(&report.text())?,
         Format::Json | Format::Yaml => app.ui.value(&report.object())?,
@@ -62,11 +58,7 @@ fn deviates(name: &str, archive: &Archive, view: &RunView) -> Failure {
         0 => String::new(),
         some => format!(
             "; this may be because {} redacted",
-            if some == 1 {
-                "1 event is".to_owned()
-            } else {
-                format!("{some} events are")
-            }
+            if some == 1 { "1 event is".to_owned() } else { format!("{some} events are") }
         ),
     };
     // The archive's own build is the one that exported it, which may never have replayed the run.
@@ -157,18 +149,12 @@ fn describe(step: &StepView) -> String {
 }
 
 /// One-line summary of the command the code would issue.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the others need no more than their names"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others need no more than their names")]
 fn asked(event: &Event) -> String {
     match event {
-        Event::ActivityScheduled {
-            activity,
-            summary,
-            site,
-            ..
-        } => format!("activity {activity} ({summary}) at {site}"),
+        Event::ActivityScheduled { activity, summary, site, .. } => {
+            format!("activity {activity} ({summary}) at {site}")
+        }
         Event::TimerStarted { due_at, site, .. } => {
             format!("timer until {} at {site}", format::rfc3339(*due_at))
         }

@@ -111,11 +111,9 @@ pub(super) async fn resume(
             Ok(Exit::Done)
         }
         Resumed::NothingOpen { unreverted } => {
-            app.ui
-                .hint("no run is open; `windlass list` shows all runs");
+            app.ui.hint("no run is open; `windlass list` shows all runs");
             if let Some(run) = unreverted {
-                app.ui
-                    .info(&format!("run {run:#} ended with changes still in place"));
+                app.ui.info(&format!("run {run:#} ended with changes still in place"));
                 let next = format!("{NEXT}windlass explain {run:#}    # says how to finish");
                 app.ui.info(&app.hints(run).complete(&next));
             }

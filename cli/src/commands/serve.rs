@@ -186,8 +186,7 @@ async fn serve(
         return Err(failed("the runner stopped by itself"));
     }
     Ok(stopped.map(|()| {
-        app.ui
-            .hint("stopped; `windlass serve` or `windlass resume` continues the open runs");
+        app.ui.hint("stopped; `windlass serve` or `windlass resume` continues the open runs");
         Exit::Done
     }))
 }
@@ -269,9 +268,8 @@ fn is_stdout_a_socket() -> bool {
 fn notify_targets(app: &App) -> Result<NotifyTargets, Failure> {
     let plain_http = PlainHttp(app.global.allow_http.clone());
     let configured = Config::load()?.targets;
-    let targets = configured
-        .iter()
-        .map(|target| target.resolve(&plain_http, app.notify.policy.quiet));
+    let targets =
+        configured.iter().map(|target| target.resolve(&plain_http, app.notify.policy.quiet));
     Ok(NotifyTargets {
         targets: targets.collect::<Result<_, _>>()?,
         command: app.notify.command.clone(),

@@ -26,22 +26,14 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: Args) -> Outcome {
-    let (duration, named) = args
-        .words
-        .split_last()
-        .map_or(("", &[][..]), |(last, named)| (last.as_str(), named));
+    let (duration, named) =
+        args.words.split_last().map_or(("", &[][..]), |(last, named)| (last.as_str(), named));
     let timeout = format::parse_duration(duration)
         .map_err(|e| Failure::usage(e, "windlass set-timeout --help"))?;
     let first = named.first().map_or("", String::as_str);
     let second = named.get(1).map(String::as_str);
     let (run, step) = RequestTarget::step(&app.runs().await?, first, second)?;
-    let done = format!(
-        "the timeout of step {step} is now {}",
-        format::duration(timeout)
-    );
-    let what = Action::SetTimeout {
-        step,
-        seconds: timeout.as_secs(),
-    };
+    let done = format!("the timeout of step {step} is now {}", format::duration(timeout));
+    let what = Action::SetTimeout { step, seconds: timeout.as_secs() };
     steer::send(app, run, Some(args.reason), what, &done).await
 }

@@ -30,12 +30,7 @@ use crate::sim;
 pub(crate) struct Args {}
 
 /// Without these there is nothing to rehearse on.
-const NEEDED: [&str; 4] = [
-    "ClusterVersion",
-    "ClusterOperator",
-    "MachineConfigPool",
-    "Node",
-];
+const NEEDED: [&str; 4] = ["ClusterVersion", "ClusterOperator", "MachineConfigPool", "Node"];
 
 pub(crate) async fn run(app: &App, _: &Args) -> Outcome {
     let access = app.cluster_access();
@@ -74,11 +69,8 @@ pub(crate) async fn capture(
         match read {
             Ok(objects) => snapshot.objects.extend(objects),
             Err(SnapshotReadError::Forbidden(permission)) if !NEEDED.contains(&kept.kind) => {
-                app.ui
-                    .info(&format!("left out: this login may not {permission}"));
-                snapshot
-                    .unread
-                    .push(format!("{} (needs {permission})", kept.plural));
+                app.ui.info(&format!("left out: this login may not {permission}"));
+                snapshot.unread.push(format!("{} (needs {permission})", kept.plural));
             }
             // A server of its own lists these, and the cluster works without it.
             Err(SnapshotReadError::Failed(error)) if kept.kind == "PackageManifest" => {
@@ -87,20 +79,12 @@ pub(crate) async fn capture(
             }
             Err(error) => return Err(unreadable(kept, error)),
         }
-        tracing::debug!(
-            kind = kept.kind,
-            objects = snapshot.objects.len() - before,
-            "read"
-        );
+        tracing::debug!(kind = kept.kind, objects = snapshot.objects.len() - before, "read");
     }
     // The cluster's time is only known after a response.
     snapshot.taken = cluster.time().to_datetime();
     check_essentials(&snapshot.objects).map_err(|what| {
-        Failure::new(
-            FailureClass::Failed,
-            format!("the snapshot is unusable: {what}"),
-            "retry",
-        )
+        Failure::new(FailureClass::Failed, format!("the snapshot is unusable: {what}"), "retry")
     })?;
     Ok(snapshot)
 }
@@ -113,9 +97,7 @@ fn write(app: &App, snapshot: &Capture) -> Result<(), Failure> {
         "# The layout of a cluster, exported by windlass {} on {}. It has names, sizes and \
          conditions; what looks like a secret is left out.\n",
         snapshot.build,
-        snapshot
-            .taken
-            .to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
+        snapshot.taken.to_rfc3339_opts(chrono::SecondsFormat::Secs, true)
     ))?;
     app.ui.yaml(snapshot)
 }
@@ -160,18 +142,13 @@ async fn read_with_retries(
 }
 
 async fn read(cluster: &Cluster, kept: &CapturedKind) -> Result<Vec<Value>, CallError> {
-    let served = ApiResource {
-        api_version: kept.api_version,
-        plural: kept.plural,
-    };
+    let served = ApiResource { api_version: kept.api_version, plural: kept.plural };
     let mut objects = Vec::new();
     let mut take = |object: Value| objects.extend(kept.trim(&named(object, kept)));
     match kept.scope {
         CaptureScope::All => cluster.each_object(served, None, take).await?,
         CaptureScope::Without(label) => {
-            cluster
-                .each_object(served, Some(&format!("!{label}")), take)
-                .await?;
+            cluster.each_object(served, Some(&format!("!{label}")), take).await?;
         }
         CaptureScope::Named(names) | CaptureScope::MetadataOf(names) => {
             for (namespace, name) in names {

@@ -92,11 +92,7 @@ impl Args {
     }
 
     fn check_despite_freeze(&self) -> Result<(), Failure> {
-        let Consent {
-            despite_freeze,
-            reason,
-            ..
-        } = &self.consent;
+        let Consent { despite_freeze, reason, .. } = &self.consent;
         if despite_freeze.is_empty() {
             Ok(())
         } else if self.plan.is_some() || matches!(self.workflow, Some(CommandTarget::Fleet(_))) {
@@ -133,12 +129,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
 }
 
 async fn confirm_and_start(app: &App, args: &Args, proposed: ProposedRun) -> Outcome {
-    let ProposedRun {
-        starter,
-        mut prepared,
-        drift,
-        reason,
-    } = proposed;
+    let ProposedRun { starter, mut prepared, drift, reason } = proposed;
     prepared.pass_freezes(&args.consent.despite_freeze)?;
     starter.refuse_plain_http(&prepared)?;
     let shown = plan_text::text(
@@ -207,10 +198,7 @@ async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure>
     match (&args.plan, &args.workflow) {
         (None, Some(CommandTarget::Cluster(workflow))) => {
             let starter = starter_for(app, &workflow.input()?).await?;
-            if app
-                .report_if_nothing_waits(workflow, starter.planner())
-                .await?
-            {
+            if app.report_if_nothing_waits(workflow, starter.planner()).await? {
                 return Ok(None);
             }
             let inherit = &args.consent.inherit;
@@ -243,17 +231,9 @@ async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure>
             }
             let _reading = ReadProgress::of(starter.planner().cluster(), &app.ui);
             let prepared = starter.planner().replan(input).await?;
-            args.consent
-                .inherit
-                .require_blackouts(app, &[&prepared])
-                .await?;
+            args.consent.inherit.require_blackouts(app, &[&prepared]).await?;
             let drift = file.plan.drift(&prepared.plan);
-            Ok(Some(ProposedRun {
-                starter,
-                prepared,
-                drift,
-                reason: file.reason,
-            }))
+            Ok(Some(ProposedRun { starter, prepared, drift, reason: file.reason }))
         }
         (_, Some(subject)) => {
             let message = format!(
@@ -262,10 +242,9 @@ async fn propose(app: &App, args: &Args) -> Result<Option<ProposedRun>, Failure>
             );
             Err(Failure::usage(message, "leave out the workflow or --plan"))
         }
-        (None, None) => Err(Failure::usage(
-            "start needs a workflow or a plan",
-            "windlass start --help",
-        )),
+        (None, None) => {
+            Err(Failure::usage("start needs a workflow or a plan", "windlass start --help"))
+        }
     }
 }
 
@@ -311,10 +290,7 @@ fn refuse_other_digest(args: &Args, plan: &Plan) -> Result<(), Failure> {
             );
             Err(Failure::usage(
                 message,
-                format!(
-                    "read it above, then approve it with --digest {}",
-                    plan.digest
-                ),
+                format!("read it above, then approve it with --digest {}", plan.digest),
             ))
         }
         Some(_) | None => Ok(()),
@@ -337,8 +313,7 @@ async fn consents(
     if app.ui.asks {
         if app.ui.verbose() {
             // The plan's head has scrolled away.
-            app.ui
-                .page(essentials::text(plan, &prepared.outline).trim_end());
+            app.ui.page(essentials::text(plan, &prepared.outline).trim_end());
         }
         app.ui.paragraphs(&unasked::of_run(prepared, approvals));
         return Ok(app.ui.confirm("Start this run? [y/N]").await);
@@ -354,39 +329,25 @@ async fn consents(
 fn needs_confirmation(plan: &Plan, command: impl Iterator<Item = String>) -> Failure {
     let gates = match plan.gates().len() {
         0 => String::new(),
-        gates => format!(
-            "; --yes instead also pre-approves {}",
-            format::count(gates, "gate")
-        ),
+        gates => format!("; --yes instead also pre-approves {}", format::count(gates, "gate")),
     };
     let message = format!(
         "nothing was changed: there is no terminal to confirm on. --digest starts exactly this \
          plan{gates}"
     );
     let consent = ["--digest".to_owned(), plan.digest.clone()];
-    Failure::new(
-        FailureClass::NeedsPerson,
-        message,
-        typed(command.chain(consent)),
-    )
+    Failure::new(FailureClass::NeedsPerson, message, typed(command.chain(consent)))
 }
 
 /// Drift from the plan needs a human decision.
 fn drifted(args: &Args, drift: &[String], plan: &Plan) -> Failure {
-    let file = args
-        .plan
-        .as_deref()
-        .unwrap_or(Path::new("the plan"))
-        .display();
+    let file = args.plan.as_deref().unwrap_or(Path::new("the plan")).display();
     let changes = format::count(drift.len(), "difference");
     let message = format!("the plan has changed since {file} was made: {changes}, listed above");
     Failure::new(
         FailureClass::NeedsPerson,
         message,
-        format!(
-            "approve the new plan with --digest {}, or plan again",
-            plan.digest
-        ),
+        format!("approve the new plan with --digest {}, or plan again", plan.digest),
     )
 }
 
@@ -400,16 +361,10 @@ mod tests {
 
     #[test]
     fn suggested_command_can_be_pasted() {
-        let plan = Plan {
-            digest: "6cc22ef1134a389d".to_owned(),
-            ..Plan::default()
-        };
+        let plan = Plan { digest: "6cc22ef1134a389d".to_owned(), ..Plan::default() };
         let failure =
             needs_confirmation(&plan, words("/usr/bin/windlass start eus-update --to 4.18"));
         assert_eq!(failure.kind, FailureClass::NeedsPerson);
-        assert_eq!(
-            failure.next,
-            "windlass start eus-update --to 4.18 --digest 6cc22ef1134a389d"
-        );
+        assert_eq!(failure.next, "windlass start eus-update --to 4.18 --digest 6cc22ef1134a389d");
     }
 }

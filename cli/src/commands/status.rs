@@ -33,10 +33,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
-    let found = Located::find(app, Purpose::View, Some(&args.run), |runs| {
-        runs.resolve(&args.run)
-    })
-    .await?;
+    let found =
+        Located::find(app, Purpose::View, Some(&args.run), |runs| runs.resolve(&args.run)).await?;
     let run = found.run;
     if let Some(other) = found.elsewhere() {
         if args.watch || app.global.is_runbook() {
@@ -94,8 +92,7 @@ pub(super) async fn print_from(
         Format::Table => {
             let page = details.text(app.ui.text_style());
             app.ui.styled(&page)?;
-            app.ui
-                .repeat_headline(&page.to_string(), &explain(&details, None).headline)?;
+            app.ui.repeat_headline(&page.to_string(), &explain(&details, None).headline)?;
         }
         Format::Json | Format::Yaml => app.ui.value(&details.object())?,
     }

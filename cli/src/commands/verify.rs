@@ -41,10 +41,7 @@ pub(crate) fn run(app: &App, args: &Args) -> Outcome {
 fn verify_file(app: &App, path: &Path, named: &[String]) -> Outcome {
     // Only a fleet's own events are kept, since they name the runs of its clusters.
     let mut of_fleet: Vec<Record> = Vec::new();
-    let ExportedRuns {
-        own: archive,
-        clusters,
-    } = archive_file::read(path, &mut |record| {
+    let ExportedRuns { own: archive, clusters } = archive_file::read(path, &mut |record| {
         let is_wanted = match of_fleet.first() {
             Some(first) => first.run == record.run,
             None => OpenRun::begin(&record).is_some_and(|it| RunKind::of(&it) == RunKind::Fleet),
@@ -88,20 +85,12 @@ fn verify_file(app: &App, path: &Path, named: &[String]) -> Outcome {
 
 /// What the export of a fleet has of one cluster's run.
 fn cluster_proof(run: &ClusterRun, part: Option<&Archive>) -> String {
-    let title = format!(
-        "cluster {}, run {:#}",
-        format::one_line(&run.label, 100),
-        run.run
-    );
+    let title = format!("cluster {}, run {:#}", format::one_line(&run.label, 100), run.run);
     let Some(part) = part else {
         return format!("{title}: not in this file, and so not verified");
     };
     let events = format::count(usize::try_from(part.events).unwrap_or(usize::MAX), "event");
-    let end = if part.ended {
-        "to its end"
-    } else {
-        "still open"
-    };
+    let end = if part.ended { "to its end" } else { "still open" };
     match part.redacted.len() {
         0 => format!("{title}: {events} verified, {end}"),
         count => format!("{title}: {events} verified, {end}; {count} redacted"),
@@ -122,11 +111,7 @@ fn cluster_object(run: &ClusterRun, part: Option<&Archive>) -> Value {
 /// Describes what was and was not verified.
 fn proof(archive: &Archive, trust: ExportTrust) -> String {
     let events = usize::try_from(archive.events).unwrap_or(usize::MAX);
-    let end = if archive.ended {
-        "to its end"
-    } else {
-        "still open"
-    };
+    let end = if archive.ended { "to its end" } else { "still open" };
     let mut text = String::new();
     text.line(format!(
         "{} of run {:#}, {end}; exported by windlass {}",
@@ -182,9 +167,8 @@ fn verify_etcd(app: &App, store: &EtcdStore) -> Outcome {
         app.ui.data(&text)?;
     } else {
         let runs = report.damage.iter();
-        let runs: Vec<Value> = runs
-            .map(|(run, detail)| json!({"run": run.to_string(), "detail": detail}))
-            .collect();
+        let runs: Vec<Value> =
+            runs.map(|(run, detail)| json!({"run": run.to_string(), "detail": detail})).collect();
         app.ui.value(&json!({
             "records": report.events,
             "runs": report.runs,
@@ -214,11 +198,8 @@ fn verify_journal(app: &App) -> Outcome {
     match app.ui.format {
         Format::Table => {
             let records = usize::try_from(report.records).unwrap_or(usize::MAX);
-            let sound = if report.damage.is_none() {
-                "all valid"
-            } else {
-                "valid before the damage"
-            };
+            let sound =
+                if report.damage.is_none() { "all valid" } else { "valid before the damage" };
             app.ui.data(&format!(
                 "{} of {} in {}, {sound}\nhead {}\n",
                 format::count(records, "record"),
@@ -257,25 +238,13 @@ fn damaged(damage: &Damage) -> Failure {
 
 /// Where the log is damaged, in one line.
 pub(crate) fn describe(damage: &Damage) -> String {
-    let Damage {
-        record,
-        segment,
-        offset,
-        detail,
-        ..
-    } = damage;
+    let Damage { record, segment, offset, detail, .. } = damage;
     format!("the journal is damaged at record {record} ({segment}, byte {offset}): {detail}")
 }
 
 /// The damage location as JSON.
 pub(crate) fn object(damage: &Damage) -> Value {
-    let Damage {
-        record,
-        segment,
-        offset,
-        detail,
-        at_tail,
-    } = damage;
+    let Damage { record, segment, offset, detail, at_tail } = damage;
     json!({
         "record": record,
         "segment": segment,

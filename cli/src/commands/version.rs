@@ -12,9 +12,9 @@ pub(crate) fn run(app: &App) -> Outcome {
     let os = std::env::consts::OS;
     let arch = std::env::consts::ARCH;
     match app.ui.format {
-        Format::Table if app.ui.verbose() => app
-            .ui
-            .data(&format!("windlass {version} ({os}, {arch})\n"))?,
+        Format::Table if app.ui.verbose() => {
+            app.ui.data(&format!("windlass {version} ({os}, {arch})\n"))?
+        }
         Format::Table => app.ui.data(&format!("windlass {version}\n"))?,
         Format::Json | Format::Yaml => app.ui.value(
             &json!({ "version": version, "os": os, "arch": arch, "simulator": sim::IS_BUILT }),

@@ -24,7 +24,6 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     }
     let access = app.cluster_access();
     let (run, started) = app.runner.watch(&access, args.reason.as_deref()).await?;
-    app.ui
-        .info("this watch only reads: it writes nothing to the cluster");
+    app.ui.info("this watch only reads: it writes nothing to the cluster");
     follow_started(app, run, started, args.detach).await
 }

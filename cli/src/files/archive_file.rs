@@ -119,10 +119,7 @@ pub(crate) fn read_runs(
 
 fn refused(path: &Path, error: &ReadError) -> Failure {
     let (kind, next) = match error {
-        ReadError::Io(_) => (
-            FailureClass::Failed,
-            "check that you can read it, then retry",
-        ),
+        ReadError::Io(_) => (FailureClass::Failed, "check that you can read it, then retry"),
         ReadError::Foreign(_) => (FailureClass::Usage, NO_EXPORT),
         ReadError::NewerFormat { .. } | ReadError::UnknownEvent { .. } => (
             FailureClass::Damaged,

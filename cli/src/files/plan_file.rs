@@ -17,23 +17,18 @@ const NEXT: &str = "make a new one with `windlass plan WORKFLOW … --out FILE`"
 
 /// Signs a plan and writes it to a file that only its owner can read.
 pub(crate) fn write(plan: PlanFile, path: &Path, key: &SigningKey) -> Result<(), Failure> {
-    let text = plan
-        .signed(key.public(), &|bytes| key.sign(bytes))
-        .map_err(|e| {
-            let message = format!("the plan can't be written as JSON: {e}");
-            Failure::new(FailureClass::Failed, message, "plan again")
-        })?;
+    let text = plan.signed(key.public(), &|bytes| key.sign(bytes)).map_err(|e| {
+        let message = format!("the plan can't be written as JSON: {e}");
+        Failure::new(FailureClass::Failed, message, "plan again")
+    })?;
     let failed = |e| Failure::io("writing the plan to", path, &e);
     // Leave the mode of a pipe or terminal, such as /dev/stdout, alone.
     let is_stream = path
         .metadata()
         .is_ok_and(|found| found.file_type().is_fifo() || found.file_type().is_char_device());
-    let mut file = if is_stream {
-        OpenOptions::new().write(true).open(path)
-    } else {
-        private::create(path)
-    }
-    .map_err(failed)?;
+    let mut file =
+        if is_stream { OpenOptions::new().write(true).open(path) } else { private::create(path) }
+            .map_err(failed)?;
     file.write_all(text.as_bytes()).map_err(failed)
 }
 
@@ -53,16 +48,10 @@ pub(crate) fn input(plan: &PlanFile) -> Result<Json, Failure> {
 fn refused(path: &Path, error: &PlanFileError) -> Failure {
     let name = path.display();
     match error {
-        PlanFileError::Expired {
-            made_at,
-            expires_at,
-        } => {
+        PlanFileError::Expired { made_at, expires_at } => {
             let made = local_time::moment(*made_at);
             let expired = local_time::moment(*expires_at);
-            Failure::usage(
-                format!("{name}, made at {made}, expired at {expired}"),
-                NEXT,
-            )
+            Failure::usage(format!("{name}, made at {made}, expired at {expired}"), NEXT)
         }
         PlanFileError::Stranger { by, .. } => {
             let next = format!(

@@ -37,12 +37,7 @@ impl Retention {
     pub(crate) fn apply(&self, runner: &Runner, cutoff: Timestamp) -> Result<PrunePlan, Failure> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         runner.prune(cutoff, &clock, &mut |journal, run| {
-            self.archive(
-                runner,
-                journal,
-                run,
-                &SigningKey::of(runner.journal_dir()?)?,
-            )
+            self.archive(runner, journal, run, &SigningKey::of(runner.journal_dir()?)?)
         })
     }
 
@@ -66,11 +61,7 @@ impl Retention {
         let path = self.exports.join(format!("{run}.jsonl"));
         let failed = |error| Failure::io("writing", &path, &error);
         let mut builder = DirBuilder::new();
-        builder
-            .recursive(true)
-            .mode(0o700)
-            .create(&self.exports)
-            .map_err(failed)?;
+        builder.recursive(true).mode(0o700).create(&self.exports).map_err(failed)?;
         if !path.exists() {
             let file = NamedTempFile::new_in(&self.exports).map_err(failed)?;
             let mut out = BufWriter::new(file.as_file());
@@ -87,9 +78,7 @@ impl Retention {
         }
         // The directory may be new, too.
         for synced in path.ancestors().take(3) {
-            File::open(synced)
-                .and_then(|file| file.sync_all())
-                .map_err(failed)?;
+            File::open(synced).and_then(|file| file.sync_all()).map_err(failed)?;
         }
         check_export(journal, run, &path)
     }

@@ -45,24 +45,17 @@ impl Canvas {
     pub(super) fn rows(&self, left: &str, right: &str, style: &Style) -> Vec<String> {
         let mut lines = fit(left, self.room(right), 2).into_iter();
         let first = self.spread(&lines.next().unwrap_or_default(), right, style);
-        std::iter::once(first)
-            .chain(lines.map(|line| style.apply_to(line).to_string()))
-            .collect()
+        std::iter::once(first).chain(lines.map(|line| style.apply_to(line).to_string())).collect()
     }
 
     /// Wraps text to the canvas.
     pub(super) fn text(&self, text: &str, style: &Style) -> Vec<String> {
-        fit(text, self.width, 3)
-            .into_iter()
-            .map(|line| style.apply_to(line).to_string())
-            .collect()
+        fit(text, self.width, 3).into_iter().map(|line| style.apply_to(line).to_string()).collect()
     }
 
     fn room(&self, right: &str) -> usize {
         let right = console::measure_text_width(right);
-        self.width
-            .saturating_sub(if right == 0 { 0 } else { right + 2 })
-            .max(8)
+        self.width.saturating_sub(if right == 0 { 0 } else { right + 2 }).max(8)
     }
 
     fn spread(&self, left: &str, right: &str, style: &Style) -> String {
@@ -72,11 +65,6 @@ impl Canvas {
         let gap = self
             .width
             .saturating_sub(console::measure_text_width(left) + console::measure_text_width(right));
-        format!(
-            "{}{}{}",
-            style.apply_to(left),
-            " ".repeat(gap),
-            self.dim.apply_to(right)
-        )
+        format!("{}{}{}", style.apply_to(left), " ".repeat(gap), self.dim.apply_to(right))
     }
 }

@@ -138,15 +138,10 @@ impl RunViewer for LiveViewer {
 async fn drive_session(app: &App, session: Session) -> Result<DriveOutcome, Failure> {
     let dir = app.journal()?;
     let journal = app.runner.view().ok();
-    let live = LiveView::new(
-        &app.ui,
-        journal,
-        session.clock().clone(),
-        session.only_run(),
-    )
-    .with_hints_of(&app.runner)
-    .with_sitting(session.runs())
-    .notifying(Notifier::driving(&app.ui, &app.notify, &dir));
+    let live = LiveView::new(&app.ui, journal, session.clock().clone(), session.only_run())
+        .with_hints_of(&app.runner)
+        .with_sitting(session.runs())
+        .notifying(Notifier::driving(&app.ui, &app.notify, &dir));
     show(live, session.drive(gate_policy(&app.ui))?).await
 }
 
@@ -160,8 +155,7 @@ async fn leave_windows(app: &App, outcome: &mut DriveOutcome) -> Result<(), Fail
             Ok(None) => continue,
             Err(failure) => {
                 let why = failure.with_next();
-                app.ui
-                    .notice(&format!("run {run:#} can't leave its window: {why}"));
+                app.ui.notice(&format!("run {run:#} can't leave its window: {why}"));
                 continue;
             }
         };
@@ -193,29 +187,18 @@ async fn name_other_drivers(app: &App, fleet: RunId) -> Result<(), Failure> {
             continue;
         };
         let state = read.view.state;
-        if let Some(worker) = app
-            .runner
-            .driver_of(&state)
-            .await
-            .filter(|_| state.ended.is_none())
-        {
+        if let Some(worker) = app.runner.driver_of(&state).await.filter(|_| state.ended.is_none()) {
             let name = app.runner.run_label(&state);
             let pid = worker.pid;
             let host = worker.host;
-            app.ui.info(&format!(
-                "{name}: run {run:#} goes on in pid {pid} on {host}"
-            ));
+            app.ui.info(&format!("{name}: run {run:#} goes on in pid {pid} on {host}"));
         }
     }
     Ok(())
 }
 
 pub(crate) fn gate_policy(ui: &Ui) -> GatePolicy {
-    if ui.asks {
-        GatePolicy::Wait
-    } else {
-        GatePolicy::Stop
-    }
+    if ui.asks { GatePolicy::Wait } else { GatePolicy::Stop }
 }
 
 pub(crate) async fn show(
@@ -224,11 +207,7 @@ pub(crate) async fn show(
 ) -> Result<DriveOutcome, Failure> {
     let handle = worker.handle().clone();
     let ending = live
-        .watch(
-            Feed::Local(handle.watch()),
-            &RequestSink::Local(handle),
-            Some(&mut worker),
-        )
+        .watch(Feed::Local(handle.watch()), &RequestSink::Local(handle), Some(&mut worker))
         .await?;
     let runs = worker.finish_each().await;
     live.notify_stop(|run| match &runs {
@@ -236,10 +215,7 @@ pub(crate) async fn show(
         Err(_) => true,
     });
     live.notified().await;
-    Ok(DriveOutcome {
-        ending,
-        runs: runs?,
-    })
+    Ok(DriveOutcome { ending, runs: runs? })
 }
 
 /// For `--detach`. Also fails if there is no place for a journal, or if its etcd does not answer.
@@ -320,8 +296,7 @@ async fn conclude_watched(app: &App, run: Option<OpenRun>, ending: WatchEnd) -> 
     };
     let is_open = ending == WatchEnd::Interrupted && run.ended.is_none();
     if is_open && app.runner.driver_of(&run).await.is_some() {
-        app.ui
-            .info(&format!("run {:#} continues in its runner", run.run));
+        app.ui.info(&format!("run {:#} continues in its runner", run.run));
         let next = format!("{NEXT}windlass status --watch {:#}", run.run);
         app.ui.info(&app.runner.hints(&run).complete(&next));
         return Exit::NeedsPerson;
@@ -359,30 +334,21 @@ pub(crate) fn conclude(app: &App, runs: &[OpenRun], ending: WatchEnd) -> Exit {
             app.ui.prose(&line);
         }
         if let Some(before) = needed_before(app, run) {
-            app.ui
-                .prose(&format!("resume it {before}, or it misses its window"));
+            app.ui.prose(&format!("resume it {before}, or it misses its window"));
         }
         if run.ended.is_some() {
             for line in left_by(run, unfinished.as_ref(), &next) {
                 app.ui.prose(&hints.complete(&line));
             }
         }
-        for line in [
-            left_out(run),
-            follow_up(run),
-            interference(run),
-            alerts(run),
-        ]
-        .concat()
-        {
+        for line in [left_out(run), follow_up(run), interference(run), alerts(run)].concat() {
             app.ui.prose(&hints.complete(&line));
         }
         for line in backups_of(app, run) {
             app.ui.prose(&line);
         }
         for command in next {
-            app.ui
-                .notice(&format!("{NEXT}{}", hints.complete(&command)));
+            app.ui.notice(&format!("{NEXT}{}", hints.complete(&command)));
         }
         exit = worst(exit, one);
     }
@@ -497,14 +463,8 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
             } else {
                 format!(": {error}")
             };
-            let next = std::iter::once(suggest(Suggestion::History))
-                .chain(again)
-                .collect();
-            (
-                format!("run {id:#} {status} after {took}{error}"),
-                next,
-                Exit::RunFailed,
-            )
+            let next = std::iter::once(suggest(Suggestion::History)).chain(again).collect();
+            (format!("run {id:#} {status} after {took}{error}"), next, Exit::RunFailed)
         }
         RunStatus::Parked if run.is_overtaken() => {
             let seen = run.paused.as_ref().map_or("", |hold| &hold.reason);
@@ -542,10 +502,7 @@ fn conclusion(app: &App, run: &OpenRun, ending: WatchEnd) -> (String, Vec<String
 fn next_for_parked(app: &App, run: &OpenRun) -> Vec<String> {
     let model = unreplayable::is_parked(run).then(|| read_model(app, run));
     match model.flatten() {
-        Some(model) => (unreplayable::options(&model)
-            .iter()
-            .map(RunOption::commented))
-        .collect(),
+        Some(model) => (unreplayable::options(&model).iter().map(RunOption::commented)).collect(),
         None => vec![Adviser::of_own(run).next(Suggestion::Explain)],
     }
 }
@@ -567,24 +524,15 @@ fn awaiting_approval(run: &OpenRun) -> (String, Vec<String>, Exit) {
     }
     if gates.is_empty() {
         let line = format!("run {id:#} stopped while it waited");
-        return (
-            line,
-            vec![adviser.next(Suggestion::Explain)],
-            Exit::NeedsPerson,
-        );
+        return (line, vec![adviser.next(Suggestion::Explain)], Exit::NeedsPerson);
     }
-    let approvals = run
-        .open_gates()
-        .map(|gate| Suggestion::Approve { gate, digest: None });
+    let approvals = run.open_gates().map(|gate| Suggestion::Approve { gate, digest: None });
     let wanted = approvals.chain([Suggestion::Resume]);
     let next = wanted.filter_map(|it| adviser.command(it)).collect();
     let line = if gates.iter().all(|gate| is_about_findings(gate)) {
         format!("run {id:#} is blocked until you fix or accept what the preflight has found")
     } else {
-        format!(
-            "run {id:#} is waiting for approval at gate {}",
-            gates.join(", ")
-        )
+        format!("run {id:#} is waiting for approval at gate {}", gates.join(", "))
     };
     (line, next, Exit::NeedsPerson)
 }

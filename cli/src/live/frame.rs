@@ -49,12 +49,8 @@ pub(crate) fn frame(board: &RunModel, now: Timestamp, canvas: &Canvas) -> Vec<St
     let under_way = under_way(&situation, &board.hints, canvas);
     // Keep one line for the cursor. When space is short, drop upcoming steps first, then finished
     // steps, then nodes.
-    let mut room = canvas
-        .height
-        .saturating_sub(lines.len() + under_way.len() + 1);
-    let table = rollouts(&situation, &BTreeMap::new(), canvas, usize::MAX)
-        .len()
-        .min(TABLE);
+    let mut room = canvas.height.saturating_sub(lines.len() + under_way.len() + 1);
+    let table = rollouts(&situation, &BTreeMap::new(), canvas, usize::MAX).len().min(TABLE);
     if done.len() + table + ahead.len() > room {
         ahead.truncate(1);
     }
@@ -116,13 +112,8 @@ pub(crate) fn brief(board: &RunModel, now: Timestamp, canvas: &Canvas) -> Vec<St
 
 fn header(board: &RunModel, situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     let state = &board.view.state;
-    let elapsed = format::duration(
-        board
-            .view
-            .ended_at
-            .unwrap_or(situation.now)
-            .since(state.started_at),
-    );
+    let elapsed =
+        format::duration(board.view.ended_at.unwrap_or(situation.now).since(state.started_at));
     let mut lines = vec![canvas.row(
         &title(state, canvas.width.saturating_sub(elapsed.len() + 2)),
         &elapsed,
@@ -154,11 +145,8 @@ fn header(board: &RunModel, situation: &Situation<'_>, canvas: &Canvas) -> Vec<S
         | RunState::Retrying
         | RunState::Working => board.status.clone(),
     };
-    let cancelling = if state.cancelling && state.ended.is_none() {
-        "being cancelled: "
-    } else {
-        ""
-    };
+    let cancelling =
+        if state.cancelling && state.ended.is_none() { "being cancelled: " } else { "" };
     let time_remaining = match situation.time_remaining() {
         TimeRemaining::Unknown => String::new(),
         TimeRemaining::Ends(at) => ends_about(at),
@@ -184,11 +172,7 @@ fn header(board: &RunModel, situation: &Situation<'_>, canvas: &Canvas) -> Vec<S
 /// `east  eus-update to 4.18  run 3f2a91cc`. A cluster without a name follows as space allows.
 fn title(run: &OpenRun, room: usize) -> String {
     let to = windlass_history::report::list::to_release(run);
-    let title = format!(
-        "{}{to}  run {:#}",
-        windlass_history::report::list::subject(run),
-        run.run
-    );
+    let title = format!("{}{to}  run {:#}", windlass_history::report::list::subject(run), run.run);
     if let Some(name) = labels::name(run) {
         // It comes first, so that a narrow terminal keeps it.
         return format!("{}  {title}", format::one_line(&name, room / 2));
@@ -220,11 +204,7 @@ fn done(board: &RunModel, canvas: &Canvas) -> Vec<String> {
                     && cause::not_started(step).is_none()
             })
             .count();
-        let failed = if failed == 0 {
-            String::new()
-        } else {
-            format!(", {failed} of them failed")
-        };
+        let failed = if failed == 0 { String::new() } else { format!(", {failed} of them failed") };
         lines.push(canvas.row(
             &format!(" ✓ {} done{failed}", format::count(folded.len(), "step")),
             "",
@@ -237,14 +217,9 @@ fn done(board: &RunModel, canvas: &Canvas) -> Vec<String> {
             lines.push(canvas.row(&text, "", &canvas.dim));
             continue;
         }
-        let took = step
-            .ended_at
-            .map_or_default(|end| format::duration(end.since(step.started_at)));
-        let tries = if step.attempts > 1 {
-            format!("attempt {}, ", step.attempts)
-        } else {
-            String::new()
-        };
+        let took = step.ended_at.map_or_default(|end| format::duration(end.since(step.started_at)));
+        let tries =
+            if step.attempts > 1 { format!("attempt {}, ", step.attempts) } else { String::new() };
         let (mark, style) = match step.state {
             StepState::Failed => ("✗", &canvas.bad),
             StepState::GivenUp | StepState::Skipped => ("–", &canvas.dim),
@@ -264,11 +239,7 @@ fn done(board: &RunModel, canvas: &Canvas) -> Vec<String> {
 }
 
 fn under_way(situation: &Situation<'_>, hints: &Hints, canvas: &Canvas) -> Vec<String> {
-    situation
-        .steps()
-        .into_iter()
-        .flat_map(|step| current(situation, step, hints, canvas))
-        .collect()
+    situation.steps().into_iter().flat_map(|step| current(situation, step, hints, canvas)).collect()
 }
 
 /// An open step and its blockers: problems in full, the rest abridged.
@@ -291,10 +262,8 @@ fn current(
     let below = |text: &str| canvas.text(&format!("   {text}"), &canvas.dim);
     if let StepState::RetryDue { due_at } = step.state {
         let next = format::duration(due_at.since(situation.now));
-        lines.extend(below(&format!(
-            "attempt {} failed, the next one is in {next}",
-            step.attempts
-        )));
+        lines
+            .extend(below(&format!("attempt {} failed, the next one is in {next}", step.attempts)));
     }
     if step.state == StepState::InDoubt {
         lines.extend(below("interrupted: checking whether it took effect"));
@@ -303,29 +272,18 @@ fn current(
     if let (true, Some(error)) = (report.findings.is_empty(), &step.error) {
         lines.extend(below(&hints.complete(&error.message)));
     }
-    let (grave, light): (Vec<_>, Vec<_>) = report
-        .findings
-        .iter()
-        .partition(|finding| finding.severity <= Severity::Slow);
+    let (grave, light): (Vec<_>, Vec<_>) =
+        report.findings.iter().partition(|finding| finding.severity <= Severity::Slow);
     for finding in grave.iter().take(cause::MOST_FINDINGS) {
         let line = format::one_line(&cause::line(finding, situation.now), PROBLEM_LENGTH);
         lines.extend(canvas.text(&format!("   {line}"), &canvas.bad));
         lines.extend(
-            finding
-                .look
-                .iter()
-                .flat_map(|look| below(&format!("   {}", hints.complete(look)))),
+            finding.look.iter().flat_map(|look| below(&format!("   {}", hints.complete(look)))),
         );
     }
-    let light = light
-        .into_iter()
-        .filter(|finding| !cause::is_in_table(finding, &report.rollouts));
+    let light = light.into_iter().filter(|finding| !cause::is_in_table(finding, &report.rollouts));
     let light = light.map(|finding| {
-        canvas.row(
-            &format!("   {}", cause::line(finding, situation.now)),
-            "",
-            &canvas.dim,
-        )
+        canvas.row(&format!("   {}", cause::line(finding, situation.now)), "", &canvas.dim)
     });
     lines.extend(light.take(if grave.is_empty() { WAITS } else { 1 }));
     if let (true, Some(quiet)) = (grave.is_empty(), situation.quiet_for(step)) {
@@ -355,11 +313,7 @@ fn rollouts(
             )
         };
         let whole = table(usize::MAX);
-        let table = if whole.len() <= room {
-            whole
-        } else {
-            table(room.saturating_sub(3))
-        };
+        let table = if whole.len() <= room { whole } else { table(room.saturating_sub(3)) };
         lines.extend(
             table
                 .into_iter()
@@ -377,22 +331,14 @@ fn ahead(situation: &Situation<'_>, canvas: &Canvas) -> Vec<String> {
     let ahead = Forecast::of(*situation).ahead();
     let mut lines: Vec<String> = Vec::new();
     for planned in ahead.iter().take(AHEAD) {
-        let gate = if planned.is_gate() {
-            ": asks for approval"
-        } else {
-            ""
-        };
+        let gate = if planned.is_gate() { ": asks for approval" } else { "" };
         let expected = Duration::from_secs(planned.p50_seconds);
         let expected = if expected.as_secs() > 60 {
             format!("about {}", rough(expected))
         } else {
             String::new()
         };
-        lines.push(canvas.row(
-            &format!(" · {}{gate}", planned.summary),
-            &expected,
-            &canvas.dim,
-        ));
+        lines.push(canvas.row(&format!(" · {}{gate}", planned.summary), &expected, &canvas.dim));
     }
     if ahead.len() > AHEAD {
         lines.push(canvas.row(

@@ -66,10 +66,7 @@ impl Notifier {
     /// For a rehearsal, which calls no one.
     #[cfg(feature = "sim")]
     pub(crate) fn recording(ui: &Ui, recorder: Sender<Notification>, pager: Arc<Notify>) -> Self {
-        Self {
-            recorder: Some((recorder, pager)),
-            ..Self::following(ui, &Channels::default())
-        }
+        Self { recorder: Some((recorder, pager)), ..Self::following(ui, &Channels::default()) }
     }
 
     /// Notifies about new events in a run. Returns the lines to print: news that neither a frame nor
@@ -85,21 +82,12 @@ impl Notifier {
                 pager.notify_one();
             }
             let sent = new.into_iter().map(|(event, text)| {
-                recorder.send(Notification {
-                    at: now.to_datetime(),
-                    event,
-                    text,
-                })
+                recorder.send(Notification { at: now.to_datetime(), event, text })
             });
-            return sent
-                .filter_map(Result::err)
-                .map(|error| error.to_string())
-                .collect();
+            return sent.filter_map(Result::err).map(|error| error.to_string()).collect();
         }
         if self.bell {
-            let calls = new
-                .iter()
-                .filter(|(event, _)| *event != NotifyEvent::Resolved);
+            let calls = new.iter().filter(|(event, _)| *event != NotifyEvent::Resolved);
             calls.for_each(|_| self.ui.ring());
         }
         let of_time = [
@@ -110,9 +98,7 @@ impl Notifier {
             NotifyEvent::WindowMissed,
         ];
         let news = new.into_iter().filter(|(event, _)| of_time.contains(event));
-        news.map(|(_, text)| text)
-            .chain(failures(self.command.outcomes()))
-            .collect()
+        news.map(|(_, text)| text).chain(failures(self.command.outcomes())).collect()
     }
 
     /// Sends what is held for a run that this process no longer follows.
@@ -134,10 +120,7 @@ impl Notifier {
 }
 
 fn failures(outcomes: Vec<Result<(), CommandFailure>>) -> Vec<String> {
-    outcomes
-        .into_iter()
-        .filter_map(|it| Some(it.err()?.text))
-        .collect()
+    outcomes.into_iter().filter_map(|it| Some(it.err()?.text)).collect()
 }
 
 #[cfg(test)]

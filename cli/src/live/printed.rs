@@ -46,9 +46,7 @@ impl Printed {
             // Nodes that go well have lines of their own.
             findings.retain(|it| !cause::is_in_table(it, &report.rollouts));
         }
-        let is_grave = findings
-            .first()
-            .is_some_and(|finding| finding.severity <= Severity::Slow);
+        let is_grave = findings.first().is_some_and(|finding| finding.severity <= Severity::Slow);
         let texts = findings
             .iter()
             .take_while(|finding| finding.severity <= Severity::Slow)
@@ -70,15 +68,8 @@ impl Printed {
     /// Whether to print this after `known`: a new problem at once, other changes after a delay.
     pub(super) fn is_news_after(&self, known: &Self) -> bool {
         let is_new_problem = self.is_grave
-            && !self
-                .lines
-                .iter()
-                .all(|line| known.lines.iter().any(|other| is_alike(line, other)));
-        let again = if self.is_routine {
-            ROUTINE_AGAIN
-        } else {
-            AGAIN
-        };
+            && !self.lines.iter().all(|line| known.lines.iter().any(|other| is_alike(line, other)));
+        let again = if self.is_routine { ROUTINE_AGAIN } else { AGAIN };
         self.lines != known.lines && (is_new_problem || self.at.since(known.at) >= again)
     }
 }
@@ -87,14 +78,9 @@ impl Printed {
 fn is_alike(one: &str, other: &str) -> bool {
     let words = |text: &str| -> Vec<String> {
         let is_number = |word: &&str| {
-            word.trim_matches(|c: char| !c.is_alphanumeric())
-                .chars()
-                .all(|c| c.is_ascii_digit())
+            word.trim_matches(|c: char| !c.is_alphanumeric()).chars().all(|c| c.is_ascii_digit())
         };
-        text.split_whitespace()
-            .filter(|word| !is_number(word))
-            .map(str::to_owned)
-            .collect()
+        text.split_whitespace().filter(|word| !is_number(word)).map(str::to_owned).collect()
     };
     words(one) == words(other)
 }
@@ -122,13 +108,7 @@ mod tests {
             let run = RunId::from_bytes([1; 16]);
             let command = CommandId(0);
             Printed::new(
-                &Progress {
-                    run,
-                    command,
-                    text: text.to_owned(),
-                    at: at(seconds),
-                    details: None,
-                },
+                &Progress { run, command, text: text.to_owned(), at: at(seconds), details: None },
                 at(seconds),
                 false,
             )

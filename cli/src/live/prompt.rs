@@ -69,13 +69,8 @@ impl GatePrompt {
 
 /// Parses `y`, `n`, `l` or `c`, with an optional reason.
 fn understand(line: &str) -> GateReply {
-    let (word, reason) = line
-        .trim()
-        .split_once(char::is_whitespace)
-        .unwrap_or((line.trim(), ""));
-    let reason = Some(reason.trim())
-        .filter(|reason| !reason.is_empty())
-        .map(str::to_owned);
+    let (word, reason) = line.trim().split_once(char::is_whitespace).unwrap_or((line.trim(), ""));
+    let reason = Some(reason.trim()).filter(|reason| !reason.is_empty()).map(str::to_owned);
     match word.to_ascii_lowercase().as_str() {
         "y" | "yes" => GateReply::Approve(reason),
         "n" | "no" => GateReply::Reject(reason),
@@ -98,10 +93,7 @@ mod tests {
             "Yes  checked the graphs \n",
             GateReply::Approve(Some("checked the graphs".to_owned())),
         );
-        check(
-            "n too late tonight",
-            GateReply::Reject(Some("too late tonight".to_owned())),
-        );
+        check("n too late tonight", GateReply::Reject(Some("too late tonight".to_owned())));
         check("l", GateReply::Later);
         check("c", GateReply::Check);
         check("\n", GateReply::Unclear);

@@ -18,11 +18,7 @@ pub(crate) struct Screen {
 impl Screen {
     /// An empty region on stderr.
     pub(crate) fn new() -> Self {
-        Self {
-            term: Term::stderr(),
-            drawn: Vec::new(),
-            columns: 0,
-        }
+        Self { term: Term::stderr(), drawn: Vec::new(), columns: 0 }
     }
 
     /// The current width; the window may have been resized.
@@ -32,11 +28,7 @@ impl Screen {
 
     /// A canvas of the current size.
     pub(crate) fn canvas(&self, ui: &Ui) -> Canvas {
-        Canvas::new(
-            ui,
-            self.columns() - 1,
-            usize::from(self.term.size().0).max(6),
-        )
+        Canvas::new(ui, self.columns() - 1, usize::from(self.term.size().0).max(6))
     }
 
     /// Replaces what is drawn.
@@ -71,11 +63,7 @@ impl Screen {
     /// Moves to the top of the region, allowing for lines wrapped by a narrowed window.
     fn top(&self, columns: usize) -> String {
         let rows: usize = self.drawn.iter().map(|line| rows(line, columns)).sum();
-        if rows == 0 {
-            String::new()
-        } else {
-            format!("\x1b[{rows}A\r")
-        }
+        if rows == 0 { String::new() } else { format!("\x1b[{rows}A\r") }
     }
 
     fn write(&mut self, text: &str) {
@@ -87,9 +75,7 @@ impl Screen {
 
 /// How many rows of the terminal a line takes.
 fn rows(line: &str, columns: usize) -> usize {
-    console::measure_text_width(line)
-        .max(1)
-        .div_ceil(columns.max(1))
+    console::measure_text_width(line).max(1).div_ceil(columns.max(1))
 }
 
 #[cfg(test)]

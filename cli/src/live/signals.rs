@@ -76,11 +76,7 @@ impl ServerSignals {
         if signals.hup.is_none() {
             signals.hup = Some(listen(SignalKind::hangup())?);
         }
-        Ok(Self {
-            signals,
-            ends_with_terminal,
-            has_had_hangup: false,
-        })
+        Ok(Self { signals, ends_with_terminal, has_had_hangup: false })
     }
 
     /// Cancel safe.
@@ -120,10 +116,6 @@ fn has_terminal() -> bool {
 
 fn listen(kind: SignalKind) -> Result<Signal, Failure> {
     signal(kind).map_err(|e| {
-        Failure::new(
-            FailureClass::Failed,
-            format!("can't listen for signals: {e}"),
-            "retry",
-        )
+        Failure::new(FailureClass::Failed, format!("can't listen for signals: {e}"), "retry")
     })
 }

@@ -11,11 +11,7 @@ use crate::app::App;
 pub(crate) fn print_hint(app: &App) -> Result<(), Failure> {
     let program = std::env::current_exe().unwrap_or_else(|_| "windlass".into());
     let options = app.global.journal_options();
-    let notify = app
-        .notify
-        .command
-        .as_deref()
-        .filter(|_| app.notify.is_typed);
+    let notify = app.notify.command.as_deref().filter(|_| app.notify.is_typed);
     // The address of a webhook must not reach a log.
     let notify = notify.map(|line| if scrub(line) == line { line } else { "…" });
     let options = [
@@ -27,8 +23,7 @@ pub(crate) fn print_hint(app: &App) -> Result<(), Failure> {
     let options = options.filter_map(|(name, value)| Some(format!(" {name} {}", quote(value?))));
     let log = app.journal()?.join("serve.log");
     let log = std::path::absolute(&log).map_err(|error| Failure::io("finding", &log, &error))?;
-    app.ui
-        .info("to keep the run going without this terminal, press Ctrl-C, then run:");
+    app.ui.info("to keep the run going without this terminal, press Ctrl-C, then run:");
     app.ui.info(&format!(
         "  setsid -f {} serve --listen 127.0.0.1:0 --hide-token{} </dev/null >>{} 2>&1",
         quote(program.display()),

@@ -184,12 +184,9 @@ impl<'a> LiveView<'a> {
                 TimeRemaining::Ends(at) => format!(", {}", ends_about(at)),
                 TimeRemaining::Unknown | TimeRemaining::Overdue(_) => String::new(),
             };
-            let step = situation
-                .steps()
-                .first()
-                .map_or_default(|step| format!(": {}", step.summary));
-            self.ui
-                .info(&format!("{} simulated{left}{step}", format::duration(done)));
+            let step =
+                situation.steps().first().map_or_default(|step| format!(": {}", step.summary));
+            self.ui.info(&format!("{} simulated{left}{step}", format::duration(done)));
         }
     }
 
@@ -353,9 +350,7 @@ impl<'a> LiveView<'a> {
             Some(board) => board.apply_live(record),
             None => match RunView::begin(record) {
                 Some(mut view) => {
-                    let first = self
-                        .runner
-                        .and_then(|runner| runner.first_state(record.run));
+                    let first = self.runner.and_then(|runner| runner.first_state(record.run));
                     view.state.labels = first.map_or_default(|first| first.labels);
                     let cluster = labels::cluster(&view.state).map(str::to_owned);
                     let hints = self.runner.map(|runner| runner.hints(&view.state));
@@ -441,9 +436,8 @@ impl<'a> LiveView<'a> {
                 (Some(_) | None, _) => {}
             }
             board.on_obstacle(obstacle, now);
-            board.is_replica_full = self
-                .runner
-                .is_some_and(|it| it.is_replica_full(&board.view.state));
+            board.is_replica_full =
+                self.runner.is_some_and(|it| it.is_replica_full(&board.view.state));
         }
         for line in lines {
             self.print(&line);

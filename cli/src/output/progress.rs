@@ -27,10 +27,8 @@ pub(crate) struct ReadProgress {
 
 impl ReadProgress {
     pub(crate) fn of(cluster: &Cluster, ui: &Ui) -> Self {
-        let screen = Arc::new(Mutex::new(Some(ReadScreen {
-            ui: ui.clone(),
-            state: ReadState::default(),
-        })));
+        let screen =
+            Arc::new(Mutex::new(Some(ReadScreen { ui: ui.clone(), state: ReadState::default() })));
         let shown = screen.clone();
         cluster.on_call(move |call, event| {
             if let Some(screen) = &mut *lock(&shown) {
@@ -47,10 +45,7 @@ impl ReadProgress {
                 }
             }
         });
-        Self {
-            screen,
-            _alive: alive,
-        }
+        Self { screen, _alive: alive }
     }
 }
 
@@ -98,9 +93,8 @@ impl ReadScreen {
             let term = Term::stderr();
             let width = usize::from(term.size().1).saturating_sub(1);
             // Ignore a closed terminal.
-            let _ = term
-                .clear_line()
-                .and_then(|()| term.write_str(&truncate_str(text, width, "…")));
+            let _ =
+                term.clear_line().and_then(|()| term.write_str(&truncate_str(text, width, "…")));
         }
     }
 }
@@ -202,10 +196,7 @@ mod tests {
         state.on_event(&pods, CallEvent::Sent, at(0));
         let read = state.current.as_ref().unwrap();
         assert_eq!(read.summary(at(2)), "reading pods");
-        let page = CallEvent::Listed {
-            read: 500,
-            total: Some(3000),
-        };
+        let page = CallEvent::Listed { read: 500, total: Some(3000) };
         for event in [CallEvent::Answered, page, CallEvent::Sent] {
             assert_eq!(state.on_event(&pods, event, at(5)), None);
         }

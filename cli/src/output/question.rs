@@ -34,10 +34,7 @@ impl OpenQuestion {
         let runtime = Handle::current();
         // On a thread, so that Ctrl-C works and a paused clock does not advance.
         let read = move || read_line(&runtime, &terminal?, withdrawn);
-        Self {
-            reader: tokio::task::spawn_blocking(read),
-            _is_open: is_open,
-        }
+        Self { reader: tokio::task::spawn_blocking(read), _is_open: is_open }
     }
 
     /// `None` if the terminal was closed. It can be cancelled, but must not be called after it has

@@ -12,9 +12,7 @@ pub(crate) fn width_of_stderr() -> Option<usize> {
 /// Writes a line to a stream, or to the terminal on a broken pipe. Ctrl-C kills a downstream `tee`
 /// before the next command is printed.
 pub(crate) fn print(line: &str, stream: &mut dyn Write) {
-    print_or(line, stream, || {
-        OpenOptions::new().write(true).open("/dev/tty")
-    });
+    print_or(line, stream, || OpenOptions::new().write(true).open("/dev/tty"));
 }
 
 fn print_or<T: Write>(
@@ -23,9 +21,7 @@ fn print_or<T: Write>(
     terminal: impl FnOnce() -> io::Result<T>,
 ) {
     let line = format!("{line}\n");
-    let written = stream
-        .write_all(line.as_bytes())
-        .and_then(|()| stream.flush());
+    let written = stream.write_all(line.as_bytes()).and_then(|()| stream.flush());
     if written.is_err_and(|error| error.kind() == io::ErrorKind::BrokenPipe) {
         // Without a terminal there is no reader left.
         let _ = terminal().and_then(|mut terminal| terminal.write_all(line.as_bytes()));
@@ -45,9 +41,6 @@ mod tests {
         print_or("one", &mut pipe, || Ok(&mut terminal));
         drop::<PipeReader>(reader);
         print_or("next: windlass resume", &mut pipe, || Ok(&mut terminal));
-        assert_eq!(
-            String::from_utf8_lossy(&terminal),
-            "next: windlass resume\n"
-        );
+        assert_eq!(String::from_utf8_lossy(&terminal), "next: windlass resume\n");
     }
 }

@@ -90,10 +90,7 @@ impl Ui {
     pub(crate) fn new(format: Format, detail: Detail, colour: bool) -> Self {
         let colour = colour && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
-        let of = |term: Term| Stream {
-            coloured: colour && !dumb && term.is_term(),
-            term,
-        };
+        let of = |term: Term| Stream { coloured: colour && !dumb && term.is_term(), term };
         let out = of(Term::stdout());
         let err = of(Term::stderr());
         let attended = err.term.is_term();
@@ -112,12 +109,7 @@ impl Ui {
 
     /// For work in the background: it prints only notices, and never draws or asks.
     pub(crate) fn unattended(&self) -> Self {
-        Self {
-            detail: Detail::Quiet,
-            draws: false,
-            asks: false,
-            ..self.clone()
-        }
+        Self { detail: Detail::Quiet, draws: false, asks: false, ..self.clone() }
     }
 
     pub(crate) fn verbose(&self) -> bool {
@@ -140,10 +132,7 @@ impl Ui {
         if !self.out.term.is_term() || page.lines().count() < usize::from(rows) {
             return Ok(());
         }
-        self.data(&format!(
-            "\n{}\n",
-            wrap(headline, usize::from(columns), 2).join("\n")
-        ))
+        self.data(&format!("\n{}\n", wrap(headline, usize::from(columns), 2).join("\n")))
     }
 
     /// Writes coloured lines to stdout.
@@ -214,11 +203,7 @@ impl Ui {
 
     /// Writes prose to stderr even with `--quiet`, word-wrapped on a terminal.
     pub(crate) fn prose(&self, text: &str) {
-        let width = self
-            .err
-            .term
-            .is_term()
-            .then(|| usize::from(self.err.term.size().1));
+        let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
         for line in &wrap(text, width.unwrap_or(usize::MAX), 2) {
             self.notice(line);
         }
@@ -235,11 +220,7 @@ impl Ui {
     pub(crate) fn prompt(&self, text: &'static str) -> OpenQuestion {
         let question = OpenQuestion::open();
         // There are no prompts without a terminal.
-        let _ = self
-            .err
-            .term
-            .write_str(text)
-            .and_then(|()| self.err.term.flush());
+        let _ = self.err.term.write_str(text).and_then(|()| self.err.term.flush());
         question
     }
 
@@ -269,17 +250,10 @@ impl Ui {
     /// Prints an error and its suggested fix.
     pub(crate) fn fail(&self, failure: &Failure) {
         let red = self.on_err(Style::new().red().bold());
-        let width = self
-            .err
-            .term
-            .is_term()
-            .then(|| usize::from(self.err.term.size().1));
-        let message = wrap(
-            &format!("error: {}", scrub(&failure.message)),
-            width.unwrap_or(usize::MAX),
-            7,
-        )
-        .join("\n");
+        let width = self.err.term.is_term().then(|| usize::from(self.err.term.size().1));
+        let message =
+            wrap(&format!("error: {}", scrub(&failure.message)), width.unwrap_or(usize::MAX), 7)
+                .join("\n");
         self.print(
             &Printable::default()
                 .styled("error:", &red)
@@ -295,21 +269,14 @@ impl Ui {
 
     /// The layout of text on stdout.
     pub(crate) fn text_style(&self) -> TextStyle {
-        TextStyle {
-            width: self.out_width(),
-            coloured: self.out.coloured,
-            verbose: self.verbose(),
-        }
+        TextStyle { width: self.out_width(), coloured: self.out.coloured, verbose: self.verbose() }
     }
 
     /// Wraps nothing from now on, also if the tests run at a terminal.
     #[cfg(feature = "sim")]
     pub(crate) fn leave_terminal(&mut self) -> io::Result<()> {
         let null = || std::fs::File::open("/dev/null");
-        self.out = Stream {
-            term: Term::read_write_pair(null()?, null()?),
-            coloured: false,
-        };
+        self.out = Stream { term: Term::read_write_pair(null()?, null()?), coloured: false };
         self.err = self.out.clone();
         (self.asks, self.draws) = (false, false);
         Ok(())
@@ -317,10 +284,7 @@ impl Ui {
 
     /// Terminal width of stdout; `None` without a terminal, so nothing is truncated.
     pub(crate) fn out_width(&self) -> Option<usize> {
-        self.out
-            .term
-            .is_term()
-            .then(|| usize::from(self.out.term.size().1))
+        self.out.term.is_term().then(|| usize::from(self.out.term.size().1))
     }
 }
 

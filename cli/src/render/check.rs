@@ -100,26 +100,18 @@ fn lacks(state: &OpenRun, registry: &Registry) -> Vec<String> {
         OpenCommand::Activity(activity) => Some(activity.name.as_str()),
         OpenCommand::Timer { .. } | OpenCommand::Signal { .. } | OpenCommand::Gate { .. } => None,
     });
-    let mut missing: Vec<&str> = activities
-        .filter(|name| !registry.has_activity(name))
-        .collect();
+    let mut missing: Vec<&str> = activities.filter(|name| !registry.has_activity(name)).collect();
     missing.sort_unstable();
     missing.dedup();
-    workflow
-        .into_iter()
-        .chain(missing.into_iter().map(|name| format!("activity {name}")))
-        .collect()
+    workflow.into_iter().chain(missing.into_iter().map(|name| format!("activity {name}"))).collect()
 }
 
 /// One line per run, followed by its park message.
 pub(crate) fn table(verdicts: &[ReplayCheck], width: Option<usize>) -> String {
-    let header = [
-        "RUN", "CLUSTER", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT",
-    ]
-    .map(str::to_owned);
-    let rows: Vec<[String; 8]> = std::iter::once(header)
-        .chain(verdicts.iter().map(cells))
-        .collect();
+    let header = ["RUN", "CLUSTER", "WORKFLOW", "REVISION", "HERE", "BUILD", "EVENTS", "RESULT"]
+        .map(str::to_owned);
+    let rows: Vec<[String; 8]> =
+        std::iter::once(header).chain(verdicts.iter().map(cells)).collect();
     let messages = verdicts
         .iter()
         .filter_map(|verdict| verdict.message.as_ref())
@@ -137,9 +129,7 @@ fn cells(verdict: &ReplayCheck) -> [String; 8] {
         verdict.label.clone(),
         verdict.workflow.clone(),
         verdict.revision.to_string(),
-        verdict
-            .revision_here
-            .map_or_else(|| "-".to_owned(), |revision| revision.to_string()),
+        verdict.revision_here.map_or_else(|| "-".to_owned(), |revision| revision.to_string()),
         verdict.build.clone(),
         verdict.events.to_string(),
         judgement.to_owned(),

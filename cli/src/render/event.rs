@@ -58,12 +58,9 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         RunnerEvent::JournalWarning(text) => format!("warning: {text}"),
         RunnerEvent::ServerUnverified => SERVER_UNVERIFIED.to_owned(),
         RunnerEvent::OpenRunUnreachable { run, title } => open_run(run, title),
-        RunnerEvent::ApiUnavailable {
-            cause,
-            rebooting,
-            hosts,
-            until,
-        } => outage(cause, rebooting, hosts, until),
+        RunnerEvent::ApiUnavailable { cause, rebooting, hosts, until } => {
+            outage(cause, rebooting, hosts, until)
+        }
         RunnerEvent::ClusterNotDriven { cluster, cause } => format!("cluster {cluster}: {cause}"),
         RunnerEvent::LeaseProgress(text) => text.to_owned(),
         RunnerEvent::WorkerNeedsPlainHttp => WORKER_NEEDS_HTTP.to_owned(),
@@ -72,11 +69,9 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         RunnerEvent::LeaseNotReleased { cause } => {
             format!("could not release the cluster lease, it will expire on its own: {cause}")
         }
-        RunnerEvent::ReplicaUnavailable {
-            replica,
-            cause,
-            required,
-        } => replica_unavailable(replica, cause, required),
+        RunnerEvent::ReplicaUnavailable { replica, cause, required } => {
+            replica_unavailable(replica, cause, required)
+        }
         RunnerEvent::NoDefaultReplica { cause } => format!(
             "warning: the journal is not copied to the cluster, so its runs are lost with this \
              machine: {cause}. Or use --replica DIR, or --replica none"
@@ -87,11 +82,9 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         }
         RunnerEvent::PoolNotClosed { pool, cause } => pool_not_closed(pool, cause),
         RunnerEvent::SafeWriteNotRecorded { run, what, cause } => not_recorded(run, what, cause),
-        RunnerEvent::BackupsUnusable {
-            run,
-            replica,
-            cause,
-        } => backups_unusable(run, replica, cause),
+        RunnerEvent::BackupsUnusable { run, replica, cause } => {
+            backups_unusable(run, replica, cause)
+        }
         RunnerEvent::BackupsLeftBehind { run, backups } => return left_behind(run, backups),
         RunnerEvent::BackupsGoTo { run, dir } => backups_go_to(run, dir),
         RunnerEvent::DefaultReplicaKept { journal, cause } => default_replica_kept(journal, cause),
@@ -104,11 +97,9 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             format!("replica {replica}: the last records are missing; the next runner adds them")
         }
         RunnerEvent::RunSkipped(failure) => format!("{}: {}", failure.message, failure.next),
-        RunnerEvent::RunOnOtherCluster {
-            run,
-            bound_to,
-            connected_to,
-        } => other_cluster(run, bound_to, connected_to),
+        RunnerEvent::RunOnOtherCluster { run, bound_to, connected_to } => {
+            other_cluster(run, bound_to, connected_to)
+        }
         RunnerEvent::RunStaysParked(run) => {
             format!("run {run:#} stays parked; `windlass resume {run:#}` continues it")
         }
@@ -121,11 +112,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
         RunnerEvent::HookNotAllowed { run, cause } => {
             format!("warning: run {run:#} will fail at {cause}")
         }
-        RunnerEvent::RunFound {
-            replica,
-            found,
-            now,
-        } => return adoptable(replica, found, now),
+        RunnerEvent::RunFound { replica, found, now } => return adoptable(replica, found, now),
         RunnerEvent::ReplicaSuperseded { run, journal } => format!(
             "run {run:#} has since been adopted into journal {journal}, which this replica does \
              not cover: later steps may have changed the cluster"
@@ -134,11 +121,7 @@ fn lines(event: RunnerEvent<'_>) -> Vec<String> {
             "warning: run {run:#} began under an approval policy, which stays with its journal: \
              here, one person can approve it"
         ),
-        RunnerEvent::ReplicaLacks {
-            run,
-            position,
-            withdrawn,
-        } => {
+        RunnerEvent::ReplicaLacks { run, position, withdrawn } => {
             let lacked = format!(
                 "the replica lacks what the cluster's lease knows: run {run:#} {position}. Repeat \
                  any decision among that before you unpause the run"
@@ -200,10 +183,7 @@ fn adopted(run: RunId, events: usize, journal: &str, is_complete: bool) -> Vec<S
     } else {
         "  the replica may be incomplete: later steps, unknown here, may have changed the cluster"
     };
-    vec![
-        format!("run {run:#} adopted: {events} from journal {journal}"),
-        coverage.to_owned(),
-    ]
+    vec![format!("run {run:#} adopted: {events} from journal {journal}"), coverage.to_owned()]
 }
 
 const OWN_CHANGE: &str =
@@ -223,30 +203,20 @@ const LEASE_KEPT: &str =
 
 fn recovery(note: &RecoveryNote) -> Option<String> {
     match note {
-        RecoveryNote::TailCut {
-            segment,
-            bytes,
-            last_good,
-        } => Some(format!(
+        RecoveryNote::TailCut { segment, bytes, last_good } => Some(format!(
             "journal: removed an incomplete last write from {} ({bytes} bytes after record \
              {last_good})",
             segment.display()
         )),
-        RecoveryNote::StoreRebuilt {
-            reason,
-            records,
-            moved_to,
-        } => {
+        RecoveryNote::StoreRebuilt { reason, records, moved_to } => {
             let moved = moved_to
                 .as_ref()
                 .map_or_default(|path| format!("; the old one was moved to {}", path.display()));
-            Some(format!(
-                "journal: rebuilt the index of {records} records: {reason}{moved}"
-            ))
+            Some(format!("journal: rebuilt the index of {records} records: {reason}{moved}"))
         }
-        RecoveryNote::StoreLost { reason } => Some(format!(
-            "journal: the index can't be used, reading runs takes longer: {reason}"
-        )),
+        RecoveryNote::StoreLost { reason } => {
+            Some(format!("journal: the index can't be used, reading runs takes longer: {reason}"))
+        }
         RecoveryNote::StoreCaughtUp { records } => {
             tracing::debug!(records, "added the last records, which the store lacked");
             None
@@ -257,10 +227,7 @@ fn recovery(note: &RecoveryNote) -> Option<String> {
 fn open_run(run: &OpenRun, title: &str) -> String {
     let cluster = labels::cluster(run).or(run.cluster.as_deref());
     let cluster = cluster.unwrap_or("unknown");
-    format!(
-        "{title} is open on cluster {cluster}; to continue it: windlass resume {:#}",
-        run.run
-    )
+    format!("{title} is open on cluster {cluster}; to continue it: windlass resume {:#}", run.run)
 }
 
 fn outage(cause: &str, rebooting: usize, hosts: Option<&str>, until: Timestamp) -> String {

@@ -62,10 +62,7 @@ impl Leftover {
             Some(model) => ChangeFate::of(model, key),
             None => ChangeFate::of_key(key),
         };
-        let is_unfinished = run
-            .held
-            .keys()
-            .any(|key| fate(key) == ChangeFate::MustBeFinished);
+        let is_unfinished = run.held.keys().any(|key| fate(key) == ChangeFate::MustBeFinished);
         let must_wait = |key: &str| is_unfinished && fate(key) != ChangeFate::MustBeFinished;
         let mut keys = run.held.keys();
         let age = if keys.any(|key| survey.is_in_force(run.run, key).is_some()) {
@@ -108,10 +105,7 @@ impl Leftover {
     }
 
     pub(crate) fn in_journal(self, journal: &str) -> Self {
-        Self {
-            other_journal: Some(journal.to_owned()),
-            ..self
-        }
+        Self { other_journal: Some(journal.to_owned()), ..self }
     }
 
     fn remark(&self) -> &'static str {
@@ -161,10 +155,7 @@ fn text_of_run(leftovers: &[Leftover]) -> String {
     let cluster = (first.cluster_name.as_ref())
         .or(first.cluster.as_ref())
         .map_or_default(|id| format!(", cluster {id}"));
-    text.line(format!(
-        "{:#}  {}, {}{cluster}",
-        first.run, first.workflow, first.state
-    ));
+    text.line(format!("{:#}  {}, {}{cluster}", first.run, first.workflow, first.state));
     if let Some(age) = &first.age {
         text.line(format!("  {age}"));
     }
@@ -207,26 +198,13 @@ mod tests {
             cluster: None,
             by: "ana".to_owned(),
         };
-        let first = Record {
-            global: 1,
-            run: RunId::of_key("test", "run"),
-            seq: 1,
-            at,
-            event,
-        };
+        let first = Record { global: 1, run: RunId::of_key("test", "run"), seq: 1, at, event };
         let mut run = OpenRun::fold(&[first]).unwrap();
         for (key, text) in [
-            (
-                "update-request",
-                "it may be requested. To withdraw it by hand: oc clear",
-            ),
+            ("update-request", "it may be requested. To withdraw it by hand: oc clear"),
             ("wave/a", "a wave exists. To remove it by hand: oc delete"),
         ] {
-            let held = PendingRevert {
-                text: text.to_owned(),
-                prior: Json::null(),
-                since: at,
-            };
+            let held = PendingRevert { text: text.to_owned(), prior: Json::null(), since: at };
             run.held.insert(key.to_owned(), held);
         }
         let mut all = Leftover::of_run(&run, None, &Hints::default(), &ChangeSurvey::default());
@@ -235,10 +213,7 @@ mod tests {
         }
         let text = text(&all);
         let (reverted, requests) = text.split_once("requests that").unwrap();
-        assert!(
-            reverted.contains("a wave") && !reverted.contains("oc "),
-            "{text}"
-        );
+        assert!(reverted.contains("a wave") && !reverted.contains("oc "), "{text}");
         assert!(requests.contains("oc clear"), "{text}");
         // An accepted request is still on the cluster.
         assert!(requests.contains("not pending now"), "{text}");

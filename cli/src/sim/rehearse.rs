@@ -83,9 +83,7 @@ fn subject(args: &Args) -> Result<CommandTarget<FleetRehearsalArgs>, Failure> {
             if !file.is_for_one_cluster() {
                 return Ok(CommandTarget::Fleet(FleetRehearsalArgs::of_file(path)));
             }
-            let workflow = file
-                .procedure
-                .parse(&file.options, &Config::load()?.run_defaults())?;
+            let workflow = file.procedure.parse(&file.options, &Config::load()?.run_defaults())?;
             Ok(CommandTarget::Cluster(Box::new(workflow)))
         }
         (Some(CommandTarget::Cluster(_)), Some(_)) | (None, None) => Err(Failure::usage(
@@ -101,11 +99,7 @@ async fn on_fleet(app: &App, args: &FleetRehearsalArgs, shape: &ShapeArgs) -> Ou
         Format::Table => app.ui.data(&report.text())?,
         Format::Json | Format::Yaml => app.ui.value(&report)?,
     }
-    Ok(if report.is_sound() {
-        Exit::Done
-    } else {
-        Exit::RunFailed
-    })
+    Ok(if report.is_sound() { Exit::Done } else { Exit::RunFailed })
 }
 
 async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outcome {
@@ -122,16 +116,10 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
         windlass_rehearsal::sim::pause_time().await;
     }
     let speed = cluster::checked_speed(args.speed.unwrap_or(1.0))?;
-    let planned = args
-        .shape
-        .plan(|shape| workflows::adapt(&workflow, shape))?;
+    let planned = args.shape.plan(|shape| workflows::adapt(&workflow, shape))?;
     planned.refuse_stuck()?;
     planned.print_notes(&app.ui);
-    let lacking = planned
-        .shape
-        .copied
-        .as_ref()
-        .map(|it| it.incomplete.clone());
+    let lacking = planned.shape.copied.as_ref().map(|it| it.incomplete.clone());
     workflows::fill_in(&mut workflow, &planned.shape);
     let clock = SimClock::new(planned.epoch, speed);
     let sim = planned.start_settled(clock).await?;
@@ -139,9 +127,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     let client = kube::Client::new(sim.service(), "default");
     let settings = Settings::simulated(clock.clone()).with_cloud(cloud_access(&sim));
     let (dir, runner) = journal(app)?;
-    let starter = runner
-        .rehearsal_starter(client, settings, args.shape.seed())
-        .await?;
+    let starter = runner.rehearsal_starter(client, settings, args.shape.seed()).await?;
     let baseline = RehearsalBaseline::of(&sim);
     let prepared = workflows::prepare_rehearsal(&workflow, starter.planner()).await?;
     prepared.refuse_blocked()?;
@@ -150,10 +136,7 @@ async fn on_cluster(app: &App, mut args: Args, mut workflow: Procedure) -> Outco
     } else {
         ""
     };
-    app.ui.info(&format!(
-        "rehearsing {} on a simulated cluster{log}",
-        workflow.name()
-    ));
+    app.ui.info(&format!("rehearsing {} on a simulated cluster{log}", workflow.name()));
     let options = StartOptions {
         shown: plan_text::text(&prepared.plan, &prepared.outline, Layout::default()),
         approvals: prepared.approvals(!args.ask, &[])?,
@@ -184,11 +167,7 @@ async fn rehearse(
 ) -> Result<(DriveOutcome, Vec<Notification>), Failure> {
     let mut ui = app.ui.clone();
     ui.asks = ui.asks && args.ask;
-    let gates = if args.ask {
-        gate_policy(&ui)
-    } else {
-        GatePolicy::Wait
-    };
+    let gates = if args.ask { gate_policy(&ui) } else { GatePolicy::Wait };
     let journal = windlass_runner::JournalView::open(dir).ok();
     let mut live = LiveView::new(&ui, journal, session.clock().clone(), session.only_run());
     if args.speed.is_none() {
@@ -205,9 +184,7 @@ async fn rehearse(
     person.answers_gates = !args.ask;
     let outcome = person.approve_during(handle, shown).await?;
     if let Some(cause) = &person.given_up_on {
-        app.ui.notice(&format!(
-            "the rehearsal gives up after three days of waiting: {cause}"
-        ));
+        app.ui.notice(&format!("the rehearsal gives up after three days of waiting: {cause}"));
     }
     Ok((outcome, notifications.try_iter().collect()))
 }
@@ -258,9 +235,5 @@ fn report(app: &App, rehearsal: &Rehearsal, exit: Exit) -> Outcome {
             .data(&rehearsal.text(app.ui.out_width().unwrap_or(usize::MAX), app.ui.verbose()))?,
         Format::Json | Format::Yaml => app.ui.value(rehearsal)?,
     }
-    Ok(if exit == Exit::Done && !rehearsal.is_sound() {
-        Exit::RunFailed
-    } else {
-        exit
-    })
+    Ok(if exit == Exit::Done && !rehearsal.is_sound() { Exit::RunFailed } else { exit })
 }

@@ -87,10 +87,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
         .serve(&args.dir, args.port)
         .await
         .map_err(|e| Failure::io("serving from", &args.dir, &e))?;
-    let faults = args
-        .shape
-        .faults()
-        .map_or_default(|faults| format!(", with faults {faults}"));
+    let faults = args.shape.faults().map_or_default(|faults| format!(", with faults {faults}"));
     let what = format!(
         "cluster {} listens at https://{}, {speed} times real time{faults}",
         sim.cluster_id(),
@@ -98,10 +95,7 @@ pub(crate) async fn run(app: &App, args: &Args) -> Outcome {
     );
     introduce(app, server.kubeconfig(), &what)?;
     if let Some(clouds) = server.clouds() {
-        app.ui.info(&format!(
-            "      export OS_CLIENT_CONFIG_FILE={}",
-            clouds.display()
-        ));
+        app.ui.info(&format!("      export OS_CLIENT_CONFIG_FILE={}", clouds.display()));
     }
     if let Some(catalogs) = server.catalogs() {
         app.ui.info(&format!(
@@ -164,10 +158,7 @@ fn refuse_unrepeatable(args: &Args) -> Result<(), Failure> {
     }
     if args.port.checked_add(args.clusters - 1).is_none() {
         return Err(Failure::usage(
-            format!(
-                "{} clusters don't fit from port {} on",
-                args.clusters, args.port
-            ),
+            format!("{} clusters don't fit from port {} on", args.clusters, args.port),
             "use a lower port, or leave out --port",
         ));
     }
@@ -176,11 +167,8 @@ fn refuse_unrepeatable(args: &Args) -> Result<(), Failure> {
 
 /// Locks the directory: a second cluster there would replace the only kubeconfig of the first.
 fn claim(dir: &Path) -> Result<File, Failure> {
-    let opened = DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)
-        .and_then(|()| File::open(dir));
+    let opened =
+        DirBuilder::new().recursive(true).mode(0o700).create(dir).and_then(|()| File::open(dir));
     let claim = opened.map_err(|e| Failure::io("serving from", dir, &e))?;
     match claim.try_lock() {
         Err(TryLockError::WouldBlock) => Err(Failure::new(
@@ -195,13 +183,7 @@ fn claim(dir: &Path) -> Result<File, Failure> {
 
 /// Serves objects that only clients modify.
 async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
-    let frozen = args
-        .shape
-        .from
-        .as_deref()
-        .map(load)
-        .transpose()?
-        .unwrap_or_default();
+    let frozen = args.shape.from.as_deref().map(load).transpose()?.unwrap_or_default();
     for skipped in frozen.skipped() {
         app.ui.info(&format!("note: {skipped}"));
     }
@@ -216,10 +198,8 @@ async fn serve_frozen(app: &App, args: &Args, clock: SimClock) -> Outcome {
     service.set_latency(args.latency.unwrap_or_default());
     let server = SimServer::start(service, &args.dir, args.port).await;
     let server = server.map_err(|e| Failure::io("serving from", &args.dir, &e))?;
-    let what = format!(
-        "serving {count} objects, without controllers, at https://{}",
-        server.address()
-    );
+    let what =
+        format!("serving {count} objects, without controllers, at https://{}", server.address());
     introduce(app, server.kubeconfig(), &what)?;
     until_stopped().await
 }
@@ -247,8 +227,7 @@ fn introduce(app: &App, kubeconfig: &Path, what: &str) -> Result<(), Failure> {
             quoted(&journal)
         ));
     }
-    app.ui
-        .info(&format!("{NEXT}paste this into another terminal"));
+    app.ui.info(&format!("{NEXT}paste this into another terminal"));
     app.ui.info(&format!(
         "      export KUBECONFIG={} WINDLASS_JOURNAL={}",
         quoted(&kubeconfig),
@@ -266,9 +245,7 @@ fn latency(text: &str) -> Result<Duration, String> {
     };
     let read = match text.strip_suffix("ms") {
         Some(millis) => number(millis).map(Duration::from_millis),
-        None => format::parse_duration(text)
-            .ok()
-            .filter(|latency| *latency <= LONGEST_LATENCY),
+        None => format::parse_duration(text).ok().filter(|latency| *latency <= LONGEST_LATENCY),
     };
     read.ok_or_else(|| {
         format!("{text:?} is not a latency of at most a minute; write it as in 20ms")
@@ -278,11 +255,7 @@ fn latency(text: &str) -> Result<Duration, String> {
 async fn until_stopped() -> Outcome {
     let listen = |kind| {
         signal(kind).map_err(|e| {
-            Failure::new(
-                FailureClass::Failed,
-                format!("can't listen for signals: {e}"),
-                "retry",
-            )
+            Failure::new(FailureClass::Failed, format!("can't listen for signals: {e}"), "retry")
         })
     };
     let mut int = listen(SignalKind::interrupt())?;

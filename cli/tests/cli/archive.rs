@@ -26,11 +26,7 @@ impl Exported {
     fn of(cli: CliHarness, run: RunId, flags: &[&str]) -> Self {
         let file = cli.path("run.jsonl");
         let output = cli.windlass(
-            &[
-                &["export", &run.to_string(), &file.display().to_string()],
-                flags,
-            ]
-            .concat(),
+            &[&["export", &run.to_string(), &file.display().to_string()], flags].concat(),
         );
         assert_eq!(output.code, 0, "{}", output.transcript());
         let key = output
@@ -82,10 +78,7 @@ fn without_line_numbers(text: &str) -> String {
 fn recorded() -> Vec<Record> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/histories/eus-update-r1-calm");
     let reader = JournalReader::open(&dir).expect("the corpus is there");
-    reader
-        .records()
-        .map(|record| record.expect("it decodes"))
-        .collect()
+    reader.records().map(|record| record.expect("it decodes")).collect()
 }
 
 /// A home whose journal holds these records.
@@ -100,40 +93,23 @@ fn holding(records: &[Record]) -> CliHarness {
 #[test]
 fn export_verifies_locally_and_elsewhere_with_its_key() {
     let exported = Exported::crafted(1);
-    let mode = std::fs::metadata(&exported.file)
-        .expect("it is there")
-        .permissions()
-        .mode()
-        & 0o777;
+    let mode = std::fs::metadata(&exported.file).expect("it is there").permissions().mode() & 0o777;
     assert_eq!(mode, 0o600);
     let elsewhere = CliHarness::new();
     let text = [
-        exported
-            .run_on_copy(&exported.cli, "verify", &[])
-            .transcript(),
+        exported.run_on_copy(&exported.cli, "verify", &[]).transcript(),
         exported.run_on_copy(&elsewhere, "verify", &[]).transcript(),
+        exported.run_on_copy(&elsewhere, "verify", &["--signer", &exported.key]).transcript(),
         exported
-            .run_on_copy(&elsewhere, "verify", &["--signer", &exported.key])
+            .run_on_copy(&elsewhere, "verify", &["--signer", &exported.key, "-o", "json"])
             .transcript(),
-        exported
-            .run_on_copy(
-                &elsewhere,
-                "verify",
-                &["--signer", &exported.key, "-o", "json"],
-            )
-            .transcript(),
-        exported
-            .run_on_copy(&elsewhere, "verify", &["--signer", "another"])
-            .transcript(),
+        exported.run_on_copy(&elsewhere, "verify", &["--signer", "another"]).transcript(),
     ];
     insta::assert_snapshot!("verify_file", text.concat());
     let output = exported.run_on_copy(&exported.cli, "history", &[]);
     assert_eq!(
         (output.code, output.out),
-        (
-            0,
-            exported.cli.windlass(&["history", &id(1).to_string()]).out
-        )
+        (0, exported.cli.windlass(&["history", &id(1).to_string()]).out)
     );
 }
 
@@ -145,8 +121,7 @@ fn tampering_is_reported_and_not_trusted() {
         let all = ["verify", "replay", "import"]
             .map(|command| exported.run_on_copy(&exported.cli, command, &[]));
         assert!(
-            all.iter()
-                .all(|output| output.err == all[0].err && output.out.is_empty()),
+            all.iter().all(|output| output.err == all[0].err && output.out.is_empty()),
             "{}",
             all[1].transcript()
         );
@@ -167,18 +142,15 @@ fn tampering_is_reported_and_not_trusted() {
                 .to_owned()
         }),
         broken(|_| "no history\n".to_owned()),
-        CliHarness::new()
-            .windlass(&["verify", "no-such-file"])
-            .transcript(),
+        CliHarness::new().windlass(&["verify", "no-such-file"]).transcript(),
     ];
     insta::assert_snapshot!("file_refused", text.concat());
 }
 
 /// An export as it was written before lines were linked.
 fn old(text: &str) -> String {
-    let mut lines = text
-        .lines()
-        .map(|line| serde_json::from_str::<Value>(line).expect("it is JSON"));
+    let mut lines =
+        text.lines().map(|line| serde_json::from_str::<Value>(line).expect("it is JSON"));
     let run = lines.next().expect("there is a header")["run"].clone();
     let events = lines.filter(|line| line.get("seq").is_some());
     let events = events.map(
@@ -186,21 +158,15 @@ fn old(text: &str) -> String {
     );
     let header =
         serde_json::json!({"windlass": "history", "format": 1, "build": "0.1.0", "run": run});
-    std::iter::once(header)
-        .chain(events)
-        .map(|line| line.to_string() + "\n")
-        .collect()
+    std::iter::once(header).chain(events).map(|line| line.to_string() + "\n").collect()
 }
 
 #[test]
 fn unlinked_export_is_read_but_reported_as_unverified() {
     let exported = Exported::crafted(1);
     exported.changed(|text| old(&text));
-    let text = ["verify", "import"].map(|command| {
-        exported
-            .run_on_copy(&exported.cli, command, &[])
-            .transcript()
-    });
+    let text = ["verify", "import"]
+        .map(|command| exported.run_on_copy(&exported.cli, command, &[]).transcript());
     insta::assert_snapshot!("file_unprovable", text.concat());
     assert_eq!(exported.run_on_copy(&exported.cli, "history", &[]).code, 0);
 }
@@ -215,12 +181,9 @@ fn a_history_replays_or_deviates() {
     let text = [
         whole.run_on_copy(&elsewhere, "replay", &[]).transcript(),
         half.run_on_copy(&elsewhere, "replay", &[]).transcript(),
-        half.run_on_copy(&elsewhere, "replay", &["-o", "json"])
-            .transcript(),
+        half.run_on_copy(&elsewhere, "replay", &["-o", "json"]).transcript(),
         other.run_on_copy(&elsewhere, "replay", &[]).transcript(),
-        other
-            .run_on_copy(&elsewhere, "replay", &["-o", "json"])
-            .transcript(),
+        other.run_on_copy(&elsewhere, "replay", &["-o", "json"]).transcript(),
     ];
     insta::assert_snapshot!("replay", text.concat());
     assert!(!elsewhere.journal().exists(), "nothing may be made");
@@ -229,9 +192,7 @@ fn a_history_replays_or_deviates() {
 /// Sequence numbers, times and events, without journal-specific fields.
 fn contents(file: &Path) -> Vec<[Value; 3]> {
     let text = std::fs::read_to_string(file).expect("it is there");
-    let lines = text
-        .lines()
-        .map(|line| serde_json::from_str::<Value>(line).expect("it is JSON"));
+    let lines = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("it is JSON"));
     lines
         .filter(|line| line.get("seq").is_some())
         .map(|line| ["seq", "at", "event"].map(|name| line[name].clone()))
@@ -247,14 +208,8 @@ fn finished_run_is_imported_intact() {
     crafted(&other.journal());
     let import = |flags: &[&str]| exported.run_on_copy(&other, "import", flags).transcript();
     let signer = ["--signer", exported.key.as_str()];
-    insta::assert_snapshot!(
-        "import",
-        [import(&[]), import(&signer), import(&signer)].concat()
-    );
-    let history = |cli: &CliHarness| {
-        cli.windlass(&["history", &run.to_string(), "-o", "json"])
-            .out
-    };
+    insta::assert_snapshot!("import", [import(&[]), import(&signer), import(&signer)].concat());
+    let history = |cli: &CliHarness| cli.windlass(&["history", &run.to_string(), "-o", "json"]).out;
     assert_eq!(history(&other), history(&exported.cli));
     assert_eq!(other.windlass(&["verify"]).code, 0);
     let again = Exported::of(other, run, &[]);
@@ -274,24 +229,13 @@ fn invalid_imports_are_refused() {
         let before = count(other);
         let output = exported.run_on_copy(other, "import", &["--signer", &exported.key]);
         assert_eq!(count(other), before, "{}", output.transcript());
-        assert!(
-            !other.journal().join("import.json").exists(),
-            "{}",
-            output.transcript()
-        );
+        assert!(!other.journal().join("import.json").exists(), "{}", output.transcript());
         output.transcript()
     };
     let other = CliHarness::new();
     let mut journal = open(&other.journal());
-    let differs = Event::RunFailed {
-        error: "something else".to_owned(),
-    };
-    append(
-        &mut journal,
-        id(5),
-        1,
-        vec![(23_000, started()), (23_005, differs)],
-    );
+    let differs = Event::RunFailed { error: "something else".to_owned() };
+    append(&mut journal, id(5), 1, vec![(23_000, started()), (23_005, differs)]);
     Box::new(journal).close().expect("the journal closes");
     let text = [
         refused(&crafted_with(1, &["--redact", "graphs are quiet"]), &other),
@@ -319,10 +263,7 @@ fn partially_imported_run_is_not_driven() {
         serde_json::json!({"run": run, "finish": format!("windlass import {from}")}).to_string(),
     )
     .expect("it can be written");
-    for args in [
-        vec!["resume".to_owned()],
-        vec!["resume".to_owned(), run.to_string()],
-    ] {
+    for args in [vec!["resume".to_owned()], vec!["resume".to_owned(), run.to_string()]] {
         let output = other.windlass(&args.iter().map(String::as_str).collect::<Vec<_>>());
         let expect = format!(
             "error: the import of run {run:#} was interrupted, so its history may be incomplete\n"
@@ -334,33 +275,20 @@ fn partially_imported_run_is_not_driven() {
     }
     let another = Exported::crafted(5);
     assert_eq!(
-        another
-            .run_on_copy(&other, "import", &["--signer", &another.key])
-            .code,
+        another.run_on_copy(&other, "import", &["--signer", &another.key]).code,
         3,
         "one at a time"
     );
     let output = exported.run_on_copy(&other, "import", &["--signer", &exported.key]);
-    assert_eq!(
-        (output.code, mark.exists()),
-        (0, false),
-        "{}",
-        output.transcript()
-    );
-    assert_eq!(
-        other.windlass(&["resume"]).err,
-        "no run is open; `windlass list` shows all runs\n"
-    );
+    assert_eq!((output.code, mark.exists()), (0, false), "{}", output.transcript());
+    assert_eq!(other.windlass(&["resume"]).err, "no run is open; `windlass list` shows all runs\n");
 }
 
 #[test]
 fn redaction_is_reported_and_order_stays_verified() {
     let cli = CliHarness::new();
     let mut journal = open(&cli.journal());
-    let note = |text: &str| Event::NoteAdded {
-        by: "ana".to_owned(),
-        text: text.to_owned(),
-    };
+    let note = |text: &str| Event::NoteAdded { by: "ana".to_owned(), text: text.to_owned() };
     let events = [
         started(),
         resumed(1),
@@ -379,22 +307,14 @@ fn redaction_is_reported_and_order_stays_verified() {
         "{text}"
     );
     let words = [
-        exported
-            .run_on_copy(&exported.cli, "verify", &[])
-            .transcript(),
-        exported
-            .run_on_copy(&exported.cli, "replay", &[])
-            .transcript(),
+        exported.run_on_copy(&exported.cli, "verify", &[]).transcript(),
+        exported.run_on_copy(&exported.cli, "replay", &[]).transcript(),
     ];
     insta::assert_snapshot!("file_redacted", words.concat());
     let refused = |flags: &[&str]| {
         let file = exported.cli.path("other.jsonl");
         let output = exported.cli.windlass(
-            &[
-                &["export", &id(1).to_string(), &file.display().to_string()],
-                flags,
-            ]
-            .concat(),
+            &[&["export", &id(1).to_string(), &file.display().to_string()], flags].concat(),
         );
         assert!(!file.exists(), "{}", output.transcript());
         output.transcript()
@@ -405,9 +325,7 @@ fn redaction_is_reported_and_order_stays_verified() {
         refused(&["--redact", "x", "--no-redact"]),
     ];
     insta::assert_snapshot!("export_refused", text.concat());
-    let whole = exported
-        .cli
-        .windlass(&["export", &id(1).to_string(), "--no-redact"]);
+    let whole = exported.cli.windlass(&["export", &id(1).to_string(), "--no-redact"]);
     assert!(whole.code == 0 && whole.out.contains("hunter2-x for ACME"));
 }
 
@@ -439,10 +357,7 @@ fn damaged_journal_is_exported_up_to_the_damage() {
         "{}",
         output.out
     );
-    assert_eq!(
-        cli.windlass(&["import", &file.display().to_string()]).code,
-        2
-    );
+    assert_eq!(cli.windlass(&["import", &file.display().to_string()]).code, 2);
 }
 
 /// Buffering even a fraction of these events would exceed the memory limit.
@@ -458,29 +373,16 @@ fn memory_does_not_grow_with_the_history() {
         &mut journal,
         id(1),
         1,
-        vec![
-            (0, started()),
-            (0, scheduled(0, "await-pool", Effect::Observe, "wait")),
-        ],
+        vec![(0, started()), (0, scheduled(0, "await-pool", Effect::Observe, "wait"))],
     );
     let mut seq = 3;
     while seq <= MANY {
         let event = |seq| {
-            let event = Event::NoteAdded {
-                by: "ana".to_owned(),
-                text: note.clone(),
-            };
-            NewEvent {
-                run: id(1),
-                seq,
-                at: crate::support::at(0),
-                event,
-            }
+            let event = Event::NoteAdded { by: "ana".to_owned(), text: note.clone() };
+            NewEvent { run: id(1), seq, at: crate::support::at(0), event }
         };
         let next = (seq + 5_000).min(MANY + 1);
-        journal
-            .append(&(seq..next).map(event).collect::<Vec<_>>())
-            .expect("the journal takes it");
+        journal.append(&(seq..next).map(event).collect::<Vec<_>>()).expect("the journal takes it");
         seq = next;
     }
     drop(journal);
@@ -496,24 +398,12 @@ fn memory_does_not_grow_with_the_history() {
             .args(["-c", &script])
             .output()
             .expect("it runs");
-        assert!(
-            output.status.success(),
-            "{script}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+        assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
     };
-    limited(&[
-        "export",
-        &id(1).to_string(),
-        &file.display().to_string(),
-        "--no-redact",
-    ]);
+    limited(&["export", &id(1).to_string(), &file.display().to_string(), "--no-redact"]);
     limited(&["verify", &file.display().to_string()]);
     let size = std::fs::metadata(&file).expect("it is there").len();
-    assert!(
-        size > 2 * 1024 * LIMIT_KIB,
-        "the limit must be well below what is written: {size}"
-    );
+    assert!(size > 2 * 1024 * LIMIT_KIB, "the limit must be well below what is written: {size}");
 }
 
 #[test]

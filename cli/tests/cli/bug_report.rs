@@ -19,12 +19,8 @@ world:
 ";
 
 /// Each fault as a wait reports it.
-const DIAGNOSES: [&str; 4] = [
-    "is degraded",
-    "allows no eviction",
-    "still terminating",
-    "has not come back",
-];
+const DIAGNOSES: [&str; 4] =
+    ["is degraded", "allows no eviction", "still terminating", "has not come back"];
 
 fn succeed(cli: &CliHarness, args: &[&str]) -> CommandOutput {
     let output = cli.windlass(args);
@@ -47,9 +43,7 @@ fn assert_rehearses_the_faults(file: &str) {
     let report = read(file);
     let findings = report["unexpected"].as_array().expect("it is a list");
     for diagnosis in DIAGNOSES {
-        let found = findings
-            .iter()
-            .find(|it| it.to_string().contains(diagnosis));
+        let found = findings.iter().find(|it| it.to_string().contains(diagnosis));
         let subject = format!(r#""subject":{}"#, found.expect(diagnosis)["subject"]);
         let mut holds = history.split('{').filter(|it| it.starts_with(&subject));
         assert!(
@@ -65,10 +59,7 @@ fn a_report_has_no_names_and_rehearses_the_faults_of_its_run() {
     let cli = CliHarness::new();
     let faults = path(&cli, "faults.yaml");
     std::fs::write(&faults, FAULTS).expect("it can be written");
-    succeed(
-        &cli,
-        &[["rehearse", "cluster-update", "--faults", &faults], CLUSTER].concat(),
-    );
+    succeed(&cli, &[["rehearse", "cluster-update", "--faults", &faults], CLUSTER].concat());
 
     let offline = path(&cli, "offline.json");
     let output = succeed(&cli, &["bug-report", "--out", &offline]);
@@ -77,16 +68,7 @@ fn a_report_has_no_names_and_rehearses_the_faults_of_its_run() {
     // The same cluster, after the update.
     let sim = Served::start(&cli, &[&CLUSTER[..], &["--version", "4.16.25"]].concat());
     let whole = path(&cli, "whole.json");
-    let output = succeed(
-        &cli,
-        &[
-            "bug-report",
-            "--out",
-            &whole,
-            "--kubeconfig",
-            &sim.kubeconfig(),
-        ],
-    );
+    let output = succeed(&cli, &["bug-report", "--out", &whole, "--kubeconfig", &sim.kubeconfig()]);
     drop(sim);
     assert!(read(&whole)["layout"].is_object(), "{}", output.err);
 
@@ -121,21 +103,9 @@ fn files_are_private_and_never_overwritten_or_imported() {
     let run = id(2).to_string();
     let file = path(&cli, "report.json");
     let legend = path(&cli, "legend.json");
-    let args = [
-        "bug-report",
-        &run,
-        "--no-layout",
-        "--out",
-        &file,
-        "--legend",
-        &legend,
-    ];
+    let args = ["bug-report", &run, "--no-layout", "--out", &file, "--legend", &legend];
     let output = succeed(&cli, &args);
-    assert!(
-        output.err.contains("the run itself does not replay"),
-        "{}",
-        output.err
-    );
+    assert!(output.err.contains("the run itself does not replay"), "{}", output.err);
     let report = read(&file);
     assert_eq!(read(&legend)[report["run"].as_str().expect("an id")], run);
     for written in [&file, &legend] {

@@ -83,10 +83,7 @@ fn assert_effects(cli: &CliHarness, report: &Value) {
         fault.and_then(|it| it["node"].as_str()).expect(kind)
     };
     for node in ["scaled-down", "machine-deleted"].map(first_node) {
-        assert!(
-            excused.contains(&format!("the machine of {node} ")),
-            "{node}: {excused}"
-        );
+        assert!(excused.contains(&format!("the machine of {node} ")), "{node}: {excused}");
     }
     for node in ["vms-started", "node-stuck"].map(first_node) {
         let update = updates.iter().find(|it| it["node"] == node).expect(node);

@@ -28,20 +28,12 @@ fn a_change_goes_from_its_page_to_its_record_and_takes_a_note_afterwards() {
     let [file, export] = ["plan.json", "run.jsonl"].map(|it| cli.path(it).display().to_string());
     let update = "cluster-update --to latest-patch --reason CHG-1@all";
     let before = ana(&format!("plan {update} -o markdown --out {file}"));
-    for part in [
-        "- Ticket: `CHG-1@all`",
-        "- The plan file expires: ",
-        "The file expires on ",
-    ] {
+    for part in ["- Ticket: `CHG-1@all`", "- The plan file expires: ", "The file expires on "] {
         expect(&before, 0, part);
     }
     let digest = before.out.split("- Digest: `").nth(1).unwrap();
     let digest = digest.split('`').next().unwrap();
-    expect(
-        &ana(&format!("start --plan {file} --digest {digest}")),
-        3,
-        "release-pool",
-    );
+    expect(&ana(&format!("start --plan {file} --digest {digest}")), 3, "release-pool");
 
     for command in ["approve", "note hello"] {
         let refused = as_person(&cli, &sim, "ben", command);
@@ -81,14 +73,7 @@ fn a_change_goes_from_its_page_to_its_record_and_takes_a_note_afterwards() {
 fn the_record_sets_each_night_beside_its_plan_in_the_zone_of_the_calendar() {
     let cli = CliHarness::new();
     let window = "Tue,Thu 22:00-01:00 Europe/Berlin";
-    let update = [
-        "rehearse",
-        "eus-update",
-        "--pools",
-        "worker=18",
-        "--window",
-        window,
-    ];
+    let update = ["rehearse", "eus-update", "--pools", "worker=18", "--window", window];
     expect(&cli.windlass(&update), 0, "completed");
     let page = cli.windlass(&["history", "-o", "markdown"]);
     for part in [
@@ -107,14 +92,7 @@ fn the_record_sets_each_night_beside_its_plan_in_the_zone_of_the_calendar() {
 #[test]
 fn the_night_of_a_live_migration_is_named_after_it() {
     let cli = CliHarness::new();
-    let shape = [
-        "--version",
-        "4.16.5",
-        "--network",
-        "OpenShiftSDN",
-        "--nodes",
-        "3+2",
-    ];
+    let shape = ["--version", "4.16.5", "--network", "OpenShiftSDN", "--nodes", "3+2"];
     let sim = Served::start(&cli, &shape);
     let kubeconfig = sim.kubeconfig();
     let mut words: Vec<&str> = "plan sdn-to-ovn --live -o markdown".split(' ').collect();
@@ -123,9 +101,5 @@ fn the_night_of_a_live_migration_is_named_after_it() {
     let page = cli.windlass(&words);
     let night = page.out.lines().find(|line| line.starts_with("| 1 | "));
     let work = ": start the live migration from OpenShift SDN to OVN-Kubernetes |";
-    assert!(
-        night.is_some_and(|it| it.ends_with(work)),
-        "{}",
-        page.transcript()
-    );
+    assert!(night.is_some_and(|it| it.ends_with(work)), "{}", page.transcript());
 }

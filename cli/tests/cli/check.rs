@@ -53,10 +53,7 @@ fn without_lines(text: &str) -> String {
     let mut parts = text.split(".rs:");
     let mut out = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        out.extend([
-            ".rs:N",
-            part.trim_start_matches(|c: char| c.is_ascii_digit()),
-        ]);
+        out.extend([".rs:N", part.trim_start_matches(|c: char| c.is_ascii_digit())]);
     }
     out
 }
@@ -101,10 +98,7 @@ fn reports_what_this_binary_lacks() {
         1,
         vec![
             (1, started("ovn-migration")),
-            (
-                2,
-                crate::support::scheduled(0, "kick-server", Effect::Once, "kick"),
-            ),
+            (2, crate::support::scheduled(0, "kick-server", Effect::Once, "kick")),
         ],
     );
     Box::new(journal).close().expect("the journal closes");
@@ -112,51 +106,23 @@ fn reports_what_this_binary_lacks() {
     assert_eq!(output.code, 3, "{}", output.transcript());
     let rows: serde_json::Value = serde_json::from_str(&output.out).expect("it is JSON");
     let row = |run: RunId| {
-        rows.as_array()
-            .into_iter()
-            .flatten()
-            .find(|row| row["run"] == run.to_string())
-            .cloned()
+        rows.as_array().into_iter().flatten().find(|row| row["run"] == run.to_string()).cloned()
     };
-    assert_eq!(
-        row(run).map(|row| row["verdict"].clone()),
-        Some("replays".into())
-    );
+    assert_eq!(row(run).map(|row| row["verdict"].clone()), Some("replays".into()));
     let lacks = |run| {
-        row(run).map(|row| {
-            (
-                row["verdict"].clone(),
-                row["lacks"].clone(),
-                row["build"].clone(),
-            )
-        })
+        row(run).map(|row| (row["verdict"].clone(), row["lacks"].clone(), row["build"].clone()))
     };
-    let expect = |lacks: &[&str]| {
-        Some((
-            "would_park".into(),
-            serde_json::json!(lacks),
-            "0.0.9".into(),
-        ))
-    };
+    let expect =
+        |lacks: &[&str]| Some(("would_park".into(), serde_json::json!(lacks), "0.0.9".into()));
     assert_eq!(lacks(id(1)), expect(&["workflow ovn-migration"]));
-    assert_eq!(
-        lacks(id(2)),
-        expect(&["workflow ovn-migration", "activity kick-server"])
-    );
+    assert_eq!(lacks(id(2)), expect(&["workflow ovn-migration", "activity kick-server"]));
 }
 
 #[test]
 fn succeeds_without_open_runs() {
     let cli = CliHarness::new();
-    let done = vec![
-        (0, crate::support::started()),
-        (
-            1,
-            Event::RunFailed {
-                error: "enough".to_owned(),
-            },
-        ),
-    ];
+    let done =
+        vec![(0, crate::support::started()), (1, Event::RunFailed { error: "enough".to_owned() })];
     append(&mut open(&cli.journal()), id(1), 1, done);
     insta::assert_snapshot!("check_none", cli.windlass(&["check"]).transcript());
 }

@@ -19,10 +19,7 @@ impl TwoClusters {
         let sim = Served::at_speed(&cli, "1000", &["--clusters", "2", "--pools", "worker=2"]);
         std::fs::create_dir(cli.path(".kube")).unwrap();
         std::os::unix::fs::symlink(sim.kubeconfig(), cli.path(".kube/config")).unwrap();
-        Self {
-            cli,
-            sim: Some(sim),
-        }
+        Self { cli, sim: Some(sim) }
     }
 
     /// Runs a line in a shell, as if it was pasted.
@@ -46,9 +43,7 @@ impl TwoClusters {
         let update = format!("cluster-update --to latest {options}");
         let plan = self.json(&format!("windlass {global} plan {update}"));
         let digest = plan["digest"].as_str().unwrap();
-        let started = self.paste(&format!(
-            "windlass {global} start {update} --digest {digest}"
-        ));
+        let started = self.paste(&format!("windlass {global} start {update} --digest {digest}"));
         expect(&started, 3, "is waiting for approval");
         started
     }
@@ -145,10 +140,7 @@ fn a_probe_command_is_pointed_at_the_cluster_of_its_run() {
     let read = |name: &str| std::fs::read_to_string(both.cli.path(name)).unwrap();
     let run = both.runs("").remove(0);
     let seen = read("seen");
-    assert!(
-        seen.starts_with(&format!("sim-2 {run} before hop-1 600\n")),
-        "{seen}"
-    );
+    assert!(seen.starts_with(&format!("sim-2 {run} before hop-1 600\n")), "{seen}");
     let plan: Value = serde_json::from_str(&read("plan")).unwrap();
     assert_eq!(plan["cluster"], both.json("windlass status")["cluster"]);
     assert!(!std::path::Path::new(read("first").trim()).exists());

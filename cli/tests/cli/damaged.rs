@@ -38,16 +38,10 @@ fn without_key(text: &str) -> String {
 }
 
 fn transcript(cli: &CliHarness, calls: &[&[&str]]) -> String {
-    let typed = |args: &[&str]| {
-        args.join(" ")
-            .replace(&cli.path("").display().to_string(), "PLACE/")
-    };
+    let typed =
+        |args: &[&str]| args.join(" ").replace(&cli.path("").display().to_string(), "PLACE/");
     let call = |args: &&[&str]| {
-        format!(
-            "$ windlass {}\n{}\n",
-            typed(args),
-            without_key(&cli.windlass(args).transcript())
-        )
+        format!("$ windlass {}\n{}\n", typed(args), without_key(&cli.windlass(args).transcript()))
     };
     calls.iter().map(call).collect()
 }
@@ -109,10 +103,7 @@ fn repair_shows_the_loss_prompts_and_reports() {
     );
     let explained = cli.windlass(&["explain", &short(6)]).out;
     let on = format!("windlass unpause {:#}", id(6));
-    assert!(
-        explained.contains("windlass repair") && explained.contains(&on),
-        "{explained}"
-    );
+    assert!(explained.contains("windlass repair") && explained.contains(&on), "{explained}");
     let resumed = cli.windlass(&["resume", &short(6)]);
     assert!(
         resumed.code == 3 && resumed.err.contains("was paused by windlass repair"),
@@ -120,16 +111,8 @@ fn repair_shows_the_loss_prompts_and_reports() {
         resumed.transcript()
     );
     // The readable records account for the whole loss, so no other open run is blocked.
-    assert!(
-        !cli.windlass(&["explain", &short(2)])
-            .out
-            .contains("windlass repair")
-    );
-    assert_eq!(
-        cli.windlass(&["status", &short(7)]).code,
-        4,
-        "run 7 is lost whole"
-    );
+    assert!(!cli.windlass(&["explain", &short(2)]).out.contains("windlass repair"));
+    assert_eq!(cli.windlass(&["status", &short(7)]).code, 4, "run 7 is lost whole");
 }
 
 #[test]
@@ -145,11 +128,7 @@ fn advice_names_the_replica_first_and_promises_nothing() {
     let forbidden = json!({"held_to": 0, "error": "permission missing"});
     for (target, state, advice) in [
         ("cluster", &written, Some("resume --journal NEW`")),
-        (
-            "/share",
-            &written,
-            Some("adopt --journal NEW --from /share "),
-        ),
+        ("/share", &written, Some("adopt --journal NEW --from /share ")),
         ("cluster", &forbidden, None),
     ] {
         let saved = json!({"target": target, "required": false, "vouches": false, "state": state});
@@ -162,11 +141,7 @@ fn advice_names_the_replica_first_and_promises_nothing() {
         ] {
             std::fs::write(cli.journal().join("mirror.json"), saved.to_string()).unwrap();
             let said = cli.windlass(&[command]).transcript();
-            assert_eq!(
-                said.contains("next: the replica in "),
-                advice.is_some(),
-                "{said}"
-            );
+            assert_eq!(said.contains("next: the replica in "), advice.is_some(), "{said}");
             assert!(advice.is_none_or(|it| said.contains(it)), "{said}");
             assert!(!said.contains("no progress"), "{said}");
         }

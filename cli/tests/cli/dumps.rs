@@ -98,16 +98,8 @@ async fn what_a_dump_lacks_neither_passes_nor_blocks() {
     let rule =
         "apiVersion: config.openshift.io/v1\nkind: ImageDigestMirrorSet\nmetadata: {name: a}";
     add(&cli, "mirror.yaml", rule);
-    let lacking = [
-        "mirror",
-        "access",
-        "budgets",
-        "clock",
-        "path",
-        "rendered-configs",
-        "risks",
-        "webhooks",
-    ];
+    let lacking =
+        ["mirror", "access", "budgets", "clock", "path", "rendered-configs", "risks", "webhooks"];
     let mut expect = lacking.map(|id| (id, "not_checked")).to_vec();
     expect.extend(["certificates", "nodes", "operators"].map(|id| (id, "pass")));
     expect_verdicts(&cli, &expect);
@@ -122,21 +114,14 @@ async fn what_a_dump_lacks_neither_passes_nor_blocks() {
     fs::remove_file(scoped.join("nodes.yaml")).unwrap();
     expect_verdicts(
         &cli,
-        &[
-            ("nodes", "not_checked"),
-            ("plan", "not_checked"),
-            ("version", "pass"),
-        ],
+        &[("nodes", "not_checked"), ("plan", "not_checked"), ("version", "pass")],
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_plan_from_a_dump_is_only_for_reading() {
     let cli = gather(&cluster());
-    let out = format!(
-        "plan eus-update --to 4.18 --out {}",
-        cli.path("plan").display()
-    );
+    let out = format!("plan eus-update --to 4.18 --out {}", cli.path("plan").display());
     for (line, code, expect) in [
         ("plan eus-update --to 4.18", 0, "this plan can't be started"),
         ("plan eus-update --to 4.18", 0, "not checked: access, "),
@@ -169,16 +154,11 @@ async fn a_dump_from_the_middle_of_an_update_rehearses_the_rest() {
     let request = |version: &mut Value| {
         version["spec"]["desiredUpdate"] = json!({ "image": release.image() });
     };
-    sim.store()
-        .modify(&CLUSTERVERSIONS, None, "version", request)
-        .unwrap();
+    sim.store().modify(&CLUSTERVERSIONS, None, "version", request).unwrap();
     sim.clock().sleep(Duration::from_secs(600)).await;
     let early = gather(&sim);
     for _ in 0..1000 {
-        let pool = sim
-            .store()
-            .get(&MACHINECONFIGPOOLS, None, "worker")
-            .unwrap();
+        let pool = sim.store().get(&MACHINECONFIGPOOLS, None, "worker").unwrap();
         if pool["status"]["updatedMachineCount"] == 1 {
             break;
         }
@@ -190,11 +170,7 @@ async fn a_dump_from_the_middle_of_an_update_rehearses_the_rest() {
         let report = report(&cli, "rehearse cluster-update");
         let reboots = report["reboots"].as_object().unwrap().values();
         assert_eq!(report["state"], "completed");
-        assert_eq!(
-            reboots.filter_map(Value::as_u64).sum::<u64>(),
-            left,
-            "{report}"
-        );
+        assert_eq!(reboots.filter_map(Value::as_u64).sum::<u64>(), left, "{report}");
     }
 }
 
@@ -210,10 +186,7 @@ async fn a_node_that_never_came_back_stays_down_in_the_rehearsal() {
     };
     sim.store().modify(&NODES, None, "worker-0", lose).unwrap();
     let said = run(&gather(&sim), "rehearse cluster-update").transcript();
-    assert!(
-        said.contains("stay not ready") && !said.contains("Verified"),
-        "{said}"
-    );
+    assert!(said.contains("stay not ready") && !said.contains("Verified"), "{said}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -234,9 +207,7 @@ async fn a_rehearsal_without_pdbs_does_not_vouch_for_them() {
 async fn saved_alerts_are_judged_like_live_ones() {
     let sim = cluster();
     let anonymize = |version: &mut Value| version["spec"]["clusterID"] = json!("");
-    sim.store()
-        .modify(&CLUSTERVERSIONS, None, "version", anonymize)
-        .unwrap();
+    sim.store().modify(&CLUSTERVERSIONS, None, "version", anonymize).unwrap();
     let cli = gather(&sim);
     for (watchdog, other, verdict) in [
         ("firing", "firing", "warn"),
@@ -262,9 +233,7 @@ fn trouble_dns(sim: &Sim, kind: &str, minutes: i64) {
         found["status"] = json!("True");
         found["lastTransitionTime"] = json!(since);
     };
-    sim.store()
-        .modify(&CLUSTEROPERATORS, None, "dns", trouble)
-        .unwrap();
+    sim.store().modify(&CLUSTEROPERATORS, None, "dns", trouble).unwrap();
 }
 
 /// An update to the installed release, in a channel of the cluster's own.
@@ -278,9 +247,7 @@ fn mark_updating(sim: &Sim, previous: &str) {
         history[0]["state"] = json!("Partial");
         *history = json!([history[0], before]);
     };
-    sim.store()
-        .modify(&CLUSTERVERSIONS, None, "version", update)
-        .unwrap();
+    sim.store().modify(&CLUSTERVERSIONS, None, "version", update).unwrap();
 }
 
 fn expect_rehearsal(cli: &CliHarness, completes: bool, expect: &str) {
@@ -288,10 +255,7 @@ fn expect_rehearsal(cli: &CliHarness, completes: bool, expect: &str) {
     let output = run(cli, "rehearse cluster-update");
     let said = output.transcript();
     let words = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(
-        (output.code == 0) == completes && words.contains(expect),
-        "{said}"
-    );
+    assert!((output.code == 0) == completes && words.contains(expect), "{said}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -315,11 +279,7 @@ async fn an_update_of_only_the_control_plane_is_repeated_unless_it_is_stuck() {
     trouble_dns(&sim, "Degraded", 2);
     expect_rehearsal(&gather(&sim), true, "repeats that update from 4.16.1");
     trouble_dns(&sim, "Degraded", 60);
-    expect_rehearsal(
-        &gather(&sim),
-        false,
-        "rehearsed: | ClusterOperator dns (Degraded=True",
-    );
+    expect_rehearsal(&gather(&sim), false, "rehearsed: | ClusterOperator dns (Degraded=True");
 }
 
 #[tokio::test(start_paused = true)]
@@ -327,9 +287,7 @@ async fn a_change_of_architecture_is_rehearsed_from_trimmed_nodes() {
     let sim = cluster();
     mark_updating(&sim, &ClusterShape::default().version);
     let render = |pool: &mut Value| pool["spec"]["configuration"]["name"] = json!("rendered-next");
-    sim.store()
-        .modify(&MACHINECONFIGPOOLS, None, "worker", render)
-        .unwrap();
+    sim.store().modify(&MACHINECONFIGPOOLS, None, "worker", render).unwrap();
     for name in ["worker-0", "worker-1"] {
         let trim = |node: &mut Value| node["status"]["nodeInfo"] = json!({});
         sim.store().modify(&NODES, None, name, trim).unwrap();
@@ -369,12 +327,7 @@ async fn a_rollout_that_the_dump_caught_finishes_before_the_rehearsal() {
         "metadata": { "name": "oven", "namespace": "bakery" },
         "spec": { "minAvailable": 1, "selector": { "matchLabels": labels } },
     });
-    let all = json!([
-        old,
-        pod("b", "new", Some("worker-1")),
-        pod("c", "new", None),
-        budget
-    ]);
+    let all = json!([old, pod("b", "new", Some("worker-1")), pod("c", "new", None), budget]);
     add(&cli, "bakery.json", &all.to_string());
     expect_rehearsal(&cli, true, "Not verified: what the dump lacks of pods");
 }

@@ -10,10 +10,8 @@ use crate::support::{CliHarness, Terminal};
 #[test]
 fn rejecting_a_gate_warns_and_needs_confirmation() {
     let cli = CliHarness::new();
-    let output = cli.on_terminal(
-        &["rehearse", "eus-update", "--ask"],
-        "perhaps\nn not tonight\nl\n",
-    );
+    let output =
+        cli.on_terminal(&["rehearse", "eus-update", "--ask"], "perhaps\nn not tonight\nl\n");
     let order = [
         "Approve? [y]es, [n]o (ends the run), [l]ater (exit; resume asks again)",
         "please answer y, n or l",
@@ -22,10 +20,7 @@ fn rejecting_a_gate_warns_and_needs_confirmation() {
     ];
     let mut rest = output.out.as_str();
     for part in order {
-        rest = rest
-            .split_once(part)
-            .unwrap_or_else(|| panic!("no {part:?} in:\n{}", output.out))
-            .1;
+        rest = rest.split_once(part).unwrap_or_else(|| panic!("no {part:?} in:\n{}", output.out)).1;
     }
     assert_eq!(output.code, 3, "{}", output.out);
     let list = cli.windlass(&["list"]).out;
@@ -51,11 +46,7 @@ fn only_what_is_typed_after_a_gate_answers_it() {
     terminal.press("y seen\ny spare\ny half ");
     let second = terminal.await_prompt();
     assert!(second.contains("approval: gate release-pool-"), "{second}");
-    for fact in [
-        "control plane at 4.18.",
-        "the hop to 4.18.",
-        "Observe > Alerting",
-    ] {
+    for fact in ["control plane at 4.18.", "the hop to 4.18.", "Observe > Alerting"] {
         assert!(second.contains(fact), "{second}");
     }
     terminal.press("l\n");
@@ -64,10 +55,8 @@ fn only_what_is_typed_after_a_gate_answers_it() {
     let asked = output.out.matches("approval: gate release-pool-").count();
     assert_eq!(asked, 1, "{}", output.out);
     let history = cli.windlass(&["history"]).out;
-    let approvals: Vec<&str> = history
-        .lines()
-        .filter_map(|line| Some(line.split_once(" approved gate ")?.1))
-        .collect();
+    let approvals: Vec<&str> =
+        history.lines().filter_map(|line| Some(line.split_once(" approved gate ")?.1)).collect();
     assert_eq!(approvals, ["ack-hop-2: seen"]);
 }
 
@@ -101,12 +90,7 @@ fn the_first_prompt_is_short_says_what_begins_and_takes_no_earlier_answer() {
         (plan.code == 0).then_some(()).ok_or(plan.out)
     });
     let decline = |options: &[&str]| {
-        let args = [
-            &["--kubeconfig", &kubeconfig, "start"],
-            &update[..],
-            options,
-        ]
-        .concat();
+        let args = [&["--kubeconfig", &kubeconfig, "start"], &update[..], options].concat();
         let mut terminal = Terminal::with_columns(&cli, 100, &args);
         terminal.press("y\n");
         let shown = terminal.await_prompt();
@@ -131,11 +115,8 @@ fn the_first_prompt_is_short_says_what_begins_and_takes_no_earlier_answer() {
 
     let day = (chrono::Utc::now() + chrono::Days::new(4)).format("%a");
     let window = format!("{day} 00:00-24:00 UTC");
-    let approve = [
-        "--approve=ack-hop-2",
-        "--approve=release-pool-infra",
-        "--approve=release-pool-worker",
-    ];
+    let approve =
+        ["--approve=ack-hop-2", "--approve=release-pool-infra", "--approve=release-pool-worker"];
     let (later, _) = decline(&[&["--window", &window], &approve[..]].concat());
     for part in [
         "This updates the control plane to 4.17.11 in its window, at about 20",
@@ -165,34 +146,14 @@ fn only_a_planned_gate_that_is_still_to_come_is_approved_ahead() {
     let gate = "release-pool-worker";
     let choices = "these can be approved ahead: release-pool-worker";
     check(&["approve", gate], 4, &["is not open", "--ahead"]);
-    check(
-        &["approve", "undone-1", "--ahead"],
-        4,
-        &["has no gate undone-1", choices],
-    );
-    check(
-        &["approve", "ack-hop-2", "--ahead"],
-        2,
-        &["has passed gate ack-hop-2", choices],
-    );
+    check(&["approve", "undone-1", "--ahead"], 4, &["has no gate undone-1", choices]);
+    check(&["approve", "ack-hop-2", "--ahead"], 2, &["has passed gate ack-hop-2", choices]);
     check(&["approve", open, "--ahead"], 2, &["is open now"]);
     let shown = ["The plan expects gate", "pool worker", "(irreversible)"];
     check(&["approve", "release-pool-*", "--ahead"], 0, &shown);
-    check(
-        &["status", "-v"],
-        0,
-        &["release-pool-worker: approved in advance by ana@HOST"],
-    );
-    check(
-        &["approve", gate, "--ahead"],
-        2,
-        &["ana@HOST has already approved"],
-    );
-    check(
-        &["reject", gate],
-        2,
-        &["that still holds", " cancel ", " --withdraw"],
-    );
+    check(&["status", "-v"], 0, &["release-pool-worker: approved in advance by ana@HOST"]);
+    check(&["approve", gate, "--ahead"], 2, &["ana@HOST has already approved"]);
+    check(&["reject", gate], 2, &["that still holds", " cancel ", " --withdraw"]);
     let withdrawn = "withdrawn; gate release-pool-worker waits";
     check(&["approve", "release-*", "--withdraw"], 0, &[withdrawn]);
 }

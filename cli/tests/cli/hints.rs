@@ -8,9 +8,7 @@ use crate::support::CommandOutput;
 #[track_caller]
 pub(crate) fn suggested(output: &CommandOutput, word: &str) -> String {
     let text = output.transcript();
-    let lines = text
-        .lines()
-        .map(|line| line.trim().trim_start_matches("next: "));
+    let lines = text.lines().map(|line| line.trim().trim_start_matches("next: "));
     let mut commands =
         lines.filter(|line| line.starts_with("windlass ") || line.starts_with("oc "));
     let found = commands.find(|line| line.split(' ').any(|one| one == word));
@@ -32,12 +30,7 @@ fn commands_carry_the_journal_and_the_context_of_their_run() {
     let started = both.start("--journal 'my runs' --context sim-2", "");
     let notified = std::fs::read_to_string(both.cli.path("notified")).unwrap();
     assert!(notified.starts_with(&options), "{notified}");
-    for output in [
-        &started,
-        &show("status"),
-        &show("explain"),
-        &show("approve"),
-    ] {
+    for output in [&started, &show("status"), &show("explain"), &show("approve")] {
         assert!(suggested(output, "approve").starts_with(&options));
     }
     expect(&show("leftovers"), 0, &format!("`{options}cancel "));
@@ -57,15 +50,9 @@ fn commands_carry_the_journal_and_the_context_of_their_run() {
         assert!(!text.contains("oc patch"), "{text}");
     }
     let patch = suggested(&show("leftovers"), "patch");
-    assert!(
-        patch.starts_with("oc --context sim-2 patch mcp/"),
-        "{patch}"
-    );
+    assert!(patch.starts_with("oc --context sim-2 patch mcp/"), "{patch}");
     let recorded = show("status -o json").out;
-    assert!(
-        recorded.contains(": windlass start cluster-update"),
-        "{recorded}"
-    );
+    assert!(recorded.contains(": windlass start cluster-update"), "{recorded}");
 }
 
 #[test]
@@ -74,10 +61,7 @@ fn a_kubeconfig_is_named_where_a_command_needs_it() {
     both.start("--kubeconfig sim/sim-2/kubeconfig", "");
     let run = both.runs("").remove(0);
     let reject = suggested(&both.paste("windlass explain"), "reject");
-    assert!(
-        reject.starts_with(&format!("windlass reject {run} ")),
-        "{reject}"
-    );
+    assert!(reject.starts_with(&format!("windlass reject {run} ")), "{reject}");
     both.paste(&suggested(&both.paste(&reject), "resume"));
     let file = both.cli.path("sim/sim-2/kubeconfig");
     for (command, word, program) in [("explain", "start", "windlass"), ("status", "patch", "oc")] {

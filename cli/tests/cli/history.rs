@@ -48,25 +48,17 @@ fn an_update_over_several_nights_answers_each_question() {
 
     let operators = objects(&cli, "history --operators");
     let slowest = operators.iter().max_by_key(|one| one["seconds"].as_u64());
-    let slowest = format!(
-        "slowest {} (",
-        slowest.unwrap()["operator"].as_str().unwrap()
-    );
+    let slowest = format!("slowest {} (", slowest.unwrap()["operator"].as_str().unwrap());
     assert!(succeed(&cli, "history --operators").contains(&slowest));
 
     let pause = json!({"spec": {"paused": true}});
     let requests = objects(&cli, "history --requests").into_iter();
-    let pauses = requests
-        .filter(|one| one["body"]["spec"] == pause["spec"])
-        .count();
+    let pauses = requests.filter(|one| one["body"]["spec"] == pause["spec"]).count();
     assert_eq!(pauses, 1, "the pool stays paused through its rounds");
     assert!(succeed(&cli, "history --requests").contains(&pause["spec"].to_string()));
 
     let steps = succeed(&cli, "history");
-    let nights: Vec<&str> = steps
-        .lines()
-        .filter(|line| line.contains(" roll pool "))
-        .collect();
+    let nights: Vec<&str> = steps.lines().filter(|line| line.contains(" roll pool ")).collect();
     assert!((2..=4).contains(&nights.len()), "{steps}");
     assert!(nights[nights.len() - 1].contains(" 0 left"), "{steps}");
     assert!(!steps.contains("started: "));
@@ -74,11 +66,9 @@ fn an_update_over_several_nights_answers_each_question() {
     assert!(waits >= nights.len(), "{steps}");
     assert_round_is_traced_to_its_approval(&cli, nights[0]);
     let events = succeed(&cli, "history --all");
-    for part in [
-        "round by round: its next nodes",
-        "node worker-3 is draining",
-        "sent: PATCH /apis/",
-    ] {
+    for part in
+        ["round by round: its next nodes", "node worker-3 is draining", "sent: PATCH /apis/"]
+    {
         assert!(events.contains(part) && !steps.contains(part), "{part}");
     }
 
@@ -97,20 +87,14 @@ fn an_update_over_several_nights_answers_each_question() {
 
     let other = CliHarness::new();
     let file = other.path("other.jsonl").display().to_string();
-    succeed(
-        &other,
-        "rehearse cluster-update --to latest --pools worker=2",
-    );
+    succeed(&other, "rehearse cluster-update --to latest --pools worker=2");
     succeed(&other, &format!("export latest {file}"));
     let comparison = succeed(&cli, &format!("history --compare {file}"));
     let has_row = |words: [&str; 5]| {
         let mut lines = comparison.lines();
         lines.any(|line| line.split_whitespace().eq(words))
     };
-    assert!(
-        has_row(["pool", "worker", "nodes", "12", "2"]),
-        "{comparison}"
-    );
+    assert!(has_row(["pool", "worker", "nodes", "12", "2"]), "{comparison}");
     let took = comparison.lines().find(|line| line.contains(" took "));
     assert!(took.unwrap().contains("  +"), "{comparison}");
 }
@@ -154,10 +138,7 @@ fn failures_and_people_have_filters_and_a_step_hides_its_secrets() {
         by: "ben".to_owned(),
         reason: None,
     };
-    let paused = Event::RunPaused {
-        by: "ben".to_owned(),
-        reason: "INC-7".to_owned(),
-    };
+    let paused = Event::RunPaused { by: "ben".to_owned(), reason: "INC-7".to_owned() };
     let cli = CliHarness::new();
     let events = (0..).zip([started(), login, failed, adopted, paused]);
     append(&mut open(&cli.journal()), id(1), 1, events.collect());
@@ -169,9 +150,7 @@ fn failures_and_people_have_filters_and_a_step_hides_its_secrets() {
     assert_eq!(events("--failures"), json!([3]));
     assert_eq!(events("--people"), json!([1, 4, 5]));
     assert_eq!(events("--failures --people -n 3"), json!([3, 4, 5]));
-    let none = cli
-        .windlass(&["history", "--failures", "--since", "1m"])
-        .transcript();
+    let none = cli.windlass(&["history", "--failures", "--since", "1m"]).transcript();
     assert!(none.contains("has recorded no failure"), "{none}");
     let failures = succeed(&cli, "history --failures");
     assert!(failures.contains("#0 log in") && failures.lines().count() == 2);
@@ -183,10 +162,7 @@ fn failures_and_people_have_filters_and_a_step_hides_its_secrets() {
     for format in ["table", "json", "yaml"] {
         let step = succeed(&cli, &format!("history --step 0 -o {format}"));
         assert!(step.contains("no such user"), "{step}");
-        assert!(
-            step.contains("REDACTED") && !step.contains(SECRET),
-            "{step}"
-        );
+        assert!(step.contains("REDACTED") && !step.contains(SECRET), "{step}");
     }
     assert_eq!(cli.windlass(&["history", "--step", "1"]).code, 4);
 }
@@ -198,9 +174,7 @@ fn a_command_in_a_pod_is_a_request() {
     let requests = objects(&cli, "history --requests");
     let is_kick = |one: &&Value| one["body"].to_string().contains("cluster/kick");
     let kicks = requests.iter().filter(is_kick);
-    let kicks: Vec<_> = kicks
-        .map(|one| json!([one["method"], one["answer"]]))
-        .collect();
+    let kicks: Vec<_> = kicks.map(|one| json!([one["method"], one["answer"]])).collect();
     assert_eq!(kicks, vec![json!(["EXEC", "exit 0"]); 2]);
 }
 
@@ -234,25 +208,10 @@ fn the_reason_of_the_start_and_what_the_cluster_said_stay_text() {
         observed("request", request),
     ];
     let cli = CliHarness::new();
-    append(
-        &mut open(&cli.journal()),
-        id(1),
-        1,
-        (0..).zip(events).collect(),
-    );
-    for view in [
-        "",
-        "--all",
-        "--nodes",
-        "--operators",
-        "--requests",
-        "--compare latest",
-    ] {
+    append(&mut open(&cli.journal()), id(1), 1, (0..).zip(events).collect());
+    for view in ["", "--all", "--nodes", "--operators", "--requests", "--compare latest"] {
         let text = succeed(&cli, &format!("history {view}"));
-        assert!(
-            text.contains("FORGED") && !text.contains("\nFORGED"),
-            "{text}"
-        );
+        assert!(text.contains("FORGED") && !text.contains("\nFORGED"), "{text}");
         assert!(!text.contains(['\x1b', '\u{202e}']), "{text}");
     }
     assert!(succeed(&cli, "history").contains("): CHG-7 <script>"));

@@ -19,15 +19,10 @@ fn rehearse(words: &str) -> Value {
 /// violation.
 #[test]
 fn every_workflow_rehearses_without_options() {
-    let hosted = windlass_workflows::CATALOGUE
-        .iter()
-        .filter(|one| one.is_hosted());
+    let hosted = windlass_workflows::CATALOGUE.iter().filter(|one| one.is_hosted());
     for workflow in hosted {
         let report = rehearse(workflow.name);
-        assert!(
-            !report["writes"].as_object().unwrap().is_empty(),
-            "{report}"
-        );
+        assert!(!report["writes"].as_object().unwrap().is_empty(), "{report}");
     }
 }
 
@@ -48,17 +43,10 @@ fn roles_for_one_hosted_cluster_write_only_in_its_namespaces() {
     let objects: Vec<Value> = serde_json::from_str(&output.out).unwrap();
     let writing = objects.iter().filter(|role| {
         let rules = role["rules"].to_string();
-        ["create", "patch", "delete"]
-            .iter()
-            .any(|verb| rules.contains(verb))
+        ["create", "patch", "delete"].iter().any(|verb| rules.contains(verb))
     });
-    let namespaces: Vec<_> = writing
-        .map(|role| role["metadata"]["namespace"].as_str())
-        .collect();
-    assert_eq!(
-        namespaces,
-        ["clusters", "clusters-shop", "windlass", "windlass"].map(Some)
-    );
+    let namespaces: Vec<_> = writing.map(|role| role["metadata"]["namespace"].as_str()).collect();
+    assert_eq!(namespaces, ["clusters", "clusters-shop", "windlass", "windlass"].map(Some));
 }
 
 #[test]
@@ -77,26 +65,20 @@ fn roles_that_are_wider_than_the_hosted_cluster_say_so() {
 
 #[test]
 fn the_roles_for_a_snapshot_need_no_oadp() {
-    for (words, needs_oadp) in [
-        ("rbac hosted-backup", true),
-        ("rbac hosted-backup --etcd-only", false),
-    ] {
+    for (words, needs_oadp) in
+        [("rbac hosted-backup", true), ("rbac hosted-backup --etcd-only", false)]
+    {
         let printed = CliHarness::new().windlass(&words.split(' ').collect::<Vec<_>>());
-        assert!(
-            printed.out.contains("pods/exec"),
-            "{}",
-            printed.transcript()
-        );
+        assert!(printed.out.contains("pods/exec"), "{}", printed.transcript());
         assert_eq!(printed.out.contains("openshift-adp"), needs_oadp, "{words}");
     }
 }
 
 #[test]
 fn creating_and_scaling_name_the_vendors_command() {
-    for (task, command) in [
-        ("hosted-create", "hcp create cluster"),
-        ("hosted-scale", "oc scale nodepool"),
-    ] {
+    for (task, command) in
+        [("hosted-create", "hcp create cluster"), ("hosted-scale", "oc scale nodepool")]
+    {
         let output = CliHarness::new().windlass(&["start", task]);
         assert_eq!(output.code, 2, "{}", output.transcript());
         assert!(output.err.contains(command), "{}", output.err);
@@ -113,11 +95,7 @@ fn changes_with_a_secret_are_refused() {
         let words = ["rehearse", workflow, "--changes", file.to_str().unwrap()];
         let refused = CliHarness::new().windlass(&words);
         assert_eq!(refused.code, 2, "{}", refused.transcript());
-        assert!(
-            refused
-                .err
-                .contains("proxy.yaml line 2 has a proxy's login")
-        );
+        assert!(refused.err.contains("proxy.yaml line 2 has a proxy's login"));
         assert!(!refused.err.contains("hunter2"));
     }
 }

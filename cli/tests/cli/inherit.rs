@@ -23,10 +23,7 @@ fn open_window() -> String {
 fn the_suggested_command_keeps_windows_probes_and_waves() {
     let both = TwoClusters::new();
     std::fs::write(both.cli.path("probes"), "commands: [{program: /bin/true}]").unwrap();
-    both.start(
-        "--context sim-2",
-        &format!("{} --probes probes --canary 25%", open_window()),
-    );
+    both.start("--context sim-2", &format!("{} --probes probes --canary 25%", open_window()));
     let run = both.runs("").remove(0);
     let reject = both.paste(&suggested(&both.paste("windlass explain"), "reject"));
     let rest = suggested(&both.paste(&suggested(&reject, "resume")), "start");
@@ -38,28 +35,17 @@ fn the_suggested_command_keeps_windows_probes_and_waves() {
     let with = |options: &str| both.paste(&format!("{start} {options}"));
 
     let plan = with("");
-    for text in [
-        &format!("windows, probes, waves of run {run}"),
-        "Europe/Berlin",
-        "/bin/true",
-    ] {
+    for text in [&format!("windows, probes, waves of run {run}"), "Europe/Berlin", "/bin/true"] {
         expect(&plan, 3, text);
     }
     let other = with("--window 'Mon-Sun 00:00-24:00 Asia/Tokyo'");
-    expect(
-        &other,
-        3,
-        &format!("  blackouts, probes, waves of run {run}"),
-    );
+    expect(&other, 3, &format!("  blackouts, probes, waves of run {run}"));
     expect(&other, 3, "(Europe/Berlin time)");
     assert!(!other.err.contains(":00 Europe/Berlin"), "{}", other.err);
     let frozen = with("--blackout '2099-12-24 shops'");
     expect(&frozen, 3, "Europe/Berlin");
     expect(&frozen, 3, "(shops)");
-    for bare in [
-        with("--no-inherit"),
-        both.paste(&start.replace("sim-2", "sim-1")),
-    ] {
+    for bare in [with("--no-inherit"), both.paste(&start.replace("sim-2", "sim-1"))] {
         expect(&bare, 3, "plan digest");
         assert!(!bare.err.contains("Berlin") && !bare.err.contains("/bin/true"));
     }
@@ -69,11 +55,7 @@ fn the_suggested_command_keeps_windows_probes_and_waves() {
     let asked = with("--yes");
     expect(&asked, 3, "the list above needs your permission");
     assert_eq!(both.runs("").len(), 1);
-    expect(
-        &both.paste(&(suggested(&asked, "--allow-local") + " -v")),
-        0,
-        "run the health probes",
-    );
+    expect(&both.paste(&(suggested(&asked, "--allow-local") + " -v")), 0, "run the health probes");
 
     let next = both.paste("windlass --context sim-2 preflight eus-update --to 4.18");
     assert!(!next.err.contains("inherits"), "{}", next.err);
@@ -107,9 +89,7 @@ fn after_failed(sim: &[&str], workflow: &str, input: &Value, command: &str) -> S
     let served = Served::start(&cli, sim);
     let kubeconfig = served.kubeconfig();
     let run = |line: &str| {
-        let words = ["--kubeconfig", &kubeconfig]
-            .into_iter()
-            .chain(line.split(' '));
+        let words = ["--kubeconfig", &kubeconfig].into_iter().chain(line.split(' '));
         cli.windlass(&words.collect::<Vec<_>>())
     };
     let plan: Value =
@@ -137,32 +117,16 @@ fn windows() -> Value {
 #[test]
 fn a_pool_that_was_unpaused_by_hand_passes_nothing_on() {
     let input = json!({"wanted": "newest", "pause_days": 9, "terms": {"windows": windows()}});
-    let text = after_failed(
-        &[],
-        "cluster-update",
-        &input,
-        "plan cluster-update --to latest",
-    );
-    assert!(
-        text.contains("plan digest") && !text.contains("inherits"),
-        "{text}"
-    );
+    let text = after_failed(&[], "cluster-update", &input, "plan cluster-update --to latest");
+    assert!(text.contains("plan digest") && !text.contains("inherits"), "{text}");
 }
 
 #[test]
 fn only_an_adopted_migration_inherits_the_windows() {
     let input = json!({"windows": windows()});
     let commands = "adopt-procedure sdn-to-ovn -o json\nplan sdn-to-ovn -o json";
-    let text = after_failed(
-        &["--network", "OpenShiftSDN"],
-        "sdn-to-ovn",
-        &input,
-        commands,
-    );
-    assert!(
-        text.starts_with("--- stderr\ninherits the windows of run 11111111"),
-        "{text}"
-    );
+    let text = after_failed(&["--network", "OpenShiftSDN"], "sdn-to-ovn", &input, commands);
+    assert!(text.starts_with("--- stderr\ninherits the windows of run 11111111"), "{text}");
     assert_eq!(text.matches("inherits the").count(), 1, "{text}");
 }
 
@@ -178,13 +142,7 @@ fn a_hosted_update_inherits_from_one_to_the_same_minor_release() {
         after_failed(&["--with", "hosted"], "hosted-update", &input, &command)
     };
     let same = plan("4.18");
-    assert!(
-        same.contains("The probes of run 11111111") && same.contains("/bin/true"),
-        "{same}"
-    );
+    assert!(same.contains("The probes of run 11111111") && same.contains("/bin/true"), "{same}");
     let other = plan("4.17");
-    assert!(
-        other.contains("plan digest") && !other.contains("11111111"),
-        "{other}"
-    );
+    assert!(other.contains("plan digest") && !other.contains("11111111"), "{other}");
 }

@@ -49,9 +49,7 @@ fn status_shows_what_a_run_waits_for() {
 #[test]
 fn leftovers_lists_unreverted_changes() {
     let cli = cli();
-    let failed = Event::RunFailed {
-        error: "pool worker could not be asked".to_owned(),
-    };
+    let failed = Event::RunFailed { error: "pool worker could not be asked".to_owned() };
     append(
         &mut open(&cli.journal()),
         id(8),
@@ -64,12 +62,7 @@ fn leftovers_lists_unreverted_changes() {
         cli.windlass(&["leftovers", "-o", "json"]).transcript()
     );
     let nothing = CliHarness::new().windlass(&["leftovers"]);
-    assert_eq!(
-        (nothing.code, nothing.out.as_str()),
-        (0, ""),
-        "{}",
-        nothing.transcript()
-    );
+    assert_eq!((nothing.code, nothing.out.as_str()), (0, ""), "{}", nothing.transcript());
 }
 
 #[test]
@@ -83,16 +76,8 @@ fn history_reads_like_a_logbook() {
 #[test]
 fn following_a_run_that_is_not_running_ends_at_once() {
     let output = cli().windlass(&["history", &short(7), "--follow"]);
-    assert_eq!(
-        (output.code, output.out.lines().count()),
-        (3, 3),
-        "{}",
-        output.transcript()
-    );
-    assert_eq!(
-        output.err,
-        "run 77777777 is not running\nnext: windlass resume 77777777\n"
-    );
+    assert_eq!((output.code, output.out.lines().count()), (3, 3), "{}", output.transcript());
+    assert_eq!(output.err, "run 77777777 is not running\nnext: windlass resume 77777777\n");
 }
 
 #[test]
@@ -108,28 +93,15 @@ fn history_starts_at_the_requested_point() {
             .map(|line| line.chars().take(17).collect())
             .collect::<Vec<String>>()
     };
-    let end = [
-        "── 2026-03-03 UTC",
-        "02:01:41     5:01",
-        "02:01:42     5:01",
-    ];
+    let end = ["── 2026-03-03 UTC", "02:01:41     5:01", "02:01:42     5:01"];
     assert_eq!(lines(&["-n", "2"]), end);
     assert_eq!(lines(&["--since", "2026-03-03 02:01", "--lines", "2"]), end);
     assert_eq!(lines(&["--since", "2026-03-03T02:01:41Z"]), end);
     assert_eq!(lines(&["--since", "2h"]), Vec::<String>::new());
-    let objects = cli
-        .windlass(&["history", "11111111", "-n", "1", "-o", "json"])
-        .out;
-    assert!(
-        objects.contains("\"seq\":19,") && objects.lines().count() == 1,
-        "{objects}"
-    );
+    let objects = cli.windlass(&["history", "11111111", "-n", "1", "-o", "json"]).out;
+    assert!(objects.contains("\"seq\":19,") && objects.lines().count() == 1, "{objects}");
     let wrong = cli.windlass(&["history", "--since", "soon"]);
-    assert!(
-        wrong.code == 2 && wrong.err.contains("is not a valid time"),
-        "{}",
-        wrong.transcript()
-    );
+    assert!(wrong.code == 2 && wrong.err.contains("is not a valid time"), "{}", wrong.transcript());
 }
 
 /// The log omits developer details and the background deadline watch.
@@ -145,10 +117,7 @@ fn history_omits_internal_details() {
         site: String::new(),
         why: Some("the next deadline check".to_owned()),
     };
-    let stopped = Event::CommandCancelled {
-        command: CommandId(4),
-        target: CommandId(3),
-    };
+    let stopped = Event::CommandCancelled { command: CommandId(4), target: CommandId(3) };
     let report = serde_json::json!({
         "from": {"version": "4.16.11"},
         "through": [{"version": "4.18.5"}],
@@ -157,24 +126,16 @@ fn history_omits_internal_details() {
     });
     let events = [
         crate::support::resumed(1),
-        Event::PatchMarked {
-            command: CommandId(0),
-            patch: "preflight-of-releases".to_owned(),
-        },
+        Event::PatchMarked { command: CommandId(0), patch: "preflight-of-releases".to_owned() },
         asked(1, "read-deadlines"),
         crate::support::done(1, 1, None),
         asked(2, "await-pool"),
         sleep,
         crate::support::done(2, 1, None),
         stopped,
-        Event::RunCompleted {
-            output: Json::of(&report).expect("it is JSON"),
-        },
+        Event::RunCompleted { output: Json::of(&report).expect("it is JSON") },
     ];
-    let events = std::iter::once(started())
-        .chain(events)
-        .map(|event| (0, event))
-        .collect();
+    let events = std::iter::once(started()).chain(events).map(|event| (0, event)).collect();
     append(&mut open(&cli.journal()), id(1), 1, events);
     let words = |args: &[&str]| {
         let printed = cli.windlass(args);
@@ -193,28 +154,16 @@ fn history_omits_internal_details() {
 #[test]
 fn all_times_are_in_one_zone_that_is_named() {
     let cli = CliHarness::new();
-    let failed = Event::RunFailed {
-        error: "the API server is away since 2026-03-02 21:34:50Z".to_owned(),
-    };
-    append(
-        &mut open(&cli.journal()),
-        id(1),
-        1,
-        vec![(0, started()), (3600, failed)],
-    );
+    let failed =
+        Event::RunFailed { error: "the API server is away since 2026-03-02 21:34:50Z".to_owned() };
+    append(&mut open(&cli.journal()), id(1), 1, vec![(0, started()), (3600, failed)]);
     let printed = |args: &[&str]| {
-        let output = cli
-            .command(args)
-            .env("TZ", "Europe/Berlin")
-            .output()
-            .expect("the binary runs");
+        let output =
+            cli.command(args).env("TZ", "Europe/Berlin").output().expect("the binary runs");
         String::from_utf8_lossy(&output.stdout).into_owned()
     };
     let history = printed(&["history"]);
-    assert!(
-        history.starts_with("── 2026-03-02 CET ──\n22:00:00 "),
-        "{history}"
-    );
+    assert!(history.starts_with("── 2026-03-02 CET ──\n22:00:00 "), "{history}");
     assert!(
         history.ends_with("failed: the API server is away since 2026-03-02 22:34 CET\n"),
         "{history}"
@@ -224,10 +173,7 @@ fn all_times_are_in_one_zone_that_is_named() {
         assert!(text.contains("away since 2026-03-02 22:34 CET"), "{text}");
     }
     let list = printed(&["list"]);
-    assert!(
-        list.contains("STARTED (CET)") && list.contains("2026-03-02 22:00 "),
-        "{list}"
-    );
+    assert!(list.contains("STARTED (CET)") && list.contains("2026-03-02 22:00 "), "{list}");
 }
 
 /// Records run 1 with an open step 7 and an open gate.
@@ -244,12 +190,7 @@ fn append_waiting_run(cli: &CliHarness) {
         text: "Unpause pool worker?".to_owned(),
         site: String::new(),
     };
-    append(
-        &mut open(&cli.journal()),
-        id(1),
-        1,
-        vec![(0, started()), (1, wait), (2, gate(8))],
-    );
+    append(&mut open(&cli.journal()), id(1), 1, vec![(0, started()), (1, wait), (2, gate(8))]);
 }
 
 #[test]
@@ -274,34 +215,18 @@ fn a_run_need_not_be_named_where_one_is_open() {
         "run 11111111: paused; `windlass unpause 11111111` lifts the pause",
     );
     check(&["unpause"], 0, "run 11111111: no longer paused");
-    check(
-        &["note", "asked the network team"],
-        0,
-        "run 11111111: note added",
-    );
-    check(
-        &["retry", "7", "--reason", "again"],
-        0,
-        "run 11111111: retrying step 7",
-    );
+    check(&["note", "asked the network team"], 0, "run 11111111: note added");
+    check(&["retry", "7", "--reason", "again"], 0, "run 11111111: retrying step 7");
     check(
         &["set-timeout", "7", "2h", "--reason", "slow"],
         0,
         "run 11111111: the timeout of step 7 is now 2 h",
     );
-    check(
-        &["retry", "11111111", "--reason", "again"],
-        2,
-        "error: no step is named",
-    );
+    check(&["retry", "11111111", "--reason", "again"], 2, "error: no step is named");
     // The user has not read a gate that they did not name.
     check(&["approve"], 3, "| Unpause pool worker?");
     check(&["reject"], 3, "| Unpause pool worker?");
-    check(
-        &["approve", "release-pool-worker"],
-        0,
-        "| Unpause pool worker?",
-    );
+    check(&["approve", "release-pool-worker"], 0, "| Unpause pool worker?");
     check(&["approve"], 4, "error: run 11111111 has no open gate");
     check(&["cancel"], 3, "run 11111111: cancellation recorded");
     append(&mut open(&cli.journal()), id(2), 1, vec![(0, started())]);
@@ -310,13 +235,9 @@ fn a_run_need_not_be_named_where_one_is_open() {
 
 #[test]
 fn explain_shows_the_cause_and_next_command() {
-    for (number, state) in [
-        (1, "completed"),
-        (2, "waiting"),
-        (3, "exhausted"),
-        (4, "in_doubt"),
-        (7, "undriven"),
-    ] {
+    for (number, state) in
+        [(1, "completed"), (2, "waiting"), (3, "exhausted"), (4, "in_doubt"), (7, "undriven")]
+    {
         check(&format!("explain_{state}"), &["explain", &short(number)]);
     }
 }
@@ -327,25 +248,14 @@ fn export_writes_events_verbatim() {
     let file = cli.path("run.jsonl").display().to_string();
     let output = cli.windlass(&["export", &short(1), &file]);
     assert!(
-        output.code == 0
-            && output
-                .err
-                .starts_with("19 events written to PLACE/run.jsonl\n"),
+        output.code == 0 && output.err.starts_with("19 events written to PLACE/run.jsonl\n"),
         "{}",
         output.transcript()
     );
     let text = std::fs::read_to_string(&file).expect("it is there");
     assert_eq!(text.lines().count(), 21, "a header, the events, a trailer");
-    assert_eq!(
-        cli.windlass(&["export", &short(1)]).out,
-        text,
-        "the same on stdout"
-    );
-    assert_eq!(
-        cli.windlass(&["export", &short(1), &file]).code,
-        2,
-        "it must not overwrite"
-    );
+    assert_eq!(cli.windlass(&["export", &short(1)]).out, text, "the same on stdout");
+    assert_eq!(cli.windlass(&["export", &short(1), &file]).code, 2, "it must not overwrite");
 }
 
 #[test]
@@ -362,13 +272,7 @@ fn decisions_are_recorded_without_a_worker() {
     let cli = cli();
     let tell = |args: &[&str]| cli.windlass(args).transcript();
     let text = [
-        tell(&[
-            "approve",
-            &short(2),
-            "release-pool-worker",
-            "--reason",
-            "graphs are quiet",
-        ]),
+        tell(&["approve", &short(2), "release-pool-worker", "--reason", "graphs are quiet"]),
         tell(&["approve", &short(2), "release-pool-worker"]),
         tell(&["cancel", &short(3), "--reason", "window over"]),
         tell(&["cancel", &short(3)]),
@@ -395,17 +299,9 @@ fn locked_journal_is_left_to_its_worker() {
     let held = open(&cli.journal());
     let output = cli.windlass(&["approve", &short(2), "release-pool-worker"]);
     assert_eq!(output.code, 5, "{}", output.err);
+    assert!(output.err.contains(&format!("pid {}", std::process::id())), "{}", output.err);
     assert!(
-        output.err.contains(&format!("pid {}", std::process::id())),
-        "{}",
-        output.err
-    );
-    assert!(
-        output
-            .err
-            .lines()
-            .last()
-            .is_some_and(|line| line.starts_with("next: ")),
+        output.err.lines().last().is_some_and(|line| line.starts_with("next: ")),
         "{}",
         output.err
     );
@@ -420,9 +316,7 @@ fn a_damaged_journal_stays_readable_up_to_the_damage() {
     let segment = cli.journal().join("log/00000001.seg");
     let mut bytes = std::fs::read(&segment).expect("the segment is there");
     let place_of = |bytes: &[u8], text: &str| {
-        bytes
-            .windows(text.len())
-            .position(|window| window == text.as_bytes())
+        bytes.windows(text.len()).position(|window| window == text.as_bytes())
     };
     let flip = place_of(&bytes, "window over").expect("run 6 was cancelled for that");
     bytes[flip] ^= 1;
@@ -438,11 +332,7 @@ fn a_damaged_journal_stays_readable_up_to_the_damage() {
         let output = cli.windlass(args);
         assert_eq!(
             output.code,
-            if args[0] == "history" && args[1] == short(1) {
-                0
-            } else {
-                6
-            },
+            if args[0] == "history" && args[1] == short(1) { 0 } else { 6 },
             "{args:?}: {}",
             output.transcript()
         );
@@ -464,10 +354,7 @@ fn a_damaged_journal_stays_readable_up_to_the_damage() {
 #[test]
 fn list_succeeds_without_a_journal() {
     let cli = CliHarness::new();
-    insta::assert_snapshot!(
-        "no_journal_list",
-        cli.windlass(&["list", "-o", "json"]).transcript()
-    );
+    insta::assert_snapshot!("no_journal_list", cli.windlass(&["list", "-o", "json"]).transcript());
     insta::assert_snapshot!(
         "no_journal_status",
         cli.windlass(&["status", "deadbeef"]).transcript()

@@ -20,20 +20,12 @@ fn hazards_of_ovn_central_stop_a_rehearsal() {
         let cli = CliHarness::new();
         let rehearsed = cli.windlass(&["rehearse", "ovn-central-replace", "--faults", hazard]);
         assert_eq!(rehearsed.code, 1, "{hazard}: {}", rehearsed.transcript());
-        assert!(
-            rehearsed.transcript().contains(output),
-            "{hazard}: {}",
-            rehearsed.transcript()
-        );
+        assert!(rehearsed.transcript().contains(output), "{hazard}: {}", rehearsed.transcript());
     }
     let cli = CliHarness::new();
     let rehearsed = cli.windlass(&["rehearse", "ovn-central-replace", "--faults", "F59"]);
     assert_eq!(rehearsed.code, 2, "{}", rehearsed.transcript());
-    assert!(
-        rehearsed.err.contains("which restarts it"),
-        "{}",
-        rehearsed.err
-    );
+    assert!(rehearsed.err.contains("which restarts it"), "{}", rehearsed.err);
 }
 
 /// Catches: the workflow's --with is taken for that of the simulated cluster.
@@ -41,11 +33,7 @@ fn hazards_of_ovn_central_stop_a_rehearsal() {
 fn a_replacement_is_rehearsed_with_the_node_that_is_named() {
     let line = "rehearse ovn-central-replace --node control-plane-2 --with worker-0";
     let output = CliHarness::new().windlass(&line.split(' ').collect::<Vec<_>>());
-    assert!(
-        output.code == 0 && output.out.contains("Verified"),
-        "{}",
-        output.transcript()
-    );
+    assert!(output.code == 0 && output.out.contains("Verified"), "{}", output.transcript());
 }
 
 #[test]
@@ -55,17 +43,9 @@ fn kube_ovn_option_takes_an_optional_version() {
     assert_eq!(output.code, 2, "{}", output.transcript());
     assert!(output.err.contains("put --kube-ovn last"), "{}", output.err);
     let output = cli.windlass(&["rehearse", "ovn-central-replace", "--kube-ovn=v1.15.10"]);
-    assert!(
-        output.code == 1 && output.err.contains("1.15.10"),
-        "{}",
-        output.transcript()
-    );
+    assert!(output.code == 1 && output.err.contains("1.15.10"), "{}", output.transcript());
     let output = cli.windlass(&["sim", "--dir", "served", "--raft", "real"]);
-    assert!(
-        output.code == 2 && output.err.contains("--kube-ovn"),
-        "{}",
-        output.transcript()
-    );
+    assert!(output.code == 2 && output.err.contains("--kube-ovn"), "{}", output.transcript());
 }
 
 /// The rafts need a few seconds to form.
@@ -81,16 +61,8 @@ fn a_cluster_on_real_rafts_is_served_and_planned_on() {
     }
     let cli = CliHarness::new();
     let dir = cli.path("served");
-    let mut serve = cli.command(&[
-        "sim",
-        "--nodes",
-        "3+1",
-        "--raft",
-        "real",
-        "--speed",
-        "20",
-        "--kube-ovn",
-    ]);
+    let mut serve =
+        cli.command(&["sim", "--nodes", "3+1", "--raft", "real", "--speed", "20", "--kube-ovn"]);
     let (_served, kubeconfig) =
         Running::serving(serve.arg("--dir").arg(&dir).stderr(Stdio::null()));
     let plan = [

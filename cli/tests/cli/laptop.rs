@@ -43,21 +43,10 @@ async fn resume_checks_at_once_and_asks_for_what_the_next_window_needs() {
 
     let mut terminal = Terminal::open(&cli, &start);
     answer(&mut terminal, &["Start this run?"], "y\n");
-    answer(
-        &mut terminal,
-        &[
-            "steps are fast",
-            "needs gate ack-hop-2",
-            "does not exist yet",
-        ],
-        "y\n",
-    );
+    answer(&mut terminal, &["steps are fast", "needs gate ack-hop-2", "does not exist yet"], "y\n");
     answer(&mut terminal, &["needs gate release-pool-worker"], "n\n");
     let left = terminal.interrupt_after(LEFT_ALONE).out;
-    assert!(
-        left.contains("will stop at gate release-pool-worker"),
-        "{left}"
-    );
+    assert!(left.contains("will stop at gate release-pool-worker"), "{left}");
 
     // A fix closes the question, and a no to a gate has not rejected it.
     set_budget(&served.sim, &json!("100%"));
@@ -66,16 +55,9 @@ async fn resume_checks_at_once_and_asks_for_what_the_next_window_needs() {
     answer(&mut terminal, &blocked, "");
     set_budget(&served.sim, &json!(1));
     terminal.press("c\n");
-    answer(
-        &mut terminal,
-        &["preflight passed", "needs gate release-pool-worker"],
-        "y\n",
-    );
+    answer(&mut terminal, &["preflight passed", "needs gate release-pool-worker"], "y\n");
     let left = terminal.interrupt_after(LEFT_ALONE).out;
-    assert!(
-        left.contains("Next window: ") && !left.contains("will stop"),
-        "{left}"
-    );
+    assert!(left.contains("Next window: ") && !left.contains("will stop"), "{left}");
 
     // `--yes` accepts no finding.
     set_budget(&served.sim, &json!("100%"));

@@ -39,91 +39,39 @@ const INPUTS: &[(&str, Limit, Format)] = {
     use Format::{Json, Other, Yaml, YamlDocuments};
     use limits::{CERTIFICATES, HAND_WRITTEN, LOGIN};
     &[
-        (
-            "WINDLASS_CONFIG=input windlass PLAN",
-            HAND_WRITTEN,
-            Yaml("output: table\n"),
-        ),
+        ("WINDLASS_CONFIG=input windlass PLAN", HAND_WRITTEN, Yaml("output: table\n")),
         ("windlass apply -f input", HAND_WRITTEN, Yaml("name: a\n")),
-        (
-            "windlass PLAN --windows input",
-            HAND_WRITTEN,
-            Yaml("zone: UTC\n"),
-        ),
-        (
-            "windlass PLAN --probes input",
-            HAND_WRITTEN,
-            Yaml("http: []\n"),
-        ),
-        (
-            "windlass PLAN --canary input",
-            HAND_WRITTEN,
-            Yaml("waves: []\n"),
-        ),
-        (
-            "windlass PLAN --hooks input",
-            HAND_WRITTEN,
-            Yaml("hooks: []\n"),
-        ),
-        (
-            "windlass PLAN --operator-rules input",
-            HAND_WRITTEN,
-            Yaml("operators: {}\n"),
-        ),
-        (
-            "windlass sim --dir sim --faults input",
-            HAND_WRITTEN,
-            Yaml("name: ''\n"),
-        ),
+        ("windlass PLAN --windows input", HAND_WRITTEN, Yaml("zone: UTC\n")),
+        ("windlass PLAN --probes input", HAND_WRITTEN, Yaml("http: []\n")),
+        ("windlass PLAN --canary input", HAND_WRITTEN, Yaml("waves: []\n")),
+        ("windlass PLAN --hooks input", HAND_WRITTEN, Yaml("hooks: []\n")),
+        ("windlass PLAN --operator-rules input", HAND_WRITTEN, Yaml("operators: {}\n")),
+        ("windlass sim --dir sim --faults input", HAND_WRITTEN, Yaml("name: ''\n")),
         (
             "windlass plan hosted-config --cluster a/b --changes input",
             HAND_WRITTEN,
             YamlDocuments("kind: a\n"),
         ),
-        (
-            "windlass PLAN --kubeconfig input",
-            limits::KUBECONFIG,
-            YamlDocuments("kind: Config\n"),
-        ),
+        ("windlass PLAN --kubeconfig input", limits::KUBECONFIG, YamlDocuments("kind: Config\n")),
         (
             "windlass PLAN --catalog 4.17=input",
             limits::CATALOG_OBJECT,
             YamlDocuments("schema: a\n"),
         ),
-        (
-            "windlass rehearse eus-update --from input",
-            limits::SNAPSHOT,
-            Yaml(SNAPSHOT),
-        ),
+        ("windlass rehearse eus-update --from input", limits::SNAPSHOT, Yaml(SNAPSHOT)),
         (
             "windlass sim --dir sim --frozen --from input",
             limits::SNAPSHOT,
             YamlDocuments("kind: a\n"),
         ),
-        (
-            "windlass rehearse eus-update --graph input",
-            limits::GRAPH,
-            Json("{\"nodes\": []}\n"),
-        ),
-        (
-            "windlass start --plan input",
-            limits::PLAN,
-            Json("{\"windlass_plan\": 1}\n"),
-        ),
+        ("windlass rehearse eus-update --graph input", limits::GRAPH, Json("{\"nodes\": []}\n")),
+        ("windlass start --plan input", limits::PLAN, Json("{\"windlass_plan\": 1}\n")),
         ("windlass replay input", limits::EXPORT, Other),
         ("windlass import input", limits::EXPORT, Other),
         ("windlass SERVE --roles-file input", HAND_WRITTEN, Other),
         ("windlass SERVE --token-file input", LOGIN, Other),
-        (
-            "windlass SERVE --tls-cert input --tls-key input",
-            CERTIFICATES,
-            Other,
-        ),
-        (
-            "ETCDCTL_CACERT=input windlass list --journal etcd://127.0.0.1:9/a",
-            CERTIFICATES,
-            Other,
-        ),
+        ("windlass SERVE --tls-cert input --tls-key input", CERTIFICATES, Other),
+        ("ETCDCTL_CACERT=input windlass list --journal etcd://127.0.0.1:9/a", CERTIFICATES, Other),
         ("windlass PLAN --kubeconfig token", LOGIN, Other),
         ("windlass PLAN --kubeconfig ca", CERTIFICATES, Other),
         ("windlass PLAN --kubeconfig key", CERTIFICATES, Other),
@@ -150,10 +98,7 @@ impl InputHarness {
         let path = self.0.path("input");
         fs::write(&path, text).expect("a writable file");
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("it is ours");
-        fs::File::options()
-            .write(true)
-            .open(path)
-            .expect("it exists")
+        fs::File::options().write(true).open(path).expect("it exists")
     }
 
     /// What the command says with 2 GB of address space. It must fail without a crash.
@@ -170,10 +115,7 @@ impl InputHarness {
             .output()
             .expect("a shell");
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert!(
-            matches!(output.status.code(), Some(1..=9)),
-            "{line}: {said}"
-        );
+        assert!(matches!(output.status.code(), Some(1..=9)), "{line}: {said}");
         said
     }
 
@@ -190,9 +132,7 @@ fn every_input_is_refused_above_its_limit() {
     let mut wrong = String::new();
     for &(line, limit, format) in INPUTS {
         let expect = limit.too_large().fault;
-        cli.write("")
-            .set_len(limit.bytes + 1)
-            .expect("a sparse file");
+        cli.write("").set_len(limit.bytes + 1).expect("a sparse file");
         wrong.extend(cli.check(line, &expect));
         if !matches!(format, Format::Other) {
             wrong.extend(cli.check(&line.replace("input", "/dev/zero"), &expect));
@@ -202,9 +142,7 @@ fn every_input_is_refused_above_its_limit() {
             wrong.extend(cli.check(line, &expect));
         }
     }
-    cli.write("")
-        .set_len(limits::CATALOG.bytes + 1)
-        .expect("a sparse file");
+    cli.write("").set_len(limits::CATALOG.bytes + 1).expect("a sparse file");
     wrong.extend(cli.check("windlass PLAN --catalog 4.17=input", "more than 4 GiB"));
     wrong.extend(cli.check("windlass PLAN --kubeconfig plugin", "longer than a login"));
     let hourly = "- {cron: 0 * * * *, for: 1m}\n".repeat(5);
@@ -240,11 +178,7 @@ fn every_input_names_what_pasting_adds() {
         if matches!(format, Format::Json(_)) {
             check("{\"a\tb\": 1}", 1, "a tab is not allowed");
         } else {
-            check(
-                &format!("{good}\ta: 1\n"),
-                next,
-                "it is indented with a tab",
-            );
+            check(&format!("{good}\ta: 1\n"), next, "it is indented with a tab");
         }
         let pasted = good.replace(": ", ":\u{a0}");
         if limit == limits::HAND_WRITTEN {
@@ -270,15 +204,9 @@ fn the_manual_states_every_limit() {
     });
     let sizes = [
         ("one value", limits::STRING_BYTES),
-        (
-            "the names and edges of a catalog",
-            limits::CATALOG_KEPT_BYTES,
-        ),
+        ("the names and edges of a catalog", limits::CATALOG_KEPT_BYTES),
         ("a must-gather, once decompressed", windlass_sim::DUMP.bytes),
-        (
-            "the objects of a must-gather in memory",
-            windlass_sim::DUMP_KEPT_BYTES,
-        ),
+        ("the objects of a must-gather in memory", windlass_sim::DUMP_KEPT_BYTES),
     ];
     let counts = [
         (

@@ -62,11 +62,7 @@ fn leftovers_without_a_login_are_not_checked() {
     let unknown = cli.windlass(&["leftovers"]);
     expect(&unknown, 1, "error: not checked: ");
     expect(&unknown, 1, "wrong password");
-    assert!(
-        !unknown.err.contains("no earlier change"),
-        "{}",
-        unknown.err
-    );
+    assert!(!unknown.err.contains("no earlier change"), "{}", unknown.err);
 
     std::fs::remove_file(cli.path("logins")).unwrap();
     crafted(&cli.journal());
@@ -133,10 +129,7 @@ async fn looks_share_a_connection_or_its_failure_for_a_while() {
         assert!(runner.look_through(&access).await.is_err());
     }
     assert_eq!((connections(), began.elapsed().as_secs()), (1, 3));
-    assert!(
-        runner.connect(&access).await.is_ok(),
-        "only a look gives up"
-    );
+    assert!(runner.connect(&access).await.is_ok(), "only a look gives up");
 
     // A look that is dropped leaves its connection to the next one.
     sleep(Duration::from_secs(10)).await;

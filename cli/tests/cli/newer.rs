@@ -9,10 +9,7 @@ const SEGMENT_HEADER_BYTES: usize = 76;
 const RECORD_HEADER_BYTES: usize = 96;
 
 fn le(bytes: &[u8]) -> usize {
-    bytes
-        .iter()
-        .rev()
-        .fold(0, |value, byte| value << 8 | usize::from(*byte))
+    bytes.iter().rev().fold(0, |value, byte| value << 8 | usize::from(*byte))
 }
 
 fn put(bytes: &mut [u8], value: u32) {
@@ -72,10 +69,7 @@ fn state_of(dir: &Path) -> Vec<(PathBuf, Vec<u8>, std::time::SystemTime)> {
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).expect("it can be listed") {
         let path = entry.expect("it can be listed").path();
-        let changed = path
-            .metadata()
-            .and_then(|meta| meta.modified())
-            .expect("it is there");
+        let changed = path.metadata().and_then(|meta| meta.modified()).expect("it is there");
         if path.is_dir() {
             found.extend(state_of(&path));
             found.push((path, Vec::new(), changed));
@@ -104,15 +98,9 @@ fn arguments(command: &str) -> (Vec<String>, bool) {
         "mark-done" => (&[&run, "1", "--evidence", "seen", "--reason", "why"], true),
         "set-timeout" => (&[&run, "1", "1h", "--reason", "why"], true),
         "start" => (&["eus-update", "--to", "4.18", "--yes"], true),
-        "plan" => (
-            &["eus-update", "--to", "4.18", "--out", "/nowhere/plan.json"],
-            true,
-        ),
+        "plan" => (&["eus-update", "--to", "4.18", "--out", "/nowhere/plan.json"], true),
         "rehearse" => (&["eus-update"], true),
-        "journal" => (
-            &["prune", "--older-than", "1s", "--export-to", "/nowhere"],
-            true,
-        ),
+        "journal" => (&["prune", "--older-than", "1s", "--export-to", "/nowhere"], true),
         "bug-report" => (&[&run, "--out", "/nowhere/report.json"], false),
         "rbac" => (&["eus-update"], false),
         "completion" => (&["bash"], false),
@@ -140,11 +128,8 @@ fn commands(cli: &CliHarness) -> Vec<String> {
 /// record with another codec is truncated as a torn write.
 #[test]
 fn no_command_touches_the_journal_of_a_newer_windlass() {
-    let newer: [(&str, Change); 3] = [
-        ("format 2", newer_format),
-        ("codec 2", newer_codec),
-        ("an unknown event", newer_event),
-    ];
+    let newer: [(&str, Change); 3] =
+        [("format 2", newer_format), ("codec 2", newer_codec), ("an unknown event", newer_event)];
     let commands = commands(&CliHarness::new());
     assert!(commands.len() > 20, "{commands:?}");
     for (what, make) in newer {
@@ -159,9 +144,8 @@ fn no_command_touches_the_journal_of_a_newer_windlass() {
         let before = state_of(&cli.journal());
         for command in &commands {
             let (words, reads) = arguments(command);
-            let words: Vec<&str> = std::iter::once(command.as_str())
-                .chain(words.iter().map(String::as_str))
-                .collect();
+            let words: Vec<&str> =
+                std::iter::once(command.as_str()).chain(words.iter().map(String::as_str)).collect();
             let output = cli.windlass(&words);
             assert!(
                 state_of(&cli.journal()) == before,
@@ -171,16 +155,11 @@ fn no_command_touches_the_journal_of_a_newer_windlass() {
             // Runs before the first unknown record can be shown.
             if reads
                 && !(output.code == 0
-                    && matches!(
-                        command.as_str(),
-                        "status" | "history" | "explain" | "export"
-                    ))
+                    && matches!(command.as_str(), "status" | "history" | "explain" | "export"))
             {
                 assert_eq!(output.code, 6, "{what}: {words:?}: {}", output.transcript());
                 assert!(
-                    output
-                        .err
-                        .contains("next: use the windlass that wrote this journal"),
+                    output.err.contains("next: use the windlass that wrote this journal"),
                     "{what}: {words:?}: {}",
                     output.err
                 );

@@ -60,10 +60,7 @@ fn assert_log_names_each_node(cli: &CliHarness, log: &str) {
     for node in nodes.lines() {
         let node: Value = serde_json::from_str(node).unwrap();
         let name = format!("  {} ", node["node"].as_str().unwrap());
-        assert!(
-            (1..=3).contains(&log.matches(&name).count()),
-            "{name}: {log}"
-        );
+        assert!((1..=3).contains(&log.matches(&name).count()), "{name}: {log}");
     }
     // On this clock a read can take minutes, and then its end is logged.
     let mut starts = log.lines().filter(|line| line.contains("started: "));
@@ -112,11 +109,7 @@ fn resume_closes_the_pool(hold: Option<Event>) {
         expect(&run("pause latest --reason reboots"), 3, warning);
     }
     assert!(run("status").transcript().contains(warning));
-    expect(
-        &run("resume latest"),
-        3,
-        "was left open, and is paused again",
-    );
+    expect(&run("resume latest"), 3, "was left open, and is paused again");
     assert!(!run("resume latest").transcript().contains("was left open"));
     let history = run("history latest").out;
     let notes = history.matches("windlass noted: paused pool worker");

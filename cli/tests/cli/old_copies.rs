@@ -25,15 +25,9 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
     let json = |name, line| -> Value { serde_json::from_str(&person(name, line).out).unwrap() };
     let start = |name| {
         let plan = json(name, "plan sdn-to-ovn -o json");
-        let start = format!(
-            "start sdn-to-ovn --digest {}",
-            plan["digest"].as_str().unwrap()
-        );
+        let start = format!("start sdn-to-ovn --digest {}", plan["digest"].as_str().unwrap());
         expect(&person(name, &start), 3, "etcd-backup");
-        json(name, "status -o json")["run"]
-            .as_str()
-            .unwrap()
-            .to_owned()
+        json(name, "status -o json")["run"].as_str().unwrap().to_owned()
     };
     let copy = |from, to| copy_journal(&cli, from, to);
     let first = start("ana");
@@ -42,11 +36,7 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
     expect(&person("ana", "pause --reason INC-1"), 0, "paused");
     expect(&person("ana", "unpause --reason over"), 0, "no longer");
     expect(&person("restored", "note latest fork"), 5, "catches up");
-    expect(
-        &person("restored", "resume"),
-        3,
-        "has caught up by 4 events",
-    );
+    expect(&person("restored", "resume"), 3, "has caught up by 4 events");
     expect(&person("restored", "history"), 0, "INC-1");
 
     copy("restored", "server");
@@ -73,9 +63,7 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
     }
     try_seldom("the server to close its copy", || {
         let state = json("server", "list -o json")[0]["state"].clone();
-        (state == "cancelled")
-            .then_some(())
-            .ok_or(state.to_string())
+        (state == "cancelled").then_some(()).ok_or(state.to_string())
     });
     for name in ["restored", "server", "stranger"] {
         let line = format!("history {first} -o json");
@@ -92,16 +80,8 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
     let next = start("ben");
     assert_eq!(json("restored", "status sim -o json")["run"], next);
     expect(&person("restored", "cancel sim"), 2, "has an old copy");
-    expect(
-        &person("restored", &format!("cancel {first}")),
-        2,
-        "has ended",
-    );
-    expect(
-        &person("restored", "pause sim --reason INC-2"),
-        0,
-        &next[next.len() - 8..],
-    );
+    expect(&person("restored", &format!("cancel {first}")), 2, "has ended");
+    expect(&person("restored", "pause sim --reason INC-2"), 0, &next[next.len() - 8..]);
     expect(&person("restored", "resume"), 0, "its copy is closed");
     expect(&person("ben", "status"), 0, "INC-2");
 
@@ -119,11 +99,7 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
         let listed = person("watcher", "list").transcript();
         listed.contains(" watching ").then_some(()).ok_or(listed)
     });
-    expect(
-        &person("watcher", "pause sim --reason INC-3"),
-        0,
-        "paused on the cluster",
-    );
+    expect(&person("watcher", "pause sim --reason INC-3"), 0, "paused on the cluster");
     expect(&person("watcher", "cancel sim"), 2, "and the watch");
 }
 
@@ -132,11 +108,7 @@ fn a_copy_catches_up_or_closes_and_never_stands_for_the_next_run() {
 fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
     let cli = CliHarness::new();
     // From 4.17 on, the cluster itself shows that windlass has paused a pool.
-    let sim = Served::at_speed(
-        &cli,
-        "1200",
-        &["--pools", "worker=2", "--version", "4.18.4"],
-    );
+    let sim = Served::at_speed(&cli, "1200", &["--pools", "worker=2", "--version", "4.18.4"]);
     let person = |name: &str, line: &str| as_person(&cli, &sim, name, line);
     let start = |name, replica| {
         let update = "cluster-update --to 4.18.8 --alerts off";
@@ -158,10 +130,7 @@ fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
     let leftovers = person("ana", "leftovers");
     expect(&leftovers, 0, "so revert nothing");
     let printed = leftovers.transcript();
-    assert!(
-        !printed.contains("patch mcp") && !printed.contains("no temporary"),
-        "{printed}"
-    );
+    assert!(!printed.contains("patch mcp") && !printed.contains("no temporary"), "{printed}");
     for line in ["explain", "status"] {
         let shown = person("ana", line);
         expect(&shown, 0, "so revert nothing");
@@ -170,18 +139,10 @@ fn a_run_without_a_replica_keeps_what_an_earlier_one_has_left() {
     }
     std::fs::rename(sim.kubeconfig(), cli.path("away")).unwrap();
     for (line, code) in [("leftovers", 1), ("explain", 0)] {
-        expect(
-            &person("ana", line),
-            code,
-            "not checked whether a later run",
-        );
+        expect(&person("ana", line), code, "not checked whether a later run");
     }
     std::fs::rename(cli.path("away"), sim.kubeconfig()).unwrap();
-    expect(
-        &person("ana", "pause sim --reason INC-1"),
-        4,
-        "nothing was stopped",
-    );
+    expect(&person("ana", "pause sim --reason INC-1"), 4, "nothing was stopped");
 }
 
 fn two_clusters_at_4_18(cli: &CliHarness) -> Served {
@@ -223,10 +184,7 @@ fn an_adopted_run_that_has_left_nothing_does_not_claim_the_changes_of_the_next()
     let from_sim_1 = as_person(&cli, &sim, "ana", "leftovers");
     expect(&from_sim_1, 0, "cluster sim-2 has temporary changes");
     let printed = from_sim_1.transcript();
-    assert!(
-        !printed.contains("patch mcp") && !printed.contains("no temporary"),
-        "{printed}"
-    );
+    assert!(!printed.contains("patch mcp") && !printed.contains("no temporary"), "{printed}");
 }
 
 #[test]
@@ -289,32 +247,17 @@ fn an_approval_stays_withdrawn_if_the_replica_ends_before_the_wait_for_the_windo
     let own = |words: &[&str]| cli.windlass(&[&["--kubeconfig", &kubeconfig], words].concat());
     let day = (chrono::Utc::now() + chrono::Days::new(4)).format("%a");
     let window = format!("{day} 02:00-10:00 UTC");
-    let work = [
-        "ovn-central-remove",
-        "--node",
-        "control-plane-2",
-        "--window",
-        &window,
-    ];
+    let work = ["ovn-central-remove", "--node", "control-plane-2", "--window", &window];
     let plan = own(&[&["plan"], &work[..], &["-o", "json"]].concat()).out;
     let plan: Value = serde_json::from_str(&plan).unwrap();
-    let consent = [
-        "--digest",
-        plan["digest"].as_str().unwrap(),
-        "--replica",
-        &share,
-    ];
+    let consent = ["--digest", plan["digest"].as_str().unwrap(), "--replica", &share];
     let gate = "kick-control-plane-2";
     expect(&own(&[&["start"], &work[..], &consent].concat()), 3, gate);
     expect(&own(&["approve", "latest", gate]), 0, "approved");
     copy_journal(&cli, "share", "earlier");
     let resume = ["--kubeconfig", &kubeconfig, "resume"];
     Terminal::open(&cli, &resume).interrupt_after("waiting for the window");
-    expect(
-        &own(&["approve", "latest", gate, "--withdraw"]),
-        0,
-        "withdrawn",
-    );
+    expect(&own(&["approve", "latest", gate, "--withdraw"]), 0, "withdrawn");
 
     restore_journal(&cli, "earlier", "share");
     let ben = |line: &str| as_person(&cli, &sim, "ben", line);

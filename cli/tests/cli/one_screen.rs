@@ -30,9 +30,7 @@ fn printed(cli: &CliHarness, line: &str) -> String {
 
 #[track_caller]
 fn assert_fits(text: &str, parts: &[&str]) {
-    let rows = text
-        .lines()
-        .map(|line| line.chars().count().div_ceil(100).max(1));
+    let rows = text.lines().map(|line| line.chars().count().div_ceil(100).max(1));
     assert!(rows.sum::<usize>() <= 42, "{text}");
     for part in parts.iter().chain(&["-v shows all"]) {
         assert!(text.contains(part), "{part}: {text}");
@@ -48,18 +46,11 @@ fn a_plan_with_windows_and_operators_fits_and_names_each_gate_and_night() {
     let short = printed(&cli, &plan);
     assert_fits(
         &short,
-        &[
-            "4.17.11: pool master reboots",
-            "InstallPlan",
-            "of the 22 nodes of pool worker",
-        ],
+        &["4.17.11: pool master reboots", "InstallPlan", "of the 22 nodes of pool worker"],
     );
     assert_eq!(short.matches("  gate ").count(), 5, "{short}");
     let full = printed(&cli, &format!("{plan} -v"));
-    assert_eq!(
-        short.matches("\nwarning: ").count(),
-        full.matches("\nwarning: ").count()
-    );
+    assert_eq!(short.matches("\nwarning: ").count(), full.matches("\nwarning: ").count());
     assert!(full.contains("about 81 min (planned with 2 h)"), "{full}");
 }
 
@@ -68,18 +59,9 @@ fn a_rehearsal_and_its_history_fit_and_keep_what_disrupted() {
     let update =
         format!("eus-update --with operators --operators update --expect-hop 3h {WEEKENDS}");
     for (workflow, parts) in [
-        (
-            update.as_str(),
-            ["update to 4.18.5", "InstallPlan", "roll pool worker"],
-        ),
-        (
-            "kuryr-to-ovn",
-            ["reboot infra-0", "delete load balancer", "delete network"],
-        ),
-        (
-            "vsphere-hardware",
-            ["drain node", "shut down the VM", "upgrade template"],
-        ),
+        (update.as_str(), ["update to 4.18.5", "InstallPlan", "roll pool worker"]),
+        ("kuryr-to-ovn", ["reboot infra-0", "delete load balancer", "delete network"]),
+        ("vsphere-hardware", ["drain node", "shut down the VM", "upgrade template"]),
     ] {
         let cli = CliHarness::new();
         assert_fits(&printed(&cli, &format!("rehearse {workflow}")), &parts);
@@ -100,10 +82,7 @@ fn assert_status_fits_between_nights(cli: &CliHarness) {
     let records: Vec<Record> = records.map(Result::unwrap).collect();
     let mut run = RunModel::new(RunView::begin(&records[0]).unwrap());
     let registry = Registry::default();
-    let style = TextStyle {
-        width: Some(100),
-        ..TextStyle::default()
-    };
+    let style = TextStyle { width: Some(100), ..TextStyle::default() };
     let mut waits = 0;
     for record in &records {
         run.apply(record);
@@ -115,9 +94,7 @@ fn assert_status_fits_between_nights(cli: &CliHarness) {
         waits += 1;
         for is_driven in [false, true] {
             run.is_driven = is_driven;
-            let status = RunDetails::new(&run, &registry, record.at)
-                .text(style)
-                .to_string();
+            let status = RunDetails::new(&run, &registry, record.at).text(style).to_string();
             assert!(status.lines().count() <= 20, "{status}");
             assert!(!status.contains("now, to resume it"), "{status}");
             assert!(status.contains("\nnext window "), "{status}");
@@ -131,12 +108,9 @@ fn a_short_history_counts_retries_and_keeps_an_open_gate_and_pending_reverts() {
     let cli = CliHarness::new();
     cli.windlass(&["rehearse", "eus-update", "--ask", "--faults", "harsh"]);
     let history = printed(&cli, "history");
-    for part in [
-        " short retr",
-        "gate ack-hop-2: ",
-        "temporary change: pool worker is paused",
-        " folded: ",
-    ] {
+    for part in
+        [" short retr", "gate ack-hop-2: ", "temporary change: pool worker is paused", " folded: "]
+    {
         assert!(history.contains(part), "{part}: {history}");
     }
 }
@@ -162,10 +136,7 @@ fn the_end_is_the_plans_date_at_first_and_always_counts_the_nights_to_come() {
         if is_waiting && matches!(record.event, Event::SignalAwaited { .. }) {
             waits += 1;
             let ends = ends.unwrap();
-            assert_eq!(
-                run.at(record.at).time_remaining(),
-                TimeRemaining::Ends(ends)
-            );
+            assert_eq!(run.at(record.at).time_remaining(), TimeRemaining::Ends(ends));
             assert!(waits > 1 || Some(ends) == plan.ends(), "{ends}");
             let missed = Forecast::of(run.at(record.at.plus(week))).ends().unwrap();
             assert_eq!((missed.since(ends).as_secs() + 3600) / 86_400, 7);

@@ -40,32 +40,21 @@ fn logbook(cli: &CliHarness, run: &str) -> String {
     let output = cli.windlass(&["history", run]).out;
     let line = |line: &str| {
         let words: String = line.chars().skip(22).collect();
-        match (
-            words.find(" ("),
-            words.find(" h): ").or(words.find(" d): ")),
-        ) {
+        match (words.find(" ("), words.find(" h): ").or(words.find(" d): "))) {
             (Some(from), Some(to)) if from < to => {
                 format!("{} (LONG){}\n", &words[..from], &words[to + 3..])
             }
             _ => words + "\n",
         }
     };
-    output
-        .lines()
-        .filter(|line| !line.starts_with('─'))
-        .map(line)
-        .collect()
+    output.lines().filter(|line| !line.starts_with('─')).map(line).collect()
 }
 
 #[test]
 fn overrides_are_recorded_with_a_name_and_a_reason() {
     let cli = cli();
-    let set = crate::support::scheduled(
-        4,
-        "set-channel",
-        Effect::Declare,
-        "set the channel to eus-4.18",
-    );
+    let set =
+        crate::support::scheduled(4, "set-channel", Effect::Declare, "set the channel to eus-4.18");
     append(
         &mut open(&cli.journal()),
         id(8),
@@ -78,14 +67,7 @@ fn overrides_are_recorded_with_a_name_and_a_reason() {
     let result = r#"{"channel":"eus-4.18","before":"stable-4.16"}"#;
     let calls: [&[&str]; 9] = [
         &["note", &parked, "asked the network team"],
-        &[
-            "set-timeout",
-            &parked,
-            "pause-pool",
-            "1h30m",
-            "--reason",
-            "a slow API today",
-        ],
+        &["set-timeout", &parked, "pause-pool", "1h30m", "--reason", "a slow API today"],
         &["retry", &parked, "1", "--reason", "the lock is gone"],
         &["pause", &running, "--reason", "storage is being moved"],
         &["resume", &running],
@@ -107,9 +89,7 @@ fn overrides_are_recorded_with_a_name_and_a_reason() {
     insta::assert_snapshot!("overrides", without_moments(&transcript_of(&cli, &calls)));
     insta::assert_snapshot!(
         "overrides_logbook",
-        [parked, running, cut_off]
-            .map(|run| logbook(&cli, &run))
-            .join("---\n")
+        [parked, running, cut_off].map(|run| logbook(&cli, &run)).join("---\n")
     );
 }
 
@@ -117,11 +97,9 @@ fn overrides_are_recorded_with_a_name_and_a_reason() {
 fn without_moments(text: &str) -> String {
     let today = Timestamp::from(chrono_now()).to_string();
     let line = |line: &str| match line.find(&today[..10]) {
-        Some(at) => format!(
-            "{}NOW{}\n",
-            &line[..at],
-            line[at..].chars().skip(20).collect::<String>()
-        ),
+        Some(at) => {
+            format!("{}NOW{}\n", &line[..at], line[at..].chars().skip(20).collect::<String>())
+        }
         None => format!("{line}\n"),
     };
     text.lines().map(line).collect()
@@ -143,52 +121,17 @@ fn invalid_overrides_are_refused_and_not_recorded() {
         &["retry", &exhausted, "9", "--reason", "r"],
         &["retry", &exhausted, "1"],
         &["retry", &ended, "1", "--reason", "r"],
-        &[
-            "mark-done",
-            &exhausted,
-            "1",
-            "--evidence",
-            "e",
-            "--result",
-            "{",
-            "--reason",
-            "r",
-        ],
-        &[
-            "mark-done",
-            &exhausted,
-            "1",
-            "--evidence",
-            "e",
-            "--result",
-            "7",
-            "--reason",
-            "r",
-        ],
+        &["mark-done", &exhausted, "1", "--evidence", "e", "--result", "{", "--reason", "r"],
+        &["mark-done", &exhausted, "1", "--evidence", "e", "--result", "7", "--reason", "r"],
         &["set-timeout", &exhausted, "1", "soon", "--reason", "r"],
         &["unpause", &running],
         &["pause", &running, "--reason", " "],
-        &[
-            "approve",
-            &waiting,
-            "release-pool-worker",
-            "--digest",
-            "0123456789abcdef",
-        ],
-        &[
-            "approve",
-            &waiting,
-            "release-pool-worker",
-            "--plan",
-            "0123456789abcdef",
-        ],
+        &["approve", &waiting, "release-pool-worker", "--digest", "0123456789abcdef"],
+        &["approve", &waiting, "release-pool-worker", "--plan", "0123456789abcdef"],
         &["note", &running, ""],
     ];
     insta::assert_snapshot!("overrides_refused", transcript_of(&cli, &calls));
-    assert!(
-        cli.windlass(&["verify"]).out.starts_with("37 records"),
-        "a refusal was recorded"
-    );
+    assert!(cli.windlass(&["verify"]).out.starts_with("37 records"), "a refusal was recorded");
 }
 
 #[test]

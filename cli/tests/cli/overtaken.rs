@@ -26,10 +26,7 @@ fn an_overtaken_run_that_has_ended_does_not_advise_its_old_release() {
     let command = "start cluster-update --to 4.16.23";
     for hold in [None, Some(hold())] {
         let is_advised = hold.is_none();
-        let cancel = Event::CancelRequested {
-            by: "ana".to_owned(),
-            reason: None,
-        };
+        let cancel = Event::CancelRequested { by: "ana".to_owned(), reason: None };
         let end = Event::RunCancelled {
             error: format!("To continue with the pools that are still paused: windlass {command}"),
         };
@@ -39,10 +36,7 @@ fn an_overtaken_run_that_has_ended_does_not_advise_its_old_release() {
             text: "pool worker is paused".to_owned(),
             prior: Json::null(),
         };
-        let events = [started(), paused_pool]
-            .into_iter()
-            .chain(hold)
-            .chain([cancel, end]);
+        let events = [started(), paused_pool].into_iter().chain(hold).chain([cancel, end]);
         let cli = CliHarness::new();
         let mut journal = open(&cli.journal());
         append(&mut journal, id(1), 1, (0..).zip(events).collect());
@@ -91,12 +85,9 @@ async fn two_workers() -> (ServedCluster, String) {
 
 #[track_caller]
 fn assert_way_out(output: &CommandOutput, code: i32) {
-    for part in [
-        "is now 4.16.25",
-        " cancel ",
-        "start --rest-of ",
-        "start cluster-update --to 4.16.25",
-    ] {
+    for part in
+        ["is now 4.16.25", " cancel ", "start --rest-of ", "start cluster-update --to 4.16.25"]
+    {
         expect(output, code, part);
     }
 }
@@ -108,9 +99,8 @@ async fn resume_ends_an_adopted_run_and_plans_the_rest_at_a_terminal_but_not_for
     let cli = CliHarness::new();
     let first = cli.path("first").display().to_string();
     let start = "start cluster-update --to 4.16.23 --max-unavailable worker=50%".split(' ');
-    let start: Vec<&str> = start
-        .chain(["--kubeconfig", &kubeconfig, "--journal", &first])
-        .collect();
+    let start: Vec<&str> =
+        start.chain(["--kubeconfig", &kubeconfig, "--journal", &first]).collect();
     let left = cli.on_terminal(&start, "y\nl\n");
     assert_eq!(left.code, 3, "{}", left.out);
     update_by_hand(&served.sim, "4.16.25").await;

@@ -28,11 +28,7 @@ fn interactive_rehearsal_stops_at_its_gates() {
     let cli = CliHarness::new();
     let output = cli.windlass(&["rehearse", "eus-update", SMALL, "--ask"]);
     assert_eq!(output.code, 3, "{}", output.transcript());
-    assert!(
-        output.err.contains("next: windlass approve"),
-        "{}",
-        output.err
-    );
+    assert!(output.err.contains("next: windlass approve"), "{}", output.err);
 }
 
 #[test]
@@ -60,50 +56,23 @@ fn blocking_check_is_accepted_by_name_with_a_reason() {
     std::fs::write(&faults, "world: [{kind: signer-ends, days: 20}]\n").expect("it can be written");
     let faults = faults.display().to_string();
     let rehearse = |more: &[&str]| {
-        cli.windlass(
-            &[
-                &["rehearse", "eus-update", SMALL, "--faults", &faults],
-                more,
-            ]
-            .concat(),
-        )
+        cli.windlass(&[&["rehearse", "eus-update", SMALL, "--faults", &faults], more].concat())
     };
     let refused = |more: &[&str], code: i32, expect: &str| {
         let output = rehearse(more);
         assert_eq!(output.code, code, "{}", output.transcript());
         assert!(output.err.contains(expect), "{}", output.err);
     };
-    refused(
-        &[],
-        1,
-        "certificates: signer kube-apiserver-to-kubelet-signer expires in",
-    );
+    refused(&[], 1, "certificates: signer kube-apiserver-to-kubelet-signer expires in");
     refused(
         &["--accept-check", "certificats", "--reason", "x"],
         2,
         "there is no check certificats; did you mean certificates?",
     );
-    refused(
-        &["--accept-check", "etcd", "--reason", "x"],
-        2,
-        "the check etcd can't be accepted",
-    );
-    refused(
-        &["--accept-check", "P13"],
-        2,
-        "signer.yaml --accept-check P13",
-    );
-    refused(
-        &["--accept-check", "P13"],
-        2,
-        "--reason 'why it is safe here'",
-    );
-    let output = rehearse(&[
-        "--accept-check",
-        "P13",
-        "--reason",
-        "it is renewed tomorrow",
-    ]);
+    refused(&["--accept-check", "etcd", "--reason", "x"], 2, "the check etcd can't be accepted");
+    refused(&["--accept-check", "P13"], 2, "signer.yaml --accept-check P13");
+    refused(&["--accept-check", "P13"], 2, "--reason 'why it is safe here'");
+    let output = rehearse(&["--accept-check", "P13", "--reason", "it is renewed tomorrow"]);
     assert_eq!(output.code, 0, "{}", output.transcript());
     let history = cli.windlass(&["history"]);
     assert!(
@@ -129,24 +98,12 @@ fn migrations_and_ovn_central_take_accepted_checks() {
         ])
     };
     for (workflow, check, expect) in [
-        (
-            "sdn-to-ovn",
-            "network",
-            "the check network can't be accepted: the migration",
-        ),
-        (
-            "ovn-central-add",
-            "ovn-central",
-            "can't be accepted: a database could lose its quorum",
-        ),
+        ("sdn-to-ovn", "network", "the check network can't be accepted: the migration"),
+        ("ovn-central-add", "ovn-central", "can't be accepted: a database could lose its quorum"),
         ("kuryr-to-ovn", "tunels", "did you mean tunnels?"),
     ] {
         let refused = rehearse(workflow, check);
-        assert!(
-            refused.code == 2 && refused.err.contains(expect),
-            "{}",
-            refused.transcript()
-        );
+        assert!(refused.code == 2 && refused.err.contains(expect), "{}", refused.transcript());
     }
     let accepted = rehearse("sdn-to-ovn", "mtu");
     assert_eq!(accepted.code, 0, "{}", accepted.transcript());
@@ -158,19 +115,11 @@ fn migrations_and_ovn_central_take_accepted_checks() {
 #[test]
 fn nodes_and_pools_that_contradict_each_other_are_refused() {
     let cli = CliHarness::new();
-    let output = cli.windlass(&[
-        "rehearse",
-        "eus-update",
-        "--nodes",
-        "3+6",
-        "--pools",
-        "worker=10",
-    ]);
+    let output =
+        cli.windlass(&["rehearse", "eus-update", "--nodes", "3+6", "--pools", "worker=10"]);
     assert_eq!(output.code, 2, "{}", output.transcript());
     assert!(
-        output
-            .err
-            .contains("--nodes 3+6 and --pools worker=10 contradict each other"),
+        output.err.contains("--nodes 3+6 and --pools worker=10 contradict each other"),
         "{}",
         output.err
     );
@@ -199,10 +148,7 @@ fn rehearsal_time_is_subquadratic_in_nodes() {
     };
     let few = seconds(30);
     let many = seconds(120);
-    assert!(
-        many < 7.0 * few,
-        "30 workers took {few} s, 120 took {many} s"
-    );
+    assert!(many < 7.0 * few, "30 workers took {few} s, 120 took {many} s");
 }
 
 #[test]
@@ -225,10 +171,7 @@ fn migrations_are_rehearsed_live_and_back() {
         "ovn-to-sdn --live",
         "ovn-to-sdn --mtu 1300 --vxlan-port 4790 --reboot-interval 3m",
     ] {
-        let args: Vec<&str> = ["rehearse", SMALL]
-            .into_iter()
-            .chain(line.split(' '))
-            .collect();
+        let args: Vec<&str> = ["rehearse", SMALL].into_iter().chain(line.split(' ')).collect();
         let output = CliHarness::new().windlass(&args);
         assert!(
             output.code == 0 && output.out.contains("Verified: network migrated"),
@@ -290,9 +233,7 @@ fn a_large_pool_is_rehearsed_over_several_nights_with_no_further_option() {
     assert_eq!(output.code, 0, "{}", output.transcript());
     let report: serde_json::Value = serde_json::from_str(&output.out).expect("it is JSON");
     let reboots = report["reboots"].as_object().expect("it has the nodes");
-    let workers = reboots
-        .iter()
-        .filter(|(node, _)| node.starts_with("worker"));
+    let workers = reboots.iter().filter(|(node, _)| node.starts_with("worker"));
     let counts: Vec<_> = workers.map(|(_, count)| count.as_u64()).collect();
     assert_eq!(counts, [Some(1); 70]);
 }
@@ -309,14 +250,8 @@ fn a_machine_that_is_replaced_hours_after_the_run_fails_the_rehearsal_unless_it_
         );
         std::fs::write(&faults, late).expect("it can be written");
         let faults = faults.display().to_string();
-        let output = cli.windlass(&[
-            "rehearse",
-            "cluster-update",
-            "--to",
-            "latest",
-            "--faults",
-            &faults,
-        ]);
+        let output =
+            cli.windlass(&["rehearse", "cluster-update", "--to", "latest", "--faults", &faults]);
         let line = format!("{verdict}: the deletion of the machine of worker-0 by a health check");
         assert!(
             output.code == code && output.out.contains(&line) && !output.out.contains("Verified"),

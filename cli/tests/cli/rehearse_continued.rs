@@ -74,9 +74,8 @@ async fn only_the_waiting_nodes_reboot_and_the_earlier_pauses_end() {
         let cli = CliHarness::new();
         let file = cli.path("cluster.json").display().to_string();
         std::fs::write(&file, json!(snapshot(version)).to_string()).unwrap();
-        let output = cli.windlass(&[
-            "rehearse", workflow, "--to", version, "--from", &file, "-o", "json",
-        ]);
+        let output =
+            cli.windlass(&["rehearse", workflow, "--to", version, "--from", &file, "-o", "json"]);
         assert_eq!(output.code, 0, "{}", output.transcript());
         let report: Value = serde_json::from_str(&output.out).unwrap();
         let mut reboots = report["reboots"].as_object().unwrap().clone();

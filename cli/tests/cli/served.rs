@@ -29,10 +29,7 @@ impl Served {
         assert_eq!(line, dir.join("kubeconfig").display().to_string());
         // Its operators take a simulated minute for their first status.
         std::thread::sleep(Duration::from_millis(600));
-        Self {
-            _process: process,
-            dir,
-        }
+        Self { _process: process, dir }
     }
 
     pub(crate) fn kubeconfig(&self) -> String {
@@ -69,27 +66,13 @@ fn unavailable_targets_are_refused() {
         assert_refused(
             &cli,
             &sim,
-            &[
-                "start",
-                "eus-update",
-                "--to",
-                "4.18",
-                "--channel",
-                "nightly-4.18",
-            ],
+            &["start", "eus-update", "--to", "4.18", "--channel", "nightly-4.18"],
             2,
         ),
         assert_refused(
             &cli,
             &sim,
-            &[
-                "start",
-                "eus-update",
-                "--to",
-                "4.18",
-                "--approve",
-                "no-such-gate",
-            ],
+            &["start", "eus-update", "--to", "4.18", "--approve", "no-such-gate"],
             2,
         ),
     ];
@@ -111,17 +94,9 @@ fn a_paused_pool_stops_a_start() {
 /// Asserts that a cluster check stops the command. Blockers appear once, above the error.
 fn blocked(cli: &CliHarness, sim: &Served, args: &[&str]) -> String {
     let error = assert_refused(cli, sim, args, 1);
-    assert!(
-        error.contains("can't start on this cluster: 1 blocker, printed above"),
-        "{error}"
-    );
-    let output = cli
-        .windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat())
-        .transcript();
-    let blocks: Vec<&str> = output
-        .lines()
-        .filter(|line| line.starts_with("blocks: "))
-        .collect();
+    assert!(error.contains("can't start on this cluster: 1 blocker, printed above"), "{error}");
+    let output = cli.windlass(&[&["--kubeconfig", &sim.kubeconfig()], args].concat()).transcript();
+    let blocks: Vec<&str> = output.lines().filter(|line| line.starts_with("blocks: ")).collect();
     assert_eq!(blocks.len(), 1, "{output}");
     blocks[0].to_owned()
 }
@@ -142,12 +117,7 @@ fn plan_queries_the_given_update_service() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
     let plan = |url: &str| {
-        assert_refused(
-            &cli,
-            &sim,
-            &["plan", "eus-update", "--to", "4.18", "--upstream", url],
-            2,
-        )
+        assert_refused(&cli, &sim, &["plan", "eus-update", "--to", "4.18", "--upstream", url], 2)
     };
     let text = plan("foo");
     assert!(
@@ -160,19 +130,14 @@ fn plan_queries_the_given_update_service() {
     let asked = std::thread::spawn(move || {
         let (mut stream, _) = service.accept().expect("it is asked");
         let mut request = String::new();
-        BufReader::new(&stream)
-            .read_line(&mut request)
-            .expect("it is text");
+        BufReader::new(&stream).read_line(&mut request).expect("it is text");
         stream
             .write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
             .expect("it is read");
         request
     });
     let text = plan(&format!("http://{address}/graph"));
-    assert!(
-        text.contains(&format!("next: check --upstream http://{address}/graph")),
-        "{text}"
-    );
+    assert!(text.contains(&format!("next: check --upstream http://{address}/graph")), "{text}");
     let request = asked.join().expect("it was asked");
     assert!(
         request.starts_with("GET /graph?") && request.contains("channel=eus-4.18"),
@@ -187,27 +152,12 @@ fn preflight_is_read_only_and_lists_passed_checks_on_request() {
     let kubeconfig = sim.kubeconfig();
     let look = |args: &[&str]| {
         cli.windlass(
-            &[
-                &[
-                    "--kubeconfig",
-                    &kubeconfig,
-                    "preflight",
-                    "eus-update",
-                    "--to",
-                    "4.18",
-                ],
-                args,
-            ]
-            .concat(),
+            &[&["--kubeconfig", &kubeconfig, "preflight", "eus-update", "--to", "4.18"], args]
+                .concat(),
         )
     };
     let output = look(&[]);
-    assert_eq!(
-        (output.code, output.err.as_str()),
-        (0, ""),
-        "{}",
-        output.transcript()
-    );
+    assert_eq!((output.code, output.err.as_str()), (0, ""), "{}", output.transcript());
     let report: serde_json::Value =
         serde_json::from_str(&look(&["-o", "json"]).out).expect("stdout is one JSON value");
     let numbers: Vec<&str> = report["checks"]
@@ -237,9 +187,7 @@ fn steady_preflight(output: &str, checks: usize) -> String {
     for line in output.lines() {
         // An indented line continues the one before it.
         if !line.starts_with(' ') {
-            is_hidden = line
-                .strip_prefix("pass   ")
-                .is_some_and(|rest| rest >= "P34");
+            is_hidden = line.strip_prefix("pass   ").is_some_and(|rest| rest >= "P34");
         }
         if line.ends_with(" s apart)") {
             steady.push_str("pass   P03 SKEW\n");
@@ -248,10 +196,7 @@ fn steady_preflight(output: &str, checks: usize) -> String {
             steady.push('\n');
         }
     }
-    steady.replace(
-        &format!("{} of {checks} checks", checks - 1),
-        "N-1 of N checks",
-    )
+    steady.replace(&format!("{} of {checks} checks", checks - 1), "N-1 of N checks")
 }
 
 #[test]
@@ -267,11 +212,7 @@ fn a_preflight_that_blocks_names_the_checks() {
         "4.18",
     ]);
     assert_eq!(output.code, 1, "{}", output.transcript());
-    assert!(
-        output.err.contains("error: 1 check failed: budgets"),
-        "{}",
-        output.err
-    );
+    assert!(output.err.contains("error: 1 check failed: budgets"), "{}", output.err);
     assert!(
         output.out.starts_with("BLOCK  P09  budgets\n"),
         "what blocks comes first: {}",
@@ -292,12 +233,7 @@ fn invalid_windows_and_waves_are_refused() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
     let start = |args: &[&str], code| {
-        assert_refused(
-            &cli,
-            &sim,
-            &[&["start", "eus-update", "--to", "4.18"], args].concat(),
-            code,
-        )
+        assert_refused(&cli, &sim, &[&["start", "eus-update", "--to", "4.18"], args].concat(), code)
     };
     let night = "Sat 22:00-06:00 Europe/Berlin";
     let text = [
@@ -310,35 +246,17 @@ fn invalid_windows_and_waves_are_refused() {
     let too_long = blocked(
         &cli,
         &sim,
-        &[
-            "start",
-            "eus-update",
-            "--to",
-            "4.18",
-            "--window",
-            night,
-            "--expect-hop",
-            "15h",
-        ],
+        &["start", "eus-update", "--to", "4.18", "--window", night, "--expect-hop", "15h"],
     );
     assert!(
         too_long.contains("takes up to 15 h, but the longest window is 9 h")
             && too_long.contains("--expect-hop"),
         "{too_long}"
     );
-    let over = start(
-        &[
-            "--window",
-            "2020-01-04 22:00..2020-01-05 06:00 Europe/Berlin",
-        ],
-        2,
-    );
+    let over = start(&["--window", "2020-01-04 22:00..2020-01-05 06:00 Europe/Berlin"], 2);
     assert!(over.contains("all windows are in the past"), "{over}");
     let crowded = start(&["--canary", "canary=100%,second=10%"], 2);
-    assert!(
-        crowded.contains("canary") || crowded.contains("wave"),
-        "{crowded}"
-    );
+    assert!(crowded.contains("canary") || crowded.contains("wave"), "{crowded}");
     assert!(!cli.journal().join("log").exists(), "no run may be created");
 }
 
@@ -346,10 +264,7 @@ fn invalid_windows_and_waves_are_refused() {
 fn write_invalid_plans(cli: &CliHarness, good: &str) {
     let changed = good.replace("pause pool worker", "pause pool master");
     let mut unsigned: serde_json::Value = serde_json::from_str(good).expect("a plan is JSON");
-    unsigned
-        .as_object_mut()
-        .expect("an object")
-        .remove("signature");
+    unsigned.as_object_mut().expect("an object").remove("signature");
     for (name, text) in [
         ("changed.json", changed),
         ("unsigned.json", unsigned.to_string()),
@@ -393,12 +308,7 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
     let good = std::fs::read_to_string(cli.path("good.json")).expect("the plan is there");
     write_invalid_plans(&cli, &good);
     let start = |name: &str, args: &[&str]| {
-        assert_refused(
-            &cli,
-            &sim,
-            &[&["start", "--yes", "--plan", &file(name)], args].concat(),
-            2,
-        )
+        assert_refused(&cli, &sim, &[&["start", "--yes", "--plan", &file(name)], args].concat(), 2)
     };
     let check =
         |output: &str, expect: &str| assert!(output.contains(expect), "{expect:?} in {output}");
@@ -408,10 +318,7 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
         refusal.contains("expired at").then_some(()).ok_or(refusal)
     });
     check(&start("old.json", &[]), "expired at");
-    check(
-        &start("changed.json", &[]),
-        "was changed after it was signed",
-    );
+    check(&start("changed.json", &[]), "was changed after it was signed");
     check(&start("unsigned.json", &[]), "is not signed");
     check(&start("odd.json", &[]), "is not a plan");
     check(
@@ -434,20 +341,9 @@ fn a_plan_file_is_carried_out_only_as_it_was_signed() {
 fn without_a_terminal_a_start_needs_consent() {
     let cli = CliHarness::new();
     let sim = Served::start(&cli, &[]);
-    let output = cli.windlass(&[
-        "--kubeconfig",
-        &sim.kubeconfig(),
-        "start",
-        "eus-update",
-        "--to",
-        "4.18",
-    ]);
-    assert_eq!(
-        (output.code, sim.writes()),
-        (3, 0),
-        "{}",
-        output.transcript()
-    );
+    let output =
+        cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "eus-update", "--to", "4.18"]);
+    assert_eq!((output.code, sim.writes()), (3, 0), "{}", output.transcript());
     for part in ["update pool worker", "nothing was changed", "--digest "] {
         assert!(output.err.contains(part), "{part}: {}", output.err);
     }
@@ -499,14 +395,8 @@ fn drift_since_planning_needs_a_new_approval() {
     drop(sim);
     // The same cluster with many more workers, and one more node in another pool.
     let sim = Served::start(&cli, &["--pools", "worker=10,infra=3"]);
-    let output = cli.windlass(&[
-        "--kubeconfig",
-        &sim.kubeconfig(),
-        "start",
-        "--yes",
-        "--plan",
-        &path,
-    ]);
+    let output =
+        cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "start", "--yes", "--plan", &path]);
     assert_eq!(output.code, 3, "{}", output.transcript());
     let drift: Vec<&str> = output
         .err
@@ -514,13 +404,7 @@ fn drift_since_planning_needs_a_new_approval() {
         .filter(|line| line.starts_with("  - ") || line.starts_with("  + "))
         .collect();
     assert_eq!(drift, ["  + pool worker has grown from 4 to 10 nodes"]);
-    assert!(
-        output
-            .err
-            .contains("next: approve the new plan with --digest "),
-        "{}",
-        output.err
-    );
+    assert!(output.err.contains("next: approve the new plan with --digest "), "{}", output.err);
     assert_eq!(sim.writes(), 0);
 }
 
@@ -552,22 +436,14 @@ fn a_frozen_cluster_has_the_objects_of_its_file_alone() {
     std::fs::write(&file, objects).expect("it can be written");
     let sim = Served::start(&cli, &["--frozen", "--from", &name]);
     let output = cli.windlass(&["--kubeconfig", &sim.kubeconfig(), "snapshot"]);
-    assert!(
-        output.err.contains("it has no MachineConfigPool master"),
-        "{}",
-        output.transcript()
-    );
+    assert!(output.err.contains("it has no MachineConfigPool master"), "{}", output.transcript());
 
     std::fs::write(&file, "apiVersion: v1\nkind: List\nitems:\n- kind: Node\n")
         .expect("it can be written");
     let dir = cli.path("refused").display().to_string();
     let refused = |args: &[&str]| {
         let output = cli.windlass(&[&["sim", "--dir", &dir, "--frozen"], args].concat());
-        assert!(
-            output.code == 2 && output.err.contains("\nnext: "),
-            "{}",
-            output.transcript()
-        );
+        assert!(output.code == 2 && output.err.contains("\nnext: "), "{}", output.transcript());
         assert!(!cli.path("refused").exists(), "nothing may be served");
         output.err
     };
@@ -583,10 +459,7 @@ fn a_second_simulated_cluster_leaves_the_kubeconfig_of_the_first_alone() {
     let sim = Served::start(&cli, &[]);
     let before = std::fs::read(sim.kubeconfig()).unwrap();
     let text = assert_refused(&cli, &sim, &["sim", "--dir", sim.dir.to_str().unwrap()], 5);
-    assert!(
-        text.contains("another simulated cluster is running"),
-        "{text}"
-    );
+    assert!(text.contains("another simulated cluster is running"), "{text}");
     assert_eq!(std::fs::read(sim.kubeconfig()).unwrap(), before);
 }
 

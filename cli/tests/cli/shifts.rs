@@ -22,17 +22,9 @@ fn a_run_goes_to_a_colleague_and_back_with_what_each_has_said() {
     let update = "eus-update --to 4.18.3 --via 4.17.11 --alerts off --delete-blocking-pods shop-0";
     let plan = object(&ana(&format!("plan {update} -o json")));
     let digest = plan["digest"].as_str().unwrap();
-    expect(
-        &ana(&format!("start {update} --digest {digest}")),
-        3,
-        "ack-hop-2",
-    );
+    expect(&ana(&format!("start {update} --digest {digest}")), 3, "ack-hop-2");
 
-    expect(
-        &ana("approve release-pool-infra typo --ahead"),
-        4,
-        "has no gate typo",
-    );
+    expect(&ana("approve release-pool-infra typo --ahead"), 4, "has no gate typo");
     expect(
         &ana("approve release-pool-infra release-pool-worker --ahead"),
         0,
@@ -41,21 +33,9 @@ fn a_run_goes_to_a_colleague_and_back_with_what_each_has_said() {
     let second = ana("start eus-update --to 4.18.5 --yes").transcript();
     assert!(second.contains("(eus-update to 4.18.3)"), "{second}");
     let journal = cli.path("ben").display().to_string();
-    let adopted = cli.on_terminal(
-        &[
-            "--kubeconfig",
-            &sim.kubeconfig(),
-            "--journal",
-            &journal,
-            "adopt",
-        ],
-        "n\n",
-    );
-    for part in [
-        "replica is complete",
-        "worker: approved in advance by ana",
-        "Continue on this",
-    ] {
+    let adopted = cli
+        .on_terminal(&["--kubeconfig", &sim.kubeconfig(), "--journal", &journal, "adopt"], "n\n");
+    for part in ["replica is complete", "worker: approved in advance by ana", "Continue on this"] {
         expect(&adopted, 0, part);
     }
     let (before, _) = adopted.out.split_once("Continue on this").unwrap();
@@ -69,34 +49,14 @@ fn a_run_goes_to_a_colleague_and_back_with_what_each_has_said() {
     expect(&ana("approve ack-hop-2"), 5, "was adopted by");
     expect(&ana("resume --yes"), 0, "to take it over from its replica");
 
-    expect(
-        &ben("approve release-pool-worker --withdraw --reason sale"),
-        0,
-        "withdrawn",
-    );
+    expect(&ben("approve release-pool-worker --withdraw --reason sale"), 0, "withdrawn");
     expect(&ben("resume --yes"), 3, "release-pool-worker");
-    expect(
-        &ben("approve release-pool-infra --withdraw"),
-        2,
-        "has used the approval",
-    );
-    expect(
-        &ben("approve release-pool-worker --withdraw"),
-        2,
-        "has no approval",
-    );
+    expect(&ben("approve release-pool-infra --withdraw"), 2, "has used the approval");
+    expect(&ben("approve release-pool-worker --withdraw"), 2, "has no approval");
     expect(&ben("approve release-pool-worker"), 0, "approved");
 
-    expect(
-        &ana("adopt"),
-        0,
-        "on another cluster: eus-update --to 4.18.3 --via 4.17.11",
-    );
-    expect(
-        &ana("history"),
-        0,
-        "withdrew the approval of gate release-pool-worker: sale",
-    );
+    expect(&ana("adopt"), 0, "on another cluster: eus-update --to 4.18.3 --via 4.17.11");
+    expect(&ana("history"), 0, "withdrew the approval of gate release-pool-worker: sale");
     assert_eq!(
         object(&ana("status -o json"))["repeat"],
         json!(["--to", "4.18.3", "--via", "4.17.11"])
@@ -131,23 +91,11 @@ fn withdraw_while_waiting(is_frozen: bool) {
     };
     await_status("window-override");
     if is_frozen {
-        expect(
-            &as_person(&cli, &sim, "ben", "freeze --reason sale"),
-            0,
-            "frozen",
-        );
+        expect(&as_person(&cli, &sim, "ben", "freeze --reason sale"), 0, "frozen");
         await_status("wait for the freeze by");
     }
-    expect(
-        &cli.windlass(&["approve", "prepare-nodes", "--withdraw"]),
-        0,
-        "withdrawn",
-    );
-    assert!(
-        terminal
-            .await_prompt()
-            .contains("approval: gate prepare-nodes")
-    );
+    expect(&cli.windlass(&["approve", "prepare-nodes", "--withdraw"]), 0, "withdrawn");
+    assert!(terminal.await_prompt().contains("approval: gate prepare-nodes"));
     terminal.press("l\n");
     assert_eq!(terminal.finish().code, 3);
 }
@@ -164,24 +112,16 @@ fn one_unpause_lifts_a_pause_that_the_replica_lacks() {
     let plan = object(&ana(&format!("plan {update} -o json")));
     let digest = plan["digest"].as_str().unwrap();
     expect(
-        &ana(&format!(
-            "start {update} --digest {digest} --replica {}",
-            path("share")
-        )),
+        &ana(&format!("start {update} --digest {digest} --replica {}", path("share"))),
         3,
         "etcd-backup",
     );
 
-    let copied = std::process::Command::new("cp")
-        .args(["-a", &path("share"), &path("old-share")])
-        .status();
+    let copied =
+        std::process::Command::new("cp").args(["-a", &path("share"), &path("old-share")]).status();
     assert!(copied.unwrap().success());
     expect(&ana("pause --reason INC-1"), 0, "paused");
-    expect(
-        &ben(&format!("adopt --from {}", path("old-share"))),
-        3,
-        "unpause",
-    );
+    expect(&ben(&format!("adopt --from {}", path("old-share"))), 3, "unpause");
     expect(&ben("status"), 0, "INC-1");
     expect(&ben("unpause"), 0, "resume");
     expect(&ben("resume"), 3, "etcd-backup");

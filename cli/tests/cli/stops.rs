@@ -32,39 +32,21 @@ fn freezes_need_no_journal_add_up_and_are_lifted_one_by_one() {
     let ids = || -> Vec<String> {
         let listed: Value = serde_json::from_str(&ben("freeze --list -o json").out).unwrap();
         let stops = listed[0]["stops"].as_array().unwrap().iter();
-        stops
-            .map(|it| it["id"].as_str().unwrap().to_owned())
-            .collect()
+        stops.map(|it| it["id"].as_str().unwrap().to_owned()).collect()
     };
     expect(&ben("freeze --list"), 0, "no stop");
     expect(&ben("freeze"), 2, "--reason");
     expect(&ben("freeze 2020-01-01 --reason old"), 2, "is in the past");
-    expect(
-        &ben("freeze --reason INC-1"),
-        0,
-        "until it is lifted: INC-1",
-    );
+    expect(&ben("freeze --reason INC-1"), 0, "until it is lifted: INC-1");
     expect(&ben("freeze --reason INC-1"), 0, "A freeze does not stop");
     let [first] = ids().try_into().unwrap();
-    expect(
-        &ben("freeze 2099-12-24 --reason holiday"),
-        0,
-        "also: frozen by ben",
-    );
+    expect(&ben("freeze 2099-12-24 --reason holiday"), 0, "also: frozen by ben");
     expect(&ben("plan cluster-update --to latest"), 0, "INC-1");
     expect(&ben("freeze --lift other"), 4, "there is no freeze other");
-    expect(
-        &ben(&format!("freeze --lift {first}")),
-        0,
-        "still: frozen by ben",
-    );
+    expect(&ben(&format!("freeze --lift {first}")), 0, "still: frozen by ben");
     assert!(matches!(&*ids(), [left] if *left != first));
     expect(&ben("freeze sim --list"), 0, "holiday");
-    expect(
-        &ben("freeze sim 2099-12-24 --reason holiday"),
-        0,
-        "sim --lift",
-    );
+    expect(&ben("freeze sim 2099-12-24 --reason holiday"), 0, "sim --lift");
     expect(&ben("freeze simm --reason typo"), 4, "leads to sim");
     expect(&ben("freeze 2099-12-24 --list"), 2, "take no days");
     let lift = format!("freeze --lift {} --reason {}", ids()[0], "x".repeat(501));
@@ -90,18 +72,11 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
     expect(&ben("status"), 0, "not running; its journal is on");
     expect(&ben("explain"), 0, "release-pool-worker");
     let options = ben("explain").out;
-    assert!(
-        options.contains(" pause ") && !options.contains(" approve "),
-        "{options}"
-    );
+    assert!(options.contains(" pause ") && !options.contains(" approve "), "{options}");
     expect(&ben("explain"), 0, "takes the run over");
     assert!(!ben("status").out.contains(" approve "));
     expect(&ben("history"), 0, "approved the plan");
-    expect(
-        &ben("pause nothing --reason typo"),
-        4,
-        "is open on this cluster",
-    );
+    expect(&ben("pause nothing --reason typo"), 4, "is open on this cluster");
     expect(&ben("unpause"), 4, "is open on this cluster");
     expect(&ben("freeze --reason sale"), 0, "sim: frozen by ben");
     expect(&ben("explain"), 0, "lifts the freeze of ben");
@@ -125,13 +100,7 @@ fn a_colleague_sees_pauses_and_cancels_the_run_of_another_machine() {
     };
     let odd = ["--reason", "INC-2 (stop everything)"];
     let journal = cli.path("ana").display().to_string();
-    let pause = [
-        "--kubeconfig",
-        &sim.kubeconfig(),
-        "--journal",
-        &journal,
-        "pause",
-    ];
+    let pause = ["--kubeconfig", &sim.kubeconfig(), "--journal", &journal, "pause"];
     expect(&cli.windlass(&[&pause[..], &odd].concat()), 0, "paused");
     let lift = format!("freeze --lift {}", pause_id("INC-2"));
     expect(&ana(&lift), 2, "is still open");
@@ -173,17 +142,9 @@ fn a_person_starts_one_run_despite_a_freeze_that_they_name() {
         (format!("{start} --despite-freeze x"), 4, "no freeze x"),
         (format!("plan {despite} -o runbook"), 2, "for one run"),
         (format!("{start} --digest {plain}"), 2, "is now"),
-        (
-            format!("{start} --digest {digest}"),
-            3,
-            "release-pool-worker",
-        ),
+        (format!("{start} --digest {digest}"), 3, "release-pool-worker"),
         ("history".to_owned(), 0, "despite freeze"),
-        (
-            format!("freeze --lift {id}"),
-            0,
-            "after gate release-pool-worker",
-        ),
+        (format!("freeze --lift {id}"), 0, "after gate release-pool-worker"),
     ] {
         expect(&ana(&line), code, text);
     }
@@ -223,9 +184,7 @@ fn the_command_on_a_rolling_pool_stops_its_rounds_and_the_next_lets_them_go_on()
     let pool = || serde_json::from_str::<Value>(&shell("oc get mcp worker -o json")).unwrap();
     let started = || {
         let writes = std::fs::read_to_string(sim.dir.join("audit.jsonl")).unwrap();
-        let choices = writes
-            .lines()
-            .filter(|it| it.contains(r#"desiredConfig":"#));
+        let choices = writes.lines().filter(|it| it.contains(r#"desiredConfig":"#));
         choices.filter(|it| !it.contains("dryRun")).count()
     };
     poll("the change", || {
@@ -233,24 +192,13 @@ fn the_command_on_a_rolling_pool_stops_its_rounds_and_the_next_lets_them_go_on()
         (pool["spec"]["configuration"] != pool["status"]["configuration"]).then_some(())
     });
     let kubeconfig = sim.kubeconfig();
-    let start = [
-        "--kubeconfig",
-        &kubeconfig,
-        "start",
-        "cluster-update",
-        "--to",
-        "current",
-        "--yes",
-    ];
+    let start =
+        ["--kubeconfig", &kubeconfig, "start", "cluster-update", "--to", "current", "--yes"];
     let mut runner = cli.command(&start);
     let _runner = Running::spawn(runner.stdout(Stdio::null()).stderr(Stdio::null()));
     poll("the first round", || (started() > 0).then_some(()));
     let note = pool()["metadata"]["annotations"]["windlass.dev/how-to-stop"].take();
-    let commands = note
-        .as_str()
-        .unwrap()
-        .lines()
-        .filter(|it| it.starts_with("oc "));
+    let commands = note.as_str().unwrap().lines().filter(|it| it.starts_with("oc "));
     let [stop, go_on] = commands.collect::<Vec<_>>().try_into().unwrap();
 
     shell(stop);

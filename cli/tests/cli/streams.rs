@@ -29,18 +29,9 @@ fn journal_of(dir: &Path, steps: u32) {
     };
     let events = std::iter::once(started).chain((0..steps).flat_map(step));
     let at = Timestamp::from_micros(1_700_000_000_000_000);
-    let events: Vec<NewEvent> = (1..)
-        .zip(events)
-        .map(|(seq, event)| NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        })
-        .collect();
-    events
-        .chunks(4_096)
-        .for_each(|commit| journal.append(commit).unwrap());
+    let events: Vec<NewEvent> =
+        (1..).zip(events).map(|(seq, event)| NewEvent { run, seq, at, event }).collect();
+    events.chunks(4_096).for_each(|commit| journal.append(commit).unwrap());
     // The store is not needed, so don't wait for it.
     std::mem::forget(journal);
 }
@@ -59,12 +50,7 @@ fn step(number: u32) -> [Event; 2] {
     };
     [
         scheduled,
-        Event::ActivityCompleted {
-            command,
-            attempt: 1,
-            output: Json::null(),
-            evidence: None,
-        },
+        Event::ActivityCompleted { command, attempt: 1, output: Json::null(), evidence: None },
     ]
 }
 
@@ -83,10 +69,7 @@ fn history_of(dir: &Path, steps: u32) -> (u64, usize) {
     let most = steps as usize * 2 - 700;
     let read = lines.by_ref().take(most).map(Result::unwrap).count();
     let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
-    let memory = status
-        .lines()
-        .find(|line| line.starts_with("RssAnon:"))
-        .unwrap();
+    let memory = status.lines().find(|line| line.starts_with("RssAnon:")).unwrap();
     let memory = memory.split_whitespace().nth(1).unwrap().parse().unwrap();
     let rest = lines.map(Result::unwrap).count();
     assert!(child.wait().unwrap().success());
@@ -105,8 +88,5 @@ fn a_long_history_takes_no_more_memory_than_a_short_one() {
         assert_eq!(lines, steps as usize * 2 + 1);
         memory
     });
-    assert!(
-        long < short + SLACK_KIB,
-        "{short} KiB for 10001 events, {long} KiB for 100001"
-    );
+    assert!(long < short + SLACK_KIB, "{short} KiB for 10001 events, {long} KiB for 100001");
 }

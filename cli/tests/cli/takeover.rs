@@ -88,11 +88,7 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     let digest = digest.split_whitespace().next().unwrap();
     let adopt = format!("adopt --from cluster --allow-local {digest}");
     let adopted = other(&adopt);
-    expect(
-        &adopted,
-        3,
-        "pool worker was left open, and is paused again",
-    );
+    expect(&adopted, 3, "pool worker was left open, and is paused again");
     expect(&adopted, 3, "will fail at its next etcd backup");
     expect(&adopted, 3, "stayed on the machine that made them");
     let lost = "not on this machine: PLACE/lost.json";
@@ -100,10 +96,7 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     expect(&other("status"), 0, lost);
     // The old directory was all that needed permission.
     assert!(asked.contains("This run will") && asked.contains("rolling.yaml/backups"));
-    let moved = other(&format!(
-        "adopt --from cluster --etcd-backup {}",
-        path("here")
-    ));
+    let moved = other(&format!("adopt --from cluster --etcd-backup {}", path("here")));
     expect(&moved, 3, "/here on this machine");
     assert!(!moved.err.contains("was left open"), "{}", moved.err);
     let history = other("history latest");
@@ -129,11 +122,7 @@ fn adopt_comes_first_closes_the_open_pool_and_checks_where_backups_go() {
     for refused in ["unpause latest", freeze] {
         expect(&run(refused), 5, "was adopted by");
     }
-    expect(
-        &run("pause latest --reason INC-7"),
-        0,
-        "paused on the cluster",
-    );
+    expect(&run("pause latest --reason INC-7"), 0, "paused on the cluster");
     expect(&other("status latest"), 0, "INC-7");
     expect(&run("status latest"), 0, "1 event that this history lacks");
     assert_eq!(local(), before);

@@ -38,12 +38,9 @@ fn a_later_run_does_not_hide_the_outage() {
     migration.push(end);
     let runs = synthetic::write(&cli.journal(), [migration, later]);
     let later = runs[1].to_string();
-    for command in [
-        &["status", &later][..],
-        &["explain", &later],
-        &["list", "--open"],
-        &["leftovers"],
-    ] {
+    for command in
+        [&["status", &later][..], &["explain", &later], &["list", "--open"], &["leftovers"]]
+    {
         let said = cli.windlass(command).transcript();
         for part in [OUTAGE, "windlass adopt-procedure sdn-to-ovn"] {
             assert!(said.contains(part), "{command:?}: {said}");

@@ -49,24 +49,13 @@ fn the_help_is_a_contract() {
         "man",
     ];
     let help = |command: &str| {
-        let words: Vec<&str> = [command, "--help"]
-            .into_iter()
-            .filter(|word| !word.is_empty())
-            .collect();
-        format!(
-            "$ windlass {}\n{}",
-            words.join(" "),
-            cli.windlass(&words).transcript()
-        )
+        let words: Vec<&str> =
+            [command, "--help"].into_iter().filter(|word| !word.is_empty()).collect();
+        format!("$ windlass {}\n{}", words.join(" "), cli.windlass(&words).transcript())
     };
     insta::assert_snapshot!("help", commands.map(help).join("\n"));
-    let page = cli
-        .windlass(&["start", "eus-update", "--help"])
-        .transcript();
-    assert_eq!(
-        cli.windlass(&["help", "start", "eus-update"]).transcript(),
-        page
-    );
+    let page = cli.windlass(&["start", "eus-update", "--help"]).transcript();
+    assert_eq!(cli.windlass(&["help", "start", "eus-update"]).transcript(), page);
     insta::assert_snapshot!("help_eus_update", page);
 }
 
@@ -122,11 +111,7 @@ fn a_shell_completes_runs_gates_and_contexts() {
             .env("_CLAP_IFS", " ")
             .env("_CLAP_COMPLETE_INDEX", words.len().to_string());
         let output = command.output().expect("the binary runs");
-        assert!(
-            output.status.success(),
-            "{words:?}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
+        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).expect("it is text")
     };
     let waiting = format!("{:#}", crate::support::id(2));
@@ -134,10 +119,7 @@ fn a_shell_completes_runs_gates_and_contexts() {
     assert_eq!(complete(&["approve", &waiting[..4]]), waiting);
     assert_eq!(complete(&["approve", &ended[..4]]), "", "it has ended");
     assert_eq!(complete(&["status", &ended[..4]]), ended);
-    assert_eq!(
-        complete(&["approve", &waiting, "rel"]),
-        "release-pool-worker"
-    );
+    assert_eq!(complete(&["approve", &waiting, "rel"]), "release-pool-worker");
     assert_eq!(complete(&["--context", "l"]), "lost");
     assert_eq!(complete(&["plan", "eus"]), "eus-update");
     let script = cli.windlass(&["completion", "bash"]);
@@ -154,16 +136,9 @@ fn each_command_has_a_man_page() {
     let dir = cli.path("man/man1");
     let output = cli.windlass(&["man", &dir.display().to_string()]);
     assert_eq!(output.code, 0, "{}", output.transcript());
-    for page in [
-        "windlass.1",
-        "windlass-plan.1",
-        "windlass-plan-eus-update.1",
-    ] {
+    for page in ["windlass.1", "windlass-plan.1", "windlass-plan-eus-update.1"] {
         let text = std::fs::read_to_string(dir.join(page)).expect(page);
-        assert!(
-            text.contains(".SH SYNOPSIS") && !text.contains('\u{1b}'),
-            "{page}: {text}"
-        );
+        assert!(text.contains(".SH SYNOPSIS") && !text.contains('\u{1b}'), "{page}: {text}");
     }
 }
 
@@ -173,21 +148,10 @@ fn a_config_file_with_a_mistake_is_refused_by_line() {
     let cli = CliHarness::new();
     let made = cli.windlass(&["config", "init"]);
     assert_eq!(made.code, 0, "{}", made.transcript());
-    assert!(
-        cli.windlass(&["config"])
-            .out
-            .starts_with("PLACE/.config/windlass/config.yaml\n")
-    );
-    assert_eq!(
-        cli.windlass(&["config", "init"]).code,
-        2,
-        "an existing file is not replaced"
-    );
-    std::fs::write(
-        cli.path(".config/windlass/config.yaml"),
-        "output: json\nwindwo: x\n",
-    )
-    .expect("it can be written");
+    assert!(cli.windlass(&["config"]).out.starts_with("PLACE/.config/windlass/config.yaml\n"));
+    assert_eq!(cli.windlass(&["config", "init"]).code, 2, "an existing file is not replaced");
+    std::fs::write(cli.path(".config/windlass/config.yaml"), "output: json\nwindwo: x\n")
+        .expect("it can be written");
     let fault = "PLACE/.config/windlass/config.yaml line 2: there is no setting windwo";
     let plan = cli.windlass(&["plan", "eus-update", "--to", "4.18"]);
     assert!(
@@ -207,10 +171,7 @@ fn a_config_file_with_a_mistake_is_refused_by_line() {
 #[test]
 fn a_quiet_command_prints_results_and_errors_alone() {
     let cli = CliHarness::new();
-    assert_eq!(
-        cli.windlass(&["list", "-q"]).transcript(),
-        "--- stderr\n--- exit 0\n"
-    );
+    assert_eq!(cli.windlass(&["list", "-q"]).transcript(), "--- stderr\n--- exit 0\n");
     assert!(cli.windlass(&["list", "-o", "JSON"]).out.starts_with("[]"));
     assert_eq!(cli.windlass(&["status", "-q"]).err.lines().count(), 2);
 }
@@ -240,11 +201,7 @@ fn usage_error_is_one_line_with_a_suggestion() {
         let output = cli.windlass(args);
         assert_eq!(output.code, 2, "{args:?}: {}", output.transcript());
         assert!(
-            output
-                .err
-                .lines()
-                .last()
-                .is_some_and(|line| line.starts_with("next: ")),
+            output.err.lines().last().is_some_and(|line| line.starts_with("next: ")),
             "{args:?}: {}",
             output.err
         );
@@ -285,8 +242,5 @@ fn a_wrong_kubeconfig_is_named() {
         check(&["--kubeconfig", &good], 1),
     ];
     insta::assert_snapshot!("kubeconfig", text.concat());
-    assert!(
-        !cli.journal().exists(),
-        "nothing may be made before the cluster is known"
-    );
+    assert!(!cli.journal().exists(), "nothing may be made before the cluster is known");
 }

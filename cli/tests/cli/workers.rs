@@ -53,21 +53,14 @@ fn one_worker_drives_a_journal_and_a_signal_leaves_its_run_resumable() {
         cli.command(&["rehearse", "eus-update", "--speed", "20"]),
         &cli.path("first"),
     );
-    assert!(
-        has_runs(&cli, 1),
-        "{}",
-        cli.windlass(&["list"]).transcript()
-    );
+    assert!(has_runs(&cli, 1), "{}", cli.windlass(&["list"]).transcript());
     let owner = format!("pid {}", first.pid());
     let resume = cli.windlass(&["--kubeconfig", &kubeconfig, "resume"]);
     assert_eq!(resume.code, 5, "{}", resume.transcript());
     assert!(resume.err.contains(&owner), "{}", resume.err);
     let (code, output) = terminate(first);
     let last = output.lines().last().unwrap_or_default();
-    assert!(
-        code == Some(3) && last.starts_with("next: windlass resume "),
-        "{code:?}: {output}"
-    );
+    assert!(code == Some(3) && last.starts_with("next: windlass resume "), "{code:?}: {output}");
     assert!(cli.windlass(&["list"]).out.contains("interrupted"));
     assert_eq!(cli.windlass(&["verify"]).code, 0);
 }
@@ -87,28 +80,16 @@ fn pauses_worker_pool(sim: &Served) -> bool {
 fn first_run_id(cli: &CliHarness) -> String {
     let runs: serde_json::Value =
         serde_json::from_str(&cli.windlass(&["list", "-o", "json"]).out).expect("it is JSON");
-    runs[0]["run"]
-        .as_str()
-        .expect("there is a run")
-        .replace('-', "")[24..]
-        .to_owned()
+    runs[0]["run"].as_str().expect("there is a run").replace('-', "")[24..].to_owned()
 }
 
 fn assert_advises_resuming(command: &str, output: &CommandOutput, id: &str) {
     assert!(
-        output.err.starts_with(&format!(
-            "run {id} (eus-update to 4.18) is open on this cluster"
-        )),
+        output.err.starts_with(&format!("run {id} (eus-update to 4.18) is open on this cluster")),
         "{}",
         output.transcript()
     );
-    assert!(
-        output
-            .err
-            .contains(&format!("next: windlass resume {id}\n")),
-        "{}",
-        output.err
-    );
+    assert!(output.err.contains(&format!("next: windlass resume {id}\n")), "{}", output.err);
     assert!(
         output.transcript().contains("the run keeps it paused"),
         "{command} must not undo what the run did: {}",
@@ -154,9 +135,9 @@ fn an_open_run_comes_before_every_check() {
         output.transcript()
     );
     assert!(
-        output.err.starts_with(&format!(
-            "error: run {id} (eus-update to 4.18) is open on this cluster"
-        )),
+        output
+            .err
+            .starts_with(&format!("error: run {id} (eus-update to 4.18) is open on this cluster")),
         "{}",
         output.err
     );
@@ -166,10 +147,7 @@ fn an_open_run_comes_before_every_check() {
     drop(sim);
     let output = update("plan", &[]);
     assert!(
-        output.code == 1
-            && output
-                .err
-                .contains(&format!("to continue it: windlass resume {id}")),
+        output.code == 1 && output.err.contains(&format!("to continue it: windlass resume {id}")),
         "{}",
         output.transcript()
     );
@@ -191,9 +169,7 @@ fn a_run_is_interrupted_while_the_worker_drives_another() {
     terminate(other);
     let listed = listed.expect("the runner answers").out;
     assert!(
-        listed
-            .lines()
-            .any(|line| line.starts_with("11111111") && line.contains("interrupted")),
+        listed.lines().any(|line| line.starts_with("11111111") && line.contains("interrupted")),
         "{listed}"
     );
 }

@@ -40,10 +40,7 @@ fn a_protected_workload_that_fails_stops_the_run_and_is_in_its_status() {
     assert!(rehearsal.out.contains("beyond the plan: despite-1"));
 
     let screen = cli.windlass(&["status", "latest"]).out;
-    assert!(
-        screen.contains("To find out why:\n  oc get pods -n shop"),
-        "{screen}"
-    );
+    assert!(screen.contains("To find out why:\n  oc get pods -n shop"), "{screen}");
     assert!(!rehearsal.transcript().contains("to repeat this"));
 
     let status = cli.windlass(&["status", "latest", "-o", "json"]).out;
@@ -52,8 +49,5 @@ fn a_protected_workload_that_fails_stops_the_run_and_is_in_its_status() {
     assert_eq!(json!(verdict), json!(["completed", "unfinished"]));
     let worse = &status["worse_than_before"][0];
     let facts = ["namespace", "name", "ready", "reason", "stops_run"].map(|it| &worse[it]);
-    assert_eq!(
-        json!(facts),
-        json!(["shop", "cart", 0, "CrashLoopBackOff", true])
-    );
+    assert_eq!(json!(facts), json!(["shop", "cart", 0, "CrashLoopBackOff", true]));
 }

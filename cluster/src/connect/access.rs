@@ -47,11 +47,7 @@ pub(crate) struct ApiAccess {
 impl ApiAccess {
     /// Reads the files that the kubeconfig references.
     pub(super) fn to(target: ResolvedContext) -> Result<Self, ConnectError> {
-        let ResolvedContext {
-            cluster,
-            user,
-            namespace,
-        } = target;
+        let ResolvedContext { cluster, user, namespace } = target;
         let server = address(cluster.server.as_deref())?;
         let mut config = Config::new(server.clone());
         // Retries must be journaled; kube's own would repeat writes fifteen times.
@@ -69,17 +65,10 @@ impl ApiAccess {
             impersonate_user_extra: user.impersonate_extra.clone(),
             ..AuthInfo::default()
         };
-        let proxy = proxy(&server, cluster.proxy_url.as_deref(), |name| {
-            std::env::var(name).ok()
-        })?;
+        let proxy = proxy(&server, cluster.proxy_url.as_deref(), |name| std::env::var(name).ok())?;
         let (proxy, route) = proxy.unzip();
-        let mut access = Self {
-            config,
-            proxy,
-            route,
-            identity: None,
-            login: TokenSource::Tokenless,
-        };
+        let mut access =
+            Self { config, proxy, route, identity: None, login: TokenSource::Tokenless };
         // Like kubectl, never send credentials unencrypted.
         if server.scheme_str() == Some("https") {
             access.log_in(&cluster, user)?;
@@ -93,11 +82,8 @@ impl ApiAccess {
             user.client_certificate_data.as_deref(),
             user.client_certificate.as_deref(),
         )?;
-        let key = content(
-            "client-key",
-            user.client_key_data.as_deref(),
-            user.client_key.as_deref(),
-        )?;
+        let key =
+            content("client-key", user.client_key_data.as_deref(), user.client_key.as_deref())?;
         if let (Some(certificate), Some(key)) = (certificate, key) {
             self.identity = Some(key_pair(&certificate, &key)?);
         }
@@ -113,11 +99,7 @@ impl ApiAccess {
     pub(super) async fn needs_pods(&self) -> bool {
         let is_oauth = |token: SecretString| token.expose_secret().starts_with(OAUTH_TOKEN);
         self.identity.is_none()
-            && self
-                .login
-                .token()
-                .await
-                .is_ok_and(|token| token.is_some_and(is_oauth))
+            && self.login.token().await.is_ok_and(|token| token.is_some_and(is_oauth))
     }
 
     /// `None` if it has no end, or if a program renews it: a plugin, or one that writes a JWT file.
@@ -153,11 +135,7 @@ impl ApiAccess {
     }
 
     pub(crate) fn server(&self) -> String {
-        self.config
-            .cluster_url
-            .to_string()
-            .trim_end_matches('/')
-            .to_owned()
+        self.config.cluster_url.to_string().trim_end_matches('/').to_owned()
     }
 
     /// Builds an authenticated client. A login plugin runs immediately, so it can prompt the user.
@@ -166,23 +144,14 @@ impl ApiAccess {
         attendance: Interactivity,
     ) -> Result<ClientSource, ConnectError> {
         let expiry = self.expiry();
-        let Self {
-            config,
-            route: proxy,
-            mut identity,
-            login,
-            ..
-        } = self;
+        let Self { config, route: proxy, mut identity, login, .. } = self;
         if let TokenSource::Plugin(plugin) = &login {
             let credentials = plugin
                 .begin(attendance)
                 .await
                 .map_err(|error| ConnectError::NoCredentials(error.into()))?;
             if let Some((certificate, key)) = &credentials.certificate {
-                identity = Some(key_pair(
-                    certificate.as_bytes(),
-                    key.expose_secret().as_bytes(),
-                )?);
+                identity = Some(key_pair(certificate.as_bytes(), key.expose_secret().as_bytes())?);
             }
         }
         // In a request, a fault of the file would pass for an ended login.
@@ -236,35 +205,24 @@ async fn authorized(
         request.headers_mut().insert(header::AUTHORIZATION, value);
     }
     std::future::poll_fn(|cx| client.poll_ready(cx)).await?;
-    client
-        .call(request)
-        .await
-        .map_err(|error| match LoginError::behind(&*error) {
-            // Errors get logged downstream, so one that quotes a program's output must stop here.
-            Some(login) => login.into(),
-            None => error,
-        })
+    client.call(request).await.map_err(|error| match LoginError::behind(&*error) {
+        // Errors get logged downstream, so one that quotes a program's output must stop here.
+        Some(login) => login.into(),
+        None => error,
+    })
 }
 
 fn unusable(cause: impl Into<String>) -> ConnectError {
-    ConnectError::BadKubeconfig {
-        cause: cause.into(),
-    }
+    ConnectError::BadKubeconfig { cause: cause.into() }
 }
 
 /// As in kubectl, an address without a scheme means plain HTTP.
 pub(super) fn address(server: Option<&str>) -> Result<Uri, ConnectError> {
     let server = server.ok_or_else(|| unusable("its cluster has no server"))?;
-    let whole = if server.contains("://") {
-        server.to_owned()
-    } else {
-        format!("http://{server}")
-    };
-    whole.parse().map_err(|error| {
-        unusable(format!(
-            "its server {server:?} is not a valid address: {error}"
-        ))
-    })
+    let whole = if server.contains("://") { server.to_owned() } else { format!("http://{server}") };
+    whole
+        .parse()
+        .map_err(|error| unusable(format!("its server {server:?} is not a valid address: {error}")))
 }
 
 /// The cluster's proxy, or else the environment's, which Go skips for local addresses.
@@ -274,9 +232,7 @@ pub(super) fn proxy(
     environment: impl Fn(&str) -> Option<String>,
 ) -> Result<Option<(Uri, Intercept)>, ConnectError> {
     let set = |spellings: [&str; 2]| {
-        spellings
-            .into_iter()
-            .find_map(|name| environment(name).filter(|value| !value.is_empty()))
+        spellings.into_iter().find_map(|name| environment(name).filter(|value| !value.is_empty()))
     };
     let (proxy, exempt) = match own {
         Some(own) => (own.to_owned(), String::new()),
@@ -292,21 +248,12 @@ pub(super) fn proxy(
             (proxy, set(["NO_PROXY", "no_proxy"]).unwrap_or_default())
         }
     };
-    let whole = if proxy.contains("://") {
-        proxy
-    } else {
-        format!("http://{proxy}")
-    };
+    let whole = if proxy.contains("://") { proxy } else { format!("http://{proxy}") };
     // Do not quote it: it may contain a password.
     let uri = whole.parse().map_err(|_| {
         unusable("the proxy (from proxy-url or the environment) is not a valid address")
     })?;
-    match Matcher::builder()
-        .all(&whole)
-        .no(&exempt)
-        .build_lossy()
-        .intercept(server)
-    {
+    match Matcher::builder().all(&whole).no(&exempt).build_lossy().intercept(server) {
         Some(way) => Ok(Some((uri, way))),
         None if exempt.is_empty() => Err(unusable(
             "the proxy (from proxy-url or the environment) is neither an HTTP nor a SOCKS proxy",
@@ -317,10 +264,7 @@ pub(super) fn proxy(
 
 fn is_here(server: &Uri) -> bool {
     let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost"
-        || host
-            .parse()
-            .is_ok_and(|address: IpAddr| address.is_loopback())
+    host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
 /// The trusted CAs, defaulting to the system's. An unreadable certificate is skipped if others
@@ -335,10 +279,8 @@ fn authorities(cluster: &ClusterEntry) -> Result<Option<Vec<Vec<u8>>>, ConnectEr
     let Some(text) = text else { return Ok(None) };
     let readable =
         |certificate: &CertificateDer| RootCertStore::empty().add(certificate.clone()).is_ok();
-    let found: Vec<Vec<u8>> = certificates(&text)
-        .filter(|one| readable(one))
-        .map(|one| one.to_vec())
-        .collect();
+    let found: Vec<Vec<u8>> =
+        certificates(&text).filter(|one| readable(one)).map(|one| one.to_vec()).collect();
     if found.is_empty() {
         Err(unusable(format!("there is no certificate in its {field}")))
     } else {
@@ -353,27 +295,19 @@ fn certificates(text: &[u8]) -> impl Iterator<Item = CertificateDer<'static>> {
 fn key_pair(certificate: &[u8], key: &[u8]) -> Result<CertifiedKey, ConnectError> {
     let chain: Vec<CertificateDer<'static>> = certificates(certificate).collect();
     if chain.is_empty() {
-        return Err(unusable(
-            "there is no certificate in its client-certificate",
-        ));
+        return Err(unusable("there is no certificate in its client-certificate"));
     }
     let key = PrivateKeyDer::from_pem_slice(key)
         .map_err(|_| unusable("there is no private key in its client-key"))?;
     let pair = CertifiedKey::from_der(chain, key, &super::http_client::crypto_provider());
     pair.map_err(|error| {
-        unusable(format!(
-            "its client-certificate and client-key can't be used: {error}"
-        ))
+        unusable(format!("its client-certificate and client-key can't be used: {error}"))
     })
 }
 
 fn provider(entry: ProviderEntry) -> AuthProviderConfig {
-    let config = entry
-        .config
-        .into_iter()
-        .flatten()
-        .filter_map(|(key, value)| Some((key, value?)))
-        .collect();
+    let config =
+        entry.config.into_iter().flatten().filter_map(|(key, value)| Some((key, value?))).collect();
     AuthProviderConfig {
         name: entry.name.unwrap_or_default(),
         config,

@@ -16,12 +16,8 @@ pub(crate) fn fault(error: &(dyn Error + 'static)) -> Option<String> {
     let mut cause = Some(error);
     while let Some(error) = cause {
         // An I/O error does not expose its inner error as its source.
-        let inner = error
-            .downcast_ref::<std::io::Error>()
-            .and_then(std::io::Error::get_ref);
-        let tls = error
-            .downcast_ref::<rustls::Error>()
-            .or_else(|| inner?.downcast_ref());
+        let inner = error.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref);
+        let tls = error.downcast_ref::<rustls::Error>().or_else(|| inner?.downcast_ref());
         if let Some(rustls::Error::InvalidCertificate(fault)) = tls {
             return described(fault);
         }
@@ -41,28 +37,15 @@ fn described(fault: &CertificateError) -> Option<String> {
     if let CertificateError::NotValidYetContext { not_before, .. } = fault {
         return Some(format!("{NOT_YET}{}", date(not_before)?));
     }
-    if let CertificateError::NotValidForNameContext {
-        expected,
-        presented,
-    } = fault
-    {
+    if let CertificateError::NotValidForNameContext { expected, presented } = fault {
         // rustls formats them as `DnsName("api.example.com")`.
-        let names: Vec<&str> = presented
-            .iter()
-            .map(|name| name.split('"').nth(1).unwrap_or(name))
-            .collect();
-        return Some(format!(
-            "{OTHER_NAME}{}, not for {}",
-            names.join(", "),
-            expected.to_str()
-        ));
+        let names: Vec<&str> =
+            presented.iter().map(|name| name.split('"').nth(1).unwrap_or(name)).collect();
+        return Some(format!("{OTHER_NAME}{}, not for {}", names.join(", "), expected.to_str()));
     }
     // A CA with the same name but another key is a different CA.
-    let is_unknown = [
-        CertificateError::UnknownIssuer,
-        CertificateError::BadSignature,
-    ]
-    .contains(fault);
+    let is_unknown =
+        [CertificateError::UnknownIssuer, CertificateError::BadSignature].contains(fault);
     is_unknown.then(|| UNKNOWN.to_owned())
 }
 

@@ -20,19 +20,11 @@ pub(crate) struct ClientSource {
 
 impl ClientSource {
     pub(super) fn new(make: impl Fn() -> Client + Send + Sync + 'static) -> Self {
-        Self {
-            make: Arc::new(make),
-            expiry: None,
-            answered_end: Arc::default(),
-        }
+        Self { make: Arc::new(make), expiry: None, answered_end: Arc::default() }
     }
 
     pub(super) fn expiring(self, expiry: Option<LoginExpiry>) -> Self {
-        Self {
-            expiry,
-            answered_end: Arc::default(),
-            ..self
-        }
+        Self { expiry, answered_end: Arc::default(), ..self }
     }
 
     pub(crate) fn client(&self) -> Client {

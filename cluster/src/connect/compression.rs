@@ -43,11 +43,8 @@ pub(super) fn decoded(
 }
 
 fn inflated(body: ResponseBody) -> ResponseBody {
-    let inflater = Inflater {
-        body,
-        pending: Bytes::new(),
-        decoder: MultiGzDecoder::new(Vec::new()),
-    };
+    let inflater =
+        Inflater { body, pending: Bytes::new(), decoder: MultiGzDecoder::new(Vec::new()) };
     let pieces = futures::stream::try_unfold(Some(inflater), |inflater| async move {
         let Some(mut inflater) = inflater else {
             return Ok::<_, BoxError>(None);
@@ -149,9 +146,7 @@ mod tests {
     fn streams_and_writes_are_left_alone() {
         let check = |request: http::request::Builder| is_plain_read(&request.body(()).unwrap());
         assert!(check(Request::get("/")));
-        assert!(!check(
-            Request::get("/").header(ACCEPT_ENCODING, "identity")
-        ));
+        assert!(!check(Request::get("/").header(ACCEPT_ENCODING, "identity")));
         assert!(!check(Request::get("/").header(UPGRADE, "websocket")));
         assert!(!check(Request::patch("/")));
     }

@@ -94,10 +94,7 @@ impl ConnectError {
     pub(crate) fn from_call(error: CallError, server: &str) -> Self {
         let server = server.to_owned();
         if error.is_permission_missing() {
-            return Self::Forbidden {
-                server,
-                permission: error.call.permission(),
-            };
+            return Self::Forbidden { server, permission: error.call.permission() };
         }
         if error.is_unauthorized() {
             return Self::LoginEnded { server };
@@ -113,17 +110,13 @@ impl ConnectError {
                 server,
                 cause: format!("no answer within {} s", limit.as_secs()),
             },
-            CallFailure::Answered { status, .. } if status.code >= 500 => Self::NotReady {
-                server,
-                cause: status.message,
-            },
+            CallFailure::Answered { status, .. } if status.code >= 500 => {
+                Self::NotReady { server, cause: status.message }
+            }
             CallFailure::Answered { .. }
             | CallFailure::NoCredentials(_)
             | CallFailure::Fenced(_)
-            | CallFailure::Unreadable(_) => Self::Server {
-                server,
-                cause: error.to_string(),
-            },
+            | CallFailure::Unreadable(_) => Self::Server { server, cause: error.to_string() },
         }
     }
 }
@@ -213,24 +206,17 @@ pub enum PluginError {
     TimedOut { program: String },
     /// The program succeeded but returned no usable credentials.
     #[error("the login plugin {program} gave no usable credentials: {fault}")]
-    Unusable {
-        program: String,
-        fault: &'static str,
-    },
+    Unusable { program: String, fault: &'static str },
 }
 
 impl PluginError {
     pub(crate) fn advice(&self) -> String {
         match self {
-            Self::Missing {
-                hint: Some(hint), ..
-            } => hint.clone(),
+            Self::Missing { hint: Some(hint), .. } => hint.clone(),
             Self::Missing { hint: None, .. } => {
                 "install it, or choose another context with --context".to_owned()
             }
-            Self::Failed {
-                message: Some(_), ..
-            } => "do what it says, then retry".to_owned(),
+            Self::Failed { message: Some(_), .. } => "do what it says, then retry".to_owned(),
             Self::NotStarted { .. }
             | Self::Failed { message: None, .. }
             | Self::TimedOut { .. }
@@ -276,8 +262,5 @@ pub fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     }
     let text = cause.to_string();
     // rustls appends a documentation URL to one of its messages.
-    text.split(": https://docs.rs/")
-        .next()
-        .unwrap_or_default()
-        .to_owned()
+    text.split(": https://docs.rs/").next().unwrap_or_default().to_owned()
 }

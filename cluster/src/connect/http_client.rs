@@ -56,20 +56,15 @@ pub(super) fn client(config: &Config, route: ServerRoute) -> Result<HttpClient, 
     let uri = proxy.uri().clone();
     let address = uri.authority().map_or_default(ToString::to_string);
     match uri.scheme_str().unwrap_or_default() {
-        "http" => over(
-            MapErr::new(tunnel(&proxy, http), blame(address)),
-            tls,
-            config,
-        ),
+        "http" => over(MapErr::new(tunnel(&proxy, http), blame(address)), tls, config),
         "https" => {
             let tunnel = tunnel(&proxy, HttpsConnector::from((http, tls.clone())));
             over(MapErr::new(tunnel, blame(address)), tls, config)
         }
         "socks5" | "socks5h" => {
             let socks = SocksV5::new(uri, http);
-            let login = proxy
-                .raw_auth()
-                .map(|(user, password)| (user.to_owned(), password.to_owned()));
+            let login =
+                proxy.raw_auth().map(|(user, password)| (user.to_owned(), password.to_owned()));
             let socks = login.map_or_else(
                 || socks.clone(),
                 |(user, password)| socks.clone().with_auth(user, password),
@@ -103,9 +98,8 @@ where
     C::Future: Send + 'static,
     C::Error: Into<BoxError>,
 {
-    let mut https = HttpsConnectorBuilder::new()
-        .with_tls_config(Arc::unwrap_or_clone(tls))
-        .https_or_http();
+    let mut https =
+        HttpsConnectorBuilder::new().with_tls_config(Arc::unwrap_or_clone(tls)).https_or_http();
     if let Some(name) = &config.tls_server_name {
         https = https.with_server_name_resolver(FixedServerNameResolver::new(
             ServerName::try_from(name.clone())?,
@@ -127,8 +121,7 @@ fn tls(config: &Config, identity: Option<CertifiedKey>) -> Result<Arc<ClientConf
     let mut tls = config.rustls_client_config()?;
     tls.resumption = Resumption::store(Arc::new(LastTlsSessions::default()));
     if let (Some(roots), false) = (&config.root_cert, config.accept_invalid_certs) {
-        tls.dangerous()
-            .set_certificate_verifier(Arc::new(CertificateVerifier::new(roots)?));
+        tls.dangerous().set_certificate_verifier(Arc::new(CertificateVerifier::new(roots)?));
     }
     if let Some(identity) = identity {
         tls.client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
@@ -196,8 +189,7 @@ impl ServerCertVerifier for CertificateVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed
-            .verify_tls12_signature(message, certificate, signature)
+        self.signed.verify_tls12_signature(message, certificate, signature)
     }
 
     fn verify_tls13_signature(
@@ -206,8 +198,7 @@ impl ServerCertVerifier for CertificateVerifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.signed
-            .verify_tls13_signature(message, certificate, signature)
+        self.signed.verify_tls13_signature(message, certificate, signature)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

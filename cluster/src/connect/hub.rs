@@ -23,29 +23,16 @@ use crate::settings::Settings;
 use crate::transport::{ApiResponse, ApiTransport, Projection};
 use crate::views::{ApiResource, ListPage};
 
-const MANAGED_CLUSTERS: ApiResource<'static> = ApiResource {
-    api_version: "cluster.open-cluster-management.io/v1",
-    plural: "managedclusters",
-};
-const CLUSTER_DEPLOYMENTS: ApiResource<'static> = ApiResource {
-    api_version: "hive.openshift.io/v1",
-    plural: "clusterdeployments",
-};
+const MANAGED_CLUSTERS: ApiResource<'static> =
+    ApiResource { api_version: "cluster.open-cluster-management.io/v1", plural: "managedclusters" };
+const CLUSTER_DEPLOYMENTS: ApiResource<'static> =
+    ApiResource { api_version: "hive.openshift.io/v1", plural: "clusterdeployments" };
 /// Newest first; a hub serves at least one of them.
 const CAPI_CLUSTERS: [ApiResource<'static>; 2] = [
-    ApiResource {
-        api_version: "cluster.x-k8s.io/v1beta2",
-        plural: "clusters",
-    },
-    ApiResource {
-        api_version: "cluster.x-k8s.io/v1beta1",
-        plural: "clusters",
-    },
+    ApiResource { api_version: "cluster.x-k8s.io/v1beta2", plural: "clusters" },
+    ApiResource { api_version: "cluster.x-k8s.io/v1beta1", plural: "clusters" },
 ];
-const SECRETS: ApiResource<'static> = ApiResource {
-    api_version: "v1",
-    plural: "secrets",
-};
+const SECRETS: ApiResource<'static> = ApiResource { api_version: "v1", plural: "secrets" };
 
 /// A cluster in a hub's list.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -78,10 +65,7 @@ impl HubInventory {
     fn entry(&self, object: &Value) -> HubEntry {
         let metadata = &object["metadata"];
         let name = metadata["name"].as_str().unwrap_or_default();
-        let mut claims = object["status"]["clusterClaims"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let mut claims = object["status"]["clusterClaims"].as_array().into_iter().flatten();
         let id = match claims.find(|claim| claim["name"] == "id.openshift.io") {
             Some(claim) => &claim["value"],
             None => &object["spec"]["clusterMetadata"]["clusterID"],
@@ -101,10 +85,7 @@ impl HubInventory {
 
     fn obstacle(&self, object: &Value) -> Option<&'static str> {
         let has = |kind: &str, status: &str| {
-            let mut conditions = object["status"]["conditions"]
-                .as_array()
-                .into_iter()
-                .flatten();
+            let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
             conditions.any(|one| one["type"] == kind && one["status"] == status)
         };
         let spec = &object["spec"];
@@ -221,10 +202,7 @@ impl HubLogin {
     }
 
     fn missing(&self, cause: &str) -> ConnectError {
-        ConnectError::NoHubLogin {
-            cluster: self.to_string(),
-            cause: cause.to_owned(),
-        }
+        ConnectError::NoHubLogin { cluster: self.to_string(), cause: cause.to_owned() }
     }
 }
 

@@ -26,14 +26,8 @@ pub(crate) async fn identify(
     let version =
         get_unfenced::<ClusterVersion>(transport, candidate.clone(), None, "version").await?;
     let is_openshift = version.is_some();
-    if let Some(id) = version
-        .map(|version| version.spec.cluster_id)
-        .filter(|id| !id.is_empty())
-    {
-        return Ok(Some(ClusterIdentity {
-            id: ClusterId::new(id),
-            is_openshift,
-        }));
+    if let Some(id) = version.map(|version| version.spec.cluster_id).filter(|id| !id.is_empty()) {
+        return Ok(Some(ClusterIdentity { id: ClusterId::new(id), is_openshift }));
     }
     let namespace = get_unfenced::<Namespace>(transport, candidate, None, "kube-system").await?;
     Ok(namespace.map(|namespace| ClusterIdentity {
@@ -90,10 +84,7 @@ pub(crate) async fn fresh_access(
     match &transport.hub_login {
         None => connection.access(),
         Some(login) => {
-            let settings = Settings {
-                clock: transport.clock.clone(),
-                ..Settings::default()
-            };
+            let settings = Settings { clock: transport.clock.clone(), ..Settings::default() };
             let read = login.read(connection, settings, Interactivity::Unattended);
             Box::pin(read).await
         }

@@ -191,19 +191,16 @@ impl Kubeconfig {
             }
         }
         match missing {
-            Some((path, error)) if files.is_empty() => Err(ConnectError::NoKubeconfig {
-                path: path.clone(),
-                cause: error.to_string(),
-            }),
+            Some((path, error)) if files.is_empty() => {
+                Err(ConnectError::NoKubeconfig { path: path.clone(), cause: error.to_string() })
+            }
             Some(_) | None => Self::parsed(files),
         }
     }
 
     fn parsed(files: Vec<(PathBuf, Vec<u8>)>) -> Result<Arc<Self>, ConnectError> {
-        let fingerprint: Fingerprint = files
-            .iter()
-            .map(|(path, bytes)| (path.clone(), blake3::hash(bytes)))
-            .collect();
+        let fingerprint: Fingerprint =
+            files.iter().map(|(path, bytes)| (path.clone(), blake3::hash(bytes))).collect();
         let lock = || PARSED.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((_, whole)) = lock().iter().find(|(known, _)| *known == fingerprint) {
             return Ok(whole.clone());
@@ -248,63 +245,35 @@ impl Kubeconfig {
     fn add(&mut self, path: &Path, bytes: Vec<u8>) -> Result<(), ConnectError> {
         let documents: Vec<KubeconfigFile> = decode(bytes)
             .and_then(|text| KUBECONFIG.lenient_yaml_documents(&text))
-            .map_err(|error| ConnectError::MalformedKubeconfig {
-                path: path.to_owned(),
-                error,
-            })?;
+            .map_err(|error| ConnectError::MalformedKubeconfig { path: path.to_owned(), error })?;
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
         for file in documents {
-            let clusters = file
-                .clusters
-                .into_iter()
-                .flatten()
-                .map(|entry| (entry.name, entry.cluster));
+            let clusters =
+                file.clusters.into_iter().flatten().map(|entry| (entry.name, entry.cluster));
             append(&mut self.clusters, &folder, clusters);
-            let users = file
-                .users
-                .into_iter()
-                .flatten()
-                .map(|entry| (entry.name, entry.user));
+            let users = file.users.into_iter().flatten().map(|entry| (entry.name, entry.user));
             append(&mut self.users, &folder, users);
-            let contexts = file
-                .contexts
-                .into_iter()
-                .flatten()
-                .map(|entry| (entry.name, entry.context));
+            let contexts =
+                file.contexts.into_iter().flatten().map(|entry| (entry.name, entry.context));
             append(&mut self.contexts, &folder, contexts);
-            self.current_context = self
-                .current_context
-                .take()
-                .or(present(file.current_context));
+            self.current_context = self.current_context.take().or(present(file.current_context));
         }
         Ok(())
     }
 
     pub(super) fn context_names(&self) -> Vec<String> {
-        self.contexts
-            .iter()
-            .map(|context| context.name.clone())
-            .collect()
+        self.contexts.iter().map(|context| context.name.clone()).collect()
     }
 
     /// Resolves the named context, or the current one.
     pub(super) fn target(&self, context: Option<&str>) -> Result<ResolvedContext, ConnectError> {
         let there = || self.context_names();
-        let named = context
-            .filter(|name| !name.is_empty())
-            .or(self.current_context.as_deref());
+        let named = context.filter(|name| !name.is_empty()).or(self.current_context.as_deref());
         let name = named.ok_or_else(|| ConnectError::NoContext { there: there() })?;
         let Some(context) = self.contexts.iter().find(|context| context.name == name) else {
-            return Err(ConnectError::UnknownContext {
-                name: name.to_owned(),
-                there: there(),
-            });
+            return Err(ConnectError::UnknownContext { name: name.to_owned(), there: there() });
         };
-        let ContextEntry {
-            cluster,
-            user,
-            namespace,
-        } = context.value.clone();
+        let ContextEntry { cluster, user, namespace } = context.value.clone();
         let wanted = cluster.unwrap_or_default();
         let Some(cluster) = self.clusters.iter().find(|cluster| cluster.name == wanted) else {
             return Err(ConnectError::BadKubeconfig {
@@ -312,10 +281,7 @@ impl Kubeconfig {
             });
         };
         // A missing user means anonymous: `kubectl proxy` needs no login.
-        let user = self
-            .users
-            .iter()
-            .find(|entry| Some(&entry.name) == user.as_ref());
+        let user = self.users.iter().find(|entry| Some(&entry.name) == user.as_ref());
         let user = user.map_or_default(|user| user.value.clone().in_folder(&user.folder));
         Ok(ResolvedContext {
             cluster: cluster.value.clone().in_folder(&cluster.folder),
@@ -375,23 +341,11 @@ impl ClusterEntry {
         )?;
         let told = [
             ("server", self.server.clone().map(Value::from)),
-            (
-                "tls-server-name",
-                self.tls_server_name.clone().map(Value::from),
-            ),
-            (
-                "insecure-skip-tls-verify",
-                self.insecure_skip_tls_verify.map(Value::from),
-            ),
-            (
-                "certificate-authority-data",
-                authority.map(|text| BASE64.encode(text).into()),
-            ),
+            ("tls-server-name", self.tls_server_name.clone().map(Value::from)),
+            ("insecure-skip-tls-verify", self.insecure_skip_tls_verify.map(Value::from)),
+            ("certificate-authority-data", authority.map(|text| BASE64.encode(text).into())),
             ("proxy-url", self.proxy_url.clone().map(Value::from)),
-            (
-                "config",
-                self.extension("client.authentication.k8s.io/exec").cloned(),
-            ),
+            ("config", self.extension("client.authentication.k8s.io/exec").cloned()),
         ];
         Ok(told
             .into_iter()
@@ -482,8 +436,6 @@ impl Connection {
             let default = std::env::home_dir().map(|home| home.join(".kube/config"));
             return default.into_iter().collect();
         };
-        std::env::split_paths(&list)
-            .filter(|path| !path.as_os_str().is_empty())
-            .collect()
+        std::env::split_paths(&list).filter(|path| !path.as_os_str().is_empty()).collect()
     }
 }

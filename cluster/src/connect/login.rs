@@ -36,17 +36,11 @@ impl TokenSource {
     pub(super) fn of(user: &UserEntry, cluster: &ClusterEntry) -> Result<Self, ConnectError> {
         let has_certificate =
             user.client_certificate.is_some() || user.client_certificate_data.is_some();
-        let inline = user
-            .token
-            .as_deref()
-            .map(|token| known_secret(token.trim()));
+        let inline = user.token.as_deref().map(|token| known_secret(token.trim()));
         Ok(match (&user.token_file, inline, &user.exec) {
             (Some(path), inline, _) => {
                 let last = inline.map(|token| (token, None));
-                Self::File(TokenFile {
-                    path: path.clone(),
-                    last: Mutex::new(last),
-                })
+                Self::File(TokenFile { path: path.clone(), last: Mutex::new(last) })
             }
             (None, Some(token), _) => Self::Token(token),
             (None, None, Some(exec)) if !has_certificate && user.username.is_none() => {
@@ -62,11 +56,9 @@ impl TokenSource {
             Self::Tokenless => Ok(None),
             Self::Token(token) => Ok(Some(token.clone())),
             Self::File(file) => file.token().map(Some),
-            Self::Plugin(plugin) => Ok(plugin
-                .credentials(Interactivity::Unattended)
-                .await?
-                .token
-                .clone()),
+            Self::Plugin(plugin) => {
+                Ok(plugin.credentials(Interactivity::Unattended).await?.token.clone())
+            }
         }
     }
 }
@@ -79,10 +71,7 @@ impl TokenFile {
         {
             return Ok(token.clone());
         }
-        let fault = |fault: String| LoginError::TokenFile {
-            path: self.path.clone(),
-            fault,
-        };
+        let fault = |fault: String| LoginError::TokenFile { path: self.path.clone(), fault };
         let read = match LOGIN.text(&self.path) {
             // Editors and `oc whoami -t > FILE` end it with a newline.
             Ok(text) if !text.trim().is_empty() => Ok(known_secret(text.trim())),

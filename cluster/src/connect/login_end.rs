@@ -18,10 +18,8 @@ use crate::transport::{ApiResponse, ApiTransport, Projection, unreadable};
 use crate::views::ApiResource;
 
 /// Each user may read their own, so no role of ours grants that.
-const OWN_TOKENS: ApiResource<'static> = ApiResource {
-    api_version: "oauth.openshift.io/v1",
-    plural: "useroauthaccesstokens",
-};
+const OWN_TOKENS: ApiResource<'static> =
+    ApiResource { api_version: "oauth.openshift.io/v1", plural: "useroauthaccesstokens" };
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -147,10 +145,7 @@ mod tests {
             "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
         });
         std::fs::write(&path, kubeconfig.to_string()).unwrap();
-        Connection {
-            kubeconfig: Some(path),
-            context: Some("it".to_owned()),
-        }
+        Connection { kubeconfig: Some(path), context: Some("it".to_owned()) }
     }
 
     fn jwt(minute: i64) -> String {
@@ -166,10 +161,7 @@ mod tests {
         let name = "sha256~ungWv48Bz-pBQUDeXa4iI7ADYaOWF3qctBD_YfIAFa0";
         let in_object = Some(LoginExpiry::InObject(name.to_owned()));
         assert_eq!(expiry(json!({"token": "sha256~abc"})), in_object);
-        assert_eq!(
-            expiry(json!({"token": jwt(5)})),
-            Some(LoginExpiry::At(at(5)))
-        );
+        assert_eq!(expiry(json!({"token": jwt(5)})), Some(LoginExpiry::At(at(5))));
         for token in ["opaque", "e30.e30.c2ln", "e30.W10.c2ln", "one.%%%.three"] {
             assert_eq!(expiry(json!({"token": token})), None, "{token}");
         }

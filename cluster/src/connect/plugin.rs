@@ -109,10 +109,8 @@ impl Plugin {
         if let Some(plugin) = known.iter().find(|plugin| plugin.settings == settings) {
             return Ok(plugin.clone());
         }
-        let plugin = Arc::new(Self {
-            settings,
-            last: Arc::new(tokio::sync::Mutex::new(LastRun::Nothing)),
-        });
+        let plugin =
+            Arc::new(Self { settings, last: Arc::new(tokio::sync::Mutex::new(LastRun::Nothing)) });
         known.push(plugin.clone());
         Ok(plugin)
     }
@@ -145,9 +143,9 @@ impl Plugin {
         let turn = self.last.clone().lock_owned();
         let mut last = match attendance {
             Interactivity::Attended => turn.await,
-            Interactivity::Unattended => tokio::time::timeout(TURN_LIMIT, turn)
-                .await
-                .map_err(|_| timed_out())?,
+            Interactivity::Unattended => {
+                tokio::time::timeout(TURN_LIMIT, turn).await.map_err(|_| timed_out())?
+            }
         };
         let is_valid = |end: Timestamp| SystemClock.now().plus(LEEWAY) < end;
         match &*last {
@@ -173,10 +171,7 @@ impl Plugin {
             Interactivity::Attended => run.await,
             // It goes on if the caller gives up. Otherwise callers could restart it indefinitely.
             Interactivity::Unattended => tokio::spawn(run).await.unwrap_or_else(|_| {
-                Err(PluginError::NotStarted {
-                    program: program(),
-                    cause: ErrorKind::Interrupted,
-                })
+                Err(PluginError::NotStarted { program: program(), cause: ErrorKind::Interrupted })
             }),
         }
     }
@@ -185,10 +180,7 @@ impl Plugin {
 impl PluginSettings {
     fn of(exec: &ExecEntry, cluster: &ClusterEntry) -> Result<Self, ConnectError> {
         let variables = exec.env.iter().flatten().map(|one| {
-            (
-                one.name.clone().unwrap_or_default(),
-                one.value.clone().unwrap_or_default(),
-            )
+            (one.name.clone().unwrap_or_default(), one.value.clone().unwrap_or_default())
         });
         let Some(program) = exec.command.clone() else {
             return Err(ConnectError::BadKubeconfig {
@@ -206,11 +198,7 @@ impl PluginSettings {
                 None
             },
             takes_input: exec.interactive_mode.as_deref() != Some("Never"),
-            hint: exec
-                .install_hint
-                .as_deref()
-                .map(one_line)
-                .filter(|hint| !hint.is_empty()),
+            hint: exec.install_hint.as_deref().map(one_line).filter(|hint| !hint.is_empty()),
         })
     }
 
@@ -218,29 +206,16 @@ impl PluginSettings {
         let program = || self.program.clone();
         let attended = attendance == Interactivity::Attended;
         let interactive = attended && self.takes_input && std::io::stdin().is_terminal();
-        let _terminal = if interactive {
-            Some(TERMINAL.read().await)
-        } else {
-            None
-        };
+        let _terminal = if interactive { Some(TERMINAL.read().await) } else { None };
         let mut command = self.command(attended, interactive);
         let mut started = command.spawn().map_err(|error| {
             // A missing interpreter also yields `NotFound`.
             if error.kind() == ErrorKind::NotFound && !Path::new(&self.program).exists() {
-                return PluginError::Missing {
-                    program: program(),
-                    hint: self.hint.clone(),
-                };
+                return PluginError::Missing { program: program(), hint: self.hint.clone() };
             }
-            PluginError::NotStarted {
-                program: program(),
-                cause: error.kind(),
-            }
+            PluginError::NotStarted { program: program(), cause: error.kind() }
         })?;
-        let messages = started
-            .stderr
-            .take()
-            .map(|stderr| tokio::spawn(relay(stderr)));
+        let messages = started.stderr.take().map(|stderr| tokio::spawn(relay(stderr)));
         let ended = output_of(started);
         let ended = if attended {
             ended.await
@@ -249,10 +224,8 @@ impl PluginSettings {
                 .await
                 .map_err(|_| PluginError::TimedOut { program: program() })?
         };
-        let output = ended.map_err(|error| PluginError::NotStarted {
-            program: program(),
-            cause: error.kind(),
-        })?;
+        let output = ended
+            .map_err(|error| PluginError::NotStarted { program: program(), cause: error.kind() })?;
         let last = match messages {
             // A background child may keep stderr open.
             Some(messages) => tokio::time::timeout(LAST_MESSAGE, messages)
@@ -269,23 +242,13 @@ impl PluginSettings {
             });
         }
         if !output.status.success() {
-            let message = last
-                .as_deref()
-                .map(one_line)
-                .filter(|message| !message.is_empty());
-            return Err(PluginError::Failed {
-                program: program(),
-                status: output.status,
-                message,
-            });
+            let message = last.as_deref().map(one_line).filter(|message| !message.is_empty());
+            return Err(PluginError::Failed { program: program(), status: output.status, message });
         }
         if let Some(line) = &last {
             show(line);
         }
-        credentials(&output).map_err(|fault| PluginError::Unusable {
-            program: program(),
-            fault,
-        })
+        credentials(&output).map_err(|fault| PluginError::Unusable { program: program(), fault })
     }
 
     fn command(&self, attended: bool, interactive: bool) -> Command {
@@ -294,11 +257,7 @@ impl PluginSettings {
             .args(&self.arguments)
             .envs(self.environment.iter().cloned())
             .env("KUBERNETES_EXEC_INFO", self.info(interactive));
-        command.stdin(if interactive {
-            Stdio::inherit()
-        } else {
-            Stdio::null()
-        });
+        command.stdin(if interactive { Stdio::inherit() } else { Stdio::null() });
         // Device codes and sign-in URLs appear here while the plugin waits. An interactive plugin
         // gets the terminal directly.
         command.stderr(match (interactive, attended) {
@@ -329,11 +288,7 @@ async fn output_of(mut plugin: Child) -> std::io::Result<Output> {
     if stdout.len() as u64 > LOGIN.bytes {
         plugin.start_kill()?;
     }
-    Ok(Output {
-        status: plugin.wait().await?,
-        stdout,
-        stderr: Vec::new(),
-    })
+    Ok(Output { status: plugin.wait().await?, stdout, stderr: Vec::new() })
 }
 
 /// Streams a plugin's stderr. Each line is held back briefly, because an error would repeat the
@@ -365,13 +320,7 @@ fn one_line(text: &str) -> String {
     let words = text
         .split(|letter: char| letter.is_whitespace() || letter.is_control())
         .filter(|word| !word.is_empty());
-    words
-        .collect::<Vec<_>>()
-        .join(" ")
-        .replace("; ", ", ")
-        .chars()
-        .take(LONGEST_HINT)
-        .collect()
+    words.collect::<Vec<_>>().join(" ").replace("; ", ", ").chars().take(LONGEST_HINT).collect()
 }
 
 #[derive(Deserialize)]
@@ -404,22 +353,16 @@ fn credentials(output: &Output) -> Result<PluginCredentials, &'static str> {
     };
     let present = |text: Option<String>| text.filter(|text| !text.is_empty());
     let token = present(status.token).map(known_secret);
-    let certificate = match (
-        present(status.client_certificate_data),
-        present(status.client_key_data),
-    ) {
-        (Some(certificate), Some(key)) => Some((certificate, SecretString::from(key))),
-        (None, None) => None,
-        (Some(_), None) | (None, Some(_)) => return Err("a certificate or its key is missing"),
-    };
+    let certificate =
+        match (present(status.client_certificate_data), present(status.client_key_data)) {
+            (Some(certificate), Some(key)) => Some((certificate, SecretString::from(key))),
+            (None, None) => None,
+            (Some(_), None) | (None, Some(_)) => return Err("a certificate or its key is missing"),
+        };
     if token.is_none() && certificate.is_none() {
         return Err("there is neither a token nor a certificate");
     }
-    Ok(PluginCredentials {
-        token,
-        certificate,
-        expires,
-    })
+    Ok(PluginCredentials { token, certificate, expires })
 }
 
 #[cfg(test)]

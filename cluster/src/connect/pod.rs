@@ -16,10 +16,7 @@ const CONTEXT: &str = "in-cluster";
 impl Connection {
     /// The cluster that this process runs in; `None` unless it was given a service account.
     pub fn in_cluster() -> Option<Self> {
-        variable(ACCOUNT).map(|_| Self {
-            kubeconfig: None,
-            context: Some(CONTEXT.to_owned()),
-        })
+        variable(ACCOUNT).map(|_| Self { kubeconfig: None, context: Some(CONTEXT.to_owned()) })
     }
 
     /// The pod's kubeconfig, if this connection names its context, or has nothing else.

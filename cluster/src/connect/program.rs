@@ -50,15 +50,10 @@ const NO_LOGIN: &str = "windlass-without-login";
 /// changed since the connection was made.
 fn context_of(connection: &Connection, server: &str) -> Option<String> {
     let kubeconfig = Kubeconfig::read(connection).ok()?;
-    let named = connection
-        .context
-        .as_deref()
-        .filter(|name| !name.is_empty());
+    let named = connection.context.as_deref().filter(|name| !name.is_empty());
     let own = named.or(kubeconfig.current_context()).map(str::to_owned);
-    own.into_iter()
-        .chain(kubeconfig.context_names())
-        .find(|name| {
-            let access = kubeconfig.target(Some(name)).and_then(ApiAccess::to);
-            access.is_ok_and(|access| access.server() == server)
-        })
+    own.into_iter().chain(kubeconfig.context_names()).find(|name| {
+        let access = kubeconfig.target(Some(name)).and_then(ApiAccess::to);
+        access.is_ok_and(|access| access.server() == server)
+    })
 }

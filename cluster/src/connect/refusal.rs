@@ -72,9 +72,7 @@ impl Refusals {
         let had_it = known.granted.contains(&permission);
         let first = *known.refused.entry(permission).or_insert(now);
         let since = known.away.map_or(first, |away| away.max(first));
-        let was_away = known
-            .away
-            .is_some_and(|away| now.since(away) < SETTLES_WITHIN);
+        let was_away = known.away.is_some_and(|away| now.since(away) < SETTLES_WITHIN);
         now.since(since) >= SETTLES_WITHIN || !(was_away || had_it || !ready)
     }
 }
@@ -89,16 +87,9 @@ fn key(call: &ApiCall) -> u64 {
 
 /// The usual response of an unready server: the request was not processed.
 pub(crate) fn not_ready(refusal: &Status) -> CallFailure {
-    let why = if is_of_rbac(refusal) {
-        NOT_READY
-    } else {
-        refusal.message.as_str()
-    };
+    let why = if is_of_rbac(refusal) { NOT_READY } else { refusal.message.as_str() };
     let status = Status::failure(why, STARTING).with_code(StatusCode::SERVICE_UNAVAILABLE.as_u16());
-    CallFailure::Answered {
-        status: status.boxed(),
-        retry_after: Some(RETRY_AFTER),
-    }
+    CallFailure::Answered { status: status.boxed(), retry_after: Some(RETRY_AFTER) }
 }
 
 /// Whether a failure represents a transient 403.
@@ -143,10 +134,7 @@ mod tests {
             !refusals.is_final(&call("get"), false, at(0))
                 && !refusals.is_final(&call("get"), false, at(59))
         );
-        assert!(
-            refusals.is_final(&call("get"), false, at(60)),
-            "no server takes that long"
-        );
+        assert!(refusals.is_final(&call("get"), false, at(60)), "no server takes that long");
 
         refusals.note_granted(&call("get"));
         assert!(

@@ -48,9 +48,7 @@ impl Cluster {
             ActivityError::transient("no-kubeconfig", message)
         };
         let reference = hosted.status.kubeconfig.as_ref();
-        let secret = &reference
-            .ok_or_else(|| missing("its status names none".to_owned()))?
-            .name;
+        let secret = &reference.ok_or_else(|| missing("its status names none".to_owned()))?.name;
         let found: Option<KubeconfigSecret> = self.get(Some(&name.namespace), secret).await?;
         let text = found
             .and_then(|mut found| found.data.remove("kubeconfig"))
@@ -64,22 +62,15 @@ impl Cluster {
             );
             ActivityError::permanent("bad-kubeconfig", message)
         };
-        let access = Kubeconfig::foreign(&text.0)
-            .and_then(ApiAccess::to)
-            .map_err(unusable)?;
+        let access = Kubeconfig::foreign(&text.0).and_then(ApiAccess::to).map_err(unusable)?;
         let address = access.server();
         let client = match self.external.http.mounted_api(access.path()) {
             Some(client) => client.into(),
-            None => access
-                .client(Interactivity::Unattended)
-                .await
-                .map_err(unusable)?,
+            None => access.client(Interactivity::Unattended).await.map_err(unusable)?,
         };
         let transport = ApiTransport::below(&self.transport, None, client, address);
-        let identity = ClusterIdentity {
-            id: ClusterId::new(&hosted.spec.cluster_id),
-            is_openshift: true,
-        };
+        let identity =
+            ClusterIdentity { id: ClusterId::new(&hosted.spec.cluster_id), is_openshift: true };
         Ok(Self::new(transport, self.external.clone(), identity, None))
     }
 
@@ -97,18 +88,13 @@ impl Cluster {
         let cluster = match known {
             Some(cluster) => cluster,
             None => Arc::new(
-                self.connect_peer(context)
-                    .await
-                    .map_err(|error| unconnected(context, &error))?,
+                self.connect_peer(context).await.map_err(|error| unconnected(context, &error))?,
             ),
         };
         self.refuse_wrong_peer(context, cluster.id(), expected)?;
         let peer = peers
             .entry(context.to_owned())
-            .or_insert_with(|| PeerConnection {
-                cluster: cluster.clone(),
-                lease: None,
-            });
+            .or_insert_with(|| PeerConnection { cluster: cluster.clone(), lease: None });
         if let (None, Some(claim)) = (&peer.lease, self.transport.claim.get()) {
             self.check_lease("lease").await?;
             let taken = lease::take(&cluster, claim, &AcquireMode::IfFree, &[], &|_| {}).await;
@@ -137,10 +123,7 @@ impl Cluster {
     }
 
     async fn connect_peer(&self, context: &str) -> Result<Self, ConnectError> {
-        let mounted = self
-            .external
-            .http
-            .mounted_api(&format!("/management/{context}"));
+        let mounted = self.external.http.mounted_api(&format!("/management/{context}"));
         let transport = if let Some(client) = mounted {
             ApiTransport::below(&self.transport, None, client, format!("memory://{context}"))
         } else {

@@ -30,16 +30,10 @@ async fn invalid_kubeconfig_reports_cause_and_remedy() {
         if let Some(text) = text {
             std::fs::write(&path, text).unwrap();
         }
-        let connection = Connection {
-            kubeconfig: Some(path.clone()),
-            context: context.map(str::to_owned),
-        };
-        let Err(error) = Cluster::connect(&connection).await else {
-            panic!("connected")
-        };
-        let text = error
-            .to_string()
-            .replace(&path.display().to_string(), "PATH");
+        let connection =
+            Connection { kubeconfig: Some(path.clone()), context: context.map(str::to_owned) };
+        let Err(error) = Cluster::connect(&connection).await else { panic!("connected") };
+        let text = error.to_string().replace(&path.display().to_string(), "PATH");
         assert_eq!(text, expect);
         assert_eq!(text.lines().count(), 1);
     };
@@ -71,15 +65,9 @@ async fn invalid_kubeconfig_reports_cause_and_remedy() {
     .await;
     for (scheme, cause) in [
         ("http", "Connection refused (os error 111)"),
-        (
-            "socks5",
-            "SOCKS error: failed to create underlying connection",
-        ),
+        ("socks5", "SOCKS error: failed to create underlying connection"),
     ] {
-        let closed = std::net::TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap();
+        let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let proxy = format!("proxy-url: '{scheme}://me:secret@{closed}', server:");
         let expect = format!(
             "the API server http://127.0.0.1:9 cannot be reached: proxy {closed}: {cause}; check \
@@ -101,11 +89,7 @@ async fn kubeconfig_parse_error_is_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("kubeconfig");
     std::fs::write(&path, "clusters: [what: {").unwrap();
-    let Err(error) = Cluster::connect(&Connection {
-        kubeconfig: Some(path),
-        context: None,
-    })
-    .await
+    let Err(error) = Cluster::connect(&Connection { kubeconfig: Some(path), context: None }).await
     else {
         panic!("connected")
     };
@@ -162,9 +146,8 @@ async fn cluster_without_cluster_version_is_identified_by_kube_system() {
     (namespace.metadata.name, namespace.metadata.uid) =
         (Some("kube-system".to_owned()), Some("f0e1".to_owned()));
     server.put(&namespace);
-    let cluster = Cluster::from_client(server.client(), Settings::simulated(clock()))
-        .await
-        .unwrap();
+    let cluster =
+        Cluster::from_client(server.client(), Settings::simulated(clock())).await.unwrap();
     assert_eq!(cluster.id().as_str(), "f0e1");
     assert_eq!(
         cluster.check_openshift().unwrap_err().to_string(),
@@ -181,12 +164,7 @@ async fn only_tokens_of_oc_login_need_pods() {
         let text = KUBECONFIG.replace("http://127.0.0.1:9", server);
         let path = folder.path().join("config");
         std::fs::write(&path, text.replace("{token: sesame}", user)).unwrap();
-        let access = Connection {
-            kubeconfig: Some(path),
-            context: None,
-        }
-        .access()
-        .unwrap();
+        let access = Connection { kubeconfig: Some(path), context: None }.access().unwrap();
         assert_eq!(access.needs_pods().await, expected, "{server} {user}");
     };
     check("https://api", "{token: sha256~Vw7d0dkD}", true).await;
@@ -230,10 +208,7 @@ fn files_are_merged_as_kubectl_merges_them() {
         (lab.cluster.server.as_deref(), lab.user.token.as_deref()),
         (Some("https://two"), None)
     );
-    assert!(
-        lab.user.exec.is_none(),
-        "nothing of the second `me` is taken"
-    );
+    assert!(lab.user.exec.is_none(), "nothing of the second `me` is taken");
     let path = |path: &Path| Some(path.display().to_string());
     assert_eq!(
         (lab.user.token_file, lab.cluster.certificate_authority),
@@ -279,26 +254,14 @@ fn a_kubeconfig_from_windows_is_read() {
     let text = "current-context: lab\r\ncontexts: [{name: lab, context: {cluster: lab}}]\r\n\
          clusters: [{name: lab, cluster: {server: a}}]\r\n";
     let wide = |unit: fn(u16) -> [u8; 2]| {
-        "\u{feff}"
-            .encode_utf16()
-            .chain(text.encode_utf16())
-            .flat_map(unit)
-            .collect::<Vec<u8>>()
+        "\u{feff}".encode_utf16().chain(text.encode_utf16()).flat_map(unit).collect::<Vec<u8>>()
     };
-    for bytes in [
-        wide(u16::to_le_bytes),
-        wide(u16::to_be_bytes),
-        format!("\u{feff}{text}").into_bytes(),
-    ] {
+    for bytes in
+        [wide(u16::to_le_bytes), wide(u16::to_be_bytes), format!("\u{feff}{text}").into_bytes()]
+    {
         let path = written(folder.path(), "config", &bytes);
         assert_eq!(
-            Kubeconfig::merged(&[path])
-                .unwrap()
-                .target(None)
-                .unwrap()
-                .cluster
-                .server
-                .as_deref(),
+            Kubeconfig::merged(&[path]).unwrap().target(None).unwrap().cluster.server.as_deref(),
             Some("a")
         );
     }
@@ -311,11 +274,7 @@ fn a_servers_certificate_may_be_its_own_authority() {
     let made = |is_ca: IsCa| {
         let mut params = CertificateParams::new(names()).unwrap();
         params.is_ca = is_ca;
-        params
-            .self_signed(&KeyPair::generate().unwrap())
-            .unwrap()
-            .der()
-            .to_vec()
+        params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec()
     };
     // `openssl req -x509` creates a CA certificate, which is also used as the server certificate.
     let authority = made(IsCa::Ca(BasicConstraints::Unconstrained));
@@ -335,10 +294,7 @@ fn a_servers_certificate_may_be_its_own_authority() {
     let name = "api.lab.example";
     let now = UnixTime::now();
     assert!(check(&authority, &authority, name, now) && check(&leaf, &leaf, name, now));
-    assert!(
-        !check(&authority, &authority, "api.prod.example", now),
-        "another name"
-    );
+    assert!(!check(&authority, &authority, "api.prod.example", now), "another name");
     assert!(
         !check(&authority, &leaf, name, now) && !check(&leaf, &authority, name, now),
         "another certificate"
@@ -358,32 +314,18 @@ fn a_servers_certificate_may_be_its_own_authority() {
 #[test]
 fn a_refused_certificate_is_explained() {
     let mut params = CertificateParams::new(vec!["api.lab.example".to_owned()]).unwrap();
-    (params.not_before, params.not_after) = (
-        rcgen::date_time_ymd(2026, 1, 1),
-        rcgen::date_time_ymd(2026, 12, 20),
-    );
-    let shown = params
-        .self_signed(&KeyPair::generate().unwrap())
-        .unwrap()
-        .der()
-        .to_vec();
+    (params.not_before, params.not_after) =
+        (rcgen::date_time_ymd(2026, 1, 1), rcgen::date_time_ymd(2026, 12, 20));
+    let shown = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().to_vec();
     let check = |trusted: &[u8], name: &str, now: (i32, u8, u8), expect: &str| {
         let now = Duration::from_secs(
-            rcgen::date_time_ymd(now.0, now.1, now.2)
-                .unix_timestamp()
-                .cast_unsigned(),
+            rcgen::date_time_ymd(now.0, now.1, now.2).unix_timestamp().cast_unsigned(),
         );
         let trust = CertificateVerifier::new(&[trusted.to_vec()]).unwrap();
         let name = ServerName::try_from(name).unwrap();
         let now = UnixTime::since_unix_epoch(now);
         let refused = trust
-            .verify_server_cert(
-                &CertificateDer::from(shown.as_slice()),
-                &[],
-                &name,
-                &[],
-                now,
-            )
+            .verify_server_cert(&CertificateDer::from(shown.as_slice()), &[], &name, &[], now)
             .unwrap_err();
         // Wrapped as the connection would wrap it.
         let fault = certificate::fault(&std::io::Error::other(refused)).unwrap();
@@ -437,25 +379,10 @@ fn environment_proxy_applies_only_to_remote_hosts() {
     let proxy = [("HTTPS_PROXY", "http://proxy:3128")];
     check(api, None, &[], None);
     check(api, None, &proxy, Some("http://proxy:3128/"));
-    check(
-        api,
-        None,
-        &[("https_proxy", "proxy:3128")],
-        Some("http://proxy:3128/"),
-    );
+    check(api, None, &[("https_proxy", "proxy:3128")], Some("http://proxy:3128/"));
     check(api, None, &[proxy[0], ("NO_PROXY", "lab.example")], None);
-    check(
-        api,
-        None,
-        &[proxy[0], ("no_proxy", "10.0.0.0/8, proxy")],
-        Some("http://proxy:3128/"),
-    );
-    check(
-        "https://10.1.2.3:6443",
-        None,
-        &[proxy[0], ("no_proxy", "10.0.0.0/8")],
-        None,
-    );
+    check(api, None, &[proxy[0], ("no_proxy", "10.0.0.0/8, proxy")], Some("http://proxy:3128/"));
+    check("https://10.1.2.3:6443", None, &[proxy[0], ("no_proxy", "10.0.0.0/8")], None);
     check("https://127.0.0.1:6443", None, &proxy, None);
     check(
         api,
@@ -473,10 +400,7 @@ fn a_foreign_kubeconfig_names_nothing_on_this_machine() {
             "token: sesame",
             "token: sesame, tokenFile: /x, client-key: /x, exec: {command: x}",
         )
-        .replace(
-            "server:",
-            "proxy-url: 'http://x', certificate-authority: /x, server:",
-        );
+        .replace("server:", "proxy-url: 'http://x', certificate-authority: /x, server:");
     let context = Kubeconfig::foreign(text.as_bytes()).unwrap();
     let user = context.user;
     assert_eq!(user.token.as_deref(), Some("sesame"));

@@ -26,12 +26,8 @@ impl LastTlsSessions {
         if let Some(session) = sessions.iter_mut().find(|it| it.server == *server) {
             return act(session);
         }
-        let mut session = LastSession {
-            server: server.to_owned(),
-            key_exchange: None,
-            tls12: None,
-            tls13: None,
-        };
+        let mut session =
+            LastSession { server: server.to_owned(), key_exchange: None, tls12: None, tls13: None };
         let result = act(&mut session);
         sessions.push(session);
         result
@@ -108,10 +104,7 @@ mod tests {
                 .with_root_certificates(roots)
                 .with_no_client_auth();
             client.resumption = Resumption::store(Arc::new(LastTlsSessions::default()));
-            Self {
-                client: Arc::new(client),
-                server: Arc::new(server),
-            }
+            Self { client: Arc::new(client), server: Arc::new(server) }
         }
 
         fn begin(&self, name: &'static str) -> Connection {

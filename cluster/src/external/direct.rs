@@ -77,9 +77,8 @@ impl HostTransport for DirectHosts {
         command: SshCommand<'a>,
     ) -> BoxFuture<'a, Result<CommandOutput, CallFailure>> {
         Box::pin(async move {
-            let program = self
-                .program()
-                .ok_or_else(|| CallFailure::NotSent(SSH_MISSING.to_owned()))?;
+            let program =
+                self.program().ok_or_else(|| CallFailure::NotSent(SSH_MISSING.to_owned()))?;
             let ended = output(&program, &command.arguments(), command.limits).await?;
             if ended.code != SSH_FAILED {
                 return Ok(ended);
@@ -89,11 +88,7 @@ impl HostTransport for DirectHosts {
                 .into_iter()
                 .find(|cause| printed.contains(cause))
                 .unwrap_or("ssh failed (exit status: 255)");
-            Ok(CommandOutput {
-                stdout: Vec::new(),
-                stderr: cause.into(),
-                code: SSH_FAILED,
-            })
+            Ok(CommandOutput { stdout: Vec::new(), stderr: cause.into(), code: SSH_FAILED })
         })
     }
 
@@ -114,20 +109,9 @@ impl SshCommand<'_> {
     pub(crate) fn arguments(&self) -> Vec<String> {
         let address = self.address.to_string();
         // The commands need root, and `sudo` must not prompt.
-        let sudo: &[&str] = if self.user == "root" {
-            &[]
-        } else {
-            &["sudo", "-n", "--"]
-        };
-        let remote: Vec<String> = sudo
-            .iter()
-            .chain(self.words)
-            .map(|word| quoted(word))
-            .collect();
-        let own = OPTIONS
-            .into_iter()
-            .chain(NO_FORWARDING)
-            .chain(["-l", self.user, "--", &address]);
+        let sudo: &[&str] = if self.user == "root" { &[] } else { &["sudo", "-n", "--"] };
+        let remote: Vec<String> = sudo.iter().chain(self.words).map(|word| quoted(word)).collect();
+        let own = OPTIONS.into_iter().chain(NO_FORWARDING).chain(["-l", self.user, "--", &address]);
         own.map(str::to_owned).chain([remote.join(" ")]).collect()
     }
 }
@@ -146,16 +130,12 @@ impl HttpTransport for DirectHttp {
         Box::pin(async move {
             // Reading the certificates blocks.
             let built = tokio::task::spawn_blocking(move || Client::try_from(config)).await;
-            built
-                .map_err(|error| error.to_string())?
-                .map_err(|error| root_cause(&error))
+            built.map_err(|error| error.to_string())?.map_err(|error| root_cause(&error))
         })
     }
 
     fn is_api_server(&self, api: &ApiTransport, url: &Uri) -> bool {
-        api.address
-            .parse::<Uri>()
-            .is_ok_and(|server| server.authority() == url.authority())
+        api.address.parse::<Uri>().is_ok_and(|server| server.authority() == url.authority())
     }
 
     fn check_encrypted(&self, allowed: &PlainHttp, url: &str) -> Result<(), String> {
@@ -164,9 +144,7 @@ impl HttpTransport for DirectHttp {
 
     fn check_ca_file(&self, path: &str) -> Result<(), String> {
         match CERTIFICATES.read(path).map(|bytes| bytes.len()) {
-            Err(error) => Err(format!(
-                "the certificates file {path} cannot be read: {error}"
-            )),
+            Err(error) => Err(format!("the certificates file {path} cannot be read: {error}")),
             Ok(0) => Err(format!("the certificates file {path} is empty")),
             Ok(_) => Ok(()),
         }

@@ -54,35 +54,24 @@ impl ExternalTransport {
     /// Lets the simulator's API server answer for the hosts, whose addresses may belong to real
     /// machines.
     pub fn simulated_hosts() -> Self {
-        Self {
-            is_outside_simulated: true,
-            ..Self::with_hosts(SimulatedHosts)
-        }
+        Self { is_outside_simulated: true, ..Self::with_hosts(SimulatedHosts) }
     }
 
     /// Uses real services, programs and logins, even for a simulated cluster.
     #[must_use]
     pub fn with_real_outside(self) -> Self {
-        Self {
-            is_outside_simulated: false,
-            ..self
-        }
+        Self { is_outside_simulated: false, ..self }
     }
 
     /// Whether a port accepts a connection; `None` if the hosts are only reachable through the API
     /// server.
     pub async fn port_is_open(&self, address: IpAddr, port: u16, limit: Duration) -> Option<bool> {
-        self.hosts
-            .port_is_open(None, (address, port).into(), limit)
-            .await
+        self.hosts.port_is_open(None, (address, port).into(), limit).await
     }
 
     /// Sends every HTTP request to `client`, whatever its address.
     pub(crate) fn serving_http_from(self, client: Client) -> Self {
-        Self {
-            http: Arc::new(InMemoryHttp(client)),
-            ..self
-        }
+        Self { http: Arc::new(InMemoryHttp(client)), ..self }
     }
 
     fn with_hosts(hosts: impl HostTransport + 'static) -> Self {

@@ -47,13 +47,9 @@ impl HostTransport for SimulatedHosts {
             .body(json!({ "words": command.words }).to_string().into());
         Box::pin(async move {
             let body = send(api, "create", command.address, request).await?;
-            let SimulatedOutput {
-                stdout,
-                stdout_base64,
-                stderr,
-                code,
-            } = serde_json::from_slice(&body)
-                .map_err(|error| CallFailure::Unreadable(error.to_string()))?;
+            let SimulatedOutput { stdout, stdout_base64, stderr, code } =
+                serde_json::from_slice(&body)
+                    .map_err(|error| CallFailure::Unreadable(error.to_string()))?;
             let stdout = stdout_base64.map_or(Ok(stdout.into_bytes()), |it| STANDARD.decode(it));
             Ok(CommandOutput {
                 stdout: stdout.map_err(|error| CallFailure::Unreadable(error.to_string()))?,
@@ -89,9 +85,7 @@ async fn send(
         namespace: None,
         name: Some(address.to_string()),
     };
-    api.exchange_with_simulator(call, request)
-        .await
-        .map_err(|error| error.failure)
+    api.exchange_with_simulator(call, request).await.map_err(|error| error.failure)
 }
 
 /// One in-process service answers for every address. The user's credentials are never read.

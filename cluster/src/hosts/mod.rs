@@ -38,10 +38,7 @@ impl HostAccess {
 impl Cluster {
     /// Whether a port of a host accepts a connection within `limit`.
     pub async fn port_is_open(&self, address: IpAddr, port: u16, limit: Duration) -> bool {
-        self.external
-            .hosts
-            .port_is_open(Some(&self.transport), (address, port).into(), limit)
-            .await
+        self.external.hosts.port_is_open(Some(&self.transport), (address, port).into(), limit).await
             == Some(true)
     }
 }

@@ -33,11 +33,7 @@ impl<'a> Ssh<'a> {
                 format!("{user:?} is not a valid user name; plan again"),
             ));
         }
-        Ok(Self {
-            cluster,
-            address,
-            user,
-        })
+        Ok(Self { cluster, address, user })
     }
 
     /// The `ssh` destination: USER@ADDRESS.
@@ -51,8 +47,7 @@ impl<'a> Ssh<'a> {
         words: &[&str],
         effect: CommandEffect,
     ) -> Result<CommandOutput, ActivityError> {
-        self.command_within(words, effect, CommandLimits::QUICK)
-            .await
+        self.command_within(words, effect, CommandLimits::QUICK).await
     }
 
     /// The same for a command that takes longer, or prints more.
@@ -71,13 +66,7 @@ impl<'a> Ssh<'a> {
         };
         let resource = "ssh".to_owned();
         let name = Some(self.place());
-        let call = ApiCall {
-            verb,
-            group: String::new(),
-            resource,
-            namespace: None,
-            name,
-        };
+        let call = ApiCall { verb, group: String::new(), resource, namespace: None, name };
         let operation = async {
             let is_write = effect == CommandEffect::Write;
             let sending = Sending::command(is_write, "SSH", self.place(), words);
@@ -96,18 +85,13 @@ impl<'a> Ssh<'a> {
         };
         // Before the fence: nothing may wait between the lease check and the command.
         let _login = self.cluster.external.logins.acquire().await;
-        Ok(self
-            .cluster
-            .fenced(call, Some(words), operation)
-            .boxed()
-            .await?)
+        Ok(self.cluster.fenced(call, Some(words), operation).boxed().await?)
     }
 
     /// Reads a file as root. A failed login is not an error: it shows in the exit code.
     pub async fn read_file(&self, path: &str) -> Result<CommandOutput, CallFailure> {
         let _login = self.cluster.external.logins.acquire().await;
-        self.run_unfenced(&["cat", path], CommandLimits::QUICK)
-            .await
+        self.run_unfenced(&["cat", path], CommandLimits::QUICK).await
     }
 
     async fn run_unfenced(
@@ -115,17 +99,8 @@ impl<'a> Ssh<'a> {
         words: &[&str],
         limits: CommandLimits,
     ) -> Result<CommandOutput, CallFailure> {
-        let command = SshCommand {
-            address: self.address,
-            user: self.user,
-            words,
-            limits,
-        };
-        self.cluster
-            .external
-            .hosts
-            .run(&self.cluster.transport, command)
-            .await
+        let command = SshCommand { address: self.address, user: self.user, words, limits };
+        self.cluster.external.hosts.run(&self.cluster.transport, command).await
     }
 }
 

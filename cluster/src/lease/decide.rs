@@ -91,19 +91,12 @@ mod tests {
     const US: &str = "laptop-1.a/j1/s2";
 
     fn us() -> Holder {
-        Holder {
-            home: "laptop-1.a".to_owned(),
-            journal: "j1".to_owned(),
-            start: "s2".to_owned(),
-        }
+        Holder { home: "laptop-1.a".to_owned(), journal: "j1".to_owned(), start: "s2".to_owned() }
     }
 
     fn held(holder: &str, epoch: u64, renewed_second: i64) -> LeaseRecord {
         let at: DateTime<Utc> = DateTime::from_timestamp(renewed_second, 0).unwrap();
-        let owner = LeaseOwner {
-            renewed: Some(at.into()),
-            ..LeaseOwner::default()
-        };
+        let owner = LeaseOwner { renewed: Some(at.into()), ..LeaseOwner::default() };
         let holder = holder.to_owned();
         let term = TERM;
         LeaseRecord {
@@ -124,11 +117,7 @@ mod tests {
         let zero = Instant::now();
         let mut last = LeaseDecision::Watch;
         for (second, current) in readings {
-            assert_eq!(
-                last,
-                LeaseDecision::Watch,
-                "more was read than needed: {readings:?}"
-            );
+            assert_eq!(last, LeaseDecision::Watch, "more was read than needed: {readings:?}");
             last = watch.judge(
                 current.as_ref(),
                 Some(&us()),
@@ -149,16 +138,8 @@ mod tests {
         check(&[(0, Some(held(US, 3, 0)))], false, free);
         check(&[(0, Some(held("laptop-1.a/j1/s1", 3, 0)))], false, free);
         // A copy of our journal, on another machine or at another path.
-        check(
-            &[(0, Some(held("laptop-2.a/j1/s1", 3, 0)))],
-            false,
-            LeaseDecision::Watch,
-        );
-        check(
-            &[(0, Some(held("laptop-1.b/j1/s1", 3, 0)))],
-            false,
-            LeaseDecision::Watch,
-        );
+        check(&[(0, Some(held("laptop-2.a/j1/s1", 3, 0)))], false, LeaseDecision::Watch);
+        check(&[(0, Some(held("laptop-1.b/j1/s1", 3, 0)))], false, LeaseDecision::Watch);
         let a = |second| Some(held("laptop-9.z/j9/s1", 3, second));
         check(&[(0, a(0)), (59, a(0))], false, LeaseDecision::Watch);
         check(&[(0, a(0)), (59, a(0)), (60, a(0))], false, other);
@@ -187,21 +168,12 @@ mod tests {
         let lease = held("laptop-9.z/j9/s1", 3, 0);
         let mut watch = HolderWatch::default();
         let at = |second, watch: &mut HolderWatch| {
-            watch.judge(
-                Some(&lease),
-                Some(&us()),
-                false,
-                zero + Duration::from_secs(second),
-                TERM,
-            )
+            watch.judge(Some(&lease), Some(&us()), false, zero + Duration::from_secs(second), TERM)
         };
         assert_eq!(at(0, &mut watch), LeaseDecision::Watch);
         watch.interrupted();
         assert_eq!(at(600, &mut watch), LeaseDecision::Watch);
         assert_eq!(at(659, &mut watch), LeaseDecision::Watch);
-        assert_eq!(
-            at(660, &mut watch),
-            LeaseDecision::Take { from_other: true }
-        );
+        assert_eq!(at(660, &mut watch), LeaseDecision::Take { from_other: true });
     }
 }

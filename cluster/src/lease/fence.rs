@@ -74,10 +74,7 @@ impl Fence {
         let to = current
             .filter(|current| !current.holder.is_empty())
             .map(|current| current.owner.describe(now));
-        let lost = Lost {
-            cluster: self.cluster.clone(),
-            to,
-        };
+        let lost = Lost { cluster: self.cluster.clone(), to };
         self.lost.send_replace(Some(lost.clone()));
         Err(lost)
     }
@@ -102,10 +99,7 @@ impl Fence {
         R: Future<Output = Result<Option<Lease>, CallError>>,
         W: Future<Output = Result<(), CallError>>,
     {
-        let refused = |failure| CallError {
-            call: call.clone().into(),
-            failure,
-        };
+        let refused = |failure| CallError { call: call.clone().into(), failure };
         for _ in 0..MAX_POLLS {
             // Start timing before the read, whose result reflects some later instant.
             let began = DualInstant::of(clock);
@@ -136,10 +130,7 @@ impl Fence {
             }
             if began.is_recent(clock) {
                 self.in_flight.fetch_add(1, Ordering::SeqCst);
-                return Ok(WritePermit {
-                    fence: self.clone(),
-                    settled: false,
-                });
+                return Ok(WritePermit { fence: self.clone(), settled: false });
             }
         }
         Err(refused(CallFailure::NotSent(
@@ -152,10 +143,7 @@ impl Fence {
         if self.in_flight.load(Ordering::SeqCst) > 0 {
             return true;
         }
-        let left = *self
-            .unsettled
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let left = *self.unsettled.lock().unwrap_or_else(PoisonError::into_inner);
         left.is_some_and(|left| left.elapsed() < SETTLES_WITHIN)
     }
 }
@@ -169,21 +157,15 @@ pub(crate) struct WritePermit {
 impl WritePermit {
     /// Records the call's outcome.
     pub(crate) fn end<T>(mut self, outcome: &Result<T, CallFailure>) {
-        self.settled = !matches!(
-            outcome,
-            Err(CallFailure::Lost(_) | CallFailure::TimedOut(_))
-        );
+        self.settled = !matches!(outcome, Err(CallFailure::Lost(_) | CallFailure::TimedOut(_)));
     }
 }
 
 impl Drop for WritePermit {
     fn drop(&mut self) {
         if !self.settled {
-            *self
-                .fence
-                .unsettled
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+            *self.fence.unsettled.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some(Instant::now());
         }
         self.fence.in_flight.fetch_sub(1, Ordering::SeqCst);
     }
@@ -198,20 +180,14 @@ struct DualInstant {
 
 impl DualInstant {
     fn of(clock: &dyn Clock) -> Self {
-        Self {
-            wall: clock.now(),
-            monotonic: Instant::now(),
-        }
+        Self { wall: clock.now(), monotonic: Instant::now() }
     }
 
     /// Checks both clocks: only the wall clock shows a suspend, and only the monotonic one survives
     /// a clock reset.
     fn is_recent(&self, clock: &dyn Clock) -> bool {
         let limit = LEAVES_WITHIN.as_secs_f64();
-        let wall = clock
-            .now()
-            .as_micros()
-            .saturating_sub(self.wall.as_micros());
+        let wall = clock.now().as_micros().saturating_sub(self.wall.as_micros());
         #[expect(
             clippy::cast_precision_loss,
             reason = "seconds are counted here, not microseconds"

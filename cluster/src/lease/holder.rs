@@ -39,10 +39,7 @@ pub(super) struct LeaseReservation {
 impl HeldLeases {
     pub(super) fn reserve(&self, cluster: &str) -> Option<LeaseReservation> {
         let is_free = self.lock().insert(cluster.to_owned());
-        is_free.then(|| LeaseReservation {
-            held: self.clone(),
-            cluster: cluster.to_owned(),
-        })
+        is_free.then(|| LeaseReservation { held: self.clone(), cluster: cluster.to_owned() })
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<String>> {
@@ -69,11 +66,7 @@ impl Holder {
     /// A worker of a shared journal, which has claimed `cluster` there. A later claim has a higher
     /// `revision`. No lock proves that another process has exited, so `home` must name the process.
     pub fn with_claim(home: String, journal: String, cluster: &str, revision: u64) -> Self {
-        Self {
-            home,
-            journal,
-            start: format!("{revision}@{}", cluster.replace('/', "_")),
-        }
+        Self { home, journal, start: format!("{revision}@{}", cluster.replace('/', "_")) }
     }
 
     /// Whether `identity` had an earlier claim on the same cluster, and so has lost it.

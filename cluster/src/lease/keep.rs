@@ -214,9 +214,7 @@ async fn write_once(
     mut parts: Value,
 ) -> Result<(), LeaseWriteError> {
     let current = super::take::read(cluster).await?;
-    fence
-        .check(current.as_ref(), cluster.time())
-        .map_err(LeaseWriteError::Lost)?;
+    fence.check(current.as_ref(), cluster.time()).map_err(LeaseWriteError::Lost)?;
     if let Some(current) = &current {
         fence.positions.add_to(&mut parts, current);
     }

@@ -93,9 +93,7 @@ pub(super) fn changes(current: &LeaseRecord, wanted: &BTreeMap<RunId, &str>) -> 
         .collect();
     if !changes.is_empty() {
         let others = current.positions.iter();
-        let mut others: Vec<_> = others
-            .filter(|(run, _)| !wanted.contains_key(run))
-            .collect();
+        let mut others: Vec<_> = others.filter(|(run, _)| !wanted.contains_key(run)).collect();
         others.sort_by_key(|(_, position)| *position);
         others.truncate((others.len() + wanted.len()).saturating_sub(MAX_POSITIONS));
         changes.extend(others.into_iter().map(|(run, _)| (key(run), Value::Null)));

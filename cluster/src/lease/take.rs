@@ -75,10 +75,7 @@ pub async fn check_available(
     us: Option<&Holder>,
     on_progress: OnProgress<'_>,
 ) -> Result<(), LeaseError> {
-    let mut taker = Acquirer {
-        accepts_peer: true,
-        ..Acquirer::new(cluster, us, on_progress)
-    };
+    let mut taker = Acquirer { accepts_peer: true, ..Acquirer::new(cluster, us, on_progress) };
     match tokio::time::timeout(cluster.scaled(RENEW_EVERY + POLL_INTERVAL), taker.find()).await {
         Ok(found) => found.map(drop),
         // No renewal seen; acquiring the lease will watch for longer.
@@ -99,19 +96,13 @@ pub async fn take(
         cluster: cluster.id().to_string(),
         owner: "another run of this runner".to_owned(),
     };
-    let reservation = claim
-        .held
-        .reserve(cluster.id().as_str())
-        .ok_or_else(refusal)?;
+    let reservation = claim.held.reserve(cluster.id().as_str()).ok_or_else(refusal)?;
     cluster.introduce(claim.holder.clone());
     let (reason, force) = match taking {
         AcquireMode::IfFree => (None, false),
         AcquireMode::TakeOver { reason, force } => (Some(reason.as_str()), *force),
     };
-    let mut taker = Acquirer {
-        force,
-        ..Acquirer::new(cluster, Some(&claim.holder), on_progress)
-    };
+    let mut taker = Acquirer { force, ..Acquirer::new(cluster, Some(&claim.holder), on_progress) };
     // The holder whose writes may be in flight. Kept because after a lost response, the next read
     // shows us as holder.
     let mut other = None;
@@ -121,13 +112,8 @@ pub async fn take(
         if found.from_other {
             other.clone_from(&found.current);
         }
-        let (epoch, parts) = record::taken(
-            claim,
-            found.current.as_ref(),
-            reason,
-            adopting,
-            cluster.time(),
-        );
+        let (epoch, parts) =
+            record::taken(claim, found.current.as_ref(), reason, adopting, cluster.time());
         match swap(cluster, found.current.as_ref(), parts).await {
             Ok(current) => {
                 let fence = Fence::new(cluster.id().clone(), claim.holder.to_string(), epoch);
@@ -141,10 +127,7 @@ pub async fn take(
                 return Ok(held);
             }
             Err(error) if races == MAX_RACES => {
-                return Err(LeaseError::Call {
-                    cluster: cluster.id().to_string(),
-                    error,
-                });
+                return Err(LeaseError::Call { cluster: cluster.id().to_string(), error });
             }
             Err(error) => taker.on_error(error).await?,
         }
@@ -226,10 +209,7 @@ impl<'a> Acquirer<'a> {
                         term,
                     ) {
                         LeaseDecision::Take { from_other } => {
-                            return Ok(AvailableLease {
-                                current,
-                                from_other,
-                            });
+                            return Ok(AvailableLease { current, from_other });
                         }
                         LeaseDecision::Refuse => return Err(self.driven(current.as_ref())),
                         LeaseDecision::Watch => self.report_progress(current.as_ref()),
@@ -246,16 +226,11 @@ impl<'a> Acquirer<'a> {
         self.watch.interrupted();
         self.failures += 1;
         if error.is_permission_missing() {
-            return Err(LeaseError::Forbidden {
-                permission: error.call.permission(),
-            });
+            return Err(LeaseError::Forbidden { permission: error.call.permission() });
         }
         let lasts = classify(&error).kind == windlass_engine::FailureKind::Permanent;
         if lasts || self.failures > MAX_FAILURES {
-            return Err(LeaseError::Call {
-                cluster: self.cluster.id().to_string(),
-                error,
-            });
+            return Err(LeaseError::Call { cluster: self.cluster.id().to_string(), error });
         }
         if !error.is_precondition() {
             tokio::time::sleep(self.cluster.scaled(POLL_INTERVAL)).await;
@@ -265,10 +240,7 @@ impl<'a> Acquirer<'a> {
 
     fn driven(&self, current: Option<&LeaseRecord>) -> LeaseError {
         let owner = current.map_or_default(|current| current.owner.describe(self.cluster.time()));
-        LeaseError::Driven {
-            cluster: self.cluster.id().to_string(),
-            owner,
-        }
+        LeaseError::Driven { cluster: self.cluster.id().to_string(), owner }
     }
 
     fn report_progress(&mut self, current: Option<&LeaseRecord>) {
@@ -301,9 +273,7 @@ pub(super) async fn swap(
         return establish(cluster, &record::created(parts)).await;
     };
     let patch = Patch::Merge(record::guarded(parts, &before.version));
-    let lease: Lease = cluster
-        .patch_unfenced(Some(NAMESPACE), NAME, &patch)
-        .await?;
+    let lease: Lease = cluster.patch_unfenced(Some(NAMESPACE), NAME, &patch).await?;
     Ok(LeaseRecord::of(&lease))
 }
 

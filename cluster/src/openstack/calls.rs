@@ -33,10 +33,7 @@ pub(crate) struct Clouds {
 
 impl Clouds {
     pub(crate) fn new(given: Option<CloudAccess>) -> Self {
-        Self {
-            given,
-            open: Mutex::default(),
-        }
+        Self { given, open: Mutex::default() }
     }
 }
 
@@ -60,10 +57,7 @@ impl Cluster {
     pub async fn cloud(&self, name: &str) -> Result<Cloud<'_>, ActivityError> {
         let mut open = self.clouds.open.lock().await;
         if let Some(account) = open.get(name) {
-            return Ok(Cloud {
-                cluster: self,
-                account: account.clone(),
-            });
+            return Ok(Cloud { cluster: self, account: account.clone() });
         }
         let http = self.external.http.clone();
         let access = match &self.clouds.given {
@@ -72,8 +66,7 @@ impl Cluster {
         };
         let plain_http = self.plain_http().clone();
         let refused = |why| ActivityError::permanent("plain-http", format!("cloud {name}: {why}"));
-        http.check_encrypted(&plain_http, &access.auth_url)
-            .map_err(refused)?;
+        http.check_encrypted(&plain_http, &access.auth_url).map_err(refused)?;
         let account = Arc::new(CloudAccount {
             access,
             plain_http,
@@ -82,10 +75,7 @@ impl Cluster {
             clients: Mutex::default(),
         });
         open.insert(name.to_owned(), account.clone());
-        Ok(Cloud {
-            cluster: self,
-            account,
-        })
+        Ok(Cloud { cluster: self, account })
     }
 }
 
@@ -105,20 +95,9 @@ impl Cloud<'_> {
     pub async fn list<R: Resource>(&self, query: &[(&str, &str)]) -> Result<Vec<R>, ActivityError> {
         let mut objects: Vec<R> = Vec::new();
         loop {
-            let path = format!(
-                "{}?{}",
-                R::LIST,
-                page_query(query, objects.last().map(R::id))
-            );
-            let mut body = self
-                .call(
-                    call_on::<R>("list", None),
-                    Method::GET,
-                    R::SERVICE,
-                    &path,
-                    None,
-                )
-                .await?;
+            let path = format!("{}?{}", R::LIST, page_query(query, objects.last().map(R::id)));
+            let mut body =
+                self.call(call_on::<R>("list", None), Method::GET, R::SERVICE, &path, None).await?;
             let page: Vec<R> = read(body[R::MANY].take())?;
             let is_last = page.is_empty() || !has_next(&body, R::MANY);
             objects.extend(page);
@@ -132,13 +111,7 @@ impl Cloud<'_> {
     pub async fn delete<R: Resource>(&self, id: &str, query: &str) -> Result<bool, CloudError> {
         let path = format!("{}/{}{query}", R::PATH, checked::<R>(id)?);
         match self
-            .call(
-                call_on::<R>("delete", Some(id)),
-                Method::DELETE,
-                R::SERVICE,
-                &path,
-                None,
-            )
+            .call(call_on::<R>("delete", Some(id)), Method::DELETE, R::SERVICE, &path, None)
             .await
         {
             Ok(_) => Ok(true),
@@ -156,29 +129,15 @@ impl Cloud<'_> {
         body: &Value,
     ) -> Result<Value, CloudError> {
         let path = format!("{}/{}/{change}", R::PATH, checked::<R>(id)?);
-        self.call(
-            call_on::<R>("update", Some(id)),
-            method,
-            R::SERVICE,
-            &path,
-            Some(body),
-        )
-        .await
-        .map_err(CloudError::of)
+        self.call(call_on::<R>("update", Some(id)), method, R::SERVICE, &path, Some(body))
+            .await
+            .map_err(CloudError::of)
     }
 
     /// Reads a subresource: `os-instance-actions`.
     pub async fn look<R: Resource>(&self, id: &str, below: &str) -> Result<Value, ActivityError> {
         let path = format!("{}/{}/{below}", R::PATH, checked::<R>(id)?);
-        Ok(self
-            .call(
-                call_on::<R>("get", Some(id)),
-                Method::GET,
-                R::SERVICE,
-                &path,
-                None,
-            )
-            .await?)
+        Ok(self.call(call_on::<R>("get", Some(id)), Method::GET, R::SERVICE, &path, None).await?)
     }
 
     fn call<'a>(
@@ -259,9 +218,8 @@ impl CloudAccount {
         loop {
             let session = self.session(is_second).await?;
             let (server, base) = session.place(service, &self.access)?;
-            let mut request = Request::builder()
-                .method(method.clone())
-                .uri(format!("{base}/{path}"));
+            let mut request =
+                Request::builder().method(method.clone()).uri(format!("{base}/{path}"));
             request = request
                 .header(TOKEN, session.token.clone())
                 .header(header::ACCEPT, "application/json");
@@ -269,9 +227,8 @@ impl CloudAccount {
                 request = request.header(header::CONTENT_TYPE, "application/json");
             }
             let text = body.map_or_default(|body| body.to_string().into_bytes());
-            let request = request
-                .body(text)
-                .map_err(|error| CallFailure::NotSent(error.to_string()))?;
+            let request =
+                request.body(text).map_err(|error| CallFailure::NotSent(error.to_string()))?;
             let answer = wire::send(self.client(server).await?, request).await?;
             if answer.status == StatusCode::UNAUTHORIZED && !is_second {
                 is_second = true;
@@ -287,9 +244,8 @@ impl CloudAccount {
             Some(session) if !renew => Ok(session.clone()),
             Some(_) | None => {
                 let (server, request) = login::request(&self.access)?;
-                let answer = wire::send(self.client(&server).await?, request)
-                    .await
-                    .map_err(not_sent)?;
+                let answer =
+                    wire::send(self.client(&server).await?, request).await.map_err(not_sent)?;
                 let new = login::session(&self.access, &answer).map_err(not_sent)?;
                 *session = Some(new.clone());
                 Ok(new)
@@ -299,9 +255,7 @@ impl CloudAccount {
 
     async fn client(&self, server: &str) -> Result<kube::Client, CallFailure> {
         // The catalogue may name unencrypted services behind an encrypted login.
-        self.http
-            .check_encrypted(&self.plain_http, server)
-            .map_err(CallFailure::NotSent)?;
+        self.http.check_encrypted(&self.plain_http, server).map_err(CallFailure::NotSent)?;
         let mut clients = self.clients.lock().await;
         if let Some(client) = clients.get(server) {
             return Ok(client.clone());
@@ -338,10 +292,7 @@ fn checked<R: Resource>(id: &str) -> Result<&str, ActivityError> {
     let bad = || {
         ActivityError::permanent(
             "no-id",
-            format!(
-                "{id:?} is not a valid ID for {}; nothing was requested",
-                R::PATH
-            ),
+            format!("{id:?} is not a valid ID for {}; nothing was requested", R::PATH),
         )
     };
     if is_id { Ok(id) } else { Err(bad()) }
@@ -360,18 +311,13 @@ fn call_on<R: Resource>(verb: &'static str, id: Option<&str>) -> ApiCall {
 
 fn read<T: serde::de::DeserializeOwned>(value: Value) -> Result<T, ActivityError> {
     serde_json::from_value(value).map_err(|error| {
-        ActivityError::permanent(
-            "unreadable",
-            format!("unexpected answer from the cloud: {error}"),
-        )
+        ActivityError::permanent("unreadable", format!("unexpected answer from the cloud: {error}"))
     })
 }
 
 fn page_query(query: &[(&str, &str)], marker: Option<&str>) -> String {
     let mut pairs = form_urlencoded::Serializer::new(String::new());
-    pairs
-        .extend_pairs(query)
-        .append_pair("limit", &PAGE.to_string());
+    pairs.extend_pairs(query).append_pair("limit", &PAGE.to_string());
     if let Some(marker) = marker {
         pairs.append_pair("marker", marker);
     }
@@ -379,9 +325,5 @@ fn page_query(query: &[(&str, &str)], marker: Option<&str>) -> String {
 }
 
 fn has_next(body: &Value, many: &str) -> bool {
-    body[format!("{many}_links")]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|link| link["rel"] == "next")
+    body[format!("{many}_links")].as_array().into_iter().flatten().any(|link| link["rel"] == "next")
 }

@@ -57,10 +57,7 @@ pub struct CloudAccess {
 impl CloudAccess {
     /// Uses an application credential and the public endpoints of any region.
     pub fn application(auth_url: &str, id: &str, secret: Secret) -> Self {
-        let login = CloudLogin::Application {
-            id: id.to_owned(),
-            secret,
-        };
+        let login = CloudLogin::Application { id: id.to_owned(), secret };
         Self {
             auth_url: auth_url.to_owned(),
             login,
@@ -77,11 +74,7 @@ pub enum CloudLogin {
     /// An application credential.
     Application { id: String, secret: Secret },
     /// A user, in a project.
-    Password {
-        user: KeystoneRef,
-        password: Secret,
-        project: KeystoneRef,
-    },
+    Password { user: KeystoneRef, password: Secret, project: KeystoneRef },
 }
 
 /// A user or project: by id, or by a name in a domain.
@@ -159,14 +152,8 @@ pub(crate) async fn find(name: &str) -> Result<CloudAccess, ActivityError> {
             Err(_) => {}
         }
     }
-    let looked: Vec<String> = places
-        .iter()
-        .map(|path| path.display().to_string())
-        .collect();
-    let message = format!(
-        "there is no {}; set {VARIABLE}=FILE, then retry",
-        looked.join(", ")
-    );
+    let looked: Vec<String> = places.iter().map(|path| path.display().to_string()).collect();
+    let message = format!("there is no {}; set {VARIABLE}=FILE, then retry", looked.join(", "));
     Err(ActivityError::permanent("no-clouds", message))
 }
 
@@ -185,11 +172,7 @@ async fn read(path: &Path, name: &str) -> Result<CloudAccess, ActivityError> {
 }
 
 fn unusable(path: &Path, why: &str) -> ActivityError {
-    let advice = if why.ends_with("then retry") {
-        ""
-    } else {
-        "; fix it, then retry"
-    };
+    let advice = if why.ends_with("then retry") { "" } else { "; fix it, then retry" };
     ActivityError::permanent(
         "bad-clouds",
         format!("{} can't be used: {why}{advice}", path.display()),
@@ -204,19 +187,14 @@ fn parse(
 ) -> Result<CloudAccess, String> {
     let file: CloudsFile = LOGIN.yaml(text)?;
     let there: Vec<&str> = file.clouds.keys().map(String::as_str).collect();
-    let there = if there.is_empty() {
-        "none".to_owned()
-    } else {
-        there.join(", ")
-    };
+    let there = if there.is_empty() { "none".to_owned() } else { there.join(", ") };
     let mut clouds = file.clouds;
     let mut entry = clouds
         .remove(name)
         .ok_or_else(|| format!("it has no cloud {name:?}, only: {there}; choose one of these"))?;
     if let Some(secrets) = secrets {
-        let file: CloudsFile = LOGIN
-            .yaml(secrets)
-            .map_err(|error| format!("secure.yaml {}", String::from(error)))?;
+        let file: CloudsFile =
+            LOGIN.yaml(secrets).map_err(|error| format!("secure.yaml {}", String::from(error)))?;
         if let Some(more) = { file.clouds }.remove(name) {
             entry.auth.password = entry.auth.password.or(more.auth.password);
             let secret = entry
@@ -227,11 +205,7 @@ fn parse(
         }
     }
     let auth = &entry.auth;
-    for secret in auth
-        .password
-        .iter()
-        .chain(&auth.application_credential_secret)
-    {
+    for secret in auth.password.iter().chain(&auth.application_credential_secret) {
         remember(secret.reveal());
     }
     if entry.verify == Some(false) {
@@ -247,17 +221,12 @@ fn parse(
         .filter(|url| !url.is_empty())
         .ok_or(format!("cloud {name} has no auth_url"))?;
     if !auth_url.starts_with("https://") && !auth_url.starts_with("http://") {
-        return Err(format!(
-            "the auth_url of cloud {name} does not begin with https://"
-        ));
+        return Err(format!("the auth_url of cloud {name} does not begin with https://"));
     }
     Ok(CloudAccess {
         auth_url,
         login: entry.login(name)?,
-        region: entry
-            .region_name
-            .clone()
-            .filter(|region| !region.is_empty()),
+        region: entry.region_name.clone().filter(|region| !region.is_empty()),
         // Older files use `publicURL`.
         interface: entry
             .interface
@@ -271,29 +240,18 @@ fn parse(
 impl CloudEntry {
     fn login(&self, name: &str) -> Result<CloudLogin, String> {
         let auth = &self.auth;
-        let kind = self
-            .auth_type
-            .as_deref()
-            .unwrap_or(match auth.application_credential_id {
-                Some(_) => "v3applicationcredential",
-                None => "password",
-            });
+        let kind = self.auth_type.as_deref().unwrap_or(match auth.application_credential_id {
+            Some(_) => "v3applicationcredential",
+            None => "password",
+        });
         match kind {
             "v3applicationcredential" => {
                 let missing =
                     |what: &str| format!("cloud {name} has no application_credential_{what}");
-                let id = auth
-                    .application_credential_id
-                    .clone()
-                    .ok_or_else(|| missing("id"))?;
-                let secret = auth
-                    .application_credential_secret
-                    .clone()
-                    .filter(|secret| !secret.is_empty());
-                Ok(CloudLogin::Application {
-                    id,
-                    secret: secret.ok_or_else(|| missing("secret"))?,
-                })
+                let id = auth.application_credential_id.clone().ok_or_else(|| missing("id"))?;
+                let secret =
+                    auth.application_credential_secret.clone().filter(|secret| !secret.is_empty());
+                Ok(CloudLogin::Application { id, secret: secret.ok_or_else(|| missing("secret"))? })
             }
             "password" | "v3password" => {
                 let domain = |id: &Option<String>, name: &Option<String>| {
@@ -307,10 +265,7 @@ impl CloudEntry {
                 };
                 let named = |id: &Option<String>, name: &Option<String>, domain| match (id, name) {
                     (Some(id), _) => Some(KeystoneRef::Id(id.clone())),
-                    (None, Some(name)) => Some(KeystoneRef::Name {
-                        name: name.clone(),
-                        domain,
-                    }),
+                    (None, Some(name)) => Some(KeystoneRef::Name { name: name.clone(), domain }),
                     (None, None) => None,
                 };
                 let user = named(
@@ -352,13 +307,7 @@ mod tests {
 
     fn access(login: CloudLogin) -> CloudAccess {
         let auth_url = "https://cloud.example.com:5000/v3".to_owned();
-        CloudAccess {
-            auth_url,
-            login,
-            region: None,
-            interface: "public".to_owned(),
-            ca_file: None,
-        }
+        CloudAccess { auth_url, login, region: None, interface: "public".to_owned(), ca_file: None }
     }
 
     #[test]
@@ -366,10 +315,7 @@ mod tests {
         let application = "clouds:\n  prod:\n    auth_type: v3applicationcredential\n    \
              region_name: west\n    interface: internalURL\n    cacert: ca.pem\n    auth:\n      \
              auth_url: https://cloud.example.com:5000/v3\n      application_credential_id: a1\n";
-        let login = CloudLogin::Application {
-            id: "a1".to_owned(),
-            secret: Secret::new("s3cret"),
-        };
+        let login = CloudLogin::Application { id: "a1".to_owned(), secret: Secret::new("s3cret") };
         let expect = CloudAccess {
             region: Some("west".to_owned()),
             interface: "internal".to_owned(),
@@ -378,11 +324,7 @@ mod tests {
         };
         let secret = "clouds:\n  prod:\n    auth:\n      application_credential_secret: s3cret\n";
         check(application, Some(secret), Ok(expect.clone()));
-        check(
-            application,
-            None,
-            Err("cloud prod has no application_credential_secret"),
-        );
+        check(application, None, Err("cloud prod has no application_credential_secret"));
         check(
             &format!("{application}      application_credential_secret: s3cret\n"),
             None,
@@ -406,11 +348,7 @@ mod tests {
         check(
             password,
             None,
-            Ok(access(CloudLogin::Password {
-                user,
-                password: Secret::new("hunter2"),
-                project,
-            })),
+            Ok(access(CloudLogin::Password { user, password: Secret::new("hunter2"), project })),
         );
         check(
             &password.replace("prod", "test"),
@@ -420,37 +358,26 @@ mod tests {
         check(
             &password.replace("    auth:", "    verify: false\n    auth:"),
             None,
-            Err(
-                "cloud prod has `verify: false`, which could send the password to the wrong \
-                 server; set cacert to its CA certificate instead",
-            ),
+            Err("cloud prod has `verify: false`, which could send the password to the wrong \
+                 server; set cacert to its CA certificate instead"),
         );
         check(
             &password.replace("https", "ftp"),
             None,
             Err("the auth_url of cloud prod does not begin with https://"),
         );
-        check(
-            &password.replace("username", "user"),
-            None,
-            Err("cloud prod has no username"),
-        );
+        check(&password.replace("username", "user"), None, Err("cloud prod has no username"));
         check(
             &password.replace("    auth:", "    auth_type: v3token\n    auth:"),
             None,
-            Err(
-                "cloud prod has auth_type v3token; only password and v3applicationcredential are \
-                 supported",
-            ),
+            Err("cloud prod has auth_type v3token; only password and v3applicationcredential are \
+                 supported"),
         );
     }
 
     #[test]
     fn a_secret_is_shown_nowhere() {
-        let login = CloudLogin::Application {
-            id: "a1".to_owned(),
-            secret: Secret::new("s3cret"),
-        };
+        let login = CloudLogin::Application { id: "a1".to_owned(), secret: Secret::new("s3cret") };
         assert!(!format!("{:?}", access(login)).contains("s3cret"));
         let error = parse("clouds: [hunter2", None, "prod", Path::new("/")).unwrap_err();
         assert!(!error.contains("hunter2"), "{error}");

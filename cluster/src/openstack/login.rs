@@ -61,32 +61,23 @@ pub(super) fn request(access: &CloudAccess) -> Result<(String, Request<Vec<u8>>)
         )
     };
     let (server, path) = split(&access.auth_url).ok_or_else(bad)?;
-    let path = if path.ends_with("/v3") {
-        path
-    } else {
-        format!("{path}/v3")
-    };
+    let path = if path.ends_with("/v3") { path } else { format!("{path}/v3") };
     let request = Request::post(format!("{path}/auth/tokens"))
         .header(header::CONTENT_TYPE, "application/json")
         .header(header::ACCEPT, "application/json")
         .body(asked(&access.login).to_string().into_bytes());
-    Ok((
-        server,
-        request.map_err(|error| CallFailure::NotSent(error.to_string()))?,
-    ))
+    Ok((server, request.map_err(|error| CallFailure::NotSent(error.to_string()))?))
 }
 
 fn asked(login: &CloudLogin) -> Value {
     let named = |named: &KeystoneRef| match named {
         KeystoneRef::Id(id) => json!({"id": id}),
-        KeystoneRef::Name {
-            name,
-            domain: Domain::Id(id),
-        } => json!({"name": name, "domain": {"id": id}}),
-        KeystoneRef::Name {
-            name,
-            domain: Domain::Name(domain),
-        } => json!({"name": name, "domain": {"name": domain}}),
+        KeystoneRef::Name { name, domain: Domain::Id(id) } => {
+            json!({"name": name, "domain": {"id": id}})
+        }
+        KeystoneRef::Name { name, domain: Domain::Name(domain) } => {
+            json!({"name": name, "domain": {"name": domain}})
+        }
     };
     match login {
         CloudLogin::Application { id, secret } => json!({
@@ -97,11 +88,7 @@ fn asked(login: &CloudLogin) -> Value {
                 },
             },
         }),
-        CloudLogin::Password {
-            user,
-            password,
-            project,
-        } => {
+        CloudLogin::Password { user, password, project } => {
             let mut user = named(user);
             user["password"] = json!(password.reveal());
             let identity = json!({"methods": ["password"], "password": {"user": user}});
@@ -126,27 +113,16 @@ pub(super) fn session(
     }
     let unreadable =
         |why: &str| CallFailure::Unreadable(format!("{} returned {why}", access.auth_url));
-    let mut token = answer
-        .headers
-        .get(NEW_TOKEN)
-        .cloned()
-        .ok_or_else(|| unreadable("no token"))?;
+    let mut token = answer.headers.get(NEW_TOKEN).cloned().ok_or_else(|| unreadable("no token"))?;
     token.set_sensitive(true);
     let body: Body = serde_json::from_slice(&answer.body)
         .map_err(|_| unreadable("a token without a catalogue"))?;
     let address = |service: CloudService| {
-        let entry = body
-            .token
-            .catalog
-            .iter()
-            .find(|entry| entry.kind == service.kind())?;
+        let entry = body.token.catalog.iter().find(|entry| entry.kind == service.kind())?;
         let fits = |endpoint: &&Endpoint| {
             let region = endpoint.region_id.as_deref().or(endpoint.region.as_deref());
             endpoint.interface == access.interface
-                && access
-                    .region
-                    .as_deref()
-                    .is_none_or(|wanted| region == Some(wanted))
+                && access.region.as_deref().is_none_or(|wanted| region == Some(wanted))
         };
         let (server, path) = split(&entry.endpoints.iter().find(fits)?.url)?;
         Some((service, (server, versioned(&path, service))))
@@ -160,8 +136,7 @@ pub(super) fn session(
 /// Some catalogues name the version, some do not; Nova's may be followed by the project.
 fn versioned(path: &str, service: CloudService) -> String {
     let is_version = |part: &str| {
-        part.strip_prefix('v')
-            .is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
+        part.strip_prefix('v').is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()))
     };
     if path.split('/').any(is_version) {
         path.to_owned()
@@ -178,10 +153,8 @@ impl KeystoneSession {
         access: &CloudAccess,
     ) -> Result<(&str, &str), CallFailure> {
         let (server, path) = self.services.get(&service).ok_or_else(|| {
-            let region = access
-                .region
-                .as_deref()
-                .map_or_default(|region| format!(" in region {region}"));
+            let region =
+                access.region.as_deref().map_or_default(|region| format!(" in region {region}"));
             let kind = service.kind();
             let interface = &access.interface;
             CallFailure::NotSent(format!(
@@ -200,10 +173,7 @@ mod tests {
     fn access(region: Option<&str>) -> CloudAccess {
         CloudAccess {
             auth_url: "https://cloud.example.com:5000".to_owned(),
-            login: CloudLogin::Application {
-                id: "a1".to_owned(),
-                secret: Secret::new("s3cret"),
-            },
+            login: CloudLogin::Application { id: "a1".to_owned(), secret: Secret::new("s3cret") },
             region: region.map(str::to_owned),
             interface: "public".to_owned(),
             ca_file: None,
@@ -222,20 +192,15 @@ mod tests {
             body["auth"]["identity"]["application_credential"],
             json!({"id": "a1", "secret": "s3cret"})
         );
-        let user = KeystoneRef::Name {
-            name: "ops".to_owned(),
-            domain: Domain::Id("default".to_owned()),
-        };
+        let user =
+            KeystoneRef::Name { name: "ops".to_owned(), domain: Domain::Id("default".to_owned()) };
         let login = CloudLogin::Password {
             user,
             password: Secret::new("hunter2"),
             project: KeystoneRef::Id("p1".to_owned()),
         };
         let body = asked(&login);
-        assert_eq!(
-            body["auth"]["identity"]["password"]["user"]["domain"]["id"],
-            "default"
-        );
+        assert_eq!(body["auth"]["identity"]["password"]["user"]["domain"]["id"], "default");
         assert_eq!(body["auth"]["scope"]["project"], json!({"id": "p1"}));
     }
 
@@ -255,13 +220,8 @@ mod tests {
             headers: header::HeaderMap::new(),
             body: body.to_string().into_bytes(),
         };
-        assert!(matches!(
-            session(&access(None), &answer),
-            Err(CallFailure::Unreadable(_))
-        ));
-        answer
-            .headers
-            .insert(NEW_TOKEN, header::HeaderValue::from_static("t1"));
+        assert!(matches!(session(&access(None), &answer), Err(CallFailure::Unreadable(_))));
+        answer.headers.insert(NEW_TOKEN, header::HeaderValue::from_static("t1"));
         let access = access(Some("west"));
         let found = session(&access, &answer).ok().unwrap();
         assert_eq!(
@@ -274,9 +234,6 @@ mod tests {
         );
         assert!(found.place(CloudService::LoadBalancer, &access).is_err());
         answer.status = StatusCode::UNAUTHORIZED;
-        assert!(matches!(
-            session(&access, &answer),
-            Err(CallFailure::NoCredentials(_))
-        ));
+        assert!(matches!(session(&access, &answer), Err(CallFailure::NoCredentials(_))));
     }
 }

@@ -155,13 +155,7 @@ object! {
         rules: Vec<GroupRule>,
     }
 }
-resource!(
-    SecurityGroup,
-    Network,
-    "security-groups",
-    "security_groups",
-    "security_group"
-);
+resource!(SecurityGroup, Network, "security-groups", "security_groups", "security_group");
 
 /// A security group rule. Unset fields match anything.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -190,13 +184,7 @@ object! {
         prefixes: Vec<String>,
     }
 }
-resource!(
-    SubnetPool,
-    Network,
-    "subnetpools",
-    "subnetpools",
-    "subnetpool"
-);
+resource!(SubnetPool, Network, "subnetpools", "subnetpools", "subnetpool");
 
 object! {
     Balancer {
@@ -208,13 +196,7 @@ object! {
         vip_port_id: String,
     }
 }
-resource!(
-    Balancer,
-    LoadBalancer,
-    "lbaas/loadbalancers",
-    "loadbalancers",
-    "loadbalancer"
-);
+resource!(Balancer, LoadBalancer, "lbaas/loadbalancers", "loadbalancers", "loadbalancer");
 
 object! {
     /// An external address that is forwarded to a port.
@@ -227,13 +209,7 @@ object! {
         description: String,
     }
 }
-resource!(
-    FloatingIp,
-    Network,
-    "floatingips",
-    "floatingips",
-    "floatingip"
-);
+resource!(FloatingIp, Network, "floatingips", "floatingips", "floatingip");
 
 object! {
     /// A virtual machine.
@@ -246,14 +222,7 @@ object! {
         metadata: std::collections::BTreeMap<String, String>,
     }
 }
-resource!(
-    Server,
-    Compute,
-    "servers",
-    "servers",
-    "server",
-    "servers/detail"
-);
+resource!(Server, Compute, "servers", "servers", "server", "servers/detail");
 
 impl Port {
     /// Whether it is a router's interface, or the SNAT port that a distributed router adds and
@@ -269,10 +238,7 @@ impl Port {
 
     /// Whether it is created and deleted with its network.
     pub fn is_networks_own(&self) -> bool {
-        matches!(
-            self.device_owner.as_str(),
-            "network:dhcp" | "network:distributed"
-        )
+        matches!(self.device_owner.as_str(), "network:dhcp" | "network:distributed")
     }
 }
 
@@ -280,9 +246,6 @@ impl Balancer {
     /// Whether it carries a tag, in its tags or as a word of its description.
     pub fn carries(&self, tag: &str) -> bool {
         self.tags().iter().any(|own| own == tag)
-            || self
-                .description
-                .split([' ', ',', ';'])
-                .any(|word| word == tag)
+            || self.description.split([' ', ',', ';']).any(|word| word == tag)
     }
 }

@@ -49,44 +49,21 @@ impl CloudResponse {
             .get(http::header::RETRY_AFTER)
             .and_then(|value| value.to_str().ok()?.parse().ok());
         let words = said(&self.body).unwrap_or_else(|| {
-            self.status
-                .canonical_reason()
-                .unwrap_or("no reason given")
-                .to_owned()
+            self.status.canonical_reason().unwrap_or("no reason given").to_owned()
         });
-        let status = Status::failure(&words, "")
-            .with_code(self.status.as_u16())
-            .boxed();
-        CallFailure::Answered {
-            status,
-            retry_after: wait.map(Duration::from_secs),
-        }
+        let status = Status::failure(&words, "").with_code(self.status.as_u16()).boxed();
+        CallFailure::Answered { status, retry_after: wait.map(Duration::from_secs) }
     }
 }
 
 /// Extracts the error message; each service has its own format.
 fn said(body: &[u8]) -> Option<String> {
     let body: Value = serde_json::from_slice(body).ok()?;
-    let nested = || {
-        body.as_object()?
-            .values()
-            .find_map(|inner| inner["message"].as_str())
-    };
-    let text = body["faultstring"]
-        .as_str()
-        .or_else(|| body["message"].as_str())
-        .or_else(nested)?;
+    let nested = || body.as_object()?.values().find_map(|inner| inner["message"].as_str());
+    let text = body["faultstring"].as_str().or_else(|| body["message"].as_str()).or_else(nested)?;
     let line: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let printable: String = line
-        .chars()
-        .filter(|c| !c.is_control())
-        .take(SHOWN)
-        .collect();
-    Some(if line.chars().count() > SHOWN {
-        format!("{printable}…")
-    } else {
-        printable
-    })
+    let printable: String = line.chars().filter(|c| !c.is_control()).take(SHOWN).collect();
+    Some(if line.chars().count() > SHOWN { format!("{printable}…") } else { printable })
 }
 
 /// A client for all addresses of one server, on the same HTTP and TLS stack as the cluster's,
@@ -117,13 +94,10 @@ pub(super) async fn send(
             .await
             .map_err(|error| sending_failed(&error))?;
         let (parts, body) = response.into_parts();
-        let body = Limited::new(body, MAX_RESPONSE_BYTES)
-            .collect()
-            .await
-            .map_err(|error| {
-                let cause: &(dyn std::error::Error + 'static) = error.as_ref();
-                CallFailure::Lost(root_cause(cause))
-            })?;
+        let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await.map_err(|error| {
+            let cause: &(dyn std::error::Error + 'static) = error.as_ref();
+            CallFailure::Lost(root_cause(cause))
+        })?;
         Ok(CloudResponse {
             status: parts.status,
             headers: parts.headers,
@@ -144,10 +118,7 @@ pub(super) fn split(address: &str) -> Option<(String, String)> {
     if authority.as_str().contains('@') || !matches!(scheme, "http" | "https") {
         return None;
     }
-    Some((
-        format!("{scheme}://{authority}"),
-        uri.path().trim_end_matches('/').to_owned(),
-    ))
+    Some((format!("{scheme}://{authority}"), uri.path().trim_end_matches('/').to_owned()))
 }
 
 #[cfg(test)]
@@ -170,10 +141,7 @@ mod tests {
             r#"{"conflictingRequest": {"code": 409, "message": "Cannot 'reboot'"}}"#,
             Some("Cannot 'reboot'"),
         );
-        check(
-            r#"{"error": {"code": 401, "message": "no", "title": "Unauthorized"}}"#,
-            Some("no"),
-        );
+        check(r#"{"error": {"code": 401, "message": "no", "title": "Unauthorized"}}"#, Some("no"));
         check("<html>", None);
         check("[]", None);
     }
@@ -186,14 +154,8 @@ mod tests {
                 expect.map(|(server, path)| (server.to_owned(), path.to_owned()))
             );
         };
-        check(
-            "https://cloud.example.com:9696/",
-            Some(("https://cloud.example.com:9696", "")),
-        );
-        check(
-            "http://cloud/networking/v2.0",
-            Some(("http://cloud", "/networking/v2.0")),
-        );
+        check("https://cloud.example.com:9696/", Some(("https://cloud.example.com:9696", "")));
+        check("http://cloud/networking/v2.0", Some(("http://cloud", "/networking/v2.0")));
         check("https://me:secret@cloud/", None);
         check("/identity/v3", None);
     }

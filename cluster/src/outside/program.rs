@@ -76,10 +76,7 @@ impl<'a> Outside<'a> {
         } else {
             is_locked(log).map_err(|error| CallFailure::Unreadable(about(log, &error)))
         };
-        found.map_err(|failure| CallError {
-            call: call("get", "program").into(),
-            failure,
-        })
+        found.map_err(|failure| CallError { call: call("get", "program").into(), failure })
     }
 
     /// Starts it, behind the fence if it writes. Fails with `NotSent` if its log is in use.
@@ -134,13 +131,7 @@ impl RunningProgram<'_> {
 }
 
 fn call(verb: &'static str, name: &str) -> ApiCall {
-    ApiCall {
-        verb,
-        group: String::new(),
-        resource: name.to_owned(),
-        namespace: None,
-        name: None,
-    }
+    ApiCall { verb, group: String::new(), resource: name.to_owned(), namespace: None, name: None }
 }
 
 fn about(log: &Path, error: &io::Error) -> String {
@@ -151,9 +142,7 @@ fn spawn(program: &Program<'_>) -> Result<LoggedChild, String> {
     let name = program.name;
     let path = find(name).ok_or_else(|| format!("{name} is not on the PATH; install it"))?;
     let (log, offset) = lock(program.log).map_err(|error| about(program.log, &error))?;
-    let errors = log
-        .try_clone()
-        .map_err(|error| about(program.log, &error))?;
+    let errors = log.try_clone().map_err(|error| about(program.log, &error))?;
     let mut command = own_secrets::command(path);
     command
         .args(program.arguments)
@@ -216,10 +205,7 @@ async fn wait(
     let output =
         end_of(log, child.offset).map_err(|error| CallFailure::Unreadable(about(log, &error)))?;
     let signalled = || 128 + status.signal().unwrap_or_default();
-    Ok(Some(ProgramEnd {
-        code: status.code().unwrap_or_else(signalled),
-        output,
-    }))
+    Ok(Some(ProgramEnd { code: status.code().unwrap_or_else(signalled), output }))
 }
 
 fn end_of(log: &Path, offset: u64) -> io::Result<String> {

@@ -73,11 +73,7 @@ impl<'a> Outside<'a> {
             config.root_cert_file.clone_from(&trust.ca_file);
             client = Some(http.client(config).await?);
         }
-        Ok(Service {
-            cluster: self.cluster,
-            origin,
-            client,
-        })
+        Ok(Service { cluster: self.cluster, origin, client })
     }
 }
 
@@ -95,10 +91,7 @@ impl Service<'_> {
     /// Sends a request that changes nothing, or only opens a session. Its URI is a path.
     pub async fn read(&self, request: Request<Vec<u8>>) -> Result<ServiceResponse, CallError> {
         let outcome = self.send(request).boxed().await;
-        outcome.map_err(|failure| CallError {
-            call: self.call("get").into(),
-            failure,
-        })
+        outcome.map_err(|failure| CallError { call: self.call("get").into(), failure })
     }
 
     /// Sends a request behind the fence. The history gets `shown` in place of its body.
@@ -124,10 +117,7 @@ impl Service<'_> {
                 if matches!(error.failure, CallFailure::NotSent(_)) || error.is_unauthorized() =>
             {
                 let outcome = self.send_recorded(request, shown).boxed().await;
-                outcome.map_err(|failure| CallError {
-                    call: self.call("create").into(),
-                    failure,
-                })
+                outcome.map_err(|failure| CallError { call: self.call("create").into(), failure })
             }
             outcome => outcome,
         }

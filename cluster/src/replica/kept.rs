@@ -68,10 +68,7 @@ pub async fn keep(
     is_unfinished: bool,
 ) -> Result<(), ReplicaError> {
     let secret = manifest(history, is_unfinished)?;
-    match cluster
-        .create::<ReplicaSecret>(Some(NAMESPACE), &secret)
-        .await
-    {
+    match cluster.create::<ReplicaSecret>(Some(NAMESPACE), &secret).await {
         Err(error) if !error.is_precondition() => return Err(describe(&error)),
         // A run ends only once, so a Secret of that name has the same history.
         Ok(_) | Err(_) => {}
@@ -175,10 +172,7 @@ fn history_in(secret: &ReplicaSecret) -> Result<KeptHistory, ReplicaError> {
     if !records.last().is_some_and(|last| last.event.ends_run()) {
         return Err(bad("lacks the end of its run"));
     }
-    Ok(KeptHistory {
-        journal: secret.annotation(ENDED_IN).unwrap_or_default().to_owned(),
-        records,
-    })
+    Ok(KeptHistory { journal: secret.annotation(ENDED_IN).unwrap_or_default().to_owned(), records })
 }
 
 #[cfg(test)]
@@ -196,10 +190,7 @@ mod tests {
             at: Timestamp::from_micros(ended_at.into()),
             event: Event::RunCancelled { error },
         };
-        KeptHistory {
-            journal: "j".to_owned(),
-            records: vec![end],
-        }
+        KeptHistory { journal: "j".to_owned(), records: vec![end] }
     }
 
     fn secret(manifest: Value) -> ReplicaSecret {
@@ -216,16 +207,8 @@ mod tests {
         for (place, value, refusal) in [
             (data.as_str(), other["data"][KEY].clone(), EDITED),
             (data.as_str(), json!("AAAA"), EDITED),
-            (
-                "/metadata/labels/windlass.dev~1ended-run",
-                json!(RunId::from_bytes([8; 16])),
-                EDITED,
-            ),
-            (
-                "/metadata/annotations/windlass.dev~1format",
-                json!("2"),
-                "newer windlass",
-            ),
+            ("/metadata/labels/windlass.dev~1ended-run", json!(RunId::from_bytes([8; 16])), EDITED),
+            ("/metadata/annotations/windlass.dev~1format", json!("2"), "newer windlass"),
         ] {
             let mut edited = stored.clone();
             *edited.pointer_mut(place).unwrap() = value;

@@ -14,15 +14,9 @@ use crate::lease::NAMESPACE;
 pub async fn read_cluster(cluster: &Cluster) -> Result<Vec<ReplicaCopy>, ReplicaError> {
     let mut journals: BTreeMap<String, Vec<ReplicaSecret>> = BTreeMap::new();
     for secret in secrets(cluster, None).await? {
-        journals
-            .entry(journal_of(&secret).to_owned())
-            .or_default()
-            .push(secret);
+        journals.entry(journal_of(&secret).to_owned()).or_default().push(secret);
     }
-    journals
-        .into_iter()
-        .map(|(journal, secrets)| copy(journal, &secrets))
-        .collect()
+    journals.into_iter().map(|(journal, secrets)| copy(journal, &secrets)).collect()
 }
 
 /// The Secrets of one replica, or of all.
@@ -41,9 +35,8 @@ pub(super) async fn secrets(
 fn copy(journal: String, secrets: &[ReplicaSecret]) -> Result<ReplicaCopy, ReplicaError> {
     let shelf = ReplicaSecrets::of(&journal, secrets)?;
     let records = shelf.records(&journal)?;
-    let (required, let_go) = shelf
-        .about
-        .map_or_default(|about| (about.what.required, about.what.let_go));
+    let (required, let_go) =
+        shelf.about.map_or_default(|about| (about.what.required, about.what.let_go));
     let mut copy = ReplicaCopy::of(journal, required, records.into_iter().map(Ok))
         .map_err(ReplicaError::refused)?;
     copy.ended.extend(let_go);

@@ -56,12 +56,7 @@ pub(super) struct ReplicaDescriptor {
 
 impl Default for ReplicaDescriptor {
     fn default() -> Self {
-        Self {
-            format: FORMAT,
-            required: false,
-            chunks: BTreeMap::new(),
-            let_go: BTreeSet::new(),
-        }
+        Self { format: FORMAT, required: false, chunks: BTreeMap::new(), let_go: BTreeSet::new() }
     }
 }
 
@@ -92,11 +87,7 @@ impl SecretLocation {
         let name = secret.name();
         let uid = secret.uid_text();
         let version = secret.meta_version();
-        Self {
-            name: name.to_owned(),
-            uid: uid.to_owned(),
-            version: version.to_owned(),
-        }
+        Self { name: name.to_owned(), uid: uid.to_owned(), version: version.to_owned() }
     }
 }
 
@@ -124,20 +115,13 @@ pub(super) fn about_name(journal: &str) -> String {
 }
 
 pub(super) fn chunk_name(journal: &str, run: RunId, number: u32) -> String {
-    format!(
-        "windlass-{}-{}-{number}",
-        short(journal),
-        short(&run.to_string())
-    )
+    format!("windlass-{}-{}-{number}", short(journal), short(&run.to_string()))
 }
 
 /// The tail of an ID. The head is a timestamp, which several may share.
 fn short(id: &str) -> String {
-    let plain: Vec<char> = id
-        .chars()
-        .filter(char::is_ascii_alphanumeric)
-        .map(|c| c.to_ascii_lowercase())
-        .collect();
+    let plain: Vec<char> =
+        id.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect();
     plain[plain.len().saturating_sub(12)..].iter().collect()
 }
 
@@ -214,17 +198,11 @@ impl ReplicaSecrets {
     /// Classifies a journal's Secrets, and reports missing or modified ones.
     pub(super) fn of(journal: &str, secrets: &[ReplicaSecret]) -> Result<Self, ReplicaError> {
         let name = about_name(journal);
-        let mut by_name: BTreeMap<&str, &ReplicaSecret> = secrets
-            .iter()
-            .map(|secret| (secret.name(), secret))
-            .collect();
+        let mut by_name: BTreeMap<&str, &ReplicaSecret> =
+            secrets.iter().map(|secret| (secret.name(), secret)).collect();
         let Some(secret) = by_name.remove(name.as_str()) else {
             return match by_name.keys().next() {
-                None => Ok(Self {
-                    about: None,
-                    runs: BTreeMap::new(),
-                    leftovers: Vec::new(),
-                }),
+                None => Ok(Self { about: None, runs: BTreeMap::new(), leftovers: Vec::new() }),
                 Some(other) => Err(ReplicaError::refused(format!(
                     "secret {name} is missing, though {other} is there"
                 ))),
@@ -239,14 +217,10 @@ impl ReplicaSecrets {
                 let Some(secret) = by_name.remove(name.as_str()) else {
                     return Err(ReplicaError::refused(format!("secret {name} is missing")));
                 };
-                let before = chunks
-                    .last()
-                    .map_or(ChunkDigest::default(), |last| last.what.digest());
+                let before =
+                    chunks.last().map_or(ChunkDigest::default(), |last| last.what.digest());
                 let chunk = chunk(secret, *run, number, before)?;
-                chunks.push(StoredInSecret {
-                    what: chunk,
-                    place: SecretLocation::of(secret),
-                });
+                chunks.push(StoredInSecret { what: chunk, place: SecretLocation::of(secret) });
             }
             runs.insert(*run, chunks);
         }
@@ -258,10 +232,7 @@ impl ReplicaSecrets {
             .map(SecretLocation::of)
             .collect();
         Ok(Self {
-            about: Some(StoredInSecret {
-                what: about,
-                place: SecretLocation::of(secret),
-            }),
+            about: Some(StoredInSecret { what: about, place: SecretLocation::of(secret) }),
             runs,
             leftovers,
         })
@@ -272,14 +243,12 @@ impl ReplicaSecrets {
         let mut records = Vec::new();
         for (run, chunks) in &self.runs {
             let chunks: Vec<Chunk> = chunks.iter().map(|kept| kept.what.clone()).collect();
-            records.extend(
-                events(*run, &chunks).map_err(|ChunkError { number, detail }| {
-                    ReplicaError::refused(format!(
-                        "secret {} can't be used: {detail}",
-                        chunk_name(journal, *run, number)
-                    ))
-                })?,
-            );
+            records.extend(events(*run, &chunks).map_err(|ChunkError { number, detail }| {
+                ReplicaError::refused(format!(
+                    "secret {} can't be used: {detail}",
+                    chunk_name(journal, *run, number)
+                ))
+            })?);
         }
         Ok(records)
     }
@@ -291,9 +260,8 @@ fn about(journal: &str, secret: &ReplicaSecret) -> Result<ReplicaDescriptor, Rep
     if secret.annotation(DIGEST) != Some(about_digest(journal, &text).as_str()) {
         return Err(bad(EDITED));
     }
-    let format = serde_json::from_slice::<Value>(&text)
-        .ok()
-        .and_then(|about| about["format"].as_u64());
+    let format =
+        serde_json::from_slice::<Value>(&text).ok().and_then(|about| about["format"].as_u64());
     if format.is_some_and(|format| format > u64::from(FORMAT)) {
         return Err(bad("was written by a newer windlass"));
     }
@@ -306,19 +274,11 @@ fn chunk(
     number: u32,
     before: ChunkDigest,
 ) -> Result<Chunk, ReplicaError> {
-    let chunk = Chunk {
-        run,
-        number,
-        before,
-        text: decoded(secret, KEY)?,
-    };
+    let chunk = Chunk { run, number, before, text: decoded(secret, KEY)? };
     if secret.annotation(DIGEST) == Some(hex(&chunk.digest()).as_str()) {
         return Ok(chunk);
     }
-    Err(ReplicaError::refused(format!(
-        "secret {} {EDITED}",
-        secret.name()
-    )))
+    Err(ReplicaError::refused(format!("secret {} {EDITED}", secret.name())))
 }
 
 /// The message for a digest mismatch.
@@ -332,9 +292,5 @@ pub(super) fn decoded(secret: &ReplicaSecret, key: &str) -> Result<Vec<u8>, Repl
 }
 
 fn about_digest(journal: &str, text: &[u8]) -> String {
-    hex(blake3::Hasher::new()
-        .update(journal.as_bytes())
-        .update(text)
-        .finalize()
-        .as_bytes())
+    hex(blake3::Hasher::new().update(journal.as_bytes()).update(text).finalize().as_bytes())
 }

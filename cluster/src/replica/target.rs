@@ -61,18 +61,15 @@ impl ClusterReplica {
     }
 
     async fn read(&mut self, required: bool) -> Result<ReplicaContents, ReplicaError> {
-        let found = ReplicaSecrets::of(
-            &self.journal,
-            &secrets(&self.cluster, Some(&self.journal)).await?,
-        )?;
+        let found =
+            ReplicaSecrets::of(&self.journal, &secrets(&self.cluster, Some(&self.journal)).await?)?;
         let mut held = ReplicaContents::default();
         for record in found.records(&self.journal)? {
             held.absorb(&record).map_err(ReplicaError::refused)?;
         }
         let about = match found.about {
             Some(StoredInSecret { what, place }) if what.required && !required => {
-                self.write(ReplicaDescriptor { required, ..what }, &place)
-                    .await?
+                self.write(ReplicaDescriptor { required, ..what }, &place).await?
             }
             Some(about) => about,
             None => self.create(ReplicaDescriptor::default()).await?,
@@ -81,11 +78,7 @@ impl ClusterReplica {
         let places = |chunks: &Vec<StoredInSecret<Chunk>>| {
             chunks.iter().map(|chunk| chunk.place.clone()).collect()
         };
-        let places = found
-            .runs
-            .iter()
-            .map(|(run, chunks)| (*run, places(chunks)))
-            .collect();
+        let places = found.runs.iter().map(|(run, chunks)| (*run, places(chunks))).collect();
         let last = found
             .runs
             .into_iter()
@@ -125,9 +118,8 @@ impl ClusterReplica {
         }
         self.clear(open).await?;
         let mut by_run: BTreeMap<RunId, Vec<Record>> = BTreeMap::new();
-        for record in records
-            .into_iter()
-            .filter(|record| !open.about.what.let_go.contains(&record.run))
+        for record in
+            records.into_iter().filter(|record| !open.about.what.let_go.contains(&record.run))
         {
             by_run.entry(record.run).or_default().push(record);
         }
@@ -135,11 +127,7 @@ impl ClusterReplica {
         let has_ended = |(_, records): &(&RunId, &Vec<Record>)| {
             records.iter().any(|record| record.event.ends_run())
         };
-        let ended: BTreeSet<RunId> = by_run
-            .iter()
-            .filter(has_ended)
-            .map(|(run, _)| *run)
-            .collect();
+        let ended: BTreeSet<RunId> = by_run.iter().filter(has_ended).map(|(run, _)| *run).collect();
         by_run.retain(|run, _| !ended.contains(run));
         let mut about = without(&open.about.what, &ended);
         for (run, records) in by_run {
@@ -156,12 +144,7 @@ impl ClusterReplica {
         run: RunId,
         records: &[Record],
     ) -> Result<(), ReplicaError> {
-        let growth = grow(
-            run,
-            open.last.get(&run).map(|last| &last.what),
-            records,
-            CHUNK_BYTES,
-        )?;
+        let growth = grow(run, open.last.get(&run).map(|last| &last.what), records, CHUNK_BYTES)?;
         let count = u32::try_from(growth.new.len()).unwrap_or(u32::MAX);
         if about.total().saturating_add(count) > MOST_CHUNKS {
             return Err(ReplicaError::trouble(format!(
@@ -200,8 +183,7 @@ impl ClusterReplica {
             .collect();
         for run in gone {
             open.last.remove(&run);
-            open.leftovers
-                .extend(open.places.remove(&run).into_iter().flatten());
+            open.leftovers.extend(open.places.remove(&run).into_iter().flatten());
         }
         self.clear(open).await
     }
@@ -226,21 +208,14 @@ impl ClusterReplica {
         place: &SecretLocation,
     ) -> Result<StoredInSecret<T>, ReplicaError> {
         let patch = Patch::Merge(changed(&self.journal, &what, place)?);
-        let secret = self
-            .cluster
-            .patch::<ReplicaSecret>(Some(NAMESPACE), &place.name, &patch)
-            .await;
+        let secret =
+            self.cluster.patch::<ReplicaSecret>(Some(NAMESPACE), &place.name, &patch).await;
         kept(what, secret)
     }
 
     async fn create<T: Content>(&self, what: T) -> Result<StoredInSecret<T>, ReplicaError> {
         let object = created(&self.journal, &what)?;
-        kept(
-            what,
-            self.cluster
-                .create::<ReplicaSecret>(Some(NAMESPACE), &object)
-                .await,
-        )
+        kept(what, self.cluster.create::<ReplicaSecret>(Some(NAMESPACE), &object).await)
     }
 
     /// Batches records, unless the worker waits for them.
@@ -281,10 +256,7 @@ impl ReplicaTarget for ClusterReplica {
         let open = self.open.take();
         async move {
             let mut open = open.ok_or_else(closed)?;
-            let about = ReplicaDescriptor {
-                required: true,
-                ..open.about.what.clone()
-            };
+            let about = ReplicaDescriptor { required: true, ..open.about.what.clone() };
             self.publish(&mut open, about).await?;
             self.open = Some(open);
             Ok(())
@@ -326,10 +298,7 @@ fn kept<T>(
     secret: Result<ReplicaSecret, CallError>,
 ) -> Result<StoredInSecret<T>, ReplicaError> {
     let secret = secret.map_err(|error| describe(&error))?;
-    Ok(StoredInSecret {
-        what,
-        place: SecretLocation::of(&secret),
-    })
+    Ok(StoredInSecret { what, place: SecretLocation::of(&secret) })
 }
 
 /// The index without the ended runs.

@@ -48,20 +48,13 @@ pub fn healthy() -> Snapshot {
         nodes: by_name(nodes.map(|(name, role)| healthy_node(name, role))),
         ..Snapshot::default()
     };
-    snapshot
-        .watches
-        .all_mut()
-        .into_iter()
-        .for_each(|watch| watch.as_of = Some(at(0)));
+    snapshot.watches.all_mut().into_iter().for_each(|watch| watch.as_of = Some(at(0)));
     snapshot
 }
 
 pub fn by_name<K: View, const N: usize>(objects: [K; N]) -> Arc<BTreeMap<String, Arc<K>>> {
     Arc::new(
-        objects
-            .into_iter()
-            .map(|object| (object.name().to_owned(), Arc::new(object)))
-            .collect(),
+        objects.into_iter().map(|object| (object.name().to_owned(), Arc::new(object))).collect(),
     )
 }
 
@@ -121,10 +114,8 @@ fn healthy_version() -> ClusterVersion {
 fn healthy_operator(name: &str) -> ClusterOperator {
     let mut operator = ClusterOperator::default();
     operator.metadata.name = Some(name.to_owned());
-    operator.status.versions = vec![OperandVersion {
-        name: "operator".to_owned(),
-        version: "4.16.20".to_owned(),
-    }];
+    operator.status.versions =
+        vec![OperandVersion { name: "operator".to_owned(), version: "4.16.20".to_owned() }];
     operator.status.conditions = vec![
         condition("Available", Status::True, "all is well"),
         condition("Progressing", Status::False, "all is well"),
@@ -190,29 +181,17 @@ fn healthy_node(name: &str, role: &str) -> Node {
 }
 
 pub fn version(snapshot: &mut Snapshot, edit: impl FnOnce(&mut ClusterVersion)) {
-    edit(Arc::make_mut(
-        Arc::make_mut(&mut snapshot.versions)
-            .get_mut("version")
-            .unwrap(),
-    ));
+    edit(Arc::make_mut(Arc::make_mut(&mut snapshot.versions).get_mut("version").unwrap()));
 }
 
 pub fn operator(snapshot: &mut Snapshot, name: &str, edit: impl FnOnce(&mut ClusterOperator)) {
-    edit(Arc::make_mut(
-        Arc::make_mut(&mut snapshot.operators)
-            .get_mut(name)
-            .unwrap(),
-    ));
+    edit(Arc::make_mut(Arc::make_mut(&mut snapshot.operators).get_mut(name).unwrap()));
 }
 
 pub fn pool(snapshot: &mut Snapshot, name: &str, edit: impl FnOnce(&mut MachineConfigPool)) {
-    edit(Arc::make_mut(
-        Arc::make_mut(&mut snapshot.pools).get_mut(name).unwrap(),
-    ));
+    edit(Arc::make_mut(Arc::make_mut(&mut snapshot.pools).get_mut(name).unwrap()));
 }
 
 pub fn node(snapshot: &mut Snapshot, name: &str, edit: impl FnOnce(&mut Node)) {
-    edit(Arc::make_mut(
-        Arc::make_mut(&mut snapshot.nodes).get_mut(name).unwrap(),
-    ));
+    edit(Arc::make_mut(Arc::make_mut(&mut snapshot.nodes).get_mut(name).unwrap()));
 }

@@ -68,22 +68,10 @@ impl FakeApiServer {
     pub fn healthy() -> Self {
         let server = Self::default();
         let cluster = healthy();
-        cluster
-            .versions
-            .values()
-            .for_each(|object| server.put(&**object));
-        cluster
-            .operators
-            .values()
-            .for_each(|object| server.put(&**object));
-        cluster
-            .pools
-            .values()
-            .for_each(|object| server.put(&**object));
-        cluster
-            .nodes
-            .values()
-            .for_each(|object| server.put(&**object));
+        cluster.versions.values().for_each(|object| server.put(&**object));
+        cluster.operators.values().for_each(|object| server.put(&**object));
+        cluster.pools.values().for_each(|object| server.put(&**object));
+        cluster.nodes.values().for_each(|object| server.put(&**object));
         server
     }
 
@@ -95,8 +83,7 @@ impl FakeApiServer {
     pub fn put<K: View + serde::Serialize>(&self, object: &K) {
         let namespace = object.meta().namespace.clone();
         let path = K::url_path(&(), namespace.as_deref());
-        self.state()
-            .store(&path, object.name(), serde_json::to_value(object).unwrap());
+        self.state().store(&path, object.name(), serde_json::to_value(object).unwrap());
     }
 
     /// Serves a collection with these objects, for a kind whose view can't be written.
@@ -104,11 +91,7 @@ impl FakeApiServer {
         let mut state = self.state();
         state.objects.entry(path.to_owned()).or_default();
         for object in objects {
-            state.store(
-                path,
-                object["metadata"]["name"].as_str().unwrap(),
-                object.clone(),
-            );
+            state.store(path, object["metadata"]["name"].as_str().unwrap(), object.clone());
         }
     }
 
@@ -161,10 +144,7 @@ impl FakeApiServer {
 
     /// Every request that changed something.
     pub fn writes(&self) -> Vec<String> {
-        self.requests()
-            .into_iter()
-            .filter(|request| !request.starts_with("GET"))
-            .collect()
+        self.requests().into_iter().filter(|request| !request.starts_with("GET")).collect()
     }
 
     pub fn client(&self) -> Client {
@@ -184,16 +164,12 @@ impl FakeApiServer {
 
     /// Like [`FakeApiServer::cluster`], with `program` in place of `ssh`.
     pub async fn cluster_by_ssh(&self, program: PathBuf) -> Arc<Cluster> {
-        self.cluster_with(ExternalTransport::with_ssh(program))
-            .await
+        self.cluster_with(ExternalTransport::with_ssh(program)).await
     }
 
     /// As [`FakeApiServer::cluster`], with these hosts.
     pub async fn cluster_with(&self, external: ExternalTransport) -> Arc<Cluster> {
-        let settings = Settings {
-            external,
-            ..Settings::simulated(clock())
-        };
+        let settings = Settings { external, ..Settings::simulated(clock()) };
         Arc::new(Cluster::from_client(self.client(), settings).await.unwrap())
     }
 
@@ -227,9 +203,7 @@ impl FakeApiServer {
     fn fault(&self, method: &Method) -> Option<Fault> {
         let mut state = self.state();
         let next = state.faults.iter().position(|(on, _)| on == method);
-        next.and_then(|index| state.faults.remove(index))
-            .map(|(_, fault)| fault)
-            .or(state.standing)
+        next.and_then(|index| state.faults.remove(index)).map(|(_, fault)| fault).or(state.standing)
     }
 }
 
@@ -265,10 +239,8 @@ impl State {
         match parts.method {
             Method::PATCH => {
                 let (collection, name) = named();
-                let content_type = parts
-                    .headers
-                    .get("content-type")
-                    .and_then(|value| value.to_str().ok());
+                let content_type =
+                    parts.headers.get("content-type").and_then(|value| value.to_str().ok());
                 self.patch(
                     &collection,
                     &name,
@@ -297,11 +269,7 @@ impl State {
                 self.watch(&path)
             }
             _ if self.objects.contains_key(&path) => self.list(&path, &query),
-            _ => match self
-                .objects
-                .get(collection)
-                .and_then(|objects| objects.get(name))
-            {
+            _ => match self.objects.get(collection).and_then(|objects| objects.get(name)) {
                 Some(object) => success(object),
                 None => failure(404, "not found", None),
             },
@@ -309,22 +277,14 @@ impl State {
     }
 
     fn list(&self, path: &str, query: &BTreeMap<String, String>) -> Response<ResponseBody> {
-        let begin: usize = query
-            .get("continue")
-            .map_or(0, |token| token.parse().unwrap());
+        let begin: usize = query.get("continue").map_or(0, |token| token.parse().unwrap());
         let mut all: Vec<&Value> = self.objects[path].values().collect();
         let fields = query.get("fieldSelector");
         if let Some(node) = fields.and_then(|it| it.strip_prefix("spec.nodeName%3D")) {
             all.retain(|it| it["spec"]["nodeName"].as_str().is_none_or(|it| it == node));
         }
-        let end = self
-            .page
-            .map_or(all.len(), |page| (begin + page).min(all.len()));
-        let token = if end < all.len() {
-            end.to_string()
-        } else {
-            String::new()
-        };
+        let end = self.page.map_or(all.len(), |page| (begin + page).min(all.len()));
+        let token = if end < all.len() { end.to_string() } else { String::new() };
         let metadata = json!({"resourceVersion": self.revision.to_string(), "continue": token});
         success(&json!({
             "kind": "List",
@@ -342,10 +302,8 @@ impl State {
     }
 
     fn delete(&mut self, collection: &str, name: &str, options: &Value) -> Response<ResponseBody> {
-        let Some(object) = self
-            .objects
-            .get_mut(collection)
-            .and_then(|objects| objects.remove(name))
+        let Some(object) =
+            self.objects.get_mut(collection).and_then(|objects| objects.remove(name))
         else {
             return failure(404, "not found", None);
         };
@@ -363,11 +321,8 @@ impl State {
         content_type: &str,
         patch: &Value,
     ) -> Response<ResponseBody> {
-        let Some(before) = self
-            .objects
-            .get(collection)
-            .and_then(|objects| objects.get(name))
-            .cloned()
+        let Some(before) =
+            self.objects.get(collection).and_then(|objects| objects.get(name)).cloned()
         else {
             return failure(404, "not found", None);
         };
@@ -431,11 +386,7 @@ pub fn attempt(cluster: &Arc<Cluster>) -> (ActivityContext<Cluster>, ProgressLog
             said.push(text);
         }
     };
-    let attempt = Attempt {
-        run: run(),
-        command: CommandId(0),
-        number: 1,
-    };
+    let attempt = Attempt { run: run(), command: CommandId(0), number: 1 };
     (
         ActivityContext::new(
             cluster.clone(),
@@ -461,10 +412,7 @@ pub const NODES: &str = "/api/v1/nodes";
 pub fn script(folder: &Path, name: &str, body: &str) -> PathBuf {
     let file = folder.join(name);
     let written = std::process::Command::new("sh")
-        .args([
-            "-c",
-            "printf '#!/bin/sh\\n%s\\n' \"$1\" > \"$0\" && chmod 700 \"$0\"",
-        ])
+        .args(["-c", "printf '#!/bin/sh\\n%s\\n' \"$1\" > \"$0\" && chmod 700 \"$0\""])
         .arg(&file)
         .arg(body)
         .status();

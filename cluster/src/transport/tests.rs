@@ -12,27 +12,23 @@ use crate::wire::CALL_LIMIT;
 
 #[tokio::test(start_paused = true)]
 async fn rejected_and_lost_writes_are_classified_differently() {
-    let check =
-        async |fault: Fault, kind: FailureKind, retry_after: Option<u64>, took_effect: bool| {
-            let server = FakeApiServer::healthy();
-            let cluster = server.cluster().await;
-            server.fail_next(&Method::PATCH, fault);
-            let patch = Patch::Merge(json!({"spec": {"paused": true}}));
-            let error: ActivityError = cluster
-                .patch::<MachineConfigPool>(None, "worker", &patch)
-                .await
-                .unwrap_err()
-                .into();
-            assert_eq!(
-                (error.kind, error.retry_after_seconds),
-                (kind, retry_after),
-                "{fault:?}: {error}"
-            );
-            assert_eq!(
-                server.read(POOLS, "worker")["spec"]["paused"] == json!(true),
-                took_effect
-            );
-        };
+    let check = async |fault: Fault,
+                       kind: FailureKind,
+                       retry_after: Option<u64>,
+                       took_effect: bool| {
+        let server = FakeApiServer::healthy();
+        let cluster = server.cluster().await;
+        server.fail_next(&Method::PATCH, fault);
+        let patch = Patch::Merge(json!({"spec": {"paused": true}}));
+        let error: ActivityError =
+            cluster.patch::<MachineConfigPool>(None, "worker", &patch).await.unwrap_err().into();
+        assert_eq!(
+            (error.kind, error.retry_after_seconds),
+            (kind, retry_after),
+            "{fault:?}: {error}"
+        );
+        assert_eq!(server.read(POOLS, "worker")["spec"]["paused"] == json!(true), took_effect);
+    };
     check(Fault::ResetBefore, Unknown, None, false).await;
     check(Fault::ResetAfter, Unknown, None, true).await;
     check(Fault::Silence, Unknown, None, false).await;
@@ -49,15 +45,9 @@ async fn unresponsive_server_times_out() {
     let cluster = server.cluster().await;
     server.fail_next(&Method::GET, Fault::Silence);
     let began = tokio::time::Instant::now();
-    let error = cluster
-        .get::<MachineConfigPool>(None, "worker")
-        .await
-        .unwrap_err();
+    let error = cluster.get::<MachineConfigPool>(None, "worker").await.unwrap_err();
     assert_eq!(began.elapsed(), CALL_LIMIT);
-    assert_eq!(
-        error.to_string(),
-        "get machineconfigpools/worker: no answer within 30 s"
-    );
+    assert_eq!(error.to_string(), "get machineconfigpools/worker: no answer within 30 s");
 }
 
 #[tokio::test(start_paused = true)]
@@ -66,21 +56,10 @@ async fn calls_are_not_retried_implicitly() {
     let cluster = server.cluster().await;
     let before = server.requests().len();
     server.fail_next(&Method::GET, Fault::Busy(1));
-    assert!(
-        cluster
-            .get::<MachineConfigPool>(None, "worker")
-            .await
-            .is_err()
-    );
+    assert!(cluster.get::<MachineConfigPool>(None, "worker").await.is_err());
     assert_eq!(server.requests().len(), before);
     server.fail_next(&Method::GET, Fault::Code(404));
-    assert!(
-        cluster
-            .get::<MachineConfigPool>(None, "worker")
-            .await
-            .unwrap()
-            .is_none()
-    );
+    assert!(cluster.get::<MachineConfigPool>(None, "worker").await.unwrap().is_none());
 }
 
 #[tokio::test(start_paused = true)]
@@ -96,20 +75,14 @@ async fn only_a_commands_read_is_repeated_when_its_connection_is_lost() {
         server.fail_next(&method, fault);
         let call = async {
             if method == Method::GET {
-                return cluster
-                    .get::<MachineConfigPool>(None, "worker")
-                    .await
-                    .is_ok();
+                return cluster.get::<MachineConfigPool>(None, "worker").await.is_ok();
             }
             let patch = Patch::Merge(json!({"spec": {"paused": true}}));
             let write = cluster.patch::<MachineConfigPool>(None, "worker", &patch);
             write.await.is_ok()
         };
-        let is_answered = if is_command {
-            crate::repeating_lost_reads(|_| {}, call).await
-        } else {
-            call.await
-        };
+        let is_answered =
+            if is_command { crate::repeating_lost_reads(|_| {}, call).await } else { call.await };
         assert_eq!(is_answered, is_repeated, "{method} {fault:?} {is_command}");
     }
 }
@@ -121,24 +94,13 @@ async fn lists_come_in_pages() {
     let cluster = server.cluster().await;
     let nodes: Vec<Node> = cluster.list(&Query::default()).await.unwrap();
     assert_eq!(nodes.len(), 5);
-    assert_eq!(
-        server
-            .requests()
-            .iter()
-            .filter(|request| request.ends_with("/nodes"))
-            .count(),
-        3
-    );
+    assert_eq!(server.requests().iter().filter(|request| request.ends_with("/nodes")).count(), 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_clusters_id_binds_a_run() {
     let cluster = FakeApiServer::healthy().cluster().await;
-    assert!(
-        cluster
-            .check_identity("5a2c0f6e-0000-4000-8000-000000000001")
-            .is_ok()
-    );
+    assert!(cluster.check_identity("5a2c0f6e-0000-4000-8000-000000000001").is_ok());
     assert_eq!(
         cluster.check_identity("another").unwrap_err().to_string(),
         "this run belongs to cluster another, but the kubeconfig leads to cluster \
@@ -154,10 +116,7 @@ fn a_refused_connection_has_sent_nothing() {
         CallFailure::NotSent(_)
     ));
     let reset = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
-    assert!(matches!(
-        sending_failed(&kube::Error::Service(reset.into())),
-        CallFailure::Lost(_)
-    ));
+    assert!(matches!(sending_failed(&kube::Error::Service(reset.into())), CallFailure::Lost(_)));
 }
 
 /// upstream: api-server-list-expires

@@ -38,10 +38,7 @@ pub struct BudgetStatus {
     pub expected_pods: i32,
     pub observed_generation: i64,
     /// `DisruptionAllowed`.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
 
@@ -92,9 +89,6 @@ impl Budget {
 
     /// Whether it covers a pod with these labels.
     pub fn covers(&self, labels: Option<&std::collections::BTreeMap<String, String>>) -> bool {
-        self.spec
-            .selector
-            .as_ref()
-            .is_some_and(|selector| selector.selects(labels))
+        self.spec.selector.as_ref().is_some_and(|selector| selector.selects(labels))
     }
 }

@@ -23,11 +23,7 @@ impl TlsSecret {
     }
 
     fn date(&self, key: &str) -> Option<DateTime<Utc>> {
-        Some(
-            DateTime::parse_from_rfc3339(self.annotation(key)?)
-                .ok()?
-                .to_utc(),
-        )
+        Some(DateTime::parse_from_rfc3339(self.annotation(key)?).ok()?.to_utc())
     }
 }
 

@@ -29,10 +29,7 @@ pub struct ClusterVersionSpec {
     /// The last requested update; it remains after completion.
     pub desired_update: Option<DesiredUpdate>,
     /// Per-object overrides of the operator's management.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub overrides: Vec<ComponentOverride>,
 }
 
@@ -160,20 +157,14 @@ pub struct ConditionalRisk {
     pub url: String,
     /// Applies: whether this risk affects the cluster. Older clusters only evaluate an update's
     /// risks together.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
 }
 
 impl ConditionalUpdate {
     /// Whether the cluster recommends the update, all its risks considered.
     pub fn recommended(&self) -> Status {
-        let said = self
-            .conditions
-            .iter()
-            .find(|condition| condition.kind == "Recommended");
+        let said = self.conditions.iter().find(|condition| condition.kind == "Recommended");
         said.map_or_default(|condition| condition.status)
     }
 
@@ -228,10 +219,7 @@ impl ClusterVersion {
 
     /// The last fully applied release.
     pub fn completed(&self) -> Option<&HistoryEntry> {
-        self.status
-            .history
-            .iter()
-            .find(|entry| entry.state == HistoryState::Completed)
+        self.status.history.iter().find(|entry| entry.state == HistoryState::Completed)
     }
 
     /// Whether the updates on offer were retrieved, though there may be none.
@@ -243,9 +231,7 @@ impl ClusterVersion {
     pub fn plain_updates(&self) -> impl Iterator<Item = &PublishedRelease> {
         let conditional = &self.status.conditional_updates;
         let plain = |release: &&PublishedRelease| {
-            conditional
-                .iter()
-                .all(|update| update.release.image != release.image)
+            conditional.iter().all(|update| update.release.image != release.image)
         };
         self.status.available_updates.iter().flatten().filter(plain)
     }
@@ -257,13 +243,9 @@ impl ClusterVersion {
 
     /// The same, and the updates whose risks are all accepted by name.
     pub fn acceptable(&self, accepted: &[String]) -> impl Iterator<Item = &PublishedRelease> {
-        let conditional = self
-            .status
-            .conditional_updates
-            .iter()
-            .filter(|update| update.is_acceptable(accepted));
-        self.plain_updates()
-            .chain(conditional.map(|update| &update.release))
+        let conditional =
+            self.status.conditional_updates.iter().filter(|update| update.is_acceptable(accepted));
+        self.plain_updates().chain(conditional.map(|update| &update.release))
     }
 
     fn generation_or_zero(&self) -> i64 {

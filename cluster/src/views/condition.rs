@@ -95,27 +95,22 @@ pub trait Conditions {
     fn conditions(&self) -> &[Condition];
 
     fn condition(&self, kind: &str) -> Option<&Condition> {
-        self.conditions()
-            .iter()
-            .find(|condition| condition.kind == kind)
+        self.conditions().iter().find(|condition| condition.kind == kind)
     }
 
     /// The named condition, if it was set for this generation of the object.
     fn current(&self, kind: &str, generation: i64) -> Option<&Condition> {
-        self.condition(kind)
-            .filter(|condition| condition.observed_generation >= Some(generation))
+        self.condition(kind).filter(|condition| condition.observed_generation >= Some(generation))
     }
 
     /// The named condition's status; unknown if absent.
     fn says(&self, kind: &str) -> Status {
-        self.condition(kind)
-            .map_or_default(|condition| condition.status)
+        self.condition(kind).map_or_default(|condition| condition.status)
     }
 
     /// The named condition, if it is true.
     fn holds(&self, kind: &str) -> Option<&Condition> {
-        self.condition(kind)
-            .filter(|condition| condition.status == Status::True)
+        self.condition(kind).filter(|condition| condition.status == Status::True)
     }
 }
 

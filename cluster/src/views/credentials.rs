@@ -58,10 +58,7 @@ impl std::fmt::Display for SecretRef {
 impl CredentialsRequest {
     /// Whether the request is for a platform: the cluster holds those of all clouds.
     pub fn is_for(&self, platform: &str) -> bool {
-        let kind = self.spec.provider_spec["kind"]
-            .as_str()
-            .unwrap_or_default()
-            .to_lowercase();
+        let kind = self.spec.provider_spec["kind"].as_str().unwrap_or_default().to_lowercase();
         // The only kind not named after its platform.
         let cloud = if platform == "PowerVS" {
             "ibmcloudpowervs".to_owned()
@@ -94,23 +91,13 @@ pub struct InfrastructureStatus {
     #[serde(deserialize_with = "super::nullable")]
     pub platform_status: PlatformStatus,
     /// `HighlyAvailable`, `SingleReplica`, `External`.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "String::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub control_plane_topology: String,
     /// The prefix of the cluster's cloud resources: `ocp-7xk2p`.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "String::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub infrastructure_name: String,
     /// `https://api.NAME.DOMAIN:6443`.
-    #[serde(
-        rename = "apiServerURL",
-        deserialize_with = "super::nullable",
-        skip_serializing
-    )]
+    #[serde(rename = "apiServerURL", deserialize_with = "super::nullable", skip_serializing)]
     pub api_server_url: String,
 }
 

@@ -24,11 +24,7 @@ pub fn excerpt(message: &str) -> Cow<'_, str> {
     if rest.trim().is_empty() && message.len() <= MOST_BYTES {
         return Cow::Borrowed(message);
     }
-    Cow::Owned(format!(
-        "{} [and {} more bytes]",
-        kept.trim_end(),
-        rest.len()
-    ))
+    Cow::Owned(format!("{} [and {} more bytes]", kept.trim_end(), rest.len()))
 }
 
 /// Reads a message's excerpt, and `null` as no message.

@@ -80,10 +80,7 @@ impl DigestMirrorSet {
 impl ContentSourcePolicy {
     /// Each source with its mirrors.
     pub fn mirrors(&self) -> impl Iterator<Item = (&str, &[String])> {
-        self.spec
-            .repository_digest_mirrors
-            .iter()
-            .map(MirrorRule::pair)
+        self.spec.repository_digest_mirrors.iter().map(MirrorRule::pair)
     }
 }
 

@@ -180,11 +180,7 @@ pub trait View:
     }
 
     fn annotation(&self, key: &str) -> Option<&str> {
-        self.meta()
-            .annotations
-            .as_ref()?
-            .get(key)
-            .map(String::as_str)
+        self.meta().annotations.as_ref()?.get(key).map(String::as_str)
     }
 
     fn label(&self, key: &str) -> Option<&str> {
@@ -193,10 +189,7 @@ pub trait View:
 
     /// Whether the object carries a label, whatever its value.
     fn has_label(&self, key: &str) -> bool {
-        self.meta()
-            .labels
-            .as_ref()
-            .is_some_and(|labels| labels.contains_key(key))
+        self.meta().labels.as_ref().is_some_and(|labels| labels.contains_key(key))
     }
 
     /// The object's uid; empty if the server sent none.

@@ -100,10 +100,7 @@ view! { NetworkOperator: "operator.openshift.io/v1", "networks", Cluster, kind =
 #[serde(rename_all = "camelCase", default)]
 pub struct NetworkOperatorSpec {
     /// With `Unmanaged`, the operator applies nothing.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "String::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub management_state: String,
     /// The requested migration.
     #[serde(deserialize_with = "super::nullable")]
@@ -124,10 +121,7 @@ pub struct DefaultNetwork {
     /// Kuryr's settings, unparsed.
     #[serde(rename = "kuryrConfig", skip_serializing_if = "Option::is_none")]
     pub kuryr: Option<serde_json::Value>,
-    #[serde(
-        rename = "ovnKubernetesConfig",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(rename = "ovnKubernetesConfig", skip_serializing_if = "Option::is_none")]
     pub ovn: Option<OvnConfig>,
 }
 
@@ -246,10 +240,7 @@ pub struct MachineConfigSpec {
         skip_serializing_if = "String::is_empty"
     )]
     pub os_image_url: String,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "std::ops::Not::not"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "std::ops::Not::not")]
     pub fips: bool,
 }
 

@@ -47,10 +47,7 @@ pub struct NodeSpec {
 #[serde(rename_all = "camelCase", default)]
 pub struct Taint {
     pub key: String,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "String::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub value: String,
     /// `NoSchedule`, `NoExecute`.
     pub effect: String,
@@ -65,17 +62,11 @@ pub struct NodeStatus {
     /// Ready, MemoryPressure, DiskPressure, PIDPressure.
     #[serde(deserialize_with = "super::nullable")]
     pub conditions: Vec<Condition>,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<NodeAddress>,
     pub node_info: NodeInfo,
     /// By resource: `cpu`, `memory`, `pods`, `ephemeral-storage`.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "BTreeMap::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "BTreeMap::is_empty")]
     pub allocatable: BTreeMap<String, Quantity>,
 }
 
@@ -128,8 +119,7 @@ impl Node {
 
     /// Its `Ready` condition, if that says that its kubelet has stopped reporting.
     pub fn silence(&self) -> Option<&Condition> {
-        self.condition("Ready")
-            .filter(|ready| ready.status == Status::Unknown)
+        self.condition("Ready").filter(|ready| ready.status == Status::Unknown)
     }
 
     /// Caches whether the node is idle, so a wait need not inspect every node when one changes. The
@@ -166,36 +156,24 @@ impl Node {
     /// The condition for which its pool counts it as unavailable. A node at rest can have one.
     /// upstream: unavailable-nodes-use-up-slots
     pub fn unfitness(&self) -> Option<&Condition> {
-        let unready = self
-            .condition("Ready")
-            .filter(|it| it.status != Status::True);
-        unready
-            .or_else(|| self.holds("DiskPressure"))
-            .or_else(|| self.holds("NetworkUnavailable"))
+        let unready = self.condition("Ready").filter(|it| it.status != Status::True);
+        unready.or_else(|| self.holds("DiskPressure")).or_else(|| self.holds("NetworkUnavailable"))
     }
 
     /// The rendered configuration that the node has.
     pub fn current_config(&self) -> &str {
-        self.at_rest
-            .as_deref()
-            .unwrap_or_else(|| self.mco("currentConfig"))
+        self.at_rest.as_deref().unwrap_or_else(|| self.mco("currentConfig"))
     }
 
     /// The rendered config that the node should have.
     pub fn desired_config(&self) -> &str {
-        self.at_rest
-            .as_deref()
-            .unwrap_or_else(|| self.mco("desiredConfig"))
+        self.at_rest.as_deref().unwrap_or_else(|| self.mco("desiredConfig"))
     }
 
     /// Its OpenStack server, from `openstack:///ID` or, with several regions,
     /// `openstack://REGION/ID`.
     pub fn server(&self) -> Option<ServerId> {
-        let (_, id) = self
-            .spec
-            .provider_id
-            .strip_prefix("openstack://")?
-            .split_once('/')?;
+        let (_, id) = self.spec.provider_id.strip_prefix("openstack://")?.split_once('/')?;
         (!id.is_empty()).then(|| ServerId::new(id))
     }
 
@@ -269,8 +247,7 @@ impl Node {
     pub fn drain_started_by(&self, now: Timestamp) -> Option<Timestamp> {
         const HOUR_MICROS: i64 = 3_600_000_000;
         let hour_ago = Timestamp::from_micros(now.as_micros() - HOUR_MICROS);
-        self.cordoned_at()
-            .or(self.has_drain_timed_out().then_some(hour_ago))
+        self.cordoned_at().or(self.has_drain_timed_out().then_some(hour_ago))
     }
 
     /// Whether the machine-config daemon has yet to give it its first configuration.
@@ -293,23 +270,13 @@ impl Node {
 
     /// Its internal IPs in the kubelet's order, skipping invalid ones.
     pub fn internal_addresses(&self) -> impl Iterator<Item = IpAddr> {
-        let internal = self
-            .status
-            .addresses
-            .iter()
-            .filter(|address| address.kind == "InternalIP");
+        let internal = self.status.addresses.iter().filter(|address| address.kind == "InternalIP");
         internal.filter_map(|address| address.address.parse().ok())
     }
 
     /// The kubelet's minor version: 29 of `v1.29.6+aba1e8d`.
     pub fn kubelet_minor(&self) -> Option<u64> {
-        self.status
-            .node_info
-            .kubelet_version
-            .split('.')
-            .nth(1)?
-            .parse()
-            .ok()
+        self.status.node_info.kubelet_version.split('.').nth(1)?.parse().ok()
     }
 
     fn mco(&self, key: &str) -> &str {

@@ -23,11 +23,7 @@ pub struct ClusterOperatorStatus {
     #[serde(deserialize_with = "super::nullable")]
     pub versions: Vec<OperandVersion>,
     /// Of the objects that it names as its own, the namespaces.
-    #[serde(
-        rename = "relatedObjects",
-        deserialize_with = "namespaces",
-        skip_serializing
-    )]
+    #[serde(rename = "relatedObjects", deserialize_with = "namespaces", skip_serializing)]
     pub namespaces: Vec<String>,
 }
 

@@ -55,9 +55,8 @@ impl MachineOsConfig {
     /// new rendered configuration, of which only the [newest build](Self::newest_build) tells.
     pub fn is_building(&self) -> bool {
         let built = self.status.build.as_ref().map(|build| build.name.as_str());
-        let another = self
-            .newest_build()
-            .is_some_and(|newest| built.is_some_and(|built| built != newest));
+        let another =
+            self.newest_build().is_some_and(|newest| built.is_some_and(|built| built != newest));
         another
             || self.status.observed_generation < self.generation()
             || self.status.current_image_pull_spec.is_empty()

@@ -27,38 +27,20 @@ view! { Pod: "v1", "pods", Namespaced; numerous }
 #[serde(rename_all = "camelCase", default)]
 pub struct PodSpec {
     pub node_name: Option<String>,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "std::ops::Not::not"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "std::ops::Not::not")]
     pub host_network: bool,
     /// Labels that its node must have.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "BTreeMap::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "is_default"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "is_default")]
     pub affinity: Affinity,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub tolerations: Vec<Toleration>,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub containers: Vec<Container>,
     #[serde(deserialize_with = "super::nullable", skip_serializing)]
     pub init_containers: Vec<Container>,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<Volume>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub termination_grace_period_seconds: Option<u64>,
@@ -80,10 +62,7 @@ pub struct PodStatus {
     #[serde(deserialize_with = "super::optional_short_message")]
     pub message: Option<String>,
     /// Ready, PodScheduled.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The address of its node.
     #[serde(rename = "hostIP", skip_serializing_if = "Option::is_none")]
@@ -199,9 +178,7 @@ impl Pod {
     /// The sum over its containers. Unparsable values count as zero.
     fn requested(&self, resource: fn(&Requests) -> Option<&Quantity>) -> i128 {
         let containers = self.spec.containers.iter();
-        containers
-            .filter_map(|container| resource(&container.resources.requests)?.milli())
-            .sum()
+        containers.filter_map(|container| resource(&container.resources.requests)?.milli()).sum()
     }
 
     /// Whether its eviction asks no PDB: it has not started, has ended or is terminating.

@@ -112,16 +112,12 @@ enum ConditionKind {
 
 impl From<PodOutline> for Pod {
     fn from(outline: PodOutline) -> Self {
-        let PodOutline {
-            mut metadata,
-            spec,
-            status,
-        } = outline;
+        let PodOutline { mut metadata, spec, status } = outline;
         metadata.owner_references = metadata.owner_references.map(tight);
-        let containers = spec.containers.into_iter().map(|one| Container {
-            resources: one.resources,
-            ..Container::default()
-        });
+        let containers = spec
+            .containers
+            .into_iter()
+            .map(|one| Container { resources: one.resources, ..Container::default() });
         let volumes = (spec.volumes.into_iter()).filter(|one| *one != Volume::default());
         let ready = (status.conditions.into_iter()).find(|one| one.kind == ConditionKind::Ready);
         let ready = ready.map(|one| Condition {

@@ -32,10 +32,7 @@ pub struct PoolSpec {
     #[serde(deserialize_with = "super::nullable")]
     pub configuration: ConfigurationName,
     /// Set by the machine-config controller, from the selector of its configurations.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub pinned_image_sets: Vec<ObjectName>,
 }
 
@@ -47,10 +44,7 @@ pub struct ConfigurationName {
     #[serde(deserialize_with = "super::nullable")]
     pub name: String,
     /// The machine configs it was rendered from.
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<ConfigurationSource>,
 }
 
@@ -135,9 +129,7 @@ impl MachineConfigPool {
         if by != FIELD_MANAGER {
             return Some((by, written));
         }
-        let behind = self
-            .condition("Updated")
-            .filter(|it| it.status == Status::False);
+        let behind = self.condition("Updated").filter(|it| it.status == Status::False);
         let earlier = [self.recorded_pause(), behind.and_then(Condition::since)];
         Some((by, earlier.into_iter().flatten().fold(written, Ord::min)))
     }
@@ -149,21 +141,13 @@ impl MachineConfigPool {
 
     /// The field manager that paused the pool and its last write time, if recorded.
     fn last_pause_write(&self) -> Option<(&str, Timestamp)> {
-        let entries = self
-            .metadata
-            .managed_fields
-            .iter()
-            .flatten()
-            .filter(|_| self.spec.paused);
+        let entries = self.metadata.managed_fields.iter().flatten().filter(|_| self.spec.paused);
         let owners = entries.filter(|entry| {
             let fields = entry.fields_v1.as_ref();
             fields.is_some_and(|fields| fields.0.pointer("/f:spec/f:paused").is_some())
         });
         let dated = owners.filter_map(|entry| {
-            Some((
-                entry.manager.as_deref()?,
-                super::timestamp(entry.time.as_ref()?),
-            ))
+            Some((entry.manager.as_deref()?, super::timestamp(entry.time.as_ref()?)))
         });
         dated.max_by_key(|(_, at)| *at)
     }
@@ -171,11 +155,7 @@ impl MachineConfigPool {
     /// Whether the pool's selector picks a node. An empty selector picks none, and no pool has
     /// Windows nodes.
     pub fn selects(&self, node: &Node) -> bool {
-        let selector = self
-            .spec
-            .node_selector
-            .as_ref()
-            .filter(|selector| !selector.is_empty());
+        let selector = self.spec.node_selector.as_ref().filter(|selector| !selector.is_empty());
         !node.is_windows()
             && selector.is_some_and(|selector| selector.selects(node.metadata.labels.as_ref()))
     }
@@ -191,9 +171,7 @@ impl MachineConfigPool {
             None => 1,
             Some(IntOrString::Int(count)) => usize::try_from(*count).unwrap_or(1),
             Some(IntOrString::String(text)) => match text.strip_suffix('%') {
-                Some(share) => share
-                    .parse::<usize>()
-                    .map_or(1, |share| nodes * share / 100),
+                Some(share) => share.parse::<usize>().map_or(1, |share| nodes * share / 100),
                 None => text.parse().unwrap_or(1),
             },
         };

@@ -19,18 +19,8 @@ macro_rules! raw_view {
     };
 }
 
-raw_view!(
-    RawClusterNetwork,
-    "config.openshift.io/v1",
-    "Network",
-    "networks"
-);
-raw_view!(
-    RawNetworkOperator,
-    "operator.openshift.io/v1",
-    "Network",
-    "networks"
-);
+raw_view!(RawClusterNetwork, "config.openshift.io/v1", "Network", "networks");
+raw_view!(RawNetworkOperator, "operator.openshift.io/v1", "Network", "networks");
 raw_view!(
     RawNodeNetworkPolicy,
     "nmstate.io/v1",

@@ -62,19 +62,11 @@ impl ApiRequestCount {
     /// Everyone who used it in the last day.
     pub fn users(&self) -> BTreeSet<&str> {
         let nodes = self.status.last24h.iter().flat_map(|hour| &hour.by_node);
-        nodes
-            .flat_map(|node| &node.by_user)
-            .map(|user| user.user_name.as_str())
-            .collect()
+        nodes.flat_map(|node| &node.by_user).map(|user| user.user_name.as_str()).collect()
     }
 
     /// The Kubernetes minor that removes it: 29 for `1.29`.
     pub fn removed_in_minor(&self) -> Option<u64> {
-        self.status
-            .removed_in_release
-            .split('.')
-            .nth(1)?
-            .parse()
-            .ok()
+        self.status.removed_in_release.split('.').nth(1)?.parse().ok()
     }
 }

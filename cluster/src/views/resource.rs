@@ -21,16 +21,11 @@ pub(crate) fn group_and_version(api_version: &str) -> (&str, &str) {
 impl ApiResource<'_> {
     /// The URL path of the collection.
     pub fn path(&self, namespace: Option<&str>) -> String {
-        let root = if self.api_version.contains('/') {
-            "apis"
-        } else {
-            "api"
-        };
+        let root = if self.api_version.contains('/') { "apis" } else { "api" };
         match namespace {
-            Some(namespace) => format!(
-                "/{root}/{}/namespaces/{namespace}/{}",
-                self.api_version, self.plural
-            ),
+            Some(namespace) => {
+                format!("/{root}/{}/namespaces/{namespace}/{}", self.api_version, self.plural)
+            }
             None => format!("/{root}/{}/{}", self.api_version, self.plural),
         }
     }

@@ -58,10 +58,7 @@ impl NodeSelectorTerm {
         let name = name.to_owned();
         let some = !self.match_expressions.is_empty() || !self.match_fields.is_empty();
         let value_of = |key: &str| labels.and_then(|labels| labels.get(key));
-        some && self
-            .match_expressions
-            .iter()
-            .all(|on| on.allows(value_of(&on.key)))
+        some && self.match_expressions.iter().all(|on| on.allows(value_of(&on.key)))
             && self
                 .match_fields
                 .iter()
@@ -89,11 +86,8 @@ pub struct Toleration {
 impl Toleration {
     /// Whether it tolerates a taint.
     pub fn bears(&self, taint: &super::Taint) -> bool {
-        let key = if self.key.is_empty() {
-            self.operator == "Exists"
-        } else {
-            self.key == taint.key
-        };
+        let key =
+            if self.key.is_empty() { self.operator == "Exists" } else { self.key == taint.key };
         key && (self.effect.is_empty() || self.effect == taint.effect)
             && (self.operator == "Exists" || self.value == taint.value)
     }
@@ -105,15 +99,9 @@ impl Toleration {
 pub struct Container {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub name: String,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "String::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "String::is_empty")]
     pub image: String,
-    #[serde(
-        deserialize_with = "super::nullable",
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(deserialize_with = "super::nullable", skip_serializing_if = "Vec::is_empty")]
     pub env: Vec<EnvironmentVariable>,
     #[serde(deserialize_with = "super::nullable")]
     pub resources: Resources,
@@ -122,12 +110,7 @@ pub struct Container {
 impl Container {
     /// An environment variable's literal value; the last definition wins.
     pub fn variable(&self, name: &str) -> Option<&str> {
-        self.env
-            .iter()
-            .rev()
-            .find(|variable| variable.name == name)?
-            .value
-            .as_deref()
+        self.env.iter().rev().find(|variable| variable.name == name)?.value.as_deref()
     }
 }
 
@@ -170,16 +153,9 @@ impl Quantity {
         let (number, suffix) = text.split_at(end);
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
         let digits = &fraction[..fraction.len().min(9)];
-        let part: i128 = if digits.is_empty() {
-            0
-        } else {
-            format!("{digits:0<9}").parse().ok()?
-        };
-        let whole: i128 = if whole.is_empty() {
-            0
-        } else {
-            whole.parse().ok()?
-        };
+        let part: i128 =
+            if digits.is_empty() { 0 } else { format!("{digits:0<9}").parse().ok()? };
+        let whole: i128 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
         let nanos = whole.checked_mul(NANO)?.checked_add(part)?;
         Some(match suffix {
             "n" => nanos / NANO / 1_000_000,
@@ -269,14 +245,8 @@ mod tests {
             assert_eq!(read.bears(&taint), expect, "{toleration}");
         };
         check(json!({"operator": "Exists"}), true);
-        check(
-            json!({"key": "gpu", "operator": "Exists", "effect": "NoSchedule"}),
-            true,
-        );
-        check(
-            json!({"key": "gpu", "operator": "Exists", "effect": "NoExecute"}),
-            false,
-        );
+        check(json!({"key": "gpu", "operator": "Exists", "effect": "NoSchedule"}), true);
+        check(json!({"key": "gpu", "operator": "Exists", "effect": "NoExecute"}), false);
         check(json!({"key": "gpu", "value": "a"}), true);
         check(json!({"key": "gpu", "value": "b"}), false);
         check(json!({"key": "cpu", "operator": "Exists"}), false);
@@ -289,11 +259,7 @@ mod tests {
             let selector: NodeSelector =
                 serde_json::from_value(json!({"nodeSelectorTerms": terms})).unwrap();
             let labels = BTreeMap::from([("zone".to_owned(), "a".to_owned())]);
-            assert_eq!(
-                selector.selects("worker-0", Some(&labels)),
-                expect,
-                "{terms}"
-            );
+            assert_eq!(selector.selects("worker-0", Some(&labels)), expect, "{terms}");
         };
         let zone = |values: &[&str]| {
             json!({

@@ -35,9 +35,7 @@ impl LabelSelector {
     /// Whether an object with these labels is selected.
     pub fn selects(&self, labels: Option<&BTreeMap<String, String>>) -> bool {
         let value_of = |key: &str| labels.and_then(|labels| labels.get(key));
-        self.match_labels
-            .iter()
-            .all(|(key, value)| value_of(key) == Some(value))
+        self.match_labels.iter().all(|(key, value)| value_of(key) == Some(value))
             && self
                 .match_expressions
                 .iter()

@@ -58,17 +58,11 @@ pub struct VolumeNodeAffinity {
 impl PersistentVolume {
     /// The bound claim's namespace and name.
     pub fn claim(&self) -> Option<(&str, &str)> {
-        self.spec
-            .claim_ref
-            .as_ref()
-            .map(|claim| (claim.namespace.as_str(), claim.name.as_str()))
+        self.spec.claim_ref.as_ref().map(|claim| (claim.namespace.as_str(), claim.name.as_str()))
     }
 
     /// The nodes that can access it, if restricted.
     pub fn tie(&self) -> Option<&NodeSelector> {
-        self.spec
-            .node_affinity
-            .as_ref()
-            .map(|affinity| &affinity.required)
+        self.spec.node_affinity.as_ref().map(|affinity| &affinity.required)
     }
 }

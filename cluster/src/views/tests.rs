@@ -9,10 +9,7 @@ fn check<K: View + serde::Serialize>(yaml: &str, modelled: &[&str]) -> K {
     let back = serde_json::to_value(&view).unwrap();
     for pointer in modelled {
         assert_eq!(back.pointer(pointer), source.pointer(pointer), "{pointer}");
-        assert!(
-            source.pointer(pointer).is_some(),
-            "{pointer} is not in the fixture"
-        );
+        assert!(source.pointer(pointer).is_some(), "{pointer} is not in the fixture");
     }
     view
 }
@@ -62,15 +59,9 @@ status:
     );
     assert_eq!(version.status.available_updates, None);
     assert!(version.is_observed());
+    assert_eq!(version.completed().map(|entry| entry.version.as_str()), Some("4.16.0"));
     assert_eq!(
-        version.completed().map(|entry| entry.version.as_str()),
-        Some("4.16.0")
-    );
-    assert_eq!(
-        version
-            .recommended()
-            .map(|release| release.version.as_str())
-            .collect::<Vec<_>>(),
+        version.recommended().map(|release| release.version.as_str()).collect::<Vec<_>>(),
         ["4.17.9"]
     );
     assert_eq!(version.says("Upgradeable"), Status::Unknown);
@@ -133,11 +124,7 @@ status:
     );
     assert!(node.is_draining() && !node.is_control_plane());
     assert_eq!(
-        (
-            node.current_config(),
-            node.desired_config(),
-            node.config_state()
-        ),
+        (node.current_config(), node.desired_config(), node.config_state()),
         ("rendered-worker-r0", "rendered-worker-r1", "Working")
     );
     assert_eq!(node.kubelet_minor(), Some(29));
@@ -148,15 +135,9 @@ status:
 #[test]
 fn a_node_on_openstack_names_its_server() {
     let check = |provider: &str, expect: Option<&str>| {
-        let node: Node = check(
-            &format!("spec: {{providerID: '{provider}'}}"),
-            &["/spec/providerID"],
-        );
-        assert_eq!(
-            node.server().map(|id| id.to_string()).as_deref(),
-            expect,
-            "{provider}"
-        );
+        let node: Node =
+            check(&format!("spec: {{providerID: '{provider}'}}"), &["/spec/providerID"]);
+        assert_eq!(node.server().map(|id| id.to_string()).as_deref(), expect, "{provider}");
     };
     check("openstack:///8ad2d8a6", Some("8ad2d8a6"));
     check("openstack://west/8ad2d8a6", Some("8ad2d8a6"));
@@ -230,14 +211,8 @@ status: {observedGeneration: 4, replicas: 3, updatedReplicas: 2, readyReplicas: 
         &["/spec/replicas", "/spec/selector/matchLabels", "/spec/template/spec/nodeSelector", "/status/updatedReplicas"],
     );
     let container = &deployment.spec.template.spec.containers[0];
-    assert_eq!(
-        container.variable("NODE_IPS"),
-        Some("172.18.0.3,172.18.0.4")
-    );
-    assert_eq!(
-        (container.variable("POD_IP"), container.variable("HOME")),
-        (None, None)
-    );
+    assert_eq!(container.variable("NODE_IPS"), Some("172.18.0.3,172.18.0.4"));
+    assert_eq!((container.variable("POD_IP"), container.variable("HOME")), (None, None));
     let set: DaemonSet = check(
         "
 metadata: {name: ovs-ovn, namespace: kube-system}
@@ -249,20 +224,12 @@ status: {observedGeneration: 1, desiredNumberScheduled: 3, updatedNumberSchedule
     assert_eq!(set.spec.update_strategy.kind, "OnDelete");
     let addresses = "[{type: Hostname, address: node-a}, {type: InternalIP, address: 172.18.0.3}, \
          {type: InternalIP, address: 'fd00::3'}]";
-    let node: Node = check(
-        &format!("status: {{addresses: {addresses}}}"),
-        &["/status/addresses"],
-    );
+    let node: Node = check(&format!("status: {{addresses: {addresses}}}"), &["/status/addresses"]);
     assert_eq!(
-        node.internal_addresses()
-            .map(|address| address.to_string())
-            .collect::<Vec<_>>(),
+        node.internal_addresses().map(|address| address.to_string()).collect::<Vec<_>>(),
         ["172.18.0.3", "fd00::3"]
     );
-    let pod: Pod = check(
-        "status: {phase: Running, hostIP: 172.18.0.3}",
-        &["/status/hostIP"],
-    );
+    let pod: Pod = check("status: {phase: Running, hostIP: 172.18.0.3}", &["/status/hostIP"]);
     assert!(pod.runs());
     let deleted: Pod = check(
         "{metadata: {deletionTimestamp: '2026-02-07T16:31:03Z'}, status: {phase: Running}}",
@@ -285,14 +252,8 @@ status:
         &["/status/containerStatuses/0"],
     );
     let status = &crashing.status.containers[0];
-    assert_eq!(
-        status.state.waiting.as_ref().unwrap().reason,
-        "CrashLoopBackOff"
-    );
-    assert_eq!(
-        status.last_state.terminated.as_ref().unwrap().message,
-        "no such address"
-    );
+    assert_eq!(status.state.waiting.as_ref().unwrap().reason, "CrashLoopBackOff");
+    assert_eq!(status.last_state.terminated.as_ref().unwrap().message, "no such address");
 }
 
 #[test]
@@ -336,10 +297,7 @@ fn a_pod_keeps_only_what_a_drain_depends_on() {
     whole["spec"]["containers"][0]["env"] = json!([{"name": "A", "value": "b"}]);
     let pod = Pod::from(PodOutline::from_json(&whole.to_string()).unwrap());
     assert_eq!(pod, Pod::from_json(&kept.to_string()).unwrap());
-    assert_eq!(
-        (pod.requested_cpu(), pod.requested_memory()),
-        (2000, 1_000_000)
-    );
+    assert_eq!((pod.requested_cpu(), pod.requested_memory()), (2000, 1_000_000));
     for annotations in [json!(null), json!({"a": "b"})] {
         whole["metadata"]["annotations"] = annotations;
         let pod = Pod::from(PodOutline::from_json(&whole.to_string()).unwrap());
@@ -354,14 +312,8 @@ fn numerous_kinds_keep_only_the_managed_fields_that_are_read() {
     let text = json!({"metadata": {"name": "a", "managedFields": [entry]}}).to_string();
     let kept = |metadata: kube::core::ObjectMeta| json!(metadata.managed_fields);
     assert_eq!(kept(Pod::from_json(&text).unwrap().metadata), Value::Null);
-    assert_eq!(
-        kept(Budget::from_json(&text).unwrap().metadata),
-        Value::Null
-    );
-    assert_eq!(
-        kept(Service::from_json(&text).unwrap().metadata),
-        Value::Null
-    );
+    assert_eq!(kept(Budget::from_json(&text).unwrap().metadata), Value::Null);
+    assert_eq!(kept(Service::from_json(&text).unwrap().metadata), Value::Null);
     assert_eq!(
         kept(Node::from_json(&text).unwrap().metadata),
         json!([{"manager": "oc", "fieldsV1": {"f:spec": {"f:unschedulable": {}}}}])

@@ -123,12 +123,7 @@ impl AdmissionRequest {
         group: &'static str,
         resource: &'static str,
     ) -> Self {
-        Self {
-            operation,
-            group,
-            resource,
-            scope: "Namespaced",
-        }
+        Self { operation, group, resource, scope: "Namespaced" }
     }
 
     pub const fn cluster_scoped(
@@ -136,10 +131,7 @@ impl AdmissionRequest {
         group: &'static str,
         resource: &'static str,
     ) -> Self {
-        Self {
-            scope: "Cluster",
-            ..Self::namespaced(operation, group, resource)
-        }
+        Self { scope: "Cluster", ..Self::namespaced(operation, group, resource) }
     }
 }
 

@@ -153,9 +153,7 @@ impl Serialize for Digest {
 impl<'de> Deserialize<'de> for Digest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        blake3::Hash::from_hex(text)
-            .map(|hash| Self(*hash.as_bytes()))
-            .map_err(D::Error::custom)
+        blake3::Hash::from_hex(text).map(|hash| Self(*hash.as_bytes())).map_err(D::Error::custom)
     }
 }
 
@@ -193,9 +191,7 @@ pub(super) fn put_signature(line: &mut Vec<u8>, signature: &str) {
 /// Removes and returns a line's trailing link, if any.
 pub(super) fn take_link(line: &mut Vec<u8>) -> Option<Digest> {
     let hex = take_last(line, LINK_FIELD, LINK_CHARS)?;
-    let digest = blake3::Hash::from_hex(&hex)
-        .ok()
-        .map(|hash| Digest(*hash.as_bytes()))?;
+    let digest = blake3::Hash::from_hex(&hex).ok().map(|hash| Digest(*hash.as_bytes()))?;
     // No hash covers the link itself, so require its canonical form.
     (digest.to_string().as_bytes() == hex).then_some(digest)
 }

@@ -49,20 +49,7 @@ pub fn import_run(journal: &mut dyn Journal, records: Vec<Record>) -> Result<usi
     let new: Vec<NewEvent> = records
         .into_iter()
         .skip(known)
-        .map(
-            |Record {
-                 run,
-                 seq,
-                 at,
-                 event,
-                 ..
-             }| NewEvent {
-                run,
-                seq,
-                at,
-                event,
-            },
-        )
+        .map(|Record { run, seq, at, event, .. }| NewEvent { run, seq, at, event })
         .collect();
     for commit in new.chunks(EVENTS_IN_A_COMMIT) {
         journal.append(commit)?;
@@ -83,10 +70,7 @@ fn check(records: &[Record]) -> Result<RunId, ImportError> {
             return wrong(seq, format!("found event {} instead", record.seq));
         }
         if (seq == 1) != matches!(record.event, Event::RunStarted { .. }) {
-            return wrong(
-                seq,
-                "a history starts with RunStarted and has only one".to_owned(),
-            );
+            return wrong(seq, "a history starts with RunStarted and has only one".to_owned());
         }
         if ended {
             return wrong(seq, "the run had already ended".to_owned());

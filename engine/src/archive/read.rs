@@ -102,15 +102,9 @@ pub enum ReadError {
 ///
 /// Memory is bounded by the maximum line length for any input.
 pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Archive, ReadError> {
-    let mut lines = LineReader {
-        source,
-        line: Vec::new(),
-    };
+    let mut lines = LineReader { source, line: Vec::new() };
     let foreign = |detail: &dyn fmt::Display| ReadError::Foreign(detail.to_string());
-    if !lines
-        .next(Part::Header)
-        .map_err(|e| no_header(e, foreign))?
-    {
+    if !lines.next(Part::Header).map_err(|e| no_header(e, foreign))? {
         return Err(foreign(&"it is empty"));
     }
     let header: AnyHeader =
@@ -118,9 +112,7 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
     if header.windlass != KIND {
         return Err(foreign(&format!("its header says {:?}", header.windlass)));
     }
-    let AnyHeader {
-        format, build, run, ..
-    } = header;
+    let AnyHeader { format, build, run, .. } = header;
     let archive = Archive {
         format,
         build,
@@ -135,17 +127,10 @@ pub fn read(source: &mut dyn BufRead, each: &mut dyn FnMut(Record)) -> Result<Ar
     };
     match format {
         UNLINKED_FORMAT => read_unlinked(lines, archive, each),
-        EXPORT_FORMAT | INDEXED_FORMAT => LinkedExport {
-            archive,
-            chain: Chain::default(),
-            before: None,
-            each,
+        EXPORT_FORMAT | INDEXED_FORMAT => {
+            LinkedExport { archive, chain: Chain::default(), before: None, each }.read(lines)
         }
-        .read(lines),
-        found => Err(ReadError::NewerFormat {
-            found,
-            known: INDEXED_FORMAT,
-        }),
+        found => Err(ReadError::NewerFormat { found, known: INDEXED_FORMAT }),
     }
 }
 
@@ -161,10 +146,7 @@ fn no_header(error: ReadError, foreign: impl Fn(&dyn fmt::Display) -> ReadError)
 }
 
 fn wrong<T>(part: Part, detail: impl Into<String>) -> Result<T, ReadError> {
-    Err(ReadError::Wrong {
-        part,
-        detail: detail.into(),
-    })
+    Err(ReadError::Wrong { part, detail: detail.into() })
 }
 
 /// The lines of a source, one at a time.
@@ -178,9 +160,7 @@ impl LineReader<'_> {
     fn next(&mut self, part: Part) -> Result<bool, ReadError> {
         self.line.clear();
         let max = MAX_LINE_BYTES as u64 + 1;
-        (&mut *self.source)
-            .take(max)
-            .read_until(b'\n', &mut self.line)?;
+        (&mut *self.source).take(max).read_until(b'\n', &mut self.line)?;
         match self.line.pop() {
             None => return Ok(false),
             Some(b'\n') => {}
@@ -233,10 +213,9 @@ fn parse<'a, T: Deserialize<'a>>(part: Part, line: &'a [u8]) -> Result<T, ReadEr
 fn check_place(seq: u64, expected: u64) -> Result<(), ReadError> {
     match seq {
         _ if seq == expected => Ok(()),
-        _ if seq > expected => wrong(
-            Part::Event(expected),
-            format!("is missing: found event {seq} instead"),
-        ),
+        _ if seq > expected => {
+            wrong(Part::Event(expected), format!("is missing: found event {seq} instead"))
+        }
         _ => wrong(
             Part::Event(seq),
             format!("appears a second time, where event {expected} should be"),
@@ -264,13 +243,7 @@ fn read_unlinked(
         check_place(line.seq, seq)?;
         let event = decode(seq, line.event.get())?;
         (archive.events, archive.ended) = (seq, event.ends_run());
-        each(Record {
-            global: seq,
-            run: archive.run,
-            seq,
-            at: line.at,
-            event,
-        });
+        each(Record { global: seq, run: archive.run, seq, at: line.at, event });
     }
     Ok(archive)
 }
@@ -295,10 +268,7 @@ impl LinkedExport<'_> {
             if !lines.next(next)? {
                 return wrong(
                     Part::Trailer,
-                    format!(
-                        "is missing: the file is cut off after event {}",
-                        self.archive.events
-                    ),
+                    format!("is missing: the file is cut off after event {}", self.archive.events),
                 );
             }
             if lines.line.starts_with(TRAILER_BEGINS) {
@@ -317,10 +287,9 @@ impl LinkedExport<'_> {
     fn follow(&mut self, part: Part, body: &[u8], link: Option<Digest>) -> Result<(), ReadError> {
         match link {
             Some(link) if self.chain.add(body) == link => Ok(()),
-            Some(_) => wrong(
-                part,
-                "was changed, or belongs to another export: its link does not match",
-            ),
+            Some(_) => {
+                wrong(part, "was changed, or belongs to another export: its link does not match")
+            }
             None => wrong(part, "has no link"),
         }
     }
@@ -362,10 +331,7 @@ impl LinkedExport<'_> {
         let header = entry.frame_header(self.archive.run, payload.len());
         match header.map(|header| header.hash_with(payload)) {
             Some(Ok(hash)) if Digest(hash) == entry.hash => Ok(()),
-            Some(_) | None => wrong(
-                Part::Event(entry.seq),
-                "was changed: its hash does not match",
-            ),
+            Some(_) | None => wrong(Part::Event(entry.seq), "was changed: its hash does not match"),
         }
     }
 
@@ -375,15 +341,11 @@ impl LinkedExport<'_> {
         match self.before {
             Some((global, _)) if entry.global <= global => wrong(
                 part,
-                format!(
-                    "is out of order: it was record {}, after record {global}",
-                    entry.global
-                ),
+                format!("is out of order: it was record {}, after record {global}", entry.global),
             ),
-            Some((global, hash)) if entry.global == global + 1 && entry.prev != hash => wrong(
-                part,
-                "does not follow the previous event: the hashes differ",
-            ),
+            Some((global, hash)) if entry.global == global + 1 && entry.prev != hash => {
+                wrong(part, "does not follow the previous event: the hashes differ")
+            }
             Some(_) | None => Ok(()),
         }
     }

@@ -36,18 +36,12 @@ impl Redactor {
             return Err(ExportError::Redaction("an empty value".to_owned()));
         }
         let mut all: Vec<String> = Vec::new();
-        for value in named
-            .iter()
-            .flat_map(|value| [value.clone(), as_json(value)])
-        {
+        for value in named.iter().flat_map(|value| [value.clone(), as_json(value)]) {
             if !all.contains(&value) {
                 all.push(value);
             }
         }
-        Ok(Self {
-            named: all.clone(),
-            known: all,
-        })
+        Ok(Self { named: all.clone(), known: all })
     }
 
     /// Collects an event's secrets, so that they are also found in other text.
@@ -64,23 +58,15 @@ impl Redactor {
 
     /// Redacts the strings of a value, and remembers their secrets. Returns whether any changed.
     pub fn redact(&mut self, value: &mut Value) -> bool {
-        let mut pass = RedactionPass {
-            redactor: self,
-            everywhere: false,
-            paths: Vec::new(),
-        };
+        let mut pass = RedactionPass { redactor: self, everywhere: false, paths: Vec::new() };
         pass.visit(value, "", false);
         !pass.paths.is_empty()
     }
 
     pub(super) fn learn(&mut self, payload: &[u8]) {
         if let Ok(mut value) = serde_json::from_slice(payload) {
-            RedactionPass {
-                redactor: self,
-                everywhere: true,
-                paths: Vec::new(),
-            }
-            .visit(&mut value, "", false);
+            RedactionPass { redactor: self, everywhere: true, paths: Vec::new() }
+                .visit(&mut value, "", false);
         }
     }
 
@@ -89,11 +75,7 @@ impl Redactor {
     pub(super) fn apply(&mut self, payload: &[u8]) -> Result<Option<Redaction>, String> {
         let mut redaction = self.attempt(payload, true)?;
         if redaction.paths.is_empty() {
-            return if self.names_in(&redaction.shown) {
-                Err(STUCK.to_owned())
-            } else {
-                Ok(None)
-            };
+            return if self.names_in(&redaction.shown) { Err(STUCK.to_owned()) } else { Ok(None) };
         }
         if !is_event(&redaction.shown) {
             // Replacing field names and numbers may make the event invalid.
@@ -107,16 +89,9 @@ impl Redactor {
 
     fn attempt(&mut self, payload: &[u8], everywhere: bool) -> Result<Redaction, String> {
         let mut value: Value = serde_json::from_slice(payload).map_err(|e| e.to_string())?;
-        let mut walk = RedactionPass {
-            redactor: self,
-            everywhere,
-            paths: Vec::new(),
-        };
+        let mut walk = RedactionPass { redactor: self, everywhere, paths: Vec::new() };
         walk.visit(&mut value, "", false);
-        Ok(Redaction {
-            paths: walk.paths,
-            shown: value.to_string(),
-        })
+        Ok(Redaction { paths: walk.paths, shown: value.to_string() })
     }
 
     fn names_in(&self, text: &str) -> bool {
@@ -130,8 +105,7 @@ impl Redactor {
         for (number, value) in self.known.iter().enumerate() {
             if number < self.named.len() || value.len() >= SHORTEST_LEARNED {
                 spans.extend(
-                    text.match_indices(value.as_str())
-                        .map(|(at, found)| at..at + found.len()),
+                    text.match_indices(value.as_str()).map(|(at, found)| at..at + found.len()),
                 );
             }
         }
@@ -139,14 +113,10 @@ impl Redactor {
     }
 
     fn placeholder(&mut self, value: &str) -> String {
-        let number = self
-            .known
-            .iter()
-            .position(|known| known == value)
-            .unwrap_or_else(|| {
-                self.known.push(value.to_owned());
-                self.known.len() - 1
-            });
+        let number = self.known.iter().position(|known| known == value).unwrap_or_else(|| {
+            self.known.push(value.to_owned());
+            self.known.len() - 1
+        });
         // Valid in an address, a name and base64, so the value still parses.
         format!("{REDACTED}-{}", number + 1)
     }
@@ -189,17 +159,11 @@ impl RedactionPass<'_> {
             }
             Value::Object(fields) => {
                 for (name, mut field) in std::mem::take(fields) {
-                    let masked = if self.everywhere {
-                        self.redactor.mask(&name, false)
-                    } else {
-                        None
-                    };
+                    let masked =
+                        if self.everywhere { self.redactor.mask(&name, false) } else { None };
                     let shown = masked.as_ref().unwrap_or(&name);
-                    let below = if path.is_empty() {
-                        shown.clone()
-                    } else {
-                        format!("{path}.{shown}")
-                    };
+                    let below =
+                        if path.is_empty() { shown.clone() } else { format!("{path}.{shown}") };
                     self.visit(&mut field, &below, patterns::is_secret_field(&name));
                     if masked.is_some() {
                         self.paths.push(below);

@@ -68,27 +68,10 @@ fn export_as(
     export: Export<'_>,
     out: &mut dyn Write,
 ) -> Result<Exported, ExportError> {
-    let Export {
-        run,
-        build,
-        journal,
-        key,
-        sign,
-        mut redactor,
-    } = export;
-    let mut lines = LineWriter {
-        out,
-        chain: Chain::default(),
-        line: Vec::new(),
-    };
-    let header = Header {
-        windlass: KIND.to_owned(),
-        format,
-        build: build.to_owned(),
-        run,
-        journal,
-        key,
-    };
+    let Export { run, build, journal, key, sign, mut redactor } = export;
+    let mut lines = LineWriter { out, chain: Chain::default(), line: Vec::new() };
+    let header =
+        Header { windlass: KIND.to_owned(), format, build: build.to_owned(), run, journal, key };
     lines.put(0, &header)?;
     // A running worker may append between the two passes.
     let mut last = u64::MAX;
@@ -100,11 +83,7 @@ fn export_as(
             Ok(())
         })?;
     }
-    let mut exported = Exported {
-        events: 0,
-        redacted: 0,
-        damage: None,
-    };
+    let mut exported = Exported { events: 0, redacted: 0, damage: None };
     let (head, damage) = walk(reader, run, &mut |header, payload| {
         if header.seq > last {
             return Ok(());
@@ -113,11 +92,8 @@ fn export_as(
         exported.redacted += u64::from(put_event(&mut lines, header, payload, redactor.as_mut())?);
         Ok(())
     })?;
-    let trailer = Trailer {
-        events: exported.events,
-        damage: damage.as_ref().map(ToString::to_string),
-        head,
-    };
+    let trailer =
+        Trailer { events: exported.events, damage: damage.as_ref().map(ToString::to_string), head };
     exported.damage = damage;
     lines.put_signed(&trailer, sign)?;
     Ok(exported)
@@ -152,23 +128,10 @@ fn walk(
         record = header.global;
         if header.run == run {
             let hash = Digest(scan.chain_head().unwrap_or_default());
-            visit(
-                &ScannedRecord {
-                    seq: header.seq,
-                    header: *header,
-                    hash,
-                },
-                scan.payload(),
-            )?;
+            visit(&ScannedRecord { seq: header.seq, header: *header, hash }, scan.payload())?;
         }
     };
-    Ok((
-        JournalHead {
-            record,
-            hash: Digest(scan.chain_head().unwrap_or_default()),
-        },
-        damage,
-    ))
+    Ok((JournalHead { record, hash: Digest(scan.chain_head().unwrap_or_default()) }, damage))
 }
 
 /// Writes an event; returns whether it was redacted.
@@ -188,10 +151,7 @@ fn put_event(
         .flatten();
     let (shown, redacted) = match &redaction {
         Some(redaction) => (redaction.shown.as_str(), redaction.paths.clone()),
-        None => (
-            std::str::from_utf8(payload).map_err(|e| unwritable(e.to_string()))?,
-            Vec::new(),
-        ),
+        None => (std::str::from_utf8(payload).map_err(|e| unwritable(e.to_string()))?, Vec::new()),
     };
     if shown.contains(['\n', '\r']) {
         return Err(unwritable("its text has line breaks".to_owned()));
@@ -239,10 +199,8 @@ impl LineWriter<'_> {
 
     fn begin<T: Serialize>(&mut self, seq: u64, value: &T) -> Result<(), ExportError> {
         self.line.clear();
-        let unwritable = |e: serde_json::Error| ExportError::Unwritable {
-            seq,
-            detail: e.to_string(),
-        };
+        let unwritable =
+            |e: serde_json::Error| ExportError::Unwritable { seq, detail: e.to_string() };
         serde_json::to_writer(&mut self.line, value).map_err(unwritable)?;
         let link = self.chain.add(&self.line);
         format::put_link(&mut self.line, link);

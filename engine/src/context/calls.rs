@@ -25,23 +25,13 @@ pub(super) struct PendingCommand {
 
 impl PendingCommand {
     pub(super) fn new(shared: Arc<SharedReplayState>, site: &'static Location<'static>) -> Self {
-        Self {
-            shared,
-            site,
-            id: None,
-            done: false,
-        }
+        Self { shared, site, id: None, done: false }
     }
 
     /// Takes over the steps that were spared while a future was dropped.
     pub(super) fn take_spared(shared: &Arc<SharedReplayState>) -> Vec<Self> {
         let steps = shared.lock().spared.take().unwrap_or_default();
-        let adopt = |(id, site)| Self {
-            shared: shared.clone(),
-            site,
-            id: Some(id),
-            done: false,
-        };
+        let adopt = |(id, site)| Self { shared: shared.clone(), site, id: Some(id), done: false };
         steps.into_iter().map(adopt).collect()
     }
 
@@ -99,12 +89,7 @@ impl TimerCall {
         due_at: Timestamp,
         site: &'static Location<'static>,
     ) -> Self {
-        Self {
-            call: PendingCommand::new(shared, site),
-            due_at,
-            why: None,
-            is_deadline: false,
-        }
+        Self { call: PendingCommand::new(shared, site), due_at, why: None, is_deadline: false }
     }
 
     /// Makes this the deadline of another future, which receives a cancellation instead.
@@ -132,16 +117,12 @@ impl Future for TimerCall {
         let due_at = self.due_at;
         let why = self.why.clone();
         let is_deadline = self.is_deadline;
-        self.call
-            .poll(|| CommandKind::Timer {
-                due_at,
-                why,
-                is_deadline,
-            })
-            .map(|outcome| match outcome {
+        self.call.poll(|| CommandKind::Timer { due_at, why, is_deadline }).map(|outcome| {
+            match outcome {
                 CommandOutcome::Fired => Ok(()),
                 _ => Err(WorkflowError::Cancelled),
-            })
+            }
+        })
     }
 }
 
@@ -159,11 +140,7 @@ impl<T> SignalCall<T> {
         name: String,
         site: &'static Location<'static>,
     ) -> Self {
-        Self {
-            call: PendingCommand::new(shared, site),
-            name,
-            payload: PhantomData,
-        }
+        Self { call: PendingCommand::new(shared, site), name, payload: PhantomData }
     }
 }
 
@@ -197,10 +174,7 @@ impl Gate {
     /// `name` is kebab case and unique in a run. `text` is the question, with the evidence needed
     /// to decide.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Self {
-        Self {
-            name: name.into(),
-            text: text.into(),
-        }
+        Self { name: name.into(), text: text.into() }
     }
 }
 
@@ -228,10 +202,7 @@ impl GateCall {
         gate: Gate,
         site: &'static Location<'static>,
     ) -> Self {
-        Self {
-            call: PendingCommand::new(shared, site),
-            gate,
-        }
+        Self { call: PendingCommand::new(shared, site), gate }
     }
 }
 
@@ -245,21 +216,14 @@ impl Future for GateCall {
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
         let gate = self.gate.clone();
         self.call
-            .poll(|| CommandKind::Gate {
-                name: gate.name.clone(),
-                text: gate.text.clone(),
-            })
+            .poll(|| CommandKind::Gate { name: gate.name.clone(), text: gate.text.clone() })
             .map(|outcome| match outcome {
-                CommandOutcome::Approved { by, reason } => Ok(Approval {
-                    gate: gate.name.clone(),
-                    by,
-                    reason,
-                }),
-                CommandOutcome::Rejected { by, reason } => Err(WorkflowError::Rejected {
-                    gate: gate.name.clone(),
-                    by,
-                    reason,
-                }),
+                CommandOutcome::Approved { by, reason } => {
+                    Ok(Approval { gate: gate.name.clone(), by, reason })
+                }
+                CommandOutcome::Rejected { by, reason } => {
+                    Err(WorkflowError::Rejected { gate: gate.name.clone(), by, reason })
+                }
                 _ => Err(WorkflowError::Cancelled),
             })
     }

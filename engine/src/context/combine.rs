@@ -18,11 +18,7 @@ pub(super) struct Branch<F> {
 
 impl<F> Branch<F> {
     pub(super) fn new(shared: &Arc<SharedReplayState>, future: F) -> Self {
-        Self {
-            shared: shared.clone(),
-            future: Box::pin(future),
-            knows_cancel: None,
-        }
+        Self { shared: shared.clone(), future: Box::pin(future), knows_cancel: None }
     }
 }
 
@@ -189,12 +185,7 @@ impl<F: Future> Cancellable<F> {
             drop(future);
             self.spared = PendingCommand::take_spared(&self.shared);
         }
-        self.spared
-            .retain_mut(|step| step.poll_outcome().is_pending());
-        if self.spared.is_empty() {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
+        self.spared.retain_mut(|step| step.poll_outcome().is_pending());
+        if self.spared.is_empty() { Poll::Ready(()) } else { Poll::Pending }
     }
 }

@@ -48,11 +48,7 @@ type ActivityCheck = Arc<dyn Fn(&str) -> Result<(), String> + Send + Sync + RefU
 
 impl WorkflowContext {
     pub(crate) fn new(shared: Arc<SharedReplayState>) -> Self {
-        Self {
-            shared,
-            activity_check: None,
-            stops_at_cancel: false,
-        }
+        Self { shared, activity_check: None, stops_at_cancel: false }
     }
 
     /// After a cancellation, this context and its clones begin no write unless it
@@ -62,10 +58,7 @@ impl WorkflowContext {
     /// By default a workflow may clean up with any step once it has got the cancellation.
     #[must_use]
     pub fn stopping_at_cancel(self) -> Self {
-        Self {
-            stops_at_cancel: true,
-            ..self
-        }
+        Self { stops_at_cancel: true, ..self }
     }
 
     /// Restricts the activities that this context and its clones may [run](Self::run).
@@ -77,10 +70,7 @@ impl WorkflowContext {
         self,
         check: impl Fn(&str) -> Result<(), String> + Send + Sync + RefUnwindSafe + 'static,
     ) -> Self {
-        Self {
-            activity_check: Some(Arc::new(check)),
-            ..self
-        }
+        Self { activity_check: Some(Arc::new(check)), ..self }
     }
 
     /// Runs an activity. Nothing is scheduled until the call is first awaited.
@@ -89,10 +79,7 @@ impl WorkflowContext {
         self.check_activity(A::NAME.as_str());
         let mut invocation = self.invoke(A::NAME.as_str(), A::EFFECT);
         invocation.display_fields = A::DISPLAY_FIELDS;
-        ActivityCall {
-            invocation,
-            activity,
-        }
+        ActivityCall { invocation, activity }
     }
 
     /// Runs a step. Nothing is scheduled until the call is first awaited; [`StepCall`] has its
@@ -127,11 +114,7 @@ impl WorkflowContext {
         input: &impl Serialize,
     ) -> ChildCall<O> {
         let child = Json::of(input).and_then(|input| {
-            Json::of(&Child {
-                workflow: workflow.to_owned(),
-                key: key.to_owned(),
-                input,
-            })
+            Json::of(&Child { workflow: workflow.to_owned(), key: key.to_owned(), input })
         });
         ChildCall(
             StepCall::new(self.invoke(CHILD, Effect::Declare), child)
@@ -177,11 +160,7 @@ impl WorkflowContext {
     /// Waits for a duration, counted from the event that is being processed; durable and absolute.
     #[track_caller]
     pub fn sleep(&self, duration: Duration) -> TimerCall {
-        TimerCall::new(
-            self.shared.clone(),
-            self.now().plus(duration),
-            Location::caller(),
-        )
+        TimerCall::new(self.shared.clone(), self.now().plus(duration), Location::caller())
     }
 
     /// Waits until a wall-clock time.
@@ -338,18 +317,14 @@ impl WorkflowContext {
     /// before the change takes the new path from its next pass on.
     #[track_caller]
     pub fn patched_onward(&self, change: &str) -> bool {
-        self.shared
-            .lock()
-            .patched_onward(change, Location::caller())
+        self.shared.lock().patched_onward(change, Location::caller())
     }
 
     /// Replaces [`patched`](Self::patched) once no run is on the old path. Runs with the marker
     /// still replay and new runs get none, so remove this call once the marked runs have ended.
     #[track_caller]
     pub fn deprecate_patch(&self, change: &str) {
-        self.shared
-            .lock()
-            .deprecate_patch(change, Location::caller());
+        self.shared.lock().deprecate_patch(change, Location::caller());
     }
 
     /// Whether this code has run before: use it to keep log lines from repeating, and never to
@@ -382,11 +357,7 @@ impl WorkflowContext {
         let prior = Json::of(prior).map_err(|e| {
             WorkflowError::Failed(format!("the previous value can't be recorded: {e}"))
         })?;
-        let hold = CommandKind::Hold {
-            key: key.into(),
-            text: text.into(),
-            prior,
-        };
+        let hold = CommandKind::Hold { key: key.into(), text: text.into(), prior };
         self.shared.lock().mark(hold, Location::caller());
         Ok(())
     }
@@ -396,9 +367,7 @@ impl WorkflowContext {
     pub fn mark_reverted(&self, key: impl Into<String>) {
         let key = key.into();
         self.stop_keeping(&key);
-        self.shared
-            .lock()
-            .mark(CommandKind::GiveBack { key }, Location::caller());
+        self.shared.lock().mark(CommandKind::GiveBack { key }, Location::caller());
     }
 
     /// Has the worker keep a change in force that `activity`, of [`Effect::Declare`], has made.
@@ -408,10 +377,7 @@ impl WorkflowContext {
     /// records one an hour. This call is not recorded; a replay brings it back.
     pub fn keep<A: Activity>(&self, key: impl Into<String>, activity: &A) {
         const {
-            assert!(
-                matches!(A::EFFECT, Effect::Declare),
-                "it must be safe to repeat"
-            );
+            assert!(matches!(A::EFFECT, Effect::Declare), "it must be safe to repeat");
         };
         self.check_activity(A::NAME.as_str());
         self.shared.lock().keep(key.into(), activity);

@@ -37,20 +37,13 @@ const DEFAULT_SETTLE: Duration = Duration::from_secs(5);
 
 impl Default for ActivityOptions {
     fn default() -> Self {
-        Self {
-            timeout: DEFAULT_TIMEOUT,
-            heartbeat: None,
-            retry: RetryPolicy::default(),
-        }
+        Self { timeout: DEFAULT_TIMEOUT, heartbeat: None, retry: RetryPolicy::default() }
     }
 }
 
 /// All of a call's attempt settings.
 #[derive(Clone, Copy)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "they are independent of each other"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Policy {
     pub(crate) limits: ActivityOptions,
     pub(crate) settle: Duration,
@@ -129,10 +122,7 @@ impl Policy {
         }
         let (at, holds) = self.checked?;
         if at.since(now) > CLOCK_STEP.mul_f64(clock.speed()) {
-            return Some(format!(
-                "the clock was set back after its checks of {}",
-                minute(at)
-            ));
+            return Some(format!("the clock was set back after its checks of {}", minute(at)));
         }
         (now.since(at) > holds.max(SHORTEST_VALIDITY.mul_f64(clock.speed())))
             .then(|| format!("the checks of {} are too old", minute(at)))
@@ -163,10 +153,7 @@ impl Invocation {
             name,
             class,
             display_fields: &[],
-            policy: Policy {
-                stops_at_cancel,
-                ..Policy::default()
-            },
+            policy: Policy { stops_at_cancel, ..Policy::default() },
             approval: None,
             has_not_begun: false,
         }
@@ -230,10 +217,7 @@ impl Invocation {
             Poll::Pending => Poll::Pending,
             Poll::Ready(CommandOutcome::Completed(output)) => Poll::Ready(Ok(output)),
             Poll::Ready(CommandOutcome::Failed(error)) => {
-                Poll::Ready(Err(WorkflowError::Activity {
-                    summary: summary(),
-                    error,
-                }))
+                Poll::Ready(Err(WorkflowError::Activity { summary: summary(), error }))
             }
             Poll::Ready(outcome) => {
                 self.has_not_begun = matches!(outcome, CommandOutcome::NotBegun);
@@ -406,10 +390,7 @@ impl<A: Activity> Future for ActivityCall<A> {
     type Output = WorkflowResult<A::Output>;
 
     fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self {
-            invocation,
-            activity,
-        } = self.get_mut();
+        let Self { invocation, activity } = self.get_mut();
         invocation.poll(&mut || Json::of(activity), &|| activity.summary())
     }
 }
@@ -451,11 +432,7 @@ impl Future for ErasedCall {
     type Output = WorkflowResult<Box<dyn Any + Send>>;
 
     fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self {
-            invocation,
-            activity,
-            read_output,
-        } = self.get_mut();
+        let Self { invocation, activity, read_output } = self.get_mut();
         let recorded =
             invocation.poll_recorded(&mut || activity.input(), &|| activity.description());
         invocation.deliver(read_output(&ready!(recorded)?))
@@ -474,12 +451,7 @@ pub struct StepCall<O> {
 
 impl<O> StepCall<O> {
     pub(super) fn new(invocation: Invocation, input: serde_json::Result<Json>) -> Self {
-        Self {
-            invocation,
-            input: Some(input),
-            summary: None,
-            output: PhantomData,
-        }
+        Self { invocation, input: Some(input), summary: None, output: PhantomData }
     }
 
     options!();
@@ -495,17 +467,10 @@ impl<O: DeserializeOwned> Future for StepCall<O> {
     type Output = WorkflowResult<O>;
 
     fn poll(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self {
-            invocation,
-            input,
-            summary,
-            ..
-        } = self.get_mut();
+        let Self { invocation, input, summary, .. } = self.get_mut();
         let summary = summary.as_deref().unwrap_or(invocation.name);
-        invocation.poll(
-            &mut || input.take().unwrap_or_else(|| Ok(Json::null())),
-            &|| summary.to_owned(),
-        )
+        invocation
+            .poll(&mut || input.take().unwrap_or_else(|| Ok(Json::null())), &|| summary.to_owned())
     }
 }
 

@@ -31,11 +31,7 @@ pub fn decide(
         overrides::fits("reason", reason)?;
     }
     if let Some(events) = start(request) {
-        return if state.is_some() {
-            Err(Refusal::RunExists { run })
-        } else {
-            Ok(events)
-        };
+        return if state.is_some() { Err(Refusal::RunExists { run }) } else { Ok(events) };
     }
     let state = state.ok_or(Refusal::NoSuchRun { run })?;
     if state.ended.is_some() {
@@ -65,17 +61,10 @@ fn event_for(
     let author = || Attribution::of(request);
     let event = match &request.what {
         Action::Start { .. } => return Err(Refusal::RunExists { run }),
-        Action::Signal { signal, payload } => Event::SignalReceived {
-            signal: signal.clone(),
-            payload: payload.clone(),
-            by,
-        },
-        Action::Approve {
-            gate,
-            in_advance,
-            seen,
-            plan,
-        } => {
+        Action::Signal { signal, payload } => {
+            Event::SignalReceived { signal: signal.clone(), payload: payload.clone(), by }
+        }
+        Action::Approve { gate, in_advance, seen, plan } => {
             let open = open_gate(state, gate);
             let is_ahead = *in_advance && open.is_err();
             // No digest equals `UNOPENED`, so an open gate refuses it like any other text.
@@ -97,11 +86,7 @@ fn event_for(
         }
         Action::Reject { gate } => {
             open_gate(state, gate)?;
-            Event::GateRejected {
-                gate: gate.clone(),
-                by,
-                reason,
-            }
+            Event::GateRejected { gate: gate.clone(), by, reason }
         }
         Action::Cancel if state.cancelling => return Err(Refusal::AlreadyCancelling { run }),
         Action::Cancel => Event::CancelRequested { by, reason },
@@ -115,11 +100,9 @@ fn event_for(
         Action::Pause => overrides::pause(state, author()?)?,
         Action::Retry { step } => overrides::retry(&named(step)?, author()?, context)?,
         Action::Skip { step } => overrides::skip(&named(step)?, author()?, context)?,
-        Action::MarkDone {
-            step,
-            evidence,
-            output,
-        } => overrides::mark_done(&named(step)?, evidence, output.as_ref(), author()?, context)?,
+        Action::MarkDone { step, evidence, output } => {
+            overrides::mark_done(&named(step)?, evidence, output.as_ref(), author()?, context)?
+        }
         Action::SetTimeout { step, seconds } => {
             overrides::set_timeout(&named(step)?, *seconds, author()?)?
         }
@@ -130,15 +113,8 @@ fn event_for(
 
 /// The events that create a run, if this is a start request.
 fn start(request: &Request) -> Option<Vec<Event>> {
-    let Action::Start {
-        workflow,
-        revision,
-        build,
-        input,
-        cluster,
-        approvals,
-        plan,
-    } = &request.what
+    let Action::Start { workflow, revision, build, input, cluster, approvals, plan } =
+        &request.what
     else {
         return None;
     };
@@ -158,11 +134,7 @@ fn start(request: &Request) -> Option<Vec<Event>> {
         seen: None,
         plan: plan.clone(),
     };
-    Some(
-        std::iter::once(started)
-            .chain(approvals.iter().map(approve))
-            .collect(),
-    )
+    Some(std::iter::once(started).chain(approvals.iter().map(approve)).collect())
 }
 
 /// The text of an open gate.

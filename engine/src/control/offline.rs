@@ -39,10 +39,7 @@ pub fn record_offline_with(
         }
         std::ops::ControlFlow::Continue(())
     })?;
-    let context = DecisionContext {
-        registry,
-        under_way: &|_| false,
-    };
+    let context = DecisionContext { registry, under_way: &|_| false };
     let events = match decide(state.as_ref(), request, &context) {
         Ok(events) => events,
         Err(refusal) => return Ok(Err(refusal)),
@@ -50,12 +47,7 @@ pub fn record_offline_with(
     let first = state.as_ref().map_or(1, |s| s.next_seq);
     let events: Vec<NewEvent> = (first..)
         .zip(events)
-        .map(|(seq, event)| NewEvent {
-            run: request.run,
-            seq,
-            at: now,
-            event,
-        })
+        .map(|(seq, event)| NewEvent { run: request.run, seq, at: now, event })
         .collect();
     journal.append(&events)?;
     Ok(Ok(()))

@@ -24,10 +24,7 @@ impl Attribution {
     pub(super) fn of(request: &Request) -> Result<Self, Refusal> {
         let reason = request.reason.clone().unwrap_or_default();
         filled("reason", &reason)?;
-        Ok(Self {
-            by: request.by.clone(),
-            reason,
-        })
+        Ok(Self { by: request.by.clone(), reason })
     }
 }
 
@@ -36,10 +33,7 @@ pub(super) fn pause(
     Attribution { by, reason }: Attribution,
 ) -> Result<Event, Refusal> {
     match &state.paused {
-        Some(pause) => Err(Refusal::AlreadyPaused {
-            run: state.run,
-            by: pause.by.clone(),
-        }),
+        Some(pause) => Err(Refusal::AlreadyPaused { run: state.run, by: pause.by.clone() }),
         None => Ok(Event::RunPaused { by, reason }),
     }
 }
@@ -54,11 +48,7 @@ pub(super) fn retry(
     let run = step.run;
     let label = step.label();
     match (began, (context.under_way)(step.command)) {
-        (false, _) => Ok(Event::RetryRequested {
-            command: step.command,
-            by,
-            reason,
-        }),
+        (false, _) => Ok(Event::RetryRequested { command: step.command, by, reason }),
         (true, true) => Err(Refusal::UnderWay { run, step: label }),
         (true, false) => Err(Refusal::NothingToRetry { run, step: label }),
     }
@@ -75,12 +65,7 @@ pub(super) fn skip(
             step.result(step.activity("skipped")?, None, context)?
         }
     };
-    Ok(Event::StepSkipped {
-        command: step.command,
-        output,
-        by,
-        reason,
-    })
+    Ok(Event::StepSkipped { command: step.command, output, by, reason })
 }
 
 pub(super) fn mark_done(
@@ -107,25 +92,15 @@ pub(super) fn set_timeout(
     Attribution { by, reason }: Attribution,
 ) -> Result<Event, Refusal> {
     if seconds == 0 || seconds > MAX_TIMEOUT_DAYS * 86_400 {
-        return Err(Refusal::BadTimeout {
-            longest_days: MAX_TIMEOUT_DAYS,
-        });
+        return Err(Refusal::BadTimeout { longest_days: MAX_TIMEOUT_DAYS });
     }
     step.activity("given another timeout")?;
-    Ok(Event::TimeoutChanged {
-        command: step.command,
-        seconds,
-        by,
-        reason,
-    })
+    Ok(Event::TimeoutChanged { command: step.command, seconds, by, reason })
 }
 
 pub(super) fn note(by: String, text: &str) -> Result<Event, Refusal> {
     filled("note", text)?;
-    Ok(Event::NoteAdded {
-        by,
-        text: text.to_owned(),
-    })
+    Ok(Event::NoteAdded { by, text: text.to_owned() })
 }
 
 /// The open step that a request names.
@@ -138,19 +113,14 @@ pub(super) struct OverriddenStep<'a> {
 /// Refuses a text that the journal should not hold.
 pub(super) fn fits(what: &str, text: &str) -> Result<(), Refusal> {
     if text.len() > MAX_TEXT {
-        return Err(Refusal::TooLong {
-            what: what.to_owned(),
-            limit: MAX_TEXT,
-        });
+        return Err(Refusal::TooLong { what: what.to_owned(), limit: MAX_TEXT });
     }
     Ok(())
 }
 
 fn filled(what: &str, text: &str) -> Result<(), Refusal> {
     if text.trim().is_empty() {
-        return Err(Refusal::Blank {
-            what: what.to_owned(),
-        });
+        return Err(Refusal::Blank { what: what.to_owned() });
     }
     fits(what, text)
 }
@@ -158,12 +128,7 @@ fn filled(what: &str, text: &str) -> Result<(), Refusal> {
 impl<'a> OverriddenStep<'a> {
     /// Finds an open step by number (`7`, `#7`) or by unique activity name.
     pub(super) fn named(state: &'a OpenRun, text: &str) -> Result<Self, Refusal> {
-        let number = text
-            .strip_prefix('#')
-            .unwrap_or(text)
-            .parse::<u32>()
-            .ok()
-            .map(CommandId);
+        let number = text.strip_prefix('#').unwrap_or(text).parse::<u32>().ok().map(CommandId);
         let meant = |(command, open): &(&CommandId, &OpenCommand)| match (number, open) {
             (Some(number), _) => **command == number,
             (None, OpenCommand::Activity(activity)) => activity.name == text,
@@ -176,19 +141,11 @@ impl<'a> OverriddenStep<'a> {
         let run = state.run;
         let step = text.to_owned();
         match found.as_slice() {
-            [(command, open)] => Ok(Self {
-                run,
-                command: **command,
-                open,
-            }),
+            [(command, open)] => Ok(Self { run, command: **command, open }),
             [] => Err(Refusal::NoSuchStep {
                 run,
                 step,
-                open: state
-                    .open
-                    .iter()
-                    .map(|(id, open)| label(*id, open))
-                    .collect(),
+                open: state.open.iter().map(|(id, open)| label(*id, open)).collect(),
             }),
             several => Err(Refusal::AmbiguousStep {
                 run,
@@ -230,14 +187,8 @@ impl<'a> OverriddenStep<'a> {
         if activity.class != Effect::Observe && (context.under_way)(command) {
             return Err(Refusal::UnderWay { run, step });
         }
-        let unknown = || Refusal::NoSuchActivity {
-            activity: activity.name.clone(),
-        };
-        let bad = |cause: String| Refusal::BadOutput {
-            run,
-            step: step.clone(),
-            cause,
-        };
+        let unknown = || Refusal::NoSuchActivity { activity: activity.name.clone() };
+        let bad = |cause: String| Refusal::BadOutput { run, step: step.clone(), cause };
         if let Some(given) = given {
             fits("output", given.as_str())?;
             return context
@@ -246,28 +197,16 @@ impl<'a> OverriddenStep<'a> {
                 .ok_or_else(unknown)?
                 .map_err(|e| bad(without_position(&e)));
         }
-        let assumed = context
-            .registry
-            .assumed(&activity.name, &activity.input)
-            .ok_or_else(unknown)?;
+        let assumed =
+            context.registry.assumed(&activity.name, &activity.input).ok_or_else(unknown)?;
         if let Some(output) = assumed.map_err(|e| bad(without_position(&e)))? {
             return Ok(output);
         }
         let empty = Json::of(&serde_json::Map::new()).map_err(|e| bad(e.to_string()))?;
-        let lacks = context
-            .registry
-            .check_output(&activity.name, &empty)
-            .and_then(Result::err);
-        let expects = lacks.map_or_else(
-            || "any object is accepted".to_owned(),
-            |e| without_position(&e),
-        );
-        Err(Refusal::NeedsOutput {
-            run,
-            command,
-            step,
-            expects,
-        })
+        let lacks = context.registry.check_output(&activity.name, &empty).and_then(Result::err);
+        let expects =
+            lacks.map_or_else(|| "any object is accepted".to_owned(), |e| without_position(&e));
+        Err(Refusal::NeedsOutput { run, command, step, expects })
     }
 }
 
@@ -286,6 +225,5 @@ fn label(command: CommandId, open: &OpenCommand) -> String {
 /// serde's message without the line and column, which mean nothing here.
 fn without_position(error: &serde_json::Error) -> String {
     let text = error.to_string();
-    text.split_once(" at line ")
-        .map_or(text.clone(), |(text, _)| text.to_owned())
+    text.split_once(" at line ").map_or(text.clone(), |(text, _)| text.to_owned())
 }

@@ -43,14 +43,12 @@ pub(super) fn decide(state: &OpenRun, request: &Request) -> Option<Result<Event,
     let by = request.by.clone();
     let reason = request.reason.clone();
     match (&request.what, state.awaits_recovery()) {
-        (Action::Pause, false) if by == RESTORE_CHECK => Some(Ok(Event::RunPaused {
-            by,
-            reason: reason.unwrap_or_default(),
-        })),
-        (Action::Unpause | Action::Cancel, true) => Some(Err(Refusal::AlreadyPaused {
-            run,
-            by: RESTORE_CHECK.to_owned(),
-        })),
+        (Action::Pause, false) if by == RESTORE_CHECK => {
+            Some(Ok(Event::RunPaused { by, reason: reason.unwrap_or_default() }))
+        }
+        (Action::Unpause | Action::Cancel, true) => {
+            Some(Err(Refusal::AlreadyPaused { run, by: RESTORE_CHECK.to_owned() }))
+        }
         (Action::Signal { signal, payload }, is_held) if signal == RECOVERY_SIGNAL => {
             Some(match payload.to().ok().filter(|_| is_held) {
                 Some(Recovery::Continue) => Ok(Event::RunUnpaused { by, reason }),

@@ -120,11 +120,6 @@ impl Action {
     /// the plan did not. A plain approval in advance would answer that question. This one is refused
     /// with [`Refusal::OtherText`](crate::control::Refusal::OtherText), whose `seen` is [`UNOPENED`].
     pub fn approve_ahead(gate: impl Into<String>, plan: Option<String>) -> Self {
-        Self::Approve {
-            gate: gate.into(),
-            in_advance: true,
-            seen: Some(UNOPENED.to_owned()),
-            plan,
-        }
+        Self::Approve { gate: gate.into(), in_advance: true, seen: Some(UNOPENED.to_owned()), plan }
     }
 }

@@ -69,9 +69,9 @@ impl WaitResult {
     pub(crate) fn of(state: &OpenRun, goal: &WaitTarget) -> Option<Self> {
         Some(Self(match (&state.ended, &state.parked, goal) {
             (Some(RunEnd::Completed(output)), _, WaitTarget::End) => Ok(output.clone()),
-            (Some(RunEnd::Completed(_)), _, WaitTarget::Gate(_)) => Err(RunError::Engine(
-                Refusal::RunEnded { run: state.run }.into(),
-            )),
+            (Some(RunEnd::Completed(_)), _, WaitTarget::Gate(_)) => {
+                Err(RunError::Engine(Refusal::RunEnded { run: state.run }.into()))
+            }
             (Some(RunEnd::Failed(error)), ..) => Err(RunError::Failed(error.clone())),
             (Some(RunEnd::Cancelled(error)), ..) => Err(RunError::Cancelled(error.clone())),
             (None, Some(why), _) => Err(RunError::Parked(why.clone())),
@@ -107,11 +107,7 @@ impl JournalQuery {
                     .rev()
                     .filter(|head| !(only_open && head.ended))
                     .map(|head| head.run);
-                reply(
-                    &runs
-                        .filter(|run| lineages.newest(*run) == *run)
-                        .collect::<Vec<_>>(),
-                )
+                reply(&runs.filter(|run| lineages.newest(*run) == *run).collect::<Vec<_>>())
             }
             Self::Summaries { runs, filter } => {
                 let mut found = Vec::new();
@@ -127,15 +123,7 @@ impl JournalQuery {
                 let records = history(journal, lineages.newest(run))?.into_iter();
                 reply(
                     &records
-                        .map(
-                            |Record {
-                                 global,
-                                 run,
-                                 seq,
-                                 at,
-                                 event,
-                             }| (global, run, seq, at, event),
-                        )
+                        .map(|Record { global, run, seq, at, event }| (global, run, seq, at, event))
                         .collect::<Vec<_>>(),
                 )
             }
@@ -149,9 +137,5 @@ pub(crate) fn history(journal: &mut dyn Journal, run: RunId) -> Result<Vec<Recor
         records.push(record);
         ControlFlow::Continue(())
     })?;
-    if records.is_empty() {
-        Err(Refusal::NoSuchRun { run }.into())
-    } else {
-        Ok(records)
-    }
+    if records.is_empty() { Err(Refusal::NoSuchRun { run }.into()) } else { Ok(records) }
 }

@@ -128,11 +128,8 @@ impl Client {
     /// The matching runs, newest first. There is no index: it scans until the filter's limit is
     /// reached, skipping ended runs if only open ones can match.
     pub async fn search(&self, filter: Filter) -> Result<Vec<RunSummary>, EngineError> {
-        let runs: Vec<RunId> = self
-            .call(ClientCall::Read(JournalQuery::Runs {
-                only_open: filter.only_open,
-            }))
-            .await?;
+        let runs: Vec<RunId> =
+            self.call(ClientCall::Read(JournalQuery::Runs { only_open: filter.only_open })).await?;
         let limit = filter.limit.unwrap_or(usize::MAX);
         let mut found = Vec::new();
         for page in runs.chunks(SEARCH_PAGE) {
@@ -177,9 +174,7 @@ impl Client {
 
 impl std::fmt::Debug for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Client")
-            .field("program", &self.program)
-            .finish_non_exhaustive()
+        f.debug_struct("Client").field("program", &self.program).finish_non_exhaustive()
     }
 }
 
@@ -208,21 +203,9 @@ impl<O: 'static> IntoFuture for Start<O> {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        let Self {
-            client,
-            run,
-            new,
-            again,
-            ..
-        } = self;
+        let Self { client, run, new, again, .. } = self;
         Box::pin(async move {
-            let is_new = client
-                .call(ClientCall::Start {
-                    run,
-                    new: new?,
-                    again,
-                })
-                .await?;
+            let is_new = client.call(ClientCall::Start { run, new: new?, again }).await?;
             Ok(RunHandle::new(client, run, is_new))
         })
     }

@@ -57,10 +57,7 @@ impl DirectoryClient {
                     EngineError::Journal(error.to_string())
                 }
                 Err(error) => {
-                    return Err(EngineError::Journal(format!(
-                        "{}: {error}",
-                        self.path.display()
-                    )));
+                    return Err(EngineError::Journal(format!("{}: {error}", self.path.display())));
                 }
             };
             if matches!(call, ClientCall::Wait { .. }) {
@@ -106,11 +103,7 @@ impl DirectoryClient {
     fn call_offline(self, call: ClientCall) -> CallResult {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let mut opened = with_codec(
-            Box::new(DiskJournal::open(
-                &self.path,
-                &clock,
-                JournalOptions::default(),
-            )?),
+            Box::new(DiskJournal::open(&self.path, &clock, JournalOptions::default())?),
             self.codec,
         )?;
         let journal = opened.as_mut();
@@ -134,10 +127,7 @@ impl DirectoryClient {
             }
             ClientCall::Tell(request) => reply(&record_offline(
                 journal,
-                &Request {
-                    run: lineages.newest(request.run),
-                    ..request
-                },
+                &Request { run: lineages.newest(request.run), ..request },
                 now,
             )??),
             ClientCall::Wait { run, goal } => {

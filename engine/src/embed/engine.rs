@@ -54,10 +54,7 @@ impl Engine {
         clock: Arc<dyn Clock>,
         options: WorkerOptions,
     ) -> Result<Self, EngineError> {
-        let builder = EngineBuilder {
-            clock,
-            ..Self::builder(registry).worker_options(options)
-        };
+        let builder = EngineBuilder { clock, ..Self::builder(registry).worker_options(options) };
         builder.check()?;
         builder.launch(journal, None).await
     }
@@ -141,57 +138,36 @@ impl EngineBuilder {
     /// The program and build names for messages and histories. Default: the executable's name, and
     /// no build.
     pub fn named(self, program: &str, build: &str) -> Self {
-        Self {
-            worker: self.worker.named(program, build),
-            ..self
-        }
+        Self { worker: self.worker.named(program, build), ..self }
     }
 
     /// [Prunes](Client::prune) runs this long after their end. It is done at the start and then
     /// every tenth of this time, but at least once a day and at most once a second. Default: runs
     /// are kept.
     pub fn retention(self, keep: Duration) -> Self {
-        Self {
-            retention: Some(keep),
-            ..self
-        }
+        Self { retention: Some(keep), ..self }
     }
 
     /// Encodes values and texts before they are stored, for instance with
     /// [`Encryption`](crate::journal::Encryption). Default: plain JSON.
     pub fn codec(self, codec: impl Codec) -> Self {
-        Self {
-            codec: Some(Arc::new(codec)),
-            ..self
-        }
+        Self { codec: Some(Arc::new(codec)), ..self }
     }
 
     /// Calls `hook` for each [`Metric`], on the worker's thread: it must not block. Default: none.
     pub fn metrics(self, hook: impl Fn(Metric<'_>) + Send + Sync + 'static) -> Self {
-        Self {
-            metrics: Some(Arc::new(hook)),
-            ..self
-        }
+        Self { metrics: Some(Arc::new(hook)), ..self }
     }
 
     /// For tests, a [`TokioClock`](crate::TokioClock). Default: [`SystemClock`].
     pub fn clock(self, clock: impl Clock) -> Self {
-        Self {
-            clock: Arc::new(clock),
-            ..self
-        }
+        Self { clock: Arc::new(clock), ..self }
     }
 
     /// Replaces the worker's options, including the names; `until` is ignored. Default:
     /// [`WorkerOptions::service`].
     pub fn worker_options(self, worker: WorkerOptions) -> Self {
-        Self {
-            worker: WorkerOptions {
-                until: Until::Stopped,
-                ..worker
-            },
-            ..self
-        }
+        Self { worker: WorkerOptions { until: Until::Stopped, ..worker }, ..self }
     }
 
     /// How [`open`](Self::open) opens the journal. Default: [`JournalOptions::default`].
@@ -202,10 +178,7 @@ impl EngineBuilder {
     /// As [`Engine::open`].
     pub async fn open(self, dir: impl AsRef<Path>) -> Result<Engine, EngineError> {
         self.check()?;
-        let directory = DirectoryClient {
-            path: dir.as_ref().to_owned(),
-            codec: None,
-        };
+        let directory = DirectoryClient { path: dir.as_ref().to_owned(), codec: None };
         let journal = directory.open(&self.clock, &self.journal).await?;
         let listener = Listener::bind(&directory.path).map_err(|error| {
             EngineError::Journal(format!(
@@ -224,9 +197,7 @@ impl EngineBuilder {
     }
 
     fn check(&self) -> Result<(), EngineError> {
-        self.registry
-            .check()
-            .map_err(|error| EngineError::Setup(error.to_string()))
+        self.registry.check().map_err(|error| EngineError::Setup(error.to_string()))
     }
 
     async fn launch(
@@ -256,10 +227,7 @@ impl EngineBuilder {
             helpers.spawn(retain(worker.handle(), self.clock, keep));
         }
         let (ended, end) = watch::channel(None);
-        let running = Arc::new(RunningWorker {
-            worker: worker.handle(),
-            end,
-        });
+        let running = Arc::new(RunningWorker { worker: worker.handle(), end });
         let task = tokio::spawn(async move {
             let report = match AssertUnwindSafe(worker.run()).catch_unwind().await {
                 Ok(report) => report.map_err(|WorkerError::Journal(error)| error.into()),
@@ -271,26 +239,14 @@ impl EngineBuilder {
             helpers.shutdown().await;
             let report =
                 report.inspect_err(|error| tracing::error!("the engine has stopped: {error}"));
-            ended.send_replace(Some(
-                report
-                    .as_ref()
-                    .err()
-                    .cloned()
-                    .unwrap_or(EngineError::Stopped),
-            ));
+            ended
+                .send_replace(Some(report.as_ref().err().cloned().unwrap_or(EngineError::Stopped)));
             report
         });
-        let client = Client {
-            route: ClientBackend::Worker(running.clone()),
-            program,
-        };
+        let client = Client { route: ClientBackend::Worker(running.clone()), program };
         // The first call returns once the open runs are loaded.
         client.summaries(&[], &Filter::new()).await?;
-        Ok(Engine {
-            client,
-            running,
-            task,
-        })
+        Ok(Engine { client, running, task })
     }
 }
 

@@ -31,12 +31,7 @@ pub struct RunHandle<O> {
 
 impl<O> RunHandle<O> {
     pub(super) fn new(client: Client, run: RunId, is_new: bool) -> Self {
-        Self {
-            client,
-            run,
-            is_new,
-            output: PhantomData,
-        }
+        Self { client, run, is_new, output: PhantomData }
     }
 
     /// The run's id; after continue-as-new, still the first run's. Messages show its last eight
@@ -68,13 +63,8 @@ impl<O> RunHandle<O> {
 
     async fn wait<T: DeserializeOwned>(&self, goal: WaitTarget) -> Result<T, RunError> {
         loop {
-            if let Some(WaitResult(reached)) = self
-                .client
-                .call(ClientCall::Wait {
-                    run: self.run,
-                    goal: goal.clone(),
-                })
-                .await?
+            if let Some(WaitResult(reached)) =
+                self.client.call(ClientCall::Wait { run: self.run, goal: goal.clone() }).await?
             {
                 return Ok(reached?.to().map_err(EngineError::from)?);
             }
@@ -85,21 +75,12 @@ impl<O> RunHandle<O> {
     /// The value last [published](crate::WorkflowContext::publish) under `name`, even after the run
     /// ends. Needs a running engine.
     pub async fn query<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, EngineError> {
-        self.client
-            .call(ClientCall::Query {
-                run: self.run,
-                name: name.to_owned(),
-            })
-            .await
+        self.client.call(ClientCall::Query { run: self.run, name: name.to_owned() }).await
     }
 
     /// The run's current status, open gates and park reason.
     pub async fn summary(&self) -> Result<RunSummary, EngineError> {
-        let found = self
-            .client
-            .summaries(&[self.run], &Filter::new())
-            .await?
-            .pop();
+        let found = self.client.summaries(&[self.run], &Filter::new()).await?.pop();
         Ok(found.ok_or(Refusal::NoSuchRun { run: self.run })?)
     }
 
@@ -111,19 +92,11 @@ impl<O> RunHandle<O> {
     /// Every event of the run. [`replay`](fn@crate::replay) checks whether other code could
     /// continue it.
     pub async fn history(&self) -> Result<Vec<Record>, EngineError> {
-        let records: Vec<_> = self
-            .client
-            .call(ClientCall::Read(JournalQuery::History(self.run)))
-            .await?;
+        let records: Vec<_> =
+            self.client.call(ClientCall::Read(JournalQuery::History(self.run))).await?;
         Ok(records
             .into_iter()
-            .map(|(global, run, seq, at, event)| Record {
-                global,
-                run,
-                seq,
-                at,
-                event,
-            })
+            .map(|(global, run, seq, at, event)| Record { global, run, seq, at, event })
             .collect())
     }
 
@@ -135,10 +108,7 @@ impl<O> RunHandle<O> {
         payload: &T,
     ) -> Result<(), EngineError> {
         self.send(
-            Action::Signal {
-                signal: name.to_owned(),
-                payload: Json::of(payload)?,
-            },
+            Action::Signal { signal: name.to_owned(), payload: Json::of(payload)? },
             &self.client.program,
             None,
         )
@@ -149,12 +119,7 @@ impl<O> RunHandle<O> {
     /// [`wait_for_gate`](Self::wait_for_gate).
     pub async fn approve(&self, gate: &str, by: &str) -> Result<(), EngineError> {
         self.send(
-            Action::Approve {
-                gate: gate.to_owned(),
-                in_advance: false,
-                seen: None,
-                plan: None,
-            },
+            Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None },
             by,
             None,
         )
@@ -164,14 +129,7 @@ impl<O> RunHandle<O> {
     /// Rejects an open gate: the workflow gets
     /// [`WorkflowError::Rejected`](crate::WorkflowError::Rejected).
     pub async fn reject(&self, gate: &str, by: &str, reason: &str) -> Result<(), EngineError> {
-        self.send(
-            Action::Reject {
-                gate: gate.to_owned(),
-            },
-            by,
-            Some(reason),
-        )
-        .await
+        self.send(Action::Reject { gate: gate.to_owned() }, by, Some(reason)).await
     }
 
     /// Requests cancellation: the workflow gets

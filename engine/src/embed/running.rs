@@ -38,8 +38,6 @@ impl Drop for RunningWorker {
 
 impl std::fmt::Debug for RunningWorker {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Running")
-            .field("end", &*self.end.borrow())
-            .finish_non_exhaustive()
+        f.debug_struct("Running").field("end", &*self.end.borrow()).finish_non_exhaustive()
     }
 }

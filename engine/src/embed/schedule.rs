@@ -65,13 +65,9 @@ impl Schedule {
             Times::Every(period) => {
                 on_grid(i64::try_from(period.as_micros()).unwrap_or(i64::MAX), 0)
             }
-            Times::Daily {
-                hour: hour @ 0..24,
-                minute: minute @ 0..60,
-            } => on_grid(
-                24 * 60 * MINUTE,
-                (i64::from(hour) * 60 + i64::from(minute)) * MINUTE,
-            ),
+            Times::Daily { hour: hour @ 0..24, minute: minute @ 0..60 } => {
+                on_grid(24 * 60 * MINUTE, (i64::from(hour) * 60 + i64::from(minute)) * MINUTE)
+            }
             Times::Daily { hour, minute } => {
                 Err(format!("{hour}:{minute:02} is not a time of day"))
             }
@@ -81,8 +77,7 @@ impl Schedule {
                 let next = expression
                     .parse::<croner::Cron>()
                     .and_then(|cron| cron.find_next_occurrence(&second, false));
-                next.map(Timestamp::from)
-                    .map_err(|error| format!("cron {expression}: {error}"))
+                next.map(Timestamp::from).map_err(|error| format!("cron {expression}: {error}"))
             }
         }
     }
@@ -122,9 +117,7 @@ impl Client {
             input: Json::of(&input)?,
         };
         loop {
-            let mut start = self
-                .start(&SCHEDULE, name, scheduled.clone())
-                .label("schedule", name);
+            let mut start = self.start(&SCHEDULE, name, scheduled.clone()).label("schedule", name);
             start.again = true;
             if start.await?.is_new() || self.change(name, Some(&scheduled)).await? {
                 return Ok(());
@@ -138,11 +131,7 @@ impl Client {
     }
 
     async fn change(&self, name: &str, wanted: Option<&Scheduled>) -> Result<bool, EngineError> {
-        match self
-            .run(RunId::of_key(SCHEDULE.name(), name))
-            .signal(CHANGE, &wanted)
-            .await
-        {
+        match self.run(RunId::of_key(SCHEDULE.name(), name)).signal(CHANGE, &wanted).await {
             Err(EngineError::Refused(Refusal::NoSuchRun { .. } | Refusal::RunEnded { .. })) => {
                 Ok(false)
             }
@@ -152,18 +141,11 @@ impl Client {
 }
 
 pub(super) async fn follow(ctx: WorkflowContext, scheduled: Scheduled) -> WorkflowResult<()> {
-    let due = scheduled
-        .times
-        .next_after(ctx.now())
-        .map_err(WorkflowError::Failed)?;
+    let due = scheduled.times.next_after(ctx.now()).map_err(WorkflowError::Failed)?;
     let mut wanted = Some(scheduled.clone());
     // Changes may have queued up; the last one wins.
     loop {
-        let until = if wanted.as_ref() == Some(&scheduled) {
-            due
-        } else {
-            ctx.now()
-        };
+        let until = if wanted.as_ref() == Some(&scheduled) { due } else { ctx.now() };
         match ctx.race(ctx.signal(CHANGE), ctx.sleep_until(until)).await {
             Either::First(change) => wanted = change?,
             Either::Second(slept) => break slept?,
@@ -174,9 +156,7 @@ pub(super) async fn follow(ctx: WorkflowContext, scheduled: Scheduled) -> Workfl
         let key = format!("{}@{due}", scheduled.name);
         // A failure is recorded in the child's history, and a cancellation keeps this run from
         // continuing.
-        let _ = ctx
-            .child_named::<Json>(&scheduled.workflow, &key, &scheduled.input)
-            .await;
+        let _ = ctx.child_named::<Json>(&scheduled.workflow, &key, &scheduled.input).await;
     }
     ctx.continue_as_new(&SCHEDULE, wanted).await
 }

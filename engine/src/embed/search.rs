@@ -35,10 +35,7 @@ impl Filter {
 
     /// Only runs of this workflow.
     pub fn workflow(self, name: &str) -> Self {
-        Self {
-            workflow: Some(name.to_owned()),
-            ..self
-        }
+        Self { workflow: Some(name.to_owned()), ..self }
     }
 
     /// Only runs with this [label](crate::Start::label).
@@ -49,48 +46,30 @@ impl Filter {
 
     /// The children of a run.
     pub fn children_of(self, parent: RunId) -> Self {
-        Self {
-            parent: Some(parent),
-            ..self
-        }
+        Self { parent: Some(parent), ..self }
     }
 
     /// Only runs that have not ended.
     pub fn open(self) -> Self {
-        Self {
-            only_open: true,
-            ..self
-        }
+        Self { only_open: true, ..self }
     }
 
     /// Only runs with this status.
     pub fn status(self, status: RunStatus) -> Self {
-        Self {
-            status: Some(status),
-            only_open: self.only_open || !status.is_end(),
-            ..self
-        }
+        Self { status: Some(status), only_open: self.only_open || !status.is_end(), ..self }
     }
 
     /// Limits the result to the newest runs. Default: all.
     pub fn limit(self, runs: usize) -> Self {
-        Self {
-            limit: Some(runs),
-            ..self
-        }
+        Self { limit: Some(runs), ..self }
     }
 
     pub(super) fn matches_start(&self, StoredRun { state, origin }: &StoredRun) -> bool {
-        self.workflow
-            .as_ref()
-            .is_none_or(|workflow| *workflow == state.workflow)
+        self.workflow.as_ref().is_none_or(|workflow| *workflow == state.workflow)
             && self
                 .parent
                 .is_none_or(|wanted| origin.parent.is_some_and(|(parent, _)| parent == wanted))
-            && self
-                .labels
-                .iter()
-                .all(|(name, value)| origin.labels.get(name) == Some(value))
+            && self.labels.iter().all(|(name, value)| origin.labels.get(name) == Some(value))
     }
 
     /// `None` if the run's status does not match.

@@ -65,26 +65,14 @@ impl ParkReason {
 impl std::fmt::Display for ParkReason {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::RetriesExhausted {
-                command,
-                summary,
-                attempts,
-                error,
-            } => {
+            Self::RetriesExhausted { command, summary, attempts, error } => {
                 write!(
                     f,
                     "step {command} ({summary}) has used up its attempts ({attempts}): {error}"
                 )
             }
-            Self::InDoubt {
-                command,
-                summary,
-                evidence,
-            } => {
-                write!(
-                    f,
-                    "step {command} ({summary}) may have taken effect: {evidence}"
-                )
+            Self::InDoubt { command, summary, evidence } => {
+                write!(f, "step {command} ({summary}) may have taken effect: {evidence}")
             }
             Self::Nondeterminism { message } | Self::Unsupported { message } => {
                 f.write_str(message)

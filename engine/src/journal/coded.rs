@@ -88,10 +88,7 @@ impl CodedJournal {
 impl Journal for CodedJournal {
     fn append(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
         let mut events = events.to_vec();
-        for NewEvent {
-            run, seq, event, ..
-        } in &mut events
-        {
+        for NewEvent { run, seq, event, .. } in &mut events {
             Envelope::new(&*self.codec, *run, *seq)
                 .encode(event)
                 .map_err(|error| failed("encoding", *run, *seq, error))?;
@@ -111,11 +108,7 @@ impl Journal for CodedJournal {
         let mut decoded = Ok(());
         self.inner.replay(run, &mut |mut record| {
             decoded = decode_record(&*self.codec, &mut record);
-            if decoded.is_ok() {
-                each(record)
-            } else {
-                ControlFlow::Break(())
-            }
+            if decoded.is_ok() { each(record) } else { ControlFlow::Break(()) }
         })?;
         decoded
     }
@@ -152,8 +145,7 @@ impl Journal for CodedJournal {
         // An envelope's length does not depend on its position. `append` reports codec errors.
         let encoded =
             Envelope::new(&*self.codec, RunId::from_bytes([0; 16]), 1).encode(&mut stored);
-        self.inner
-            .stored_bytes(if encoded.is_ok() { &stored } else { event })
+        self.inner.stored_bytes(if encoded.is_ok() { &stored } else { event })
     }
 
     fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
@@ -167,31 +159,23 @@ impl Journal for CodedJournal {
 
 /// Whether the `by` of a `RunStarted` is still encoded, so that a codec is missing.
 pub(crate) fn is_encoded(by: &str) -> bool {
-    by.strip_prefix(MARK)
-        .and_then(|rest| rest.split_once(':'))
-        .is_some_and(|(place, stored)| {
-            place.len() == PLACE_DIGITS
-                && place.bytes().all(|digit| digit.is_ascii_hexdigit())
-                && BASE64.decode(stored).is_ok()
-        })
+    by.strip_prefix(MARK).and_then(|rest| rest.split_once(':')).is_some_and(|(place, stored)| {
+        place.len() == PLACE_DIGITS
+            && place.bytes().all(|digit| digit.is_ascii_hexdigit())
+            && BASE64.decode(stored).is_ok()
+    })
 }
 
 /// Decodes the fields of a stored record that are encoded.
 pub(crate) fn decode_record(codec: &dyn Codec, record: &mut Record) -> Result<(), JournalError> {
-    let Record {
-        run, seq, event, ..
-    } = record;
+    let Record { run, seq, event, .. } = record;
     Envelope::new(codec, *run, *seq)
         .decode(event)
         .map_err(|error| failed("decoding", *run, *seq, error))
 }
 
 fn failed(action: &'static str, run: RunId, seq: u64, error: io::Error) -> JournalError {
-    JournalError::io(
-        action,
-        Path::new(&format!("event {seq} of run {run:#}")),
-        error,
-    )
+    JournalError::io(action, Path::new(&format!("event {seq} of run {run:#}")), error)
 }
 
 /// The stored form of one event's fields.
@@ -210,10 +194,7 @@ impl<'a> Envelope<'a> {
             .update(&seq.to_le_bytes())
             .finalize()
             .to_hex();
-        Self {
-            codec,
-            prefix: format!("{MARK}{}:", &place[..PLACE_DIGITS]),
-        }
+        Self { codec, prefix: format!("{MARK}{}:", &place[..PLACE_DIGITS]) }
     }
 
     fn encode(&self, event: &mut Event) -> io::Result<()> {
@@ -256,9 +237,7 @@ impl<'a> Envelope<'a> {
         let Some(stored) = stored.strip_prefix(&self.prefix) else {
             return Ok(None);
         };
-        let plain = self
-            .codec
-            .decode(&BASE64.decode(stored).map_err(invalid)?)?;
+        let plain = self.codec.decode(&BASE64.decode(stored).map_err(invalid)?)?;
         String::from_utf8(plain)
             .map(Some)
             .map_err(|_| invalid("the codec did not return the text that was encoded"))

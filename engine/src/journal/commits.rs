@@ -31,10 +31,7 @@ struct Sleepers {
 
 impl Commits {
     pub(super) fn new(durable: Durable) -> Self {
-        Self {
-            durable: watch::Sender::new(durable),
-            sleepers: Mutex::default(),
-        }
+        Self { durable: watch::Sender::new(durable), sleepers: Mutex::default() }
     }
 
     pub(super) fn subscribe(&self) -> watch::Receiver<Durable> {
@@ -71,11 +68,7 @@ impl Commits {
             return None;
         }
         for interest in interests {
-            sleepers
-                .interested
-                .entry(interest)
-                .or_default()
-                .insert(follower);
+            sleepers.interested.entry(interest).or_default().insert(follower);
         }
         let (alarm, rings) = oneshot::channel();
         sleepers.alarms.insert(follower, alarm);
@@ -101,11 +94,7 @@ impl Sleepers {
     fn take_interested(&mut self, new: &NewEvent) -> HashSet<u64> {
         let interest = if new.seq > 1 {
             Interest::EventOf(new.run)
-        } else if let Event::RunStarted {
-            cluster: Some(cluster),
-            ..
-        } = &new.event
-        {
+        } else if let Event::RunStarted { cluster: Some(cluster), .. } = &new.event {
             Interest::StartOn(cluster.clone())
         } else {
             return self.alarms.keys().copied().collect();

@@ -125,13 +125,8 @@ impl DiskJournal {
         clock: &Arc<dyn Clock>,
         options: JournalOptions,
     ) -> Result<Self, JournalError> {
-        let JournalOptions {
-            segment_bytes,
-            notes_per_run,
-            store_patience,
-            replay_from,
-            media,
-        } = options;
+        let JournalOptions { segment_bytes, notes_per_run, store_patience, replay_from, media } =
+            options;
         let log_dir = dir.join("log");
         let seen = newer::read_unless_newer(dir)?;
         private::check(dir)?;
@@ -139,19 +134,12 @@ impl DiskJournal {
         let lock = WorkerLock::take(dir, clock.now())?;
         prune::remove_staged(dir, media.as_ref())?;
         let id = JournalId::ensure(dir)?;
-        let OpenedLog {
-            mut log,
-            heads: tail,
-            incarnation: last_recorded,
-            cut,
-        } = Log::open_with(log_dir.clone(), Arc::clone(&media), segment_bytes, seen)?;
+        let OpenedLog { mut log, heads: tail, incarnation: last_recorded, cut } =
+            Log::open_with(log_dir.clone(), Arc::clone(&media), segment_bytes, seen)?;
         let incarnation = lock::next_incarnation(dir, last_recorded, media.as_ref())?;
         log.set_incarnation(incarnation);
-        let limits = StoreLimits {
-            notes_per_run,
-            timeout: store_patience,
-            rest_after: STORE_RESTS_AFTER,
-        };
+        let limits =
+            StoreLimits { notes_per_run, timeout: store_patience, rest_after: STORE_RESTS_AFTER };
         let store = DerivedStore::start(dir, log_dir.clone(), log.durable(), limits)?;
         let heads = all_heads(&log_dir, &log, tail, &store)?;
         let current_format_from = segment::current_format_from(&log_dir, log.durable().global + 1)?;
@@ -181,19 +169,15 @@ impl DiskJournal {
     /// Follows the log from its first record on, as it grows, until the journal is closed.
     pub fn tail(&mut self) -> LogTail {
         let durable = self.log.durable();
-        let tail = self
-            .tail
-            .get_or_insert_with(|| Arc::new(Commits::new(durable)));
+        let tail = self.tail.get_or_insert_with(|| Arc::new(Commits::new(durable)));
         LogTail::new(self.log_dir.clone(), tail.subscribe(), Arc::downgrade(tail))
     }
 
     fn refuse_conflicts(&mut self, events: &[NewEvent]) -> Result<(), JournalError> {
         self.staged.clear();
         for event in events {
-            let next = self
-                .staged
-                .entry(event.run)
-                .or_insert_with(|| self.heads.next_seq(event.run));
+            let next =
+                self.staged.entry(event.run).or_insert_with(|| self.heads.next_seq(event.run));
             if event.seq != *next {
                 return Err(JournalError::Conflict {
                     run: event.run,
@@ -322,13 +306,8 @@ impl Journal for DiskJournal {
     }
 
     fn recovery(&self) -> &[RecoveryNote] {
-        self.recovery.get_or_init(|| {
-            self.cut
-                .iter()
-                .chain(&self.store.report().notes)
-                .cloned()
-                .collect()
-        })
+        self.recovery
+            .get_or_init(|| self.cut.iter().chain(&self.store.report().notes).cloned().collect())
     }
 
     fn prune(&mut self, ended_before: Timestamp) -> Result<Pruned, JournalError> {
@@ -364,15 +343,8 @@ fn all_heads(
     let mut heads = tail.clone();
     if let Some(applied) = report.applied {
         heads.extend_back(
-            read_heads(
-                log_dir,
-                Position {
-                    segment: applied.segment,
-                    offset: 0,
-                },
-                durable.end,
-            )?
-            .into_all(),
+            read_heads(log_dir, Position { segment: applied.segment, offset: 0 }, durable.end)?
+                .into_all(),
         );
         heads.extend_back(report.heads.iter().copied());
     }
@@ -387,15 +359,11 @@ fn all_heads(
 /// Reads heads from `from` up to the last segment, which was already read.
 fn read_heads(log_dir: &Path, from: Position, end: Position) -> Result<Heads, JournalError> {
     let mut heads = Heads::default();
-    let mut scan = Scanner::new(log_dir.to_owned(), from).until(Position {
-        segment: end.segment,
-        offset: 0,
-    });
+    let mut scan =
+        Scanner::new(log_dir.to_owned(), from).until(Position { segment: end.segment, offset: 0 });
     while scan.advance()? {
         if let Some(header) = scan.header() {
-            heads
-                .absorb(header, scan.begins())
-                .map_err(|detail| scan.damage_here(detail))?;
+            heads.absorb(header, scan.begins()).map_err(|detail| scan.damage_here(detail))?;
         }
     }
     Ok(heads)
@@ -406,10 +374,8 @@ fn create_directories(log_dir: &Path, media: &dyn Media) -> Result<(), JournalEr
     if segment::holds_records(log_dir) {
         return Ok(());
     }
-    let missing: Vec<&Path> = log_dir
-        .ancestors()
-        .take_while(|path| !within(path).is_dir())
-        .collect();
+    let missing: Vec<&Path> =
+        log_dir.ancestors().take_while(|path| !within(path).is_dir()).collect();
     for path in missing.iter().rev() {
         match media.create_dir(path) {
             Ok(()) => {}
@@ -440,10 +406,7 @@ fn sync_names(log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
             // Nor did we create an unreadable directory.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => break,
             Err(source) => {
-                return Err(JournalError::SyncFailed {
-                    path: path.to_owned(),
-                    source,
-                });
+                return Err(JournalError::SyncFailed { path: path.to_owned(), source });
             }
         }
     }
@@ -452,9 +415,5 @@ fn sync_names(log_dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
 
 /// The parent of a relative path's first part is the working directory.
 fn within(path: &Path) -> &Path {
-    if path.as_os_str().is_empty() {
-        Path::new(".")
-    } else {
-        path
-    }
+    if path.as_os_str().is_empty() { Path::new(".") } else { path }
 }

@@ -16,11 +16,7 @@ pub(super) struct Expiry {
 
 impl Expiry {
     pub(super) fn new(ended_before: Timestamp) -> Self {
-        Self {
-            ended_before,
-            ended: HashSet::new(),
-            held: HashSet::new(),
-        }
+        Self { ended_before, ended: HashSet::new(), held: HashSet::new() }
     }
 
     /// Applies a record's header; a run's last one wins.

@@ -40,12 +40,7 @@ pub(crate) struct FrameHeader {
     pub(crate) prev: RecordHash,
 }
 
-type Layout = (
-    (u32, u32, u64),
-    ([u8; 16], u64, i64),
-    (u64, u32, u8, u8, u16),
-    RecordHash,
-);
+type Layout = ((u32, u32, u64), ([u8; 16], u64, i64), (u64, u32, u8, u8, u16), RecordHash);
 
 impl FrameHeader {
     /// The length of the whole record.
@@ -60,11 +55,7 @@ impl FrameHeader {
 
     /// The flags as stored.
     pub(crate) fn flags(&self) -> u8 {
-        let last = if self.last_of_commit {
-            LAST_OF_COMMIT
-        } else {
-            0
-        };
+        let last = if self.last_of_commit { LAST_OF_COMMIT } else { 0 };
         last | if self.ends_run { ENDS_RUN } else { 0 }
     }
 
@@ -184,10 +175,7 @@ pub(crate) fn peek(bytes: &[u8]) -> Option<UncheckedHeader> {
         && header[62] == 0
         && header[63] == 0
         && le_u32(header, 0) as usize <= MAX_PAYLOAD_BYTES;
-    possible.then(|| UncheckedHeader {
-        global: le_u64(header, 8),
-        commit: le_u64(header, 48),
-    })
+    possible.then(|| UncheckedHeader { global: le_u64(header, 8), commit: le_u64(header, 48) })
 }
 
 /// BLAKE3 of a whole record.
@@ -198,20 +186,13 @@ pub(crate) fn hash(frame: &[u8]) -> RecordHash {
 /// The raw event name in a complete frame; equal for events of one kind.
 pub(crate) fn kind(frame: &[u8]) -> &[u8] {
     let payload = frame.get(FRAME_HEADER_BYTES..).unwrap_or_default();
-    payload
-        .split(|byte| *byte == b'"')
-        .nth(1)
-        .unwrap_or_default()
+    payload.split(|byte| *byte == b'"').nth(1).unwrap_or_default()
 }
 
 /// The beginning of a payload, up to the quote that ends its event's name: quicker to compare than
 /// its [`kind`].
 pub(crate) fn opening(payload: &[u8]) -> Option<&[u8]> {
-    let (end, _) = payload
-        .iter()
-        .enumerate()
-        .filter(|(_, byte)| **byte == b'"')
-        .nth(1)?;
+    let (end, _) = payload.iter().enumerate().filter(|(_, byte)| **byte == b'"').nth(1)?;
     Some(&payload[..=end])
 }
 
@@ -230,13 +211,7 @@ pub(crate) fn record(
     format: JournalFormat,
 ) -> Result<Record, DecodeFailure> {
     let event = event(&frame[FRAME_HEADER_BYTES..], format)?;
-    Ok(Record {
-        global: header.global,
-        run: header.run,
-        seq: header.seq,
-        at: header.at,
-        event,
-    })
+    Ok(Record { global: header.global, run: header.run, seq: header.seq, at: header.at, event })
 }
 
 /// Decodes a payload in the given format.
@@ -252,10 +227,7 @@ pub(crate) fn event(payload: &[u8], format: JournalFormat) -> Result<Event, Deco
         let error = error.to_string();
         // Relies on serde's message, pinned by a test. The tag alone can't identify a nested
         // variant.
-        match error
-            .strip_prefix("unknown variant `")
-            .and_then(|rest| rest.split_once('`'))
-        {
+        match error.strip_prefix("unknown variant `").and_then(|rest| rest.split_once('`')) {
             Some((name, _)) => DecodeFailure::Unknown(name.to_owned()),
             None => DecodeFailure::Malformed(error),
         }
@@ -297,14 +269,8 @@ mod tests {
             };
             assert_eq!(found, expect);
         };
-        check(
-            r#"{"TimerFired":{"command":3}}"#,
-            "TimerFired { command: #3 }",
-        );
-        check(
-            r#"{"TimerFired":{"command":3,"since":7}}"#,
-            "TimerFired { command: #3 }",
-        );
+        check(r#"{"TimerFired":{"command":3}}"#, "TimerFired { command: #3 }");
+        check(r#"{"TimerFired":{"command":3,"since":7}}"#, "TimerFired { command: #3 }");
         check(r#"{"TimerStopped":{"command":3}}"#, "unknown TimerStopped");
         check(r#"{"RunParked":{"why":{"Bored":{}}}}"#, "unknown Bored");
         check(r#"{"TimerFired":{}}"#, "malformed");

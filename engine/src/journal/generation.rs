@@ -19,21 +19,14 @@ pub(super) struct LogGeneration {
 impl LogGeneration {
     pub(super) fn of(log_dir: &Path) -> Self {
         let open = File::open(log_dir).ok();
-        let found = open
-            .as_ref()
-            .map_or_else(|| fs::metadata(log_dir), File::metadata);
-        Self {
-            identity: identity(found),
-            _open: open.map(Arc::new),
-        }
+        let found = open.as_ref().map_or_else(|| fs::metadata(log_dir), File::metadata);
+        Self { identity: identity(found), _open: open.map(Arc::new) }
     }
 
     /// A log that was replaced never comes back: if this is `false`, everything read until now came
     /// from one log.
     pub(super) fn is_replaced(&self, log_dir: &Path) -> bool {
-        self.identity
-            .zip(identity(fs::metadata(log_dir)))
-            .is_some_and(|(then, now)| then != now)
+        self.identity.zip(identity(fs::metadata(log_dir))).is_some_and(|(then, now)| then != now)
     }
 
     pub(super) fn check(&self, log_dir: &Path) -> Result<(), JournalError> {

@@ -90,11 +90,7 @@ impl Heads {
                     // Overlap is fine and a gap is not; a gap leaves `first_seq` above 1 and so
                     // shows in `complete`.
                     if old.first_seq < head.first_seq && old.last_seq + 1 >= head.first_seq {
-                        *head = Head {
-                            last_seq: head.last_seq,
-                            ended: head.ended,
-                            ..old
-                        };
+                        *head = Head { last_seq: head.last_seq, ended: head.ended, ..old };
                     }
                 })
                 .or_insert(old);
@@ -105,10 +101,7 @@ impl Heads {
     /// run's last sequence by one.
     pub(crate) fn complete(&self, records: u64) -> bool {
         self.by_run.values().all(|head| head.first_seq == 1)
-            && self
-                .by_run
-                .values()
-                .try_fold(0_u64, |sum, head| sum.checked_add(head.last_seq))
+            && self.by_run.values().try_fold(0_u64, |sum, head| sum.checked_add(head.last_seq))
                 == Some(records)
     }
 
@@ -130,11 +123,7 @@ impl Heads {
         heads.sort_unstable_by_key(|head| head.first_global);
         heads
             .iter()
-            .map(|head| RunHead {
-                run: head.run,
-                last_seq: head.last_seq,
-                ended: head.ended,
-            })
+            .map(|head| RunHead { run: head.run, last_seq: head.last_seq, ended: head.ended })
             .collect()
     }
 

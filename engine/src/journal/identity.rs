@@ -48,11 +48,9 @@ impl JournalId {
         let path = dir.join(FILE);
         let mut text = String::new();
         match File::open(&path).and_then(|file| file.take(LONGEST).read_to_string(&mut text)) {
-            Ok(_) => text
-                .trim_end()
-                .parse()
-                .map(Some)
-                .map_err(|_| JournalError::BadIdentity { path }),
+            Ok(_) => {
+                text.trim_end().parse().map(Some).map_err(|_| JournalError::BadIdentity { path })
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 Err(JournalError::BadIdentity { path })
@@ -99,15 +97,9 @@ mod tests {
         let id = JournalId::ensure(dir.path()).unwrap();
         assert_eq!(JournalId::ensure(dir.path()).unwrap(), id);
         assert_eq!(JournalId::read(dir.path()).unwrap(), Some(id));
-        let mode = fs::metadata(dir.path().join(FILE))
-            .unwrap()
-            .permissions()
-            .mode();
+        let mode = fs::metadata(dir.path().join(FILE)).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
-        assert_ne!(
-            JournalId::ensure(tempfile::tempdir().unwrap().path()).unwrap(),
-            id
-        );
+        assert_ne!(JournalId::ensure(tempfile::tempdir().unwrap().path()).unwrap(), id);
     }
 
     #[test]

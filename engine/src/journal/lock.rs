@@ -35,19 +35,13 @@ impl WorkerLock {
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
-                return Err(JournalError::Locked {
-                    owner: owner(&mut file),
-                });
+                return Err(JournalError::Locked { owner: owner(&mut file) });
             }
             Err(TryLockError::Error(error)) => {
                 return Err(JournalError::io("locking", &path, error));
             }
         }
-        let owner = LockOwner {
-            pid: std::process::id(),
-            host: host(),
-            since: now,
-        };
+        let owner = LockOwner { pid: std::process::id(), host: host(), since: now };
         serde_json::to_vec(&owner)
             .map_err(io::Error::from)
             .and_then(|text| {
@@ -64,19 +58,15 @@ impl WorkerLock {
 fn owner(file: &mut File) -> LockOwner {
     let mut text = String::new();
     let read = file.take(4096).read_to_string(&mut text).ok();
-    read.and_then(|_| serde_json::from_str(&text).ok())
-        .unwrap_or(LockOwner {
-            pid: 0,
-            host: "an unknown machine".to_owned(),
-            since: Timestamp::default(),
-        })
+    read.and_then(|_| serde_json::from_str(&text).ok()).unwrap_or(LockOwner {
+        pid: 0,
+        host: "an unknown machine".to_owned(),
+        since: Timestamp::default(),
+    })
 }
 
 fn host() -> String {
-    rustix::system::uname()
-        .nodename()
-        .to_string_lossy()
-        .into_owned()
+    rustix::system::uname().nodename().to_string_lossy().into_owned()
 }
 
 /// Increments the start counter, from the higher of the file and the log's last record.
@@ -98,26 +88,16 @@ pub(crate) fn next_incarnation(
         "{incarnation:010} {:08x}\n",
         crc32c::crc32c(format!("{incarnation:010}").as_bytes())
     );
-    let mut file = if path.exists() {
-        media.open(&path)
-    } else {
-        media.create(&path)
-    }
-    .map_err(|e| JournalError::refused("opening", &path, e))?;
+    let mut file = if path.exists() { media.open(&path) } else { media.create(&path) }
+        .map_err(|e| JournalError::refused("opening", &path, e))?;
     file.write_all_at(line.as_bytes(), 0)
-        .and_then(|()| {
-            if text.len() == line.len() {
-                Ok(())
-            } else {
-                file.truncate(line.len() as u64)
-            }
-        })
+        .and_then(
+            |()| {
+                if text.len() == line.len() { Ok(()) } else { file.truncate(line.len() as u64) }
+            },
+        )
         .map_err(|e| JournalError::refused("writing", &path, e))?;
-    file.sync_data()
-        .map_err(|source| JournalError::SyncFailed {
-            path: path.clone(),
-            source,
-        })?;
+    file.sync_data().map_err(|source| JournalError::SyncFailed { path: path.clone(), source })?;
     Ok(incarnation)
 }
 
@@ -156,12 +136,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(next_incarnation(dir.path(), 0, &FileSystem).unwrap(), 1);
         assert_eq!(next_incarnation(dir.path(), 0, &FileSystem).unwrap(), 2);
-        assert_eq!(
-            std::fs::read_to_string(dir.path().join("incarnation"))
-                .unwrap()
-                .len(),
-            20
-        );
+        assert_eq!(std::fs::read_to_string(dir.path().join("incarnation")).unwrap().len(), 20);
         std::fs::write(dir.path().join("incarnation"), "0000000009 00000000\n").unwrap();
         assert_eq!(
             next_incarnation(dir.path(), 2, &FileSystem).unwrap(),

@@ -93,10 +93,7 @@ impl Log {
         // A worker may have died between creating or removing a segment and syncing its name.
         media
             .sync_dir(&log_dir)
-            .map_err(|source| JournalError::SyncFailed {
-                path: log_dir.clone(),
-                source,
-            })?;
+            .map_err(|source| JournalError::SyncFailed { path: log_dir.clone(), source })?;
         let mut tail = seen
             .filter(|seen| seen.is_current(last))
             .map_or_else(|| Tail::read(log_dir.clone(), last), Ok)?;
@@ -105,15 +102,10 @@ impl Log {
             // The header is incomplete, so discard the file. The previous segment was fully synced.
             cut = tail.cut();
             let path = segment::path(&log_dir, last);
-            media
-                .remove(&path)
-                .map_err(|e| JournalError::io("removing", &path, e))?;
+            media.remove(&path).map_err(|e| JournalError::io("removing", &path, e))?;
             media
                 .sync_dir(&log_dir)
-                .map_err(|source| JournalError::SyncFailed {
-                    path: log_dir.clone(),
-                    source,
-                })?;
+                .map_err(|source| JournalError::SyncFailed { path: log_dir.clone(), source })?;
             if last == 1 {
                 return Self::create(log_dir, media, segment_bytes)
                     .map(|opened| OpenedLog { cut, ..opened });
@@ -141,12 +133,9 @@ impl Log {
     ) -> Result<OpenedLog, JournalError> {
         let end = tail.scan.position();
         let path = segment::path(log_dir, end.segment);
-        let mut file = media
-            .open(&path)
-            .map_err(|e| JournalError::io("opening", &path, e))?;
+        let mut file = media.open(&path).map_err(|e| JournalError::io("opening", &path, e))?;
         if let Some(note) = tail.cut() {
-            file.truncate(end.offset)
-                .map_err(|e| JournalError::refused("cutting", &path, e))?;
+            file.truncate(end.offset).map_err(|e| JournalError::refused("cutting", &path, e))?;
             cut = Some(note);
         }
         // After a failed sync, the kernel may mark these bytes clean although they are not on disk.
@@ -154,10 +143,7 @@ impl Log {
         file.write_all_at(&tail.unproven()?, tail.unproven_from)
             .map_err(|e| JournalError::refused("writing", &path, e))?;
         file.sync_data()
-            .map_err(|source| JournalError::SyncFailed {
-                path: log_dir.to_owned(),
-                source,
-            })?;
+            .map_err(|source| JournalError::SyncFailed { path: log_dir.to_owned(), source })?;
         let log = Self {
             dir: log_dir.to_owned(),
             media,
@@ -173,12 +159,7 @@ impl Log {
             poison: None,
         };
         let incarnation = last_incarnation(log_dir, &tail)?;
-        Ok(OpenedLog {
-            log,
-            heads: tail.heads,
-            incarnation,
-            cut,
-        })
+        Ok(OpenedLog { log, heads: tail.heads, incarnation, cut })
     }
 
     fn create(
@@ -186,11 +167,7 @@ impl Log {
         media: Arc<dyn Media>,
         segment_bytes: u64,
     ) -> Result<OpenedLog, JournalError> {
-        let next = NextRecord {
-            global: 1,
-            commit: 1,
-            prev: [0; 32],
-        };
+        let next = NextRecord { global: 1, commit: 1, prev: [0; 32] };
         let (file, end) = create_segment(&log_dir, media.as_ref(), 1, next)?;
         let log = Self {
             dir: log_dir,
@@ -206,12 +183,7 @@ impl Log {
             offsets: Vec::new(),
             poison: None,
         };
-        Ok(OpenedLog {
-            log,
-            heads: Heads::default(),
-            incarnation: 0,
-            cut: None,
-        })
+        Ok(OpenedLog { log, heads: Heads::default(), incarnation: 0, cut: None })
     }
 
     /// Sets the worker incarnation stamped on new records.
@@ -220,11 +192,7 @@ impl Log {
     }
 
     pub(crate) fn durable(&self) -> Durable {
-        Durable {
-            global: self.next.global - 1,
-            hash: self.next.prev,
-            end: self.end,
-        }
+        Durable { global: self.next.global - 1, hash: self.next.prev, end: self.end }
     }
 
     /// Makes the events durable in one commit and returns their positions.
@@ -251,10 +219,10 @@ impl Log {
         self.next = after;
         self.buffer.clear();
         self.buffer.shrink_to(KEPT_BUFFER_BYTES);
-        let places = self.offsets.iter().map(move |offset| Position {
-            offset: begin.offset + *offset as u64,
-            ..begin
-        });
+        let places = self
+            .offsets
+            .iter()
+            .map(move |offset| Position { offset: begin.offset + *offset as u64, ..begin });
         Ok((first..).zip(places))
     }
 
@@ -267,10 +235,7 @@ impl Log {
             let ahead = needed.min(RESERVE_BYTES);
             let until = (needed + ahead).min(self.segment_bytes).max(needed);
             self.file.reserve(offset, until - offset);
-            self.reserved = Position {
-                segment,
-                offset: until,
-            };
+            self.reserved = Position { segment, offset: until };
         }
     }
 
@@ -344,18 +309,11 @@ impl Log {
     /// Rolls back a failed write, so that the next append can succeed.
     fn undo_write(&mut self, error: io::Error) -> JournalError {
         // Synced, so that a crash in the next commit can't mix its blocks with those of this one.
-        if let Err(error) = self
-            .file
-            .truncate(self.end.offset)
-            .and_then(|()| self.file.sync_data())
+        if let Err(error) = self.file.truncate(self.end.offset).and_then(|()| self.file.sync_data())
         {
             return self.poisoned_by(&error);
         }
-        JournalError::refused(
-            "writing",
-            &segment::path(&self.dir, self.end.segment),
-            error,
-        )
+        JournalError::refused("writing", &segment::path(&self.dir, self.end.segment), error)
     }
 
     fn rotate(&mut self) -> Result<(), JournalError> {
@@ -371,10 +329,8 @@ impl Log {
                 // a crash.
                 let path = segment::path(&self.dir, segment);
                 if path.exists()
-                    && let Err(error) = self
-                        .media
-                        .remove(&path)
-                        .and_then(|()| self.media.sync_dir(&self.dir))
+                    && let Err(error) =
+                        self.media.remove(&path).and_then(|()| self.media.sync_dir(&self.dir))
                 {
                     return Err(self.poisoned_by(&error));
                 }
@@ -402,24 +358,12 @@ fn create_segment(
     let header = header
         .encode()
         .map_err(|e| JournalError::io("encoding the header of", &path, io::Error::other(e)))?;
-    let mut file = media
-        .create(&path)
-        .map_err(|e| JournalError::refused("creating", &path, e))?;
-    file.write_all_at(&header, 0)
-        .map_err(|e| JournalError::refused("writing", &path, e))?;
+    let mut file = media.create(&path).map_err(|e| JournalError::refused("creating", &path, e))?;
+    file.write_all_at(&header, 0).map_err(|e| JournalError::refused("writing", &path, e))?;
     file.sync_data()
         .and_then(|()| media.sync_dir(log_dir))
-        .map_err(|source| JournalError::SyncFailed {
-            path: log_dir.to_owned(),
-            source,
-        })?;
-    Ok((
-        file,
-        Position {
-            segment,
-            offset: SEGMENT_HEADER_BYTES as u64,
-        },
-    ))
+        .map_err(|source| JournalError::SyncFailed { path: log_dir.to_owned(), source })?;
+    Ok((file, Position { segment, offset: SEGMENT_HEADER_BYTES as u64 }))
 }
 
 /// The last segment, read to its end.
@@ -453,22 +397,14 @@ impl Tail {
         while scan.advance()? {
             check(&scan)?;
             if let Some(header) = scan.header() {
-                heads
-                    .absorb(header, scan.begins())
-                    .map_err(|detail| scan.damage_here(detail))?;
+                heads.absorb(header, scan.begins()).map_err(|detail| scan.damage_here(detail))?;
                 last = Some((scan.begins(), *header));
                 if commit.replace(header.commit) != Some(header.commit) {
                     unproven_from = scan.begins().offset;
                 }
             }
         }
-        Ok(Self {
-            scan,
-            heads,
-            last,
-            unproven_from,
-            log_dir,
-        })
+        Ok(Self { scan, heads, last, unproven_from, log_dir })
     }
 
     /// Whether the log still ends cleanly with the same record, whose header chains to all earlier
@@ -527,13 +463,7 @@ impl Tail {
 fn check_contiguous(log_dir: &Path, segments: &[u64]) -> Result<(), JournalError> {
     if let Some((gap, _)) = (1..).zip(segments).find(|(want, have)| want != *have) {
         return Err(JournalError::Corrupt {
-            record: scan::record_number_at(
-                log_dir,
-                Position {
-                    segment: gap,
-                    offset: 0,
-                },
-            ),
+            record: scan::record_number_at(log_dir, Position { segment: gap, offset: 0 }),
             segment: segment::name(gap),
             offset: 0,
             detail: "the segment is missing".to_owned(),

@@ -72,9 +72,7 @@ impl Media for FileSystem {
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(
-            private::options().write(true).create_new(true).open(path)?,
-        ))
+        Ok(Box::new(private::options().write(true).create_new(true).open(path)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {

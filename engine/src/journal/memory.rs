@@ -53,11 +53,7 @@ impl MemoryJournal {
         for record in records {
             history.push(record);
         }
-        Self {
-            history: Arc::new(Mutex::new(history)),
-            incarnation: 0,
-        }
-        .reopen()
+        Self { history: Arc::new(Mutex::new(history)), incarnation: 0 }.reopen()
     }
 
     /// A new handle on the same history, as after a worker restart. Clears the crash point.
@@ -68,10 +64,7 @@ impl MemoryJournal {
         history.fail_at = None;
         let incarnation = history.opened;
         drop(history);
-        Self {
-            history: Arc::clone(&self.history),
-            incarnation,
-        }
+        Self { history: Arc::clone(&self.history), incarnation }
     }
 
     /// Lets `appends` more appends succeed; all later ones are dropped and fail.
@@ -102,18 +95,11 @@ impl History {
     }
 
     fn of(&self, run: RunId) -> impl DoubleEndedIterator<Item = &Record> {
-        self.places
-            .get(&run)
-            .into_iter()
-            .flatten()
-            .map(|place| &self.records[*place])
+        self.places.get(&run).into_iter().flatten().map(|place| &self.records[*place])
     }
 
     fn push(&mut self, record: Record) {
-        self.places
-            .entry(record.run)
-            .or_default()
-            .push(self.records.len());
+        self.places.entry(record.run).or_default().push(self.records.len());
         self.records.push(record);
     }
 
@@ -137,9 +123,7 @@ impl Journal for MemoryJournal {
         history.check_crash_point()?;
         let mut next = HashMap::new();
         for event in events {
-            let place = next
-                .entry(event.run)
-                .or_insert_with(|| history.next_seq(event.run));
+            let place = next.entry(event.run).or_insert_with(|| history.next_seq(event.run));
             if event.seq != *place {
                 return Err(JournalError::Conflict {
                     run: event.run,
@@ -160,21 +144,9 @@ impl Journal for MemoryJournal {
                 });
             }
         }
-        for NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        } in events.iter().cloned()
-        {
+        for NewEvent { run, seq, at, event } in events.iter().cloned() {
             let global = history.records.len() as u64 + 1;
-            history.push(Record {
-                global,
-                run,
-                seq,
-                at,
-                event,
-            });
+            history.push(Record { global, run, seq, at, event });
         }
         history.appends += 1;
         Ok(())
@@ -186,11 +158,8 @@ impl Journal for MemoryJournal {
         let mut places = HashMap::new();
         for record in &history.records {
             let place = *places.entry(record.run).or_insert(heads.len());
-            let head = RunHead {
-                run: record.run,
-                last_seq: record.seq,
-                ended: record.event.ends_run(),
-            };
+            let head =
+                RunHead { run: record.run, last_seq: record.seq, ended: record.event.ends_run() };
             match heads.get_mut(place) {
                 Some(known) => *known = head,
                 None => heads.push(head),
@@ -251,10 +220,7 @@ impl Journal for MemoryJournal {
         for (global, record) in (1..).zip(kept) {
             history.push(Record { global, ..record });
         }
-        Ok(Pruned {
-            runs: runs.len() as u64,
-            events: (before - history.records.len()) as u64,
-        })
+        Ok(Pruned { runs: runs.len() as u64, events: (before - history.records.len()) as u64 })
     }
 
     fn close(self: Box<Self>) -> Result<(), JournalError> {

@@ -311,11 +311,7 @@ pub enum JournalError {
 
 impl JournalError {
     fn io(action: &'static str, path: &Path, source: std::io::Error) -> Self {
-        Self::Io {
-            action,
-            path: path.to_owned(),
-            source,
-        }
+        Self::Io { action, path: path.to_owned(), source }
     }
 
     /// Wraps a write error. A full disk has its own variant, because the fix differs.
@@ -324,9 +320,7 @@ impl JournalError {
             source.kind(),
             std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded
         ) {
-            return Self::NoSpace {
-                path: path.to_owned(),
-            };
+            return Self::NoSpace { path: path.to_owned() };
         }
         Self::io(action, path, source)
     }

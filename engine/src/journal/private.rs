@@ -21,9 +21,7 @@ const LINK: &str = "it is a symbolic link, which is not followed";
 /// Options that follow no link, and create files with mode 0600.
 pub(crate) fn options() -> OpenOptions {
     let mut options = OpenOptions::new();
-    options
-        .mode(0o600)
-        .custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
+    options.mode(0o600).custom_flags(OFlags::NOFOLLOW.bits().cast_signed());
     options
 }
 
@@ -34,11 +32,7 @@ pub fn create(path: &Path) -> io::Result<File> {
     if let Ok(found) = fs::metadata(path) {
         refuse_foreign(&found)?;
     }
-    let file = options()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(path)?;
+    let file = options().write(true).create(true).truncate(true).open(path)?;
     if file.metadata()?.mode() & 0o077 != 0 {
         file.set_permissions(Permissions::from_mode(0o600))?;
     }
@@ -74,10 +68,8 @@ pub fn check(dir: &Path) -> Result<bool, JournalError> {
     refuse_foreign(&top)
         .and_then(|()| refuse_writable(&top))
         .map_err(|error| refused(dir, error))?;
-    let mut parts: Vec<(PathBuf, bool)> = PARTS
-        .iter()
-        .map(|name| (dir.join(name), others_may(&top, ENTER)))
-        .collect();
+    let mut parts: Vec<(PathBuf, bool)> =
+        PARTS.iter().map(|name| (dir.join(name), others_may(&top, ENTER))).collect();
     let mut is_readable = false;
     while let Some((path, is_reachable)) = parts.pop() {
         let Ok(found) = fs::symlink_metadata(&path) else {
@@ -111,21 +103,14 @@ fn others_may(found: &Metadata, right: u32) -> bool {
 }
 
 pub(crate) fn refuse_link(path: &Path) -> io::Result<()> {
-    if path.is_symlink() {
-        Err(denied(LINK.to_owned()))
-    } else {
-        Ok(())
-    }
+    if path.is_symlink() { Err(denied(LINK.to_owned())) } else { Ok(()) }
 }
 
 fn refuse_foreign(found: &Metadata) -> io::Result<()> {
     if found.uid() == geteuid().as_raw() {
         return Ok(());
     }
-    Err(denied(format!(
-        "it belongs to another user (uid {})",
-        found.uid()
-    )))
+    Err(denied(format!("it belongs to another user (uid {})", found.uid())))
 }
 
 fn refuse_writable(found: &Metadata) -> io::Result<()> {

@@ -35,15 +35,10 @@ impl JournalReader {
     fn open_once(dir: &Path) -> Result<Self, JournalError> {
         let log_dir = dir.join("log");
         if segment::list(&log_dir)?.is_empty() {
-            return Err(JournalError::Missing {
-                path: dir.to_owned(),
-            });
+            return Err(JournalError::Missing { path: dir.to_owned() });
         }
         segment::refuse_newer(&log_dir)?;
-        Ok(Self {
-            opened: LogGeneration::of(&log_dir),
-            log_dir,
-        })
+        Ok(Self { opened: LogGeneration::of(&log_dir), log_dir })
     }
 
     /// All records, oldest first.
@@ -65,19 +60,12 @@ impl JournalReader {
             Position::START => self.scan(),
             later => Scanner::new(self.log_dir.clone(), later).within(self.opened.clone()),
         };
-        Records {
-            scan,
-            run: None,
-            failed: false,
-        }
+        Records { scan, run: None, failed: false }
     }
 
     /// The records of one run.
     pub fn records_of(&self, run: RunId) -> Records {
-        Records {
-            run: Some(run),
-            ..self.records()
-        }
+        Records { run: Some(run), ..self.records() }
     }
 
     /// The runs up to the end, or up to the damage.
@@ -94,17 +82,12 @@ impl JournalReader {
                 Ok(false) => break None,
                 Err(error) => break Some(error),
             }
-            let gap = scan
-                .header()
-                .and_then(|header| heads.absorb(header, scan.begins()).err());
+            let gap = scan.header().and_then(|header| heads.absorb(header, scan.begins()).err());
             if let Some(detail) = gap {
                 break Some(scan.damage_here(detail));
             }
         };
-        ReadableRuns {
-            runs: heads.sorted(),
-            damage,
-        }
+        ReadableRuns { runs: heads.sorted(), damage }
     }
 }
 
@@ -126,10 +109,7 @@ impl Records {
 
     fn advance(&mut self) -> Result<Option<Record>, JournalError> {
         while self.scan.advance()? {
-            if self
-                .scan
-                .header()
-                .is_some_and(|header| self.run.is_none_or(|run| run == header.run))
+            if self.scan.header().is_some_and(|header| self.run.is_none_or(|run| run == header.run))
             {
                 return self.scan.record();
             }

@@ -98,11 +98,7 @@ pub fn examine(dir: &Path, now: Timestamp) -> Result<Examined, JournalError> {
         return Ok(Examined::Sound(report));
     };
     let loss = survey(&dir.join("log"), damage, report.records, &heads)?;
-    Ok(Examined::Damaged(Repair {
-        dir: dir.to_owned(),
-        loss,
-        _lock: lock,
-    }))
+    Ok(Examined::Damaged(Repair { dir: dir.to_owned(), loss, _lock: lock }))
 }
 
 impl Repair {
@@ -147,10 +143,7 @@ impl Repair {
         let aside = self.dir.join(format!("log.damaged-{number}"));
         on.make(&aside)?;
         let from = self.damaged_segment();
-        for number in segment::list(log)?
-            .into_iter()
-            .filter(|number| *number >= from)
-        {
+        for number in segment::list(log)?.into_iter().filter(|number| *number >= from) {
             on.link(&segment::path(log, number), &segment::path(&aside, number))?;
         }
         let path = aside.join("readable.jsonl");
@@ -189,16 +182,10 @@ impl Repair {
             on.copy(&segment::path(log, last), &copy, length)?;
             on.sync(&copy)?;
         }
-        let JournalOptions {
-            media,
-            segment_bytes,
-            ..
-        } = JournalOptions::default();
+        let JournalOptions { media, segment_bytes, .. } = JournalOptions::default();
         let mut opened = Log::open(staged.to_owned(), Arc::clone(&media), segment_bytes)?;
         let recorded = opened.incarnation.max(self.loss.incarnation);
-        opened
-            .log
-            .set_incarnation(lock::next_incarnation(&self.dir, recorded, media.as_ref())?);
+        opened.log.set_incarnation(lock::next_incarnation(&self.dir, recorded, media.as_ref())?);
         if !pauses.is_empty() {
             opened.log.append(pauses).map(Iterator::count)?;
         }
@@ -207,18 +194,12 @@ impl Repair {
     }
 
     fn pauses(&self, moved_to: &Path, asked_by: &str, now: Timestamp) -> Vec<NewEvent> {
-        let Damage {
-            record, segment, ..
-        } = &self.loss.damage;
+        let Damage { record, segment, .. } = &self.loss.damage;
         let place = moved_to.file_name().unwrap_or_default().display();
         let open = self.loss.runs.iter().filter(|lost| lost.last_good > 0);
         let pause = |lost: &RunLoss| {
             let RunLoss { run, last_good, .. } = *lost;
-            let what = if self.loss.accounted {
-                "were"
-            } else {
-                "may have been"
-            };
+            let what = if self.loss.accounted { "were" } else { "may have been" };
             let reason = format!(
                 "events after {last_good} {what} lost: the journal was damaged at record {record} \
                  ({segment}); the rest is in {place}; check the cluster for their changes before \
@@ -228,10 +209,7 @@ impl Repair {
                 run,
                 seq: last_good + 1,
                 at: now,
-                event: Event::RunPaused {
-                    by: BY.to_owned(),
-                    reason,
-                },
+                event: Event::RunPaused { by: BY.to_owned(), reason },
             }
         };
         open.map(pause).collect()
@@ -249,13 +227,7 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
     let mut last_record = kept;
     let mut incarnation = 0;
     let clean_end = search_behind(log, &damage, kept, &mut |found| {
-        let FrameHeader {
-            run,
-            seq,
-            ends_run,
-            global,
-            ..
-        } = found.header;
+        let FrameHeader { run, seq, ends_run, global, .. } = found.header;
         let last_good = heads.get(run).map_or(0, |head| head.last_seq);
         let lost = seen.entry(run).or_insert(RunLoss {
             run,
@@ -273,9 +245,8 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
     })?;
     // Each record advances one run by one event. If the runs found account for all records, no
     // other run lost any.
-    let lost = seen.values().try_fold(0_u64, |sum, lost| {
-        sum.checked_add(lost.last_seen - lost.last_good)
-    });
+    let lost =
+        seen.values().try_fold(0_u64, |sum, lost| sum.checked_add(lost.last_seen - lost.last_good));
     let accounted = clean_end && lost == Some(last_record - kept) && !is_intact(log, &damage)?;
     let mut runs: Vec<RunLoss> = Vec::new();
     for head in heads.sorted().into_iter().filter(|head| !head.ended) {
@@ -284,24 +255,12 @@ fn survey(log: &Path, damage: Damage, kept: u64, heads: &Heads) -> Result<Loss, 
         match seen.remove(&run) {
             Some(lost) => runs.push(lost),
             None if accounted => {}
-            None => runs.push(RunLoss {
-                run,
-                last_good,
-                last_seen: last_good,
-                ended: false,
-            }),
+            None => runs.push(RunLoss { run, last_good, last_seen: last_good, ended: false }),
         }
     }
     // Only runs that started after the damage remain; one that ended before it lost nothing.
     runs.extend(seen.into_values().filter(|lost| lost.last_good == 0));
-    Ok(Loss {
-        damage,
-        kept,
-        readable,
-        accounted,
-        runs,
-        incarnation,
-    })
+    Ok(Loss { damage, kept, readable, accounted, runs, incarnation })
 }
 
 /// Whether the offending data is itself intact. If so, something was inserted or removed, and the
@@ -317,9 +276,7 @@ fn is_intact(log: &Path, damage: &Damage) -> Result<bool, JournalError> {
         let mut header = [0; SEGMENT_HEADER_BYTES];
         read_at(&file, &mut header, 0).map(|got| SegmentHeader::decode(&header[..got]).is_ok())
     } else {
-        SalvageScanner::new(&file, damage.offset)
-            .whole()
-            .map(|header| header.is_some())
+        SalvageScanner::new(&file, damage.offset).whole().map(|header| header.is_some())
     };
     whole.map_err(|e| JournalError::io("reading", &path, e))
 }
@@ -336,10 +293,7 @@ fn search_behind(
     let from = segment::number(&damage.segment).unwrap_or(1);
     let mut files = Vec::new();
     let mut bytes = 0;
-    for number in segment::list(log)?
-        .into_iter()
-        .filter(|number| *number >= from)
-    {
+    for number in segment::list(log)?.into_iter().filter(|number| *number >= from) {
         let path = segment::path(log, number);
         let open =
             File::open(&path).and_then(|file| file.metadata().map(|meta| (file, meta.len())));
@@ -367,13 +321,7 @@ fn search_behind(
 
 /// Writes one record as a line of `readable.jsonl`; invalid JSON is written as a string.
 fn write_line(file: &mut impl Write, found: &SalvagedRecord<'_>) -> io::Result<()> {
-    let FrameHeader {
-        global,
-        run,
-        seq,
-        at,
-        ..
-    } = found.header;
+    let FrameHeader { global, run, seq, at, .. } = found.header;
     let payload = &found.bytes[FRAME_HEADER_BYTES..];
     let event = serde_json::from_slice(payload)
         .unwrap_or_else(|_| Value::String(String::from_utf8_lossy(payload).into_owned()));
@@ -411,10 +359,7 @@ fn remove_leftovers(
     }
     for (_, aside) in damaged_dirs(dir)? {
         let shares = |number: &u64| {
-            same_file(
-                &segment::path(&aside, *number),
-                &segment::path(&dir.join("log"), *number),
-            )
+            same_file(&segment::path(&aside, *number), &segment::path(&dir.join("log"), *number))
         };
         let empty = fs::read_dir(&aside)
             .map_err(|e| JournalError::io("reading", &aside, e))?

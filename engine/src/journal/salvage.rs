@@ -32,13 +32,7 @@ pub(crate) struct SalvagedRecord<'a> {
 impl<'a> SalvageScanner<'a> {
     /// Starts searching at offset `from`.
     pub(crate) fn new(file: &'a File, from: u64) -> Self {
-        Self {
-            file,
-            base: from,
-            buffer: Vec::new(),
-            read: 0,
-            at: 0,
-        }
+        Self { file, base: from, buffer: Vec::new(), read: 0, at: 0 }
     }
 
     /// The next intact record whose header passes `wanted`. Filtering first avoids most checksums.
@@ -92,11 +86,8 @@ impl<'a> SalvageScanner<'a> {
         if self.buffer.len() < need.max(CHUNK_BYTES) {
             self.buffer.resize(need.max(CHUNK_BYTES), 0);
         }
-        self.read += read_at(
-            self.file,
-            &mut self.buffer[self.read..],
-            self.base + self.read as u64,
-        )?;
+        self.read +=
+            read_at(self.file, &mut self.buffer[self.read..], self.base + self.read as u64)?;
         Ok(self.read >= need)
     }
 }
@@ -133,11 +124,8 @@ mod tests {
         file.write_all(bytes).unwrap();
         let mut search = SalvageScanner::new(&file, 0);
         let mut found = Vec::new();
-        while let Some(SalvagedRecord {
-            header,
-            begins,
-            bytes,
-        }) = search.next(|seen| seen.global < 10).unwrap()
+        while let Some(SalvagedRecord { header, begins, bytes }) =
+            search.next(|seen| seen.global < 10).unwrap()
         {
             assert_eq!(bytes.len(), header.frame_bytes());
             found.push((header.global, begins));
@@ -155,34 +143,17 @@ mod tests {
     /// not checked.
     #[test]
     fn finds_intact_records_at_any_offset() {
-        for junk in [
-            0,
-            1,
-            95,
-            96,
-            97,
-            CHUNK_BYTES - 100,
-            CHUNK_BYTES,
-            CHUNK_BYTES + 1,
-        ] {
+        for junk in [0, 1, 95, 96, 97, CHUNK_BYTES - 100, CHUNK_BYTES, CHUNK_BYTES + 1] {
             let mut bytes = vec![0xAB; junk];
             bytes.extend(record(3, 2));
             let torn = bytes.len();
             bytes.extend(&record(4, 300)[..200]);
             let last = bytes.len() as u64;
             bytes.extend(record(5, CHUNK_BYTES + 7));
-            assert_eq!(
-                found(&bytes),
-                [(3, junk as u64), (5, last)],
-                "{junk} bytes before"
-            );
+            assert_eq!(found(&bytes), [(3, junk as u64), (5, last)], "{junk} bytes before");
             bytes[junk + 50] ^= 1;
             assert_eq!(found(&bytes), [(5, last)], "a flipped one is none");
-            assert_eq!(
-                found(&bytes[..torn + 200]),
-                [],
-                "neither is one whose end is missing"
-            );
+            assert_eq!(found(&bytes[..torn + 200]), [], "neither is one whose end is missing");
         }
         // Various length fields, all past the end of the file.
         for length in [1_u32, 1 << 20, 4 << 20, (4 << 20) + 1, 1 << 31, u32::MAX] {

@@ -162,10 +162,7 @@ impl Scanner {
             match next {
                 NextFrame::Whole(header) => return self.accept(&header).map(|()| true),
                 NextFrame::End if sealed => {
-                    self.at = Position {
-                        segment: self.at.segment + 1,
-                        offset: 0,
-                    };
+                    self.at = Position { segment: self.at.segment + 1, offset: 0 };
                     self.file = None;
                 }
                 NextFrame::End => return Ok(false),
@@ -183,16 +180,12 @@ impl Scanner {
 
     /// The current record's bytes.
     pub(crate) fn frame(&self) -> &[u8] {
-        self.current
-            .as_ref()
-            .map_or(&[], |current| &self.buffer[current.bytes.clone()])
+        self.current.as_ref().map_or(&[], |current| &self.buffer[current.bytes.clone()])
     }
 
     /// The current record's raw event.
     pub(crate) fn payload(&self) -> &[u8] {
-        self.frame()
-            .get(frame::FRAME_HEADER_BYTES..)
-            .unwrap_or_default()
+        self.frame().get(frame::FRAME_HEADER_BYTES..).unwrap_or_default()
     }
 
     /// The current record's format.
@@ -233,10 +226,9 @@ impl Scanner {
         };
         match frame::record(&current.header, self.frame(), self.format) {
             Ok(record) => Ok(Some(record)),
-            Err(DecodeFailure::Unknown(name)) => Err(JournalError::UnknownEvent {
-                name,
-                record: current.header.global,
-            }),
+            Err(DecodeFailure::Unknown(name)) => {
+                Err(JournalError::UnknownEvent { name, record: current.header.global })
+            }
             Err(DecodeFailure::Malformed(detail)) => {
                 Err(self.damage_here(format!("its event can't be decoded: {detail}")))
             }
@@ -263,9 +255,7 @@ impl Scanner {
     }
 
     fn next_record(&self) -> u64 {
-        self.expect
-            .global
-            .unwrap_or_else(|| record_number_at(&self.log_dir, self.at))
+        self.expect.global.unwrap_or_else(|| record_number_at(&self.log_dir, self.at))
     }
 
     fn damage(&self, detail: String) -> JournalError {
@@ -309,26 +299,18 @@ impl Scanner {
         match SegmentHeader::decode(&bytes[..got]) {
             Ok(header) => self.follow_on(&header)?,
             Err(HeaderProblem::Newer(found)) => {
-                return Err(JournalError::NewerFormat {
-                    found,
-                    known: JournalFormat::CURRENT.0,
-                });
+                return Err(JournalError::NewerFormat { found, known: JournalFormat::CURRENT.0 });
             }
             Err(HeaderProblem::Bad(detail)) => {
-                let length = file
-                    .metadata()
-                    .map_err(|e| JournalError::io("reading", &path, e))?
-                    .len();
+                let length =
+                    file.metadata().map_err(|e| JournalError::io("reading", &path, e))?.len();
                 // Records come only after the header was synced, so a file without any was being
                 // created.
                 if length > SEGMENT_HEADER_BYTES as u64 || self.has_successor()? {
                     return Err(self.damage(detail.to_owned()));
                 }
-                self.torn = Some(TornTail {
-                    at: self.at,
-                    bytes: length,
-                    detail: detail.to_owned(),
-                });
+                self.torn =
+                    Some(TornTail { at: self.at, bytes: length, detail: detail.to_owned() });
                 return Ok(false);
             }
         }
@@ -344,9 +326,8 @@ impl Scanner {
         if header.format < self.format {
             let JournalFormat(format) = header.format;
             let JournalFormat(before) = self.format;
-            return Err(self.damage(format!(
-                "the segment has format {format}, after one of format {before}"
-            )));
+            return Err(self
+                .damage(format!("the segment has format {format}, after one of format {before}")));
         }
         self.format = header.format;
         if self.at.offset > SEGMENT_HEADER_BYTES as u64 {
@@ -358,9 +339,7 @@ impl Scanner {
             prev: Some(header.prev),
         };
         self.check_expected(found).map_err(|what| {
-            self.damage(format!(
-                "the segment does not follow the previous one: {what}"
-            ))
+            self.damage(format!("the segment does not follow the previous one: {what}"))
         })?;
         self.expect = found;
         Ok(())
@@ -390,10 +369,7 @@ impl Scanner {
                 FrameCheck::Whole(header) => return Ok(NextFrame::Whole(header)),
                 FrameCheck::Bad(detail) => return Ok(NextFrame::Bad(detail)),
                 FrameCheck::Newer { global, detail } => {
-                    return Err(JournalError::NewerRecord {
-                        record: global,
-                        detail,
-                    });
+                    return Err(JournalError::NewerRecord { record: global, detail });
                 }
                 FrameCheck::Short(need) => need,
             };
@@ -441,19 +417,14 @@ impl Scanner {
             commit: Some(header.commit),
             prev: Some(header.prev),
         };
-        self.check_expected(found)
-            .map_err(|what| self.damage(what))?;
+        self.check_expected(found).map_err(|what| self.damage(what))?;
         let bytes = self.unread.start..self.unread.start + header.frame_bytes();
         self.expect = ExpectedRecord {
             global: Some(header.global + 1),
             commit: Some(header.next_commit()),
             prev: self.chain.then(|| frame::hash(&self.buffer[bytes.clone()])),
         };
-        self.current = Some(CurrentFrame {
-            header: *header,
-            at: self.at,
-            bytes: bytes.clone(),
-        });
+        self.current = Some(CurrentFrame { header: *header, at: self.at, bytes: bytes.clone() });
         self.at.offset += bytes.len() as u64;
         self.unread.start = bytes.end;
         Ok(())
@@ -470,30 +441,20 @@ impl Scanner {
             return Ok(());
         };
         let path = segment::path(&self.log_dir, self.at.segment);
-        let length = file
-            .metadata()
-            .map_err(|e| JournalError::io("reading", &path, e))?
-            .len();
+        let length = file.metadata().map_err(|e| JournalError::io("reading", &path, e))?.len();
         let behind = length.saturating_sub(self.at.offset);
         // There can't be more commits than records.
         let commit = self.expect.commit.unwrap_or(0);
         let max = behind / FRAME_HEADER_BYTES as u64 + 1;
         let later = |seen: &UncheckedHeader| {
-            seen.commit
-                .checked_sub(commit)
-                .is_some_and(|ahead| ahead > 0 && ahead <= max)
+            seen.commit.checked_sub(commit).is_some_and(|ahead| ahead > 0 && ahead <= max)
         };
-        let found = SalvageScanner::new(file, self.at.offset + 1)
-            .next(later)
-            .map(|found| found.is_some());
+        let found =
+            SalvageScanner::new(file, self.at.offset + 1).next(later).map(|found| found.is_some());
         if found.map_err(|e| JournalError::io("reading", &path, e))? {
             return Err(self.damage(detail));
         }
-        self.torn = Some(TornTail {
-            at: self.at,
-            bytes: behind,
-            detail,
-        });
+        self.torn = Some(TornTail { at: self.at, bytes: behind, detail });
         Ok(())
     }
 }
@@ -505,20 +466,14 @@ pub(crate) fn record_at(
 ) -> Result<Option<(FrameHeader, RecordHash)>, JournalError> {
     let mut scan = Scanner::new(log_dir, at);
     if scan.advance()? && scan.begins() == at {
-        return Ok(scan
-            .header()
-            .map(|header| (*header, frame::hash(scan.frame()))));
+        return Ok(scan.header().map(|header| (*header, frame::hash(scan.frame()))));
     }
     Ok(None)
 }
 
 /// The number of the record at a position, counted from the preceding ones.
 pub(crate) fn record_number_at(log_dir: &Path, at: Position) -> u64 {
-    let segment = if at.offset == 0 {
-        at.segment - 1
-    } else {
-        at.segment
-    };
+    let segment = if at.offset == 0 { at.segment - 1 } else { at.segment };
     if segment == 0 {
         return 1;
     }
@@ -529,11 +484,7 @@ pub(crate) fn record_number_at(log_dir: &Path, at: Position) -> u64 {
 
 impl ExpectedRecord {
     fn start() -> Self {
-        Self {
-            global: Some(1),
-            commit: Some(1),
-            prev: Some([0; 32]),
-        }
+        Self { global: Some(1), commit: Some(1), prev: Some([0; 32]) }
     }
 }
 

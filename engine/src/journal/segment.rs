@@ -27,10 +27,7 @@ pub struct Position {
 
 impl Position {
     /// The beginning of the log.
-    pub const START: Self = Self {
-        segment: 1,
-        offset: 0,
-    };
+    pub const START: Self = Self { segment: 1, offset: 0 };
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -57,13 +54,7 @@ impl SegmentHeader {
         codec::encode_into((MAGIC, self.format.0), &mut bytes[..12])?;
         let prelude = crc32c::crc32c(&bytes[..12]);
         codec::encode_into(
-            (
-                prelude,
-                self.segment,
-                self.first_global,
-                self.commit,
-                self.prev,
-            ),
+            (prelude, self.segment, self.first_global, self.commit, self.prev),
             &mut bytes[12..72],
         )?;
         let crc = crc32c::crc32c(&bytes[..72]);
@@ -85,9 +76,7 @@ impl SegmentHeader {
             return Err(HeaderProblem::Newer(format.0));
         }
         if format < JournalFormat::OLDEST {
-            return Err(HeaderProblem::Bad(
-                "the segment's header has an unknown format",
-            ));
+            return Err(HeaderProblem::Bad("the segment's header has an unknown format"));
         }
         let bytes = bytes
             .get(..SEGMENT_HEADER_BYTES)
@@ -97,13 +86,7 @@ impl SegmentHeader {
         if crc != crc32c::crc32c(&bytes[..72]) {
             return Err(HeaderProblem::Bad(BAD_HEADER));
         }
-        Ok(Self {
-            format,
-            segment,
-            first_global,
-            commit,
-            prev,
-        })
+        Ok(Self { format, segment, first_global, commit, prev })
     }
 }
 
@@ -148,10 +131,7 @@ pub(crate) fn holds_records(log_dir: &Path) -> bool {
 pub(crate) fn refuse_newer(log_dir: &Path) -> Result<(), JournalError> {
     for segment in list(log_dir)? {
         if let Err(HeaderProblem::Newer(found)) = header(log_dir, segment)? {
-            return Err(JournalError::NewerFormat {
-                found,
-                known: JournalFormat::CURRENT.0,
-            });
+            return Err(JournalError::NewerFormat { found, known: JournalFormat::CURRENT.0 });
         }
     }
     Ok(())
@@ -160,9 +140,7 @@ pub(crate) fn refuse_newer(log_dir: &Path) -> Result<(), JournalError> {
 /// The record from which all use the current format; `next` is the next one to be appended.
 pub(crate) fn current_format_from(log_dir: &Path, next: u64) -> Result<u64, JournalError> {
     let todays = |segment| {
-        Ok(header(log_dir, segment)?
-            .ok()
-            .filter(|header| header.format == JournalFormat::CURRENT))
+        Ok(header(log_dir, segment)?.ok().filter(|header| header.format == JournalFormat::CURRENT))
     };
     // Formats never decrease: if the first segment is current, the others need not be opened.
     if JournalFormat::OLDEST == JournalFormat::CURRENT || todays(1)?.is_some() {

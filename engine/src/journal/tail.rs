@@ -49,11 +49,7 @@ impl LogTail {
     /// Another tail of the same journal, from its first record.
     #[must_use]
     pub fn fork(&self) -> Self {
-        Self::new(
-            self.log_dir.clone(),
-            self.durable.clone(),
-            self.commits.clone(),
-        )
+        Self::new(self.log_dir.clone(), self.durable.clone(), self.commits.clone())
     }
 
     /// Restarts from the first record.

@@ -28,11 +28,7 @@ const STEPS: [Upcaster; OLDER] = [
 
 /// Upgrades an event's text to the current format, if needed.
 pub(super) fn upcast(text: &str, format: JournalFormat) -> Result<Cow<'_, str>, String> {
-    upcast_with(
-        &STEPS,
-        text,
-        format.0.saturating_sub(JournalFormat::OLDEST.0) as usize,
-    )
+    upcast_with(&STEPS, text, format.0.saturating_sub(JournalFormat::OLDEST.0) as usize)
 }
 
 /// Applies all steps after the first `passed`.

@@ -68,36 +68,16 @@ pub(crate) fn verified_heads(dir: &Path) -> Result<(VerifyReport, Heads), Journa
                 Some(_) => grown = scan.torn().map_or(0, |torn| torn.bytes),
                 None => break None,
             },
-            Err(JournalError::Corrupt {
-                record,
-                segment,
-                offset,
-                detail,
-            }) => {
-                break Some(Damage {
-                    record,
-                    segment,
-                    offset,
-                    detail,
-                    at_tail: false,
-                });
+            Err(JournalError::Corrupt { record, segment, offset, detail }) => {
+                break Some(Damage { record, segment, offset, detail, at_tail: false });
             }
             Err(error) => return Err(error),
         }
     };
-    let head = scan.chain_head().map_or_else(String::new, |hash| {
-        blake3::Hash::from_bytes(hash).to_hex().to_string()
-    });
-    Ok((
-        VerifyReport {
-            records,
-            runs: heads.len(),
-            segments,
-            head,
-            damage,
-        },
-        heads,
-    ))
+    let head = scan
+        .chain_head()
+        .map_or_else(String::new, |hash| blake3::Hash::from_bytes(hash).to_hex().to_string());
+    Ok((VerifyReport { records, runs: heads.len(), segments, head, damage }, heads))
 }
 
 pub(super) fn check_next(scan: &mut Scanner, heads: &mut Heads) -> Result<bool, JournalError> {
@@ -112,15 +92,12 @@ pub(super) fn check_next(scan: &mut Scanner, heads: &mut Heads) -> Result<bool, 
             ));
         }
         if header.seq != 1 && heads.get(header.run).is_none() {
-            return Err(scan.damage_here(format!(
-                "run {:#} starts with event {}",
-                header.run, header.seq
-            )));
+            return Err(
+                scan.damage_here(format!("run {:#} starts with event {}", header.run, header.seq))
+            );
         }
         // Last, because a repair continues from these heads, which must exclude damaged records.
-        heads
-            .absorb(header, scan.begins())
-            .map_err(|detail| scan.damage_here(detail))?;
+        heads.absorb(header, scan.begins()).map_err(|detail| scan.damage_here(detail))?;
     }
     Ok(true)
 }

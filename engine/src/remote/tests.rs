@@ -8,18 +8,11 @@ use crate::{
 };
 
 async fn gated(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    ctx.gate(Gate::new("go", "Shall it?"))
-        .await
-        .map(|approval| approval.by)
+    ctx.gate(Gate::new("go", "Shall it?")).await.map(|approval| approval.by)
 }
 
 fn request(what: Action) -> Request {
-    Request {
-        run: RunId::from_bytes([7; 16]),
-        by: "ana".to_owned(),
-        reason: None,
-        what,
-    }
+    Request { run: RunId::from_bytes([7; 16]), by: "ana".to_owned(), reason: None, what }
 }
 
 fn start(cluster: Option<&str>) -> Action {
@@ -35,27 +28,15 @@ fn start(cluster: Option<&str>) -> Action {
 }
 
 fn approve(gate: &str) -> Action {
-    Action::Approve {
-        gate: gate.to_owned(),
-        in_advance: false,
-        seen: None,
-        plan: None,
-    }
+    Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
 }
 
 /// A worker for cluster `here` that listens in `dir`.
 fn serve(dir: &Path) -> WorkerHandle {
     let registry = Registry::new().workflow("gated", 1, gated);
-    let options = WorkerOptions {
-        until: Until::Stopped,
-        ..WorkerOptions::default()
-    };
-    let worker = Worker::new(
-        Box::new(MemoryJournal::new()),
-        registry,
-        Arc::new(SystemClock),
-        options,
-    );
+    let options = WorkerOptions { until: Until::Stopped, ..WorkerOptions::default() };
+    let worker =
+        Worker::new(Box::new(MemoryJournal::new()), registry, Arc::new(SystemClock), options);
     let handle = worker.handle();
     let listener = Listener::bind(dir).expect("the socket can be bound");
     tokio::spawn(listener.serve(handle.clone(), Some("here".to_owned())));
@@ -65,12 +46,7 @@ fn serve(dir: &Path) -> WorkerHandle {
 
 async fn next_event(watch: &mut Watch) -> Event {
     loop {
-        match watch
-            .next()
-            .await
-            .expect("the connection holds")
-            .expect("the worker lives")
-        {
+        match watch.next().await.expect("the connection holds").expect("the worker lives") {
             WorkerEvent::Update(Update::Recorded(record)) => return record.event.clone(),
             WorkerEvent::Update(Update::Progress(_) | Update::Status { .. })
             | WorkerEvent::Missed(_) => {}
@@ -82,53 +58,27 @@ async fn next_event(watch: &mut Watch) -> Event {
 async fn requests_are_applied_or_refused_over_the_socket() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     serve(dir.path());
-    let mut remote = Remote::connect(dir.path())
-        .await
-        .expect("the worker listens");
+    let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
     let other = remote.send(request(start(Some("there")))).await;
     assert!(matches!(other, Err(RemoteError::OtherCluster { worker }) if worker == "here"));
     let run = request(Action::Cancel).run;
     assert_eq!(
-        remote
-            .send(request(approve("go")))
-            .await
-            .expect("it answers"),
+        remote.send(request(approve("go"))).await.expect("it answers"),
         Err(Refusal::NoSuchRun { run })
     );
-    assert_eq!(
-        remote
-            .send(request(start(Some("here"))))
-            .await
-            .expect("it answers"),
-        Ok(())
-    );
-    let shut = remote
-        .send(request(approve("stop")))
-        .await
-        .expect("it answers");
+    assert_eq!(remote.send(request(start(Some("here")))).await.expect("it answers"), Ok(()));
+    let shut = remote.send(request(approve("stop"))).await.expect("it answers");
     assert_eq!(
         shut,
-        Err(Refusal::GateNotOpen {
-            run,
-            gate: "stop".to_owned(),
-            open: vec!["go".to_owned()]
-        })
+        Err(Refusal::GateNotOpen { run, gate: "stop".to_owned(), open: vec!["go".to_owned()] })
     );
-    assert_eq!(
-        remote
-            .send(request(approve("go")))
-            .await
-            .expect("it answers"),
-        Ok(())
-    );
+    assert_eq!(remote.send(request(approve("go"))).await.expect("it answers"), Ok(()));
     assert_eq!(remote.progress().await.expect("it answers"), Vec::new());
 }
 
 fn assert_ends_right_after_unpause(received: &[Event]) {
-    let kinds: Vec<bool> = received
-        .iter()
-        .map(|event| matches!(event, Event::RunUnpaused { .. }))
-        .collect();
+    let kinds: Vec<bool> =
+        received.iter().map(|event| matches!(event, Event::RunUnpaused { .. })).collect();
     assert_eq!(
         kinds.iter().rposition(|unpaused| *unpaused),
         Some(received.len() - 2),
@@ -140,20 +90,11 @@ fn assert_ends_right_after_unpause(received: &[Event]) {
 async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let handle = serve(dir.path());
-    let mut watch = Remote::connect(dir.path())
-        .await
-        .expect("it listens")
-        .watch()
-        .await
-        .expect("it answers");
-    let mut remote = Remote::connect(dir.path())
-        .await
-        .expect("the worker listens");
+    let mut watch =
+        Remote::connect(dir.path()).await.expect("it listens").watch().await.expect("it answers");
+    let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
     let mut send = async |what: Action| {
-        let signed = Request {
-            reason: Some("because".to_owned()),
-            ..request(what)
-        };
+        let signed = Request { reason: Some("because".to_owned()), ..request(what) };
         remote.send(signed).await.expect("it answers")
     };
     let run = request(Action::Cancel).run;
@@ -163,20 +104,13 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
     assert_eq!(send(Action::Pause).await, Ok(()));
     assert_eq!(
         send(Action::Pause).await,
-        Err(Refusal::AlreadyPaused {
-            run,
-            by: "ana".to_owned()
-        })
+        Err(Refusal::AlreadyPaused { run, by: "ana".to_owned() })
     );
     let open = vec!["#0 (gate go)".to_owned()];
     let step = || "await-pool".to_owned();
     assert_eq!(
         send(Action::Skip { step: step() }).await,
-        Err(Refusal::NoSuchStep {
-            run,
-            step: step(),
-            open
-        })
+        Err(Refusal::NoSuchStep { run, step: step(), open })
     );
     let gate = "go".to_owned();
     let asked = crate::control::text_digest("Shall it?");
@@ -186,12 +120,8 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
         seen: Some(seen.to_owned()),
         plan: None,
     };
-    let other = Refusal::OtherText {
-        run,
-        gate: gate.clone(),
-        seen: "0".repeat(16),
-        asked: asked.clone(),
-    };
+    let other =
+        Refusal::OtherText { run, gate: gate.clone(), seen: "0".repeat(16), asked: asked.clone() };
     assert_eq!(send(approve(&"0".repeat(16))).await, Err(other));
     // The approval answers the gate, but the run ends only when it is unpaused.
     assert_eq!(send(approve(&asked)).await, Ok(()));
@@ -208,32 +138,15 @@ async fn overrides_go_through_the_socket_and_come_back_refused_in_full() {
 async fn watcher_receives_each_event_and_the_end() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let handle = serve(dir.path());
-    let mut watch = Remote::connect(dir.path())
-        .await
-        .expect("it listens")
-        .watch()
-        .await
-        .expect("it answers");
+    let mut watch =
+        Remote::connect(dir.path()).await.expect("it listens").watch().await.expect("it answers");
     let mut teller = Remote::connect(dir.path()).await.expect("it listens");
     for what in [start(None), approve("go")] {
-        teller
-            .send(request(what))
-            .await
-            .expect("it answers")
-            .expect("it is not refused");
+        teller.send(request(what)).await.expect("it answers").expect("it is not refused");
     }
-    assert!(matches!(
-        next_event(&mut watch).await,
-        Event::RunStarted { .. }
-    ));
-    assert!(matches!(
-        next_event(&mut watch).await,
-        Event::GateOpened { .. }
-    ));
-    assert!(matches!(
-        next_event(&mut watch).await,
-        Event::GateApproved { .. }
-    ));
+    assert!(matches!(next_event(&mut watch).await, Event::RunStarted { .. }));
+    assert!(matches!(next_event(&mut watch).await, Event::GateOpened { .. }));
+    assert!(matches!(next_event(&mut watch).await, Event::GateApproved { .. }));
     assert!(next_event(&mut watch).await.ends_run());
     handle.stop();
 }
@@ -251,22 +164,13 @@ async fn path_may_exceed_the_socket_address_limit() {
 #[tokio::test]
 async fn stale_socket_means_no_worker_and_is_replaced() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    assert!(matches!(
-        Remote::connect(dir.path()).await,
-        Err(RemoteError::NoWorker)
-    ));
+    assert!(matches!(Remote::connect(dir.path()).await, Err(RemoteError::NoWorker)));
     let killed = UnixListener::bind(dir.path().join(SOCKET)).expect("it can be bound");
     // A test beside this one may be starting a child, which has a copy.
     let _ = rustix::net::shutdown(&killed, rustix::net::Shutdown::Both);
     drop(killed);
-    assert!(
-        dir.path().join(SOCKET).exists(),
-        "a killed worker leaves its socket"
-    );
-    assert!(matches!(
-        Remote::connect(dir.path()).await,
-        Err(RemoteError::NoWorker)
-    ));
+    assert!(dir.path().join(SOCKET).exists(), "a killed worker leaves its socket");
+    assert!(matches!(Remote::connect(dir.path()).await, Err(RemoteError::NoWorker)));
     serve(dir.path());
     assert!(Remote::connect(dir.path()).await.is_ok());
 }
@@ -278,10 +182,7 @@ async fn a_copy_of_a_closed_socket_takes_no_connection() {
     let bound = Listener::bind(dir.path()).expect("it can be bound");
     let _inherited = rustix::io::fcntl_dupfd_cloexec(&bound.listener, 0).expect("it can be copied");
     drop(bound);
-    assert!(matches!(
-        Remote::connect(dir.path()).await,
-        Err(RemoteError::NoWorker)
-    ));
+    assert!(matches!(Remote::connect(dir.path()).await, Err(RemoteError::NoWorker)));
 }
 
 /// Catches: a worker that stops late removes the socket of the next one.
@@ -293,10 +194,7 @@ async fn a_listener_unlinks_only_its_own_socket() {
     earlier.unlink().expect("it can look");
     assert!(Remote::connect(dir.path()).await.is_ok());
     later.unlink().expect("it can be removed");
-    assert!(matches!(
-        Remote::connect(dir.path()).await,
-        Err(RemoteError::NoWorker)
-    ));
+    assert!(matches!(Remote::connect(dir.path()).await, Err(RemoteError::NoWorker)));
 }
 
 /// Catches: without `/proc`, a journal in a deep directory has no socket, or links are left behind.
@@ -317,19 +215,8 @@ async fn a_link_reaches_the_socket_of_a_deep_directory() {
 async fn unknown_request_gets_an_error_response() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     serve(dir.path());
-    let mut remote = Remote::connect(dir.path())
-        .await
-        .expect("the worker listens");
+    let mut remote = Remote::connect(dir.path()).await.expect("the worker listens");
     remote.wire.send(&"retire").await.expect("it is sent");
-    assert!(matches!(
-        remote.answer().await,
-        Ok(WireResponse::Unreadable(_))
-    ));
-    assert_eq!(
-        remote
-            .progress()
-            .await
-            .expect("the connection still serves"),
-        Vec::new()
-    );
+    assert!(matches!(remote.answer().await, Ok(WireResponse::Unreadable(_))));
+    assert_eq!(remote.progress().await.expect("the connection still serves"), Vec::new());
 }

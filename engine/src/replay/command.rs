@@ -21,32 +21,13 @@ pub(crate) struct WorkflowCommand {
 
 pub(crate) enum CommandKind {
     Activity(Box<RequestedActivity>),
-    Timer {
-        due_at: Timestamp,
-        why: Option<String>,
-        is_deadline: bool,
-    },
-    Signal {
-        name: String,
-    },
-    Gate {
-        name: String,
-        text: String,
-    },
-    Cancel {
-        target: CommandId,
-    },
-    Patch {
-        name: String,
-    },
-    Hold {
-        key: String,
-        text: String,
-        prior: Json,
-    },
-    GiveBack {
-        key: String,
-    },
+    Timer { due_at: Timestamp, why: Option<String>, is_deadline: bool },
+    Signal { name: String },
+    Gate { name: String, text: String },
+    Cancel { target: CommandId },
+    Patch { name: String },
+    Hold { key: String, text: String, prior: Json },
+    GiveBack { key: String },
 }
 
 impl CommandKind {
@@ -115,41 +96,24 @@ impl WorkflowCommand {
                 site: site(),
                 approval: asked.approval.clone(),
             },
-            CommandKind::Timer { due_at, why, .. } => Event::TimerStarted {
-                command,
-                due_at: *due_at,
-                site: site(),
-                why: why.clone(),
-            },
-            CommandKind::Signal { name } => Event::SignalAwaited {
-                command,
-                signal: name.clone(),
-                site: site(),
-            },
-            CommandKind::Gate { name, text } => Event::GateOpened {
-                command,
-                gate: name.clone(),
-                text: text.clone(),
-                site: site(),
-            },
-            CommandKind::Cancel { target } => Event::CommandCancelled {
-                command,
-                target: *target,
-            },
-            CommandKind::Patch { name } => Event::PatchMarked {
-                command,
-                patch: name.clone(),
-            },
+            CommandKind::Timer { due_at, why, .. } => {
+                Event::TimerStarted { command, due_at: *due_at, site: site(), why: why.clone() }
+            }
+            CommandKind::Signal { name } => {
+                Event::SignalAwaited { command, signal: name.clone(), site: site() }
+            }
+            CommandKind::Gate { name, text } => {
+                Event::GateOpened { command, gate: name.clone(), text: text.clone(), site: site() }
+            }
+            CommandKind::Cancel { target } => Event::CommandCancelled { command, target: *target },
+            CommandKind::Patch { name } => Event::PatchMarked { command, patch: name.clone() },
             CommandKind::Hold { key, text, prior } => Event::ChangeHeld {
                 command,
                 key: key.clone(),
                 text: text.clone(),
                 prior: prior.clone(),
             },
-            CommandKind::GiveBack { key } => Event::ChangeGivenBack {
-                command,
-                key: key.clone(),
-            },
+            CommandKind::GiveBack { key } => Event::ChangeGivenBack { command, key: key.clone() },
         }
     }
 }

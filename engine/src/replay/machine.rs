@@ -58,11 +58,7 @@ pub fn replay_with(
     let old_sides = machine.shared.lock().old_sides.clone();
     Ok(Step {
         old_sides,
-        asked: machine
-            .take_commands()
-            .iter()
-            .map(WorkflowCommand::to_event)
-            .collect(),
+        asked: machine.take_commands().iter().map(WorkflowCommand::to_event).collect(),
         ended: machine.ended.take(),
         state: machine.state.clone(),
     })
@@ -154,9 +150,7 @@ impl ReplayMachine {
                  {resume} with a build that has it"
             )));
         };
-        let shared = Arc::new(SharedReplayState::new(
-            state.run, first.at, ahead, is_shadow,
-        ));
+        let shared = Arc::new(SharedReplayState::new(state.run, first.at, ahead, is_shadow));
         let future =
             (entry.make)(WorkflowContext::new(shared.clone()), &state.input).map_err(|e| {
                 unsupported(format!(
@@ -217,18 +211,16 @@ impl ReplayMachine {
         }
         self.note_build(&record.event);
         match record.event {
-            Event::ActivityCompleted {
-                command, output, ..
-            } => self.answer(seq, at, command, CommandOutcome::Completed(output)),
+            Event::ActivityCompleted { command, output, .. } => {
+                self.answer(seq, at, command, CommandOutcome::Completed(output))
+            }
             Event::ActivityFailed { command, error, .. } => {
                 self.answer(seq, at, command, CommandOutcome::Failed(error))
             }
-            Event::StepSkipped {
-                command, output, ..
+            Event::StepSkipped { command, output, .. }
+            | Event::StepMarkedDone { command, output, .. } => {
+                self.wake(seq, at, |shared| shared.lock().assume(command, output))
             }
-            | Event::StepMarkedDone {
-                command, output, ..
-            } => self.wake(seq, at, |shared| shared.lock().assume(command, output)),
             Event::ActivityInDoubt { command, .. } => {
                 self.shared
                     .lock()
@@ -241,20 +233,14 @@ impl ReplayMachine {
                 self.wake(seq, at, |_| {})
             }
             Event::TimerFired { command } => self.answer(seq, at, command, CommandOutcome::Fired),
-            Event::SignalReceived {
-                signal, payload, ..
-            } => self.wake(seq, at, |shared| shared.lock().signal(&signal, payload)),
-            Event::GateApproved {
-                gate, by, reason, ..
-            } => self.wake(seq, at, |shared| {
-                shared
-                    .lock()
-                    .decide(&gate, CommandOutcome::Approved { by, reason }, is_stale);
+            Event::SignalReceived { signal, payload, .. } => {
+                self.wake(seq, at, |shared| shared.lock().signal(&signal, payload))
+            }
+            Event::GateApproved { gate, by, reason, .. } => self.wake(seq, at, |shared| {
+                shared.lock().decide(&gate, CommandOutcome::Approved { by, reason }, is_stale);
             }),
             Event::GateRejected { gate, by, reason } => self.wake(seq, at, |shared| {
-                shared
-                    .lock()
-                    .decide(&gate, CommandOutcome::Rejected { by, reason }, is_stale);
+                shared.lock().decide(&gate, CommandOutcome::Rejected { by, reason }, is_stale);
             }),
             _ => Ok(()),
         }
@@ -303,13 +289,7 @@ impl ReplayMachine {
 
     /// An open activity's options, as set by the current code.
     pub(crate) fn options(&self, command: CommandId) -> Policy {
-        match self
-            .shared
-            .lock()
-            .slots
-            .get(&command)
-            .map(|slot| &slot.wait)
-        {
+        match self.shared.lock().slots.get(&command).map(|slot| &slot.wait) {
             Some(super::shared::SlotWait::Activity(options)) => *options,
             Some(_) | None => Policy::default(),
         }
@@ -323,11 +303,7 @@ impl ReplayMachine {
 
     /// Whether the run was cancelled while a command was open.
     pub(crate) fn is_cancelled(&self, command: CommandId) -> bool {
-        self.shared
-            .lock()
-            .slots
-            .get(&command)
-            .is_some_and(|slot| slot.is_cancelled)
+        self.shared.lock().slots.get(&command).is_some_and(|slot| slot.is_cancelled)
     }
 
     /// Whether the workflow has dropped a step, and only awaits the outcome of its attempt.
@@ -374,10 +350,8 @@ impl ReplayMachine {
     fn cancel(&mut self, record: &Record) -> Result<(), Mismatch> {
         let before: Vec<CommandId> = self.state.open.keys().copied().collect();
         self.state.apply(record);
-        let ended: Vec<CommandId> = before
-            .into_iter()
-            .filter(|id| !self.state.open.contains_key(id))
-            .collect();
+        let ended: Vec<CommandId> =
+            before.into_iter().filter(|id| !self.state.open.contains_key(id)).collect();
         self.wake(record.seq, record.at, |shared| shared.lock().cancel(&ended))
     }
 
@@ -409,11 +383,7 @@ impl ReplayMachine {
             return Ok(());
         };
         let asked = asked.unwrap_or_else(|| {
-            let returned = if self.future.is_none() {
-                ": the workflow has returned"
-            } else {
-                ""
-            };
+            let returned = if self.future.is_none() { ": the workflow has returned" } else { "" };
             format!("nothing{returned}; {}", inner.position())
         });
         let given_up = if let Event::CommandCancelled { target, .. } = &record.event {
@@ -424,14 +394,7 @@ impl ReplayMachine {
         let given_up = given_up.and_then(|slot| slot.recorded_at.as_deref());
         let recorded = self.provenance.describe(&record.event, given_up);
         drop(inner);
-        Err(self.deviation(
-            record.seq,
-            &Deviation {
-                recorded,
-                asked,
-                differs,
-            },
-        ))
+        Err(self.deviation(record.seq, &Deviation { recorded, asked, differs }))
     }
 
     /// At the recorded end, the code must issue no more commands and end the same way.
@@ -457,14 +420,7 @@ impl ReplayMachine {
         };
         let recorded = format!("the end of the run, {}", self.provenance.after());
         drop(inner);
-        Err(self.deviation(
-            record.seq,
-            &Deviation {
-                recorded,
-                asked,
-                differs: differs.to_owned(),
-            },
-        ))
+        Err(self.deviation(record.seq, &Deviation { recorded, asked, differs: differs.to_owned() }))
     }
 
     fn poll(&mut self, seq: u64) -> Result<(), Mismatch> {
@@ -481,10 +437,7 @@ impl ReplayMachine {
             }
             Ok(Poll::Pending) if self.shared.lock().continued.is_some() => self.continue_as_new(),
             Ok(Poll::Pending) => self.foreign_wait(),
-            Err(panic) => Some(format!(
-                "the workflow panicked: {}",
-                panic_text(panic.as_ref())
-            )),
+            Err(panic) => Some(format!("the workflow panicked: {}", panic_text(panic.as_ref()))),
         };
         match violation.or_else(|| self.shared.lock().violation.take()) {
             None => Ok(()),
@@ -497,10 +450,7 @@ impl ReplayMachine {
                      {violation}\n  next: fix the workflow, then {resume} with the new build; no \
                      progress was lost"
                 );
-                Err(Mismatch {
-                    nondeterminism: false,
-                    message,
-                })
+                Err(Mismatch { nondeterminism: false, message })
             }
         }
     }
@@ -515,10 +465,7 @@ impl ReplayMachine {
         }
         // Open commands are cancelled, as if it had returned.
         self.future = None;
-        self.ended = Some(Ok(Json::field(
-            "continued_as",
-            &successor(self.state.run).to_string(),
-        )));
+        self.ended = Some(Ok(Json::field("continued_as", &successor(self.state.run).to_string())));
         None
     }
 

@@ -35,10 +35,7 @@ pub(crate) struct Deviation {
 impl Mismatch {
     /// This binary can't replay the run, whatever it records.
     pub(crate) fn unsupported(message: String) -> Self {
-        Self {
-            nondeterminism: false,
-            message,
-        }
+        Self { nondeterminism: false, message }
     }
 
     /// The code's command differs from event `seq`, which `build` recorded.
@@ -48,28 +45,16 @@ impl Mismatch {
         build: &str,
         found: &Deviation,
     ) -> Self {
-        let OpenRun {
-            run,
-            workflow,
-            revision,
-            ..
-        } = &machine.state;
+        let OpenRun { run, workflow, revision, .. } = &machine.state;
         let resume = machine.program.resume(*run);
-        let Deviation {
-            recorded,
-            asked,
-            differs,
-        } = found;
+        let Deviation { recorded, asked, differs } = found;
         let message = format!(
             "run {run:#} ({workflow}, revision {revision}): this build of the workflow no longer \
              matches event {seq} of the history\n  recorded: {recorded}\n  now:      {asked}\n  \
              differs:  {differs}\n  next:     {resume} with build {build}, which recorded it; or \
              guard the change with ctx.patched(\"…\") and resume with that"
         );
-        Self {
-            nondeterminism: true,
-            message,
-        }
+        Self { nondeterminism: true, message }
     }
 
     /// The same code issued different commands for the same events.
@@ -80,12 +65,7 @@ impl Mismatch {
         again: &str,
         differs: &str,
     ) -> Self {
-        let OpenRun {
-            run,
-            workflow,
-            revision,
-            ..
-        } = &machine.state;
+        let OpenRun { run, workflow, revision, .. } = &machine.state;
         let resume = machine.program.resume(*run);
         let message = format!(
             "run {run:#} ({workflow}, revision {revision}): two replays of the workflow differ \
@@ -93,10 +73,7 @@ impl Mismatch {
              {differs}\n  next:     make the workflow deterministic (no clocks, random numbers, \
              statics or order of a HashMap), then {resume} with that build"
         );
-        Self {
-            nondeterminism: true,
-            message,
-        }
+        Self { nondeterminism: true, message }
     }
 }
 
@@ -110,25 +87,14 @@ pub(crate) struct FieldDifference {
 impl FieldDifference {
     /// Describes the difference, using the given labels for the two sides.
     pub(crate) fn describe(&self, left: &str, right: &str) -> String {
-        format!(
-            "{}: {left} {}, {right} {}",
-            self.name, self.left, self.right
-        )
+        format!("{}: {left} {}, {right} {}", self.name, self.left, self.right)
     }
 }
 
 /// `None` if the command is the one that the event records: kind, name and input.
 pub(crate) fn compare(event: &Event, command: &WorkflowCommand) -> Option<FieldDifference> {
     match (event, &command.kind) {
-        (
-            Event::ActivityScheduled {
-                activity,
-                input,
-                class,
-                ..
-            },
-            CommandKind::Activity(asked),
-        ) => {
+        (Event::ActivityScheduled { activity, input, class, .. }, CommandKind::Activity(asked)) => {
             let input = || {
                 let difference = input
                     .first_difference_except(&asked.input, asked.display_fields)
@@ -138,11 +104,7 @@ pub(crate) fn compare(event: &Event, command: &WorkflowCommand) -> Option<FieldD
                 } else {
                     format!("input.{}", difference.path)
                 };
-                Some(FieldDifference {
-                    name,
-                    left: difference.left,
-                    right: difference.right,
-                })
+                Some(FieldDifference { name, left: difference.left, right: difference.right })
             };
             differing("name", activity.as_str(), asked.name)
                 .or_else(|| differing("effect class", class, &asked.class))
@@ -165,11 +127,7 @@ pub(crate) fn compare(event: &Event, command: &WorkflowCommand) -> Option<FieldD
         }
         (
             Event::ChangeHeld { key, prior, .. },
-            CommandKind::Hold {
-                key: asked,
-                prior: now,
-                ..
-            },
+            CommandKind::Hold { key: asked, prior: now, .. },
         ) => differing("key", key, asked).or_else(|| differing("prior", prior, now)),
         (Event::ChangeGivenBack { key, .. }, CommandKind::GiveBack { key: asked }) => {
             differing("key", key, asked)
@@ -191,10 +149,7 @@ fn differing<T: PartialEq + fmt::Display + ?Sized>(
 }
 
 /// The kind of a recorded command, matching [`CommandKind::label`].
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the other events are not commands"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands")]
 pub(crate) fn kind_of(event: &Event) -> &'static str {
     match event {
         Event::ActivityScheduled { .. } => "activity",

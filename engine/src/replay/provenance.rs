@@ -25,10 +25,7 @@ impl Provenance {
 
     /// Tracks a recorded command and returns its location, moved out of the event since nothing
     /// else needs it.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the other commands have no place"
-    )]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other commands have no place")]
     pub(crate) fn passed(&mut self, command: CommandId, event: &mut Event) -> Option<String> {
         let kind = kind_of(event);
         let site = match event {
@@ -45,19 +42,13 @@ impl Provenance {
 
     /// One line for an event: kind, name, and its own or the nearest earlier source location.
     /// `given_up` is the location of a cancellation's target.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the other events are not commands"
-    )]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are not commands")]
     pub(crate) fn describe(&self, event: &Event, given_up: Option<&str>) -> String {
         let kind = kind_of(event);
         match event {
-            Event::ActivityScheduled {
-                activity,
-                summary,
-                site,
-                ..
-            } => format!("{kind} {activity} ({summary}) at {site}"),
+            Event::ActivityScheduled { activity, summary, site, .. } => {
+                format!("{kind} {activity} ({summary}) at {site}")
+            }
             Event::TimerStarted { due_at, site, .. } => format!("{kind} until {due_at} at {site}"),
             Event::SignalAwaited { signal, site, .. } => format!("{kind} {signal} at {site}"),
             Event::GateOpened { gate, site, .. } => format!("{kind} {gate} at {site}"),

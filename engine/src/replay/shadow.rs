@@ -17,11 +17,7 @@ pub enum DeterminismCheck {
 impl Default for DeterminismCheck {
     /// Twice in a debug build: it costs a second replay.
     fn default() -> Self {
-        if cfg!(debug_assertions) {
-            Self::Twice
-        } else {
-            Self::Once
-        }
+        if cfg!(debug_assertions) { Self::Twice } else { Self::Once }
     }
 }
 

@@ -34,10 +34,7 @@ const CANCEL_REACHES_BRANCHES: &str = "engine/cancel-reaches-branches";
 /// is never contended.
 pub(crate) struct SharedReplayState(Mutex<ReplayState>);
 
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "they are independent of each other"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct ReplayState {
     pub(crate) run: RunId,
     /// The time of the event that is being processed; a workflow's only clock.
@@ -134,10 +131,7 @@ struct LastCommand {
 }
 
 /// What a slot waits for.
-#[expect(
-    clippy::large_enum_variant,
-    reason = "a box would cost each step an allocation"
-)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost each step an allocation")]
 pub(crate) enum SlotWait {
     Activity(Policy),
     Timer { is_deadline: bool },
@@ -202,12 +196,9 @@ impl ReplayState {
         }
         let (wait, answer) = match &kind {
             CommandKind::Activity(asked) => (SlotWait::Activity(asked.options), None),
-            CommandKind::Timer { is_deadline, .. } => (
-                SlotWait::Timer {
-                    is_deadline: *is_deadline,
-                },
-                None,
-            ),
+            CommandKind::Timer { is_deadline, .. } => {
+                (SlotWait::Timer { is_deadline: *is_deadline }, None)
+            }
             CommandKind::Signal { name } => {
                 (SlotWait::Signal(name.clone()), self.buffered_signal(name))
             }
@@ -264,11 +255,7 @@ impl ReplayState {
         let id = self.next_id();
         self.next_command += 1;
         let (of, name) = kind.label();
-        self.last_asked = Some(LastCommand {
-            kind: of,
-            name,
-            site,
-        });
+        self.last_asked = Some(LastCommand { kind: of, name, site });
         // Mostly there is one, and room for four would be a slow, large allocation.
         if self.asked.capacity() == 0 {
             self.asked.reserve_exact(1);
@@ -301,14 +288,8 @@ impl ReplayState {
 
     /// Whether the code issues the recorded command, but later.
     pub(crate) fn issues_later(&self, event: &Event) -> Option<String> {
-        let later = self
-            .asked
-            .iter()
-            .find(|command| compare(event, command).is_none())?;
-        Some(format!(
-            "order: the recorded command now comes later, at {}",
-            place(later.site)
-        ))
+        let later = self.asked.iter().find(|command| compare(event, command).is_none())?;
+        Some(format!("order: the recorded command now comes later, at {}", place(later.site)))
     }
 
     /// Takes a command's outcome, if any.
@@ -327,10 +308,7 @@ impl ReplayState {
         if self.spare(id, site) {
             return;
         }
-        let unanswered = self
-            .slots
-            .remove(&id)
-            .is_some_and(|slot| slot.answer.is_none());
+        let unanswered = self.slots.remove(&id).is_some_and(|slot| slot.answer.is_none());
         if unanswered {
             self.mark(CommandKind::Cancel { target: id }, site);
         }
@@ -447,17 +425,11 @@ impl ReplayState {
 
     /// Applies a step result supplied by a user.
     pub(crate) fn assume(&mut self, id: CommandId, output: Json) {
-        let timer = matches!(
-            self.slots.get(&id).map(|slot| &slot.wait),
-            Some(SlotWait::Timer { .. })
-        );
+        let timer =
+            matches!(self.slots.get(&id).map(|slot| &slot.wait), Some(SlotWait::Timer { .. }));
         self.answer(
             id,
-            if timer {
-                CommandOutcome::Fired
-            } else {
-                CommandOutcome::Completed(output)
-            },
+            if timer { CommandOutcome::Fired } else { CommandOutcome::Completed(output) },
         );
     }
 
@@ -468,11 +440,7 @@ impl ReplayState {
         }
         match self.first_waiting(|wait| matches!(wait, SlotWait::Signal(n) if n == name)) {
             Some(id) => self.answer(id, CommandOutcome::Signal(payload)),
-            None => self
-                .early_signals
-                .entry(name.to_owned())
-                .or_default()
-                .push_back(payload),
+            None => self.early_signals.entry(name.to_owned()).or_default().push_back(payload),
         }
     }
 
@@ -484,12 +452,7 @@ impl ReplayState {
         let new_side = self.ahead.allows_patch(name, self.next_id());
         self.patches.insert(name.to_owned(), new_side);
         if new_side {
-            self.mark(
-                CommandKind::Patch {
-                    name: name.to_owned(),
-                },
-                site,
-            );
+            self.mark(CommandKind::Patch { name: name.to_owned() }, site);
         } else {
             self.old_sides.insert(name.to_owned());
         }
@@ -545,16 +508,8 @@ impl ReplayState {
 
     /// Accepts the marker of a change if the history has it here.
     pub(crate) fn deprecate_patch(&mut self, name: &str, site: &'static Location<'static>) {
-        if self
-            .ahead
-            .has_command_at(self.next_id(), |event| is_marker(event, name))
-        {
-            self.mark(
-                CommandKind::Patch {
-                    name: name.to_owned(),
-                },
-                site,
-            );
+        if self.ahead.has_command_at(self.next_id(), |event| is_marker(event, name)) {
+            self.mark(CommandKind::Patch { name: name.to_owned() }, site);
         }
     }
 
@@ -584,10 +539,7 @@ impl ReplayState {
     }
 
     fn buffered_signal(&mut self, name: &str) -> Option<CommandOutcome> {
-        self.early_signals
-            .get_mut(name)?
-            .pop_front()
-            .map(CommandOutcome::Signal)
+        self.early_signals.get_mut(name)?.pop_front().map(CommandOutcome::Signal)
     }
 
     pub(super) fn first_waiting(&self, wanted: impl Fn(&SlotWait) -> bool) -> Option<CommandId> {

@@ -69,15 +69,9 @@ impl Chunk {
     }
 
     fn behind(last: Option<&Self>, run: RunId, text: &[u8]) -> Self {
-        let (number, before) = last.map_or((1, ChunkDigest::default()), |last| {
-            (last.number + 1, last.digest())
-        });
-        Self {
-            run,
-            number,
-            before,
-            text: text.to_owned(),
-        }
+        let (number, before) =
+            last.map_or((1, ChunkDigest::default()), |last| (last.number + 1, last.digest()));
+        Self { run, number, before, text: text.to_owned() }
     }
 
     fn takes(&mut self, line: &[u8], limit: usize) -> bool {
@@ -109,11 +103,7 @@ pub fn grow(
                 continue;
             }
         }
-        if growth
-            .new
-            .last_mut()
-            .is_some_and(|new| new.takes(&line, limit))
-        {
+        if growth.new.last_mut().is_some_and(|new| new.takes(&line, limit)) {
             continue;
         }
         for part in line.chunks(limit.max(1)) {
@@ -167,19 +157,9 @@ fn line(record: &Record) -> Result<Vec<u8>, serde_json::Error> {
     Ok(line)
 }
 
-fn record(
-    run: RunId,
-    ChunkLine {
-        format,
-        seq,
-        at,
-        event,
-    }: ChunkLine,
-) -> Result<Record, String> {
+fn record(run: RunId, ChunkLine { format, seq, at, event }: ChunkLine) -> Result<Record, String> {
     if format > JournalFormat::CURRENT.0 {
-        return Err(format!(
-            "event {seq} has format {format}, from a newer windlass"
-        ));
+        return Err(format!("event {seq} has format {format}, from a newer windlass"));
     }
     let event =
         decode_event(event.as_str().as_bytes(), JournalFormat(format)).map_err(|failure| {
@@ -191,11 +171,5 @@ fn record(
             }
         })?;
     // Global numbers are local to each journal.
-    Ok(Record {
-        global: 0,
-        run,
-        seq,
-        at,
-        event,
-    })
+    Ok(Record { global: 0, run, seq, at, event })
 }

@@ -26,10 +26,8 @@ pub struct ReplicaContents {
 impl ReplicaContents {
     /// Applies a run's next record; fails on a gap.
     pub fn absorb(&mut self, record: &Record) -> Result<(), String> {
-        let held = self.runs.entry(record.run).or_insert(ReplicatedRun {
-            last_seq: 0,
-            digest: [0; 32],
-        });
+        let held =
+            self.runs.entry(record.run).or_insert(ReplicatedRun { last_seq: 0, digest: [0; 32] });
         if record.seq != held.last_seq + 1 {
             return Err(format!(
                 "found event {} of run {:#} where event {} should be",
@@ -45,10 +43,7 @@ impl ReplicaContents {
             .update(&record.seq.to_le_bytes())
             .update(&record.at.as_micros().to_le_bytes())
             .update(&event);
-        *held = ReplicatedRun {
-            last_seq: record.seq,
-            digest: *hasher.finalize().as_bytes(),
-        };
+        *held = ReplicatedRun { last_seq: record.seq, digest: *hasher.finalize().as_bytes() };
         Ok(())
     }
 

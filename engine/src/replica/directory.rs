@@ -91,10 +91,7 @@ impl ReplicaTarget for Directory {
     }
 
     fn vouch(&mut self) -> BoxFuture<'_, Result<(), ReplicaError>> {
-        let manifest = DirectoryManifest {
-            journal: self.journal.clone(),
-            required: true,
-        };
+        let manifest = DirectoryManifest { journal: self.journal.clone(), required: true };
         let dir = self.root.join(&self.journal);
         let media = self.media.clone();
         async move {
@@ -125,18 +122,7 @@ impl ReplicaTarget for Directory {
 
 impl OpenDirectory {
     fn append(&mut self, records: Vec<Record>) -> Result<(), JournalError> {
-        let event = |Record {
-                         run,
-                         seq,
-                         at,
-                         event,
-                         ..
-                     }| NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        };
+        let event = |Record { run, seq, at, event, .. }| NewEvent { run, seq, at, event };
         let events: Vec<NewEvent> = records.into_iter().map(event).collect();
         self.log.append(&events).map(drop)
     }
@@ -164,19 +150,10 @@ fn open(
     let vouches = read_manifest(&dir.join(MANIFEST)).is_some_and(|manifest| manifest.required);
     write_manifest(
         &dir,
-        &DirectoryManifest {
-            journal,
-            required: required && vouches,
-        },
+        &DirectoryManifest { journal, required: required && vouches },
         media.as_ref(),
     )?;
-    Ok((
-        OpenDirectory {
-            log: opened.log,
-            _lock: lock,
-        },
-        held,
-    ))
+    Ok((OpenDirectory { log: opened.log, _lock: lock }, held))
 }
 
 /// Reads the whole replica and verifies its hash chain.
@@ -187,8 +164,7 @@ fn read(log_dir: PathBuf, log: &Log) -> Result<ReplicaContents, ReplicaError> {
     let mut held = ReplicaContents::default();
     while scan.advance().map_err(|error| replica_error(&error))? {
         if let Some(record) = scan.record().map_err(|error| replica_error(&error))? {
-            held.absorb(&record)
-                .map_err(|detail| replica_error(&scan.damage_here(detail)))?;
+            held.absorb(&record).map_err(|detail| replica_error(&scan.damage_here(detail)))?;
         }
     }
     Ok(held)
@@ -198,21 +174,12 @@ fn make(dir: &Path, log_dir: &Path, root: &Path, media: &dyn Media) -> Result<()
     let failed = |error: std::io::Error| {
         ReplicaError::trouble(format!("creating {}: {error}", dir.display()))
     };
-    private::refuse_link(dir)
-        .and_then(|()| private::refuse_link(log_dir))
-        .map_err(failed)?;
+    private::refuse_link(dir).and_then(|()| private::refuse_link(log_dir)).map_err(failed)?;
     if log_dir.is_dir() {
         return Ok(());
     }
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(log_dir)
-        .map_err(failed)?;
-    media
-        .sync_dir(dir)
-        .and_then(|()| media.sync_dir(root))
-        .map_err(failed)
+    DirBuilder::new().recursive(true).mode(0o700).create(log_dir).map_err(failed)?;
+    media.sync_dir(dir).and_then(|()| media.sync_dir(root)).map_err(failed)
 }
 
 /// Writes the replica's metadata durably, if it changed.
@@ -238,9 +205,7 @@ fn write_manifest(
         .open(&new)
         .and_then(write)
         .map_err(failed)?;
-    fs::rename(&new, &path)
-        .and_then(|()| media.sync_dir(dir))
-        .map_err(failed)
+    fs::rename(&new, &path).and_then(|()| media.sync_dir(dir)).map_err(failed)
 }
 
 pub(super) fn read_manifest(path: &Path) -> Option<DirectoryManifest> {

@@ -111,9 +111,7 @@ impl Follower {
                 }
                 return;
             }
-            let pause = FIRST_PAUSE
-                .saturating_mul(1 << self.failures.min(6))
-                .min(MAX_PAUSE);
+            let pause = FIRST_PAUSE.saturating_mul(1 << self.failures.min(6)).min(MAX_PAUSE);
             self.failures += 1;
             self.clock.sleep(pause.mul_f64(self.clock.speed())).await;
         }
@@ -121,12 +119,8 @@ impl Follower {
 
     /// Opens the replica and copies until the first error or the journal's end.
     async fn session(&mut self) -> Result<(), ReplicaError> {
-        let held = warn_if_slow(
-            &self.publisher,
-            &self.clock,
-            self.target.open(self.required),
-        )
-        .await?;
+        let held =
+            warn_if_slow(&self.publisher, &self.clock, self.target.open(self.required)).await?;
         let ended = self.verify(&held).await?;
         let held = self.without(ended, held).await?;
         self.publisher.attached(&held);
@@ -149,12 +143,8 @@ impl Follower {
             }
             let missing = self.missing(records, &held);
             if !missing.is_empty() {
-                warn_if_slow(
-                    &self.publisher,
-                    &self.clock,
-                    self.target.put(missing.clone()),
-                )
-                .await?;
+                warn_if_slow(&self.publisher, &self.clock, self.target.put(missing.clone()))
+                    .await?;
                 self.publisher.put(&missing);
             }
             self.failures = 0;
@@ -199,12 +189,8 @@ impl Follower {
         ended.retain(|run| !held.let_go.contains(run));
         if !ended.is_empty() {
             held.let_go.extend(
-                warn_if_slow(
-                    &self.publisher,
-                    &self.clock,
-                    self.target.release_ended(ended),
-                )
-                .await?,
+                warn_if_slow(&self.publisher, &self.clock, self.target.release_ended(ended))
+                    .await?,
             );
             held.runs.retain(|run, _| !held.let_go.contains(run));
         }
@@ -248,10 +234,7 @@ impl Follower {
             )));
         }
         ended.retain(|run| self.wants(*run));
-        let ahead = held
-            .runs
-            .iter()
-            .find(|(run, there)| ours.last_seq(**run) < there.last_seq);
+        let ahead = held.runs.iter().find(|(run, there)| ours.last_seq(**run) < there.last_seq);
         ahead.map_or(Ok(ended), |(run, there)| {
             let last = there.last_seq;
             let have = ours.last_seq(*run);
@@ -273,9 +256,7 @@ impl Follower {
     }
 
     fn at_end(&self) -> bool {
-        self.tail
-            .as_ref()
-            .is_none_or(|tail| tail.log.read_to() >= self.durable.borrow().global)
+        self.tail.as_ref().is_none_or(|tail| tail.log.read_to() >= self.durable.borrow().global)
     }
 
     /// The next durable records, read off the event loop.

@@ -44,12 +44,7 @@ impl ReplicaCopy {
         records: impl IntoIterator<Item = Result<Record, String>>,
     ) -> Result<Self, String> {
         let mut held = ReplicaContents::default();
-        let mut copy = Self {
-            journal,
-            required,
-            open: BTreeMap::new(),
-            ended: BTreeSet::new(),
-        };
+        let mut copy = Self { journal, required, open: BTreeMap::new(), ended: BTreeSet::new() };
         for record in records {
             let record = record?;
             held.absorb(&record)?;
@@ -71,11 +66,9 @@ impl ReplicaCopy {
 /// adoption are an error.
 pub fn adoptable(copies: &[ReplicaCopy]) -> Result<Vec<Adoptable>, ReplicaError> {
     let mut found: BTreeMap<RunId, Adoptable> = BTreeMap::new();
-    let open = copies.iter().flat_map(|copy| {
-        copy.open
-            .iter()
-            .map(move |(run, records)| (copy, *run, records))
-    });
+    let open = copies
+        .iter()
+        .flat_map(|copy| copy.open.iter().map(move |(run, records)| (copy, *run, records)));
     for (copy, run, records) in
         open.filter(|(_, run, _)| !copies.iter().any(|copy| copy.ended.contains(run)))
     {
@@ -97,17 +90,10 @@ pub fn adoptable(copies: &[ReplicaCopy]) -> Result<Vec<Adoptable>, ReplicaError>
 
 fn latest(one: Adoptable, other: Adoptable) -> Result<Adoptable, ReplicaError> {
     let adoptions = |run: &Adoptable| {
-        run.records
-            .iter()
-            .filter(|r| matches!(r.event, Event::RunAdopted { .. }))
-            .count()
+        run.records.iter().filter(|r| matches!(r.event, Event::RunAdopted { .. })).count()
     };
     let rank = |run: &Adoptable| (adoptions(run), run.records.len());
-    let (less, more) = if rank(&one) <= rank(&other) {
-        (one, other)
-    } else {
-        (other, one)
-    };
+    let (less, more) = if rank(&one) <= rank(&other) { (one, other) } else { (other, one) };
     let same = |(a, b): (&Record, &Record)| (a.seq, a.at, &a.event) == (b.seq, b.at, &b.event);
     if adoptions(&less) == adoptions(&more) && !less.records.iter().zip(&more.records).all(same) {
         let run = less.run;
@@ -128,10 +114,8 @@ pub fn read_directory(root: &Path) -> Result<Vec<ReplicaCopy>, ReplicaError> {
     let failed = |error: std::io::Error| {
         ReplicaError::trouble(format!("{} can't be read: {error}", root.display()))
     };
-    let mut folders: Vec<_> = fs::read_dir(root)
-        .map_err(failed)?
-        .collect::<Result<_, _>>()
-        .map_err(failed)?;
+    let mut folders: Vec<_> =
+        fs::read_dir(root).map_err(failed)?.collect::<Result<_, _>>().map_err(failed)?;
     folders.sort_by_key(fs::DirEntry::file_name);
     folders
         .iter()
@@ -143,23 +127,14 @@ pub fn read_directory(root: &Path) -> Result<Vec<ReplicaCopy>, ReplicaError> {
 
 fn read_one(dir: &Path) -> Result<ReplicaCopy, ReplicaError> {
     let manifest = read_manifest(&dir.join(MANIFEST));
-    let name = dir
-        .file_name()
-        .map_or_default(|name| name.to_string_lossy().into_owned());
+    let name = dir.file_name().map_or_default(|name| name.to_string_lossy().into_owned());
     let mut scan = Scanner::new(dir.join("log"), Position::START).checking_chain();
     let mut next = || -> Result<Option<Record>, JournalError> {
-        if scan.advance()? {
-            scan.record()
-        } else {
-            Ok(None)
-        }
+        if scan.advance()? { scan.record() } else { Ok(None) }
     };
     let records = std::iter::from_fn(|| next().transpose())
         .map(|record| record.map_err(|error| error.to_string()));
-    ReplicaCopy::of(
-        name,
-        manifest.is_some_and(|manifest| manifest.required),
-        records,
+    ReplicaCopy::of(name, manifest.is_some_and(|manifest| manifest.required), records).map_err(
+        |detail| ReplicaError::refused(format!("{} can't be used: {detail}", dir.display())),
     )
-    .map_err(|detail| ReplicaError::refused(format!("{} can't be used: {detail}", dir.display())))
 }

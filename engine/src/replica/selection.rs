@@ -73,14 +73,7 @@ impl SelectedTail {
 
     /// Empty only at the end of the log.
     pub(super) fn next_batch(&mut self) -> Result<Vec<Record>, JournalError> {
-        let Self {
-            log,
-            selection,
-            left_out,
-            held,
-            wanted,
-            ..
-        } = self;
+        let Self { log, selection, left_out, held, wanted, .. } = self;
         log.pick_batch(BATCH_RECORDS, BATCH_BYTES, |run, seq, decode| {
             let is_held = held.contains(&run);
             if seq > 1 && !is_held && !wanted.contains(&run) {
@@ -99,10 +92,7 @@ impl SelectedTail {
 
 impl Selection {
     fn takes(&self, first: &Record, left_out: &[&str]) -> bool {
-        let Event::RunStarted {
-            cluster, workflow, ..
-        } = &first.event
-        else {
+        let Event::RunStarted { cluster, workflow, .. } = &first.event else {
             return true;
         };
         let is_foreign =

@@ -70,21 +70,12 @@ pub struct Barrier {
 
 impl StatePublisher {
     pub(super) fn new(state: ReplicaState) -> Self {
-        let known = PublishedState {
-            state,
-            ..PublishedState::default()
-        };
-        Self {
-            known: Arc::new(Mutex::new(known)),
-            changes: watch::Sender::new(0),
-        }
+        let known = PublishedState { state, ..PublishedState::default() };
+        Self { known: Arc::new(Mutex::new(known)), changes: watch::Sender::new(0) }
     }
 
     pub(super) fn watch(&self) -> ReplicaWatch {
-        ReplicaWatch {
-            known: Arc::clone(&self.known),
-            changes: self.changes.subscribe(),
-        }
+        ReplicaWatch { known: Arc::clone(&self.known), changes: self.changes.subscribe() }
     }
 
     /// The number of runs it is known to have held.
@@ -94,11 +85,7 @@ impl StatePublisher {
 
     pub(super) fn attached(&self, held: &ReplicaContents) {
         self.change(|known| {
-            known.runs = held
-                .runs
-                .iter()
-                .map(|(run, held)| (*run, held.last_seq))
-                .collect();
+            known.runs = held.runs.iter().map(|(run, held)| (*run, held.last_seq)).collect();
             known.state.runs = known.runs.len() + held.let_go.len();
             known.attached = true;
             (known.state.error, known.state.since, known.state.refused) = (None, None, false);
@@ -108,9 +95,7 @@ impl StatePublisher {
     pub(super) fn put(&self, records: &[Record]) {
         self.change(|known| {
             let before = known.runs.len();
-            known
-                .runs
-                .extend(records.iter().map(|record| (record.run, record.seq)));
+            known.runs.extend(records.iter().map(|record| (record.run, record.seq)));
             known.state.runs += known.runs.len() - before;
         });
     }
@@ -149,10 +134,7 @@ impl ReplicaWatch {
 
     /// Whether it has the run's events up to `seq`.
     pub fn holds(&self, run: RunId, seq: u64) -> bool {
-        lock(&self.known)
-            .runs
-            .get(&run)
-            .is_some_and(|held| *held >= seq)
+        lock(&self.known).runs.get(&run).is_some_and(|held| *held >= seq)
     }
 
     /// Returns when something changed since the last time; `false` when the follower has ended.
@@ -162,10 +144,7 @@ impl ReplicaWatch {
 
     /// A barrier for a worker.
     pub fn barrier(&self, demand: BarrierCondition) -> Barrier {
-        Barrier {
-            watch: self.clone(),
-            demand,
-        }
+        Barrier { watch: self.clone(), demand }
     }
 }
 
@@ -191,11 +170,7 @@ impl Barrier {
                 "waiting for the replica to record that it is no longer required"
             }
         };
-        let error = self
-            .watch
-            .state()
-            .error
-            .map_or_default(|error| format!(": {error}"));
+        let error = self.watch.state().error.map_or_default(|error| format!(": {error}"));
         format!("{what}{error}")
     }
 

@@ -16,9 +16,7 @@ pub(crate) fn spans(text: &str) -> Vec<Range<usize>> {
 /// `-pPASSWORD`.
 pub(crate) fn is_secret_argument(before: &str, argument: &str) -> bool {
     let is_value = || {
-        spans(&format!(" {before} {argument}"))
-            .iter()
-            .any(|place| place.start > before.len() + 1)
+        spans(&format!(" {before} {argument}")).iter().any(|place| place.start > before.len() + 1)
     };
     (before.starts_with('-') && is_value()) || (argument.starts_with("-p") && argument.len() >= 8)
 }

@@ -55,12 +55,12 @@ pub fn scrub_value(value: &mut Value) -> bool {
             *text = clean;
             true
         }
-        Value::Array(items) => items
-            .iter_mut()
-            .fold(false, |changed, item| scrub_value(item) | changed),
-        Value::Object(fields) => fields
-            .values_mut()
-            .fold(false, |changed, field| scrub_value(field) | changed),
+        Value::Array(items) => {
+            items.iter_mut().fold(false, |changed, item| scrub_value(item) | changed)
+        }
+        Value::Object(fields) => {
+            fields.values_mut().fold(false, |changed, field| scrub_value(field) | changed)
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) => false,
     }
 }
@@ -99,10 +99,9 @@ impl Scrub for Json {
 impl Scrub for OutcomeCheck<Json> {
     fn scrubbed(self) -> Self {
         match self {
-            Self::Happened { output, evidence } => Self::Happened {
-                output: output.scrubbed(),
-                evidence: evidence.scrubbed(),
-            },
+            Self::Happened { output, evidence } => {
+                Self::Happened { output: output.scrubbed(), evidence: evidence.scrubbed() }
+            }
             Self::DidNotHappen(evidence) => Self::DidNotHappen(evidence.scrubbed()),
             Self::CannotTell(evidence) => Self::CannotTell(evidence.scrubbed()),
         }
@@ -111,10 +110,8 @@ impl Scrub for OutcomeCheck<Json> {
 
 impl<T: Scrub> Scrub for Result<T, ActivityError> {
     fn scrubbed(self) -> Self {
-        self.map(T::scrubbed).map_err(|error| ActivityError {
-            message: error.message.scrubbed(),
-            ..error
-        })
+        self.map(T::scrubbed)
+            .map_err(|error| ActivityError { message: error.message.scrubbed(), ..error })
     }
 }
 
@@ -153,18 +150,11 @@ mod tests {
 
     #[test]
     fn a_result_keeps_its_shape_and_its_names() {
-        let scrubbed = |text: &str| {
-            serde_json::from_str::<Json>(text)
-                .unwrap()
-                .scrubbed()
-                .to_string()
-        };
+        let scrubbed =
+            |text: &str| serde_json::from_str::<Json>(text).unwrap().scrubbed().to_string();
         let names = r#"{"without_secret":["ingress/cloud"],"secret":"pull-secret","note":"a\nb"}"#;
         assert_eq!(scrubbed(names), names);
-        assert_eq!(
-            scrubbed(r#"["a\nBearer 0123456789abcdef",1]"#),
-            r#"["a\nBearer REDACTED",1]"#
-        );
+        assert_eq!(scrubbed(r#"["a\nBearer 0123456789abcdef",1]"#), r#"["a\nBearer REDACTED",1]"#);
         assert_eq!(
             scrubbed(r#"{"a":["token=1","token=2"]}"#),
             r#"{"a":["token=REDACTED","token=REDACTED"]}"#
@@ -180,16 +170,8 @@ mod tests {
             };
             let not = OutcomeCheck::DidNotHappen(text.to_owned());
             let unknown = OutcomeCheck::CannotTell(text.to_owned());
-            [
-                Ok(happened),
-                Ok(not),
-                Ok(unknown),
-                Err(ActivityError::transient("away", text)),
-            ]
+            [Ok(happened), Ok(not), Ok(unknown), Err(ActivityError::transient("away", text))]
         };
-        assert_eq!(
-            each("password=hunter2").map(Scrub::scrubbed),
-            each("password=REDACTED")
-        );
+        assert_eq!(each("password=hunter2").map(Scrub::scrubbed), each("password=REDACTED"));
     }
 }

@@ -44,32 +44,19 @@ const NAMES: &str =
     r"password|passwd|passphrase|token|secret|api[_-]?key|access[_-]?key|private[_-]?key";
 
 /// Field name suffixes that indicate a secret, in lower case, without `-` and `_`.
-const FIELDS: &[&str] = &[
-    "password",
-    "passwd",
-    "passphrase",
-    "token",
-    "secret",
-    "apikey",
-    "accesskey",
-    "privatekey",
-];
+const FIELDS: &[&str] =
+    &["password", "passwd", "passphrase", "token", "secret", "apikey", "accesskey", "privatekey"];
 
 const TESTED: &str = "the patterns are constants that a test compiles";
 
 /// A one-pass precheck, since most texts have no secret.
 static ANY: LazyLock<RegexSet> = LazyLock::new(|| RegexSet::new(sources()).expect(TESTED));
-static EACH: LazyLock<Vec<Regex>> = LazyLock::new(|| {
-    sources()
-        .map(|source| Regex::new(&source).expect(TESTED))
-        .collect()
-});
+static EACH: LazyLock<Vec<Regex>> =
+    LazyLock::new(|| sources().map(|source| Regex::new(&source).expect(TESTED)).collect());
 
 /// ASCII word boundaries keep the search on its fast path for any text.
 fn sources() -> impl Iterator<Item = String> {
-    PATTERNS
-        .iter()
-        .map(|pattern| pattern.replace("NAMES", NAMES).replace(r"\b", r"(?-u:\b)"))
+    PATTERNS.iter().map(|pattern| pattern.replace("NAMES", NAMES).replace(r"\b", r"(?-u:\b)"))
 }
 
 pub(super) fn by_shape(text: &str) -> Vec<Range<usize>> {
@@ -78,10 +65,7 @@ pub(super) fn by_shape(text: &str) -> Vec<Range<usize>> {
     }
     let found = EACH.iter().flat_map(|pattern| pattern.captures_iter(text));
     let values = found.filter_map(|found| found.iter().flatten().last());
-    values
-        .filter(|value| !is_placeholder(value.as_str()))
-        .map(|value| value.range())
-        .collect()
+    values.filter(|value| !is_placeholder(value.as_str())).map(|value| value.range()).collect()
 }
 
 /// Whether a value is only our placeholder or a shell expansion.
@@ -94,11 +78,8 @@ fn is_placeholder(value: &str) -> bool {
 
 /// Whether the whole value of a field of that name is a secret.
 pub(crate) fn is_secret_field(name: &str) -> bool {
-    let name: String = name
-        .chars()
-        .filter(|c| !matches!(c, '-' | '_'))
-        .collect::<String>()
-        .to_lowercase();
+    let name: String =
+        name.chars().filter(|c| !matches!(c, '-' | '_')).collect::<String>().to_lowercase();
     name == "auth" || name == "authorization" || FIELDS.iter().any(|field| name.ends_with(field))
 }
 
@@ -107,65 +88,32 @@ mod tests {
     use super::*;
 
     fn check(text: &str, expect: &[&str]) {
-        let mut found: Vec<&str> = by_shape(text)
-            .into_iter()
-            .map(|range| &text[range])
-            .collect();
+        let mut found: Vec<&str> = by_shape(text).into_iter().map(|range| &text[range]).collect();
         found.dedup();
         assert_eq!(found, expect, "{text}");
     }
 
     #[test]
     fn matches_secrets_without_surrounding_text() {
-        check(
-            "Authorization: Bearer abcdefghijklmnop0123",
-            &["abcdefghijklmnop0123"],
-        );
-        check(
-            "authorization: basic YWRtaW46aHVudGVyMg==",
-            &["YWRtaW46aHVudGVyMg=="],
-        );
-        check(
-            "got eyJhbGciOi.eyJzdWIiOi.c2lnbmF0 there",
-            &["eyJhbGciOi.eyJzdWIiOi.c2lnbmF0"],
-        );
-        check(
-            "logged in with sha256~abcdefghijklmnopqrst",
-            &["sha256~abcdefghijklmnopqrst"],
-        );
+        check("Authorization: Bearer abcdefghijklmnop0123", &["abcdefghijklmnop0123"]);
+        check("authorization: basic YWRtaW46aHVudGVyMg==", &["YWRtaW46aHVudGVyMg=="]);
+        check("got eyJhbGciOi.eyJzdWIiOi.c2lnbmF0 there", &["eyJhbGciOi.eyJzdWIiOi.c2lnbmF0"]);
+        check("logged in with sha256~abcdefghijklmnopqrst", &["sha256~abcdefghijklmnopqrst"]);
         check("connect with password=hunter2, then", &["hunter2"]);
-        check(
-            "DB_PASSWORD = 'hun ter2' and API-KEY=k1&x=2",
-            &["hun ter2", "k1"],
-        );
+        check("DB_PASSWORD = 'hun ter2' and API-KEY=k1&x=2", &["hun ter2", "k1"]);
         check(r#"token="a b c" secret=s3"#, &["a b c", "s3"]);
-        check(
-            r#"{"auths":{"quay.io":{"auth":"dXNlcjpwdw=="}}}"#,
-            &["dXNlcjpwdw=="],
-        );
+        check(r#"{"auths":{"quay.io":{"auth":"dXNlcjpwdw=="}}}"#, &["dXNlcjpwdw=="]);
         check(r#"{\"client_secret\": \"s3cr3t\"}"#, &["s3cr3t"]);
         check("password: hunter2", &["hunter2"]);
         check("https://ana:hunter2@git.example.com/x", &["hunter2"]);
-        check(
-            "https://ghp_0123456789@git.example.com/x",
-            &["ghp_0123456789"],
-        );
+        check("https://ghp_0123456789@git.example.com/x", &["ghp_0123456789"]);
         check(
             "-----BEGIN EC PRIVATE KEY-----\nMHc\n-----END EC PRIVATE KEY----- x",
             &["-----BEGIN EC PRIVATE KEY-----\nMHc\n-----END EC PRIVATE KEY-----"],
         );
-        check(
-            r"-----BEGIN PRIVATE KEY-----\nMHc",
-            &[r"-----BEGIN PRIVATE KEY-----\nMHc"],
-        );
-        check(
-            "https://fn.example.com/run?key=k1k1k1&x=1&sig=s2s2s2",
-            &["k1k1k1", "s2s2s2"],
-        );
-        check(
-            "https://hooks.slack.com/services/T0/B0/abc",
-            &["services/T0/B0/abc"],
-        );
+        check(r"-----BEGIN PRIVATE KEY-----\nMHc", &[r"-----BEGIN PRIVATE KEY-----\nMHc"]);
+        check("https://fn.example.com/run?key=k1k1k1&x=1&sig=s2s2s2", &["k1k1k1", "s2s2s2"]);
+        check("https://hooks.slack.com/services/T0/B0/abc", &["services/T0/B0/abc"]);
         check(
             "https://chat.example.com/hooks/abcdefghijklmnopqrstuvwxyz",
             &["abcdefghijklmnopqrstuvwxyz"],

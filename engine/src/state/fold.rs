@@ -21,14 +21,7 @@ const KEEP_CHECKS_SIGNAL: &str = "engine/keep-outcome-checks";
 impl OpenRun {
     /// Starts from a history's first record; `None` unless it is `RunStarted`.
     pub fn begin(record: &Record) -> Option<Self> {
-        let Event::RunStarted {
-            workflow,
-            revision,
-            input,
-            cluster,
-            ..
-        } = &record.event
-        else {
+        let Event::RunStarted { workflow, revision, input, cluster, .. } = &record.event else {
             return None;
         };
         Some(Self {
@@ -79,30 +72,23 @@ impl OpenRun {
                 a.attempt = *attempt;
                 a.phase = Phase::Began;
             }),
-            Event::ActivityRetryScheduled {
-                command,
-                attempt,
-                error,
-                due_at,
-            } => self.retry_scheduled(*command, *attempt, error, *due_at),
-            Event::ActivityInDoubt {
-                command, attempt, ..
-            } => self.with_activity(*command, |a| {
+            Event::ActivityRetryScheduled { command, attempt, error, due_at } => {
+                self.retry_scheduled(*command, *attempt, error, *due_at)
+            }
+            Event::ActivityInDoubt { command, attempt, .. } => self.with_activity(*command, |a| {
                 a.attempt = *attempt;
                 a.phase = Phase::InDoubt;
             }),
-            Event::ActivityProbed {
-                command, verdict, ..
-            } => self.outcome_checked(*command, *verdict),
+            Event::ActivityProbed { command, verdict, .. } => {
+                self.outcome_checked(*command, *verdict)
+            }
             Event::ActivityCompleted { command, .. }
             | Event::ActivityFailed { command, .. }
             | Event::TimerFired { command } => {
                 self.open.remove(command);
             }
             Event::SignalReceived { .. } if record.event.is_observation() => {}
-            Event::SignalReceived {
-                signal, payload, ..
-            } => self.on_signal(signal, payload),
+            Event::SignalReceived { signal, payload, .. } => self.on_signal(signal, payload),
             Event::GateApproved { gate, .. } => {
                 self.approved.insert(gate.clone());
                 self.gate_decided(gate);
@@ -118,9 +104,7 @@ impl OpenRun {
                 self.open.remove(command);
                 self.settle_park(*command);
             }
-            Event::TimeoutChanged {
-                command, seconds, ..
-            } => {
+            Event::TimeoutChanged { command, seconds, .. } => {
                 self.with_activity(*command, |a| {
                     a.timeout = Some(Duration::from_secs(*seconds));
                 });
@@ -139,15 +123,8 @@ impl OpenRun {
     /// Applies a command record, moving its strings instead of copying. This dominates long
     /// replays.
     pub(crate) fn keep(&mut self, record: Record) {
-        let Event::ActivityScheduled {
-            command,
-            activity,
-            class,
-            input,
-            summary,
-            approval,
-            ..
-        } = record.event
+        let Event::ActivityScheduled { command, activity, class, input, summary, approval, .. } =
+            record.event
         else {
             return self.apply(&record);
         };
@@ -162,13 +139,7 @@ impl OpenRun {
     fn asked(&mut self, record: &Record) {
         match &record.event {
             Event::ActivityScheduled {
-                command,
-                activity,
-                class,
-                input,
-                summary,
-                approval,
-                ..
+                command, activity, class, input, summary, approval, ..
             } => {
                 let name = activity.clone();
                 let summary = summary.clone();
@@ -183,21 +154,11 @@ impl OpenRun {
                 );
                 self.open.insert(*command, OpenCommand::Activity(activity));
             }
-            Event::TimerStarted {
-                command, due_at, ..
-            } => {
-                self.open
-                    .insert(*command, OpenCommand::Timer { due_at: *due_at });
+            Event::TimerStarted { command, due_at, .. } => {
+                self.open.insert(*command, OpenCommand::Timer { due_at: *due_at });
             }
-            Event::SignalAwaited {
-                command, signal, ..
-            } => self.await_signal(*command, signal),
-            Event::GateOpened {
-                command,
-                gate,
-                text,
-                ..
-            } => {
+            Event::SignalAwaited { command, signal, .. } => self.await_signal(*command, signal),
+            Event::GateOpened { command, gate, text, .. } => {
                 if self.decided_early.remove(gate) {
                     return;
                 }
@@ -211,14 +172,9 @@ impl OpenRun {
             Event::CommandCancelled { target, .. } => {
                 self.open.remove(target);
             }
-            Event::ChangeHeld {
-                key, text, prior, ..
-            } => {
-                let change = PendingRevert {
-                    text: text.clone(),
-                    prior: prior.clone(),
-                    since: record.at,
-                };
+            Event::ChangeHeld { key, text, prior, .. } => {
+                let change =
+                    PendingRevert { text: text.clone(), prior: prior.clone(), since: record.at };
                 self.held.entry(key.clone()).or_insert(change);
             }
             Event::ChangeGivenBack { key, .. } => {
@@ -247,10 +203,7 @@ impl OpenRun {
             if !excused.contains(&error.code.as_str()) {
                 a.failures += 1;
             }
-            a.phase = Phase::RetryDue {
-                due_at,
-                error: error.clone(),
-            };
+            a.phase = Phase::RetryDue { due_at, error: error.clone() };
         });
     }
 
@@ -263,23 +216,14 @@ impl OpenRun {
     }
 
     fn pause(&mut self, by: &str, reason: &str, since: Timestamp) {
-        self.paused = Some(Pause {
-            by: by.to_owned(),
-            reason: reason.to_owned(),
-            since,
-        });
+        self.paused = Some(Pause { by: by.to_owned(), reason: reason.to_owned(), since });
     }
 
     fn await_signal(&mut self, command: CommandId, signal: &str) {
         match self.early_signals.get_mut(signal) {
             Some(count) if *count > 0 => *count -= 1,
             Some(_) | None => {
-                self.open.insert(
-                    command,
-                    OpenCommand::Signal {
-                        signal: signal.to_owned(),
-                    },
-                );
+                self.open.insert(command, OpenCommand::Signal { signal: signal.to_owned() });
             }
         }
     }
@@ -343,10 +287,7 @@ impl OpenRun {
         match why {
             ParkReason::RetriesExhausted { command, error, .. } => {
                 self.with_activity(*command, |a| {
-                    a.phase = Phase::RetryDue {
-                        due_at: at,
-                        error: error.clone(),
-                    }
+                    a.phase = Phase::RetryDue { due_at: at, error: error.clone() }
                 });
             }
             ParkReason::InDoubt { command, .. } => {

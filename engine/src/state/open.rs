@@ -214,9 +214,7 @@ impl OpenRun {
 
     /// Whether it has received a signal of this name that no command has taken.
     pub fn has_unread_signal(&self, signal: &str) -> bool {
-        self.early_signals
-            .get(signal)
-            .is_some_and(|count| *count > 0)
+        self.early_signals.get(signal).is_some_and(|count| *count > 0)
     }
 
     /// Whether only a user or an external signal can advance this run. A timer alongside a gate is
@@ -236,9 +234,6 @@ impl OpenRun {
     }
 
     pub(crate) fn first_open(&self, wanted: impl Fn(&OpenCommand) -> bool) -> Option<CommandId> {
-        self.open
-            .iter()
-            .find(|(_, command)| wanted(command))
-            .map(|(id, _)| *id)
+        self.open.iter().find(|(_, command)| wanted(command)).map(|(id, _)| *id)
     }
 }

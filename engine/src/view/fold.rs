@@ -35,11 +35,7 @@ impl RunView {
     /// Apply no record to it.
     pub fn of_state(state: OpenRun) -> Self {
         let gate = |open: &OpenCommand| match open {
-            OpenCommand::Gate {
-                gate,
-                text,
-                opened_at,
-            } => Some(GateView {
+            OpenCommand::Gate { gate, text, opened_at } => Some(GateView {
                 name: gate.clone(),
                 text: text.clone(),
                 opened_at: Some(*opened_at),
@@ -98,23 +94,9 @@ impl RunView {
             }
             Event::SignalReceived { .. } if record.event.is_observation() => {}
             Event::SignalReceived { .. } => self.signalled(record),
-            Event::GateApproved {
-                gate,
-                by,
-                reason,
-                seen,
-                plan,
-                ..
-            } => {
+            Event::GateApproved { gate, by, reason, seen, plan, .. } => {
                 let decision = decision(true, by, reason.as_ref(), record.at);
-                self.decided(
-                    gate,
-                    Decision {
-                        seen: seen.clone(),
-                        plan: plan.clone(),
-                        ..decision
-                    },
-                );
+                self.decided(gate, Decision { seen: seen.clone(), plan: plan.clone(), ..decision });
             }
             Event::GateRejected { gate, by, reason } => {
                 self.decided(gate, decision(false, by, reason.as_ref(), record.at));
@@ -151,14 +133,7 @@ impl RunView {
     )]
     fn asked(&mut self, record: &Record) {
         let (command, kind, summary) = match &record.event {
-            Event::ActivityScheduled {
-                command,
-                activity,
-                class,
-                input,
-                summary,
-                ..
-            } => {
+            Event::ActivityScheduled { command, activity, class, input, summary, .. } => {
                 let kind = StepKind::Activity {
                     name: activity.clone(),
                     class: *class,
@@ -166,43 +141,21 @@ impl RunView {
                 };
                 (*command, kind, summary.clone())
             }
-            Event::TimerStarted {
-                command,
-                due_at,
-                why,
-                ..
-            } => {
+            Event::TimerStarted { command, due_at, why, .. } => {
                 let what = why.as_deref().unwrap_or("a timer");
-                (
-                    *command,
-                    StepKind::Timer { due_at: *due_at },
-                    format!("wait for {what}"),
-                )
+                (*command, StepKind::Timer { due_at: *due_at }, format!("wait for {what}"))
             }
-            Event::SignalAwaited {
-                command, signal, ..
-            } => (
+            Event::SignalAwaited { command, signal, .. } => (
                 *command,
-                StepKind::Signal {
-                    name: signal.clone(),
-                },
+                StepKind::Signal { name: signal.clone() },
                 format!("wait for signal {signal}"),
             ),
-            Event::GateOpened {
-                command,
-                gate,
-                text,
-                ..
-            } => {
+            Event::GateOpened { command, gate, text, .. } => {
                 self.keep_approval(gate);
                 let view = self.gate(gate);
                 view.text.clone_from(text);
                 view.opened_at = Some(record.at);
-                (
-                    *command,
-                    StepKind::Gate { name: gate.clone() },
-                    format!("gate {gate}"),
-                )
+                (*command, StepKind::Gate { name: gate.clone() }, format!("gate {gate}"))
             }
             _ => return,
         };
@@ -249,35 +202,24 @@ impl RunView {
                 step.attempts = *attempt;
                 step.state = StepState::Running;
             }),
-            Event::ActivityRetryScheduled {
-                command,
-                error,
-                due_at,
-                ..
-            } => self.change(*command, |step| {
-                step.error = Some(error.clone());
-                step.state = StepState::RetryDue { due_at: *due_at };
-            }),
+            Event::ActivityRetryScheduled { command, error, due_at, .. } => {
+                self.change(*command, |step| {
+                    step.error = Some(error.clone());
+                    step.state = StepState::RetryDue { due_at: *due_at };
+                })
+            }
             Event::ActivityInDoubt { command, .. } => {
                 self.change(*command, |step| step.state = StepState::InDoubt);
             }
-            Event::ActivityProbed {
-                command,
-                verdict,
-                evidence,
-                ..
-            } => self.change(*command, |step| {
-                step.evidence = Some(evidence.clone());
-                if *verdict == OutcomeVerdict::DidNotHappen {
-                    step.state = StepState::Running;
-                }
-            }),
-            Event::ActivityCompleted {
-                command,
-                output,
-                evidence,
-                ..
-            } => {
+            Event::ActivityProbed { command, verdict, evidence, .. } => {
+                self.change(*command, |step| {
+                    step.evidence = Some(evidence.clone());
+                    if *verdict == OutcomeVerdict::DidNotHappen {
+                        step.state = StepState::Running;
+                    }
+                })
+            }
+            Event::ActivityCompleted { command, output, evidence, .. } => {
                 self.change(*command, |step| {
                     step.output = Some(output.clone());
                     step.evidence = evidence.clone().or_else(|| step.evidence.take());
@@ -308,12 +250,7 @@ impl RunView {
                 });
                 self.unparked();
             }
-            Event::StepSkipped {
-                command,
-                output,
-                by,
-                reason,
-            } => {
+            Event::StepSkipped { command, output, by, reason } => {
                 self.change(*command, |step| {
                     step.output = Some(output.clone());
                     step.decided = over(by, reason);
@@ -321,13 +258,7 @@ impl RunView {
                 self.close(*command, StepState::Skipped, at);
                 self.unparked();
             }
-            Event::StepMarkedDone {
-                command,
-                output,
-                evidence,
-                by,
-                reason,
-            } => {
+            Event::StepMarkedDone { command, output, evidence, by, reason } => {
                 self.change(*command, |step| {
                     step.output = Some(output.clone());
                     step.evidence = Some(evidence.clone());
@@ -336,9 +267,7 @@ impl RunView {
                 self.close(*command, StepState::Done, at);
                 self.unparked();
             }
-            Event::TimeoutChanged {
-                command, seconds, ..
-            } => {
+            Event::TimeoutChanged { command, seconds, .. } => {
                 self.change(*command, |step| {
                     step.timeout = Some(Duration::from_secs(*seconds));
                 });
@@ -356,8 +285,7 @@ impl RunView {
 
     fn signalled(&mut self, record: &Record) {
         if let Some(withdrawn) = WithdrawnApproval::in_event(&record.event) {
-            self.gates
-                .retain(|gate| gate.name != withdrawn.gate || gate.is_open());
+            self.gates.retain(|gate| gate.name != withdrawn.gate || gate.is_open());
         }
         self.close_answered(StepState::Done, record.at);
     }
@@ -368,14 +296,7 @@ impl RunView {
         if !self.is_asking(gate) {
             self.gate(gate).decision = Some(decision);
         }
-        self.close_answered(
-            if approved {
-                StepState::Done
-            } else {
-                StepState::Failed
-            },
-            at,
-        );
+        self.close_answered(if approved { StepState::Done } else { StepState::Failed }, at);
     }
 
     /// Remembers the approval of a gate that opens again.
@@ -385,8 +306,7 @@ impl RunView {
             let is_approved = gate.decision.as_ref().is_some_and(|it| it.approved);
             gate.name == name && gate.opened_at.is_some() && is_approved
         };
-        self.reopened
-            .extend(self.gates.iter().find(is_passed).cloned());
+        self.reopened.extend(self.gates.iter().find(is_passed).cloned());
     }
 
     /// The workflow no longer asks. If the gate had opened again, its earlier approval stands.
@@ -425,30 +345,22 @@ impl RunView {
     }
 
     fn gate(&mut self, name: &str) -> &mut GateView {
-        let at = self
-            .gates
-            .iter()
-            .position(|gate| gate.name == name)
-            .unwrap_or_else(|| {
-                // Most runs have one or two.
-                self.gates.reserve_exact(1);
-                self.gates.push(GateView {
-                    name: name.to_owned(),
-                    text: String::new(),
-                    opened_at: None,
-                    decision: None,
-                });
-                self.gates.len() - 1
+        let at = self.gates.iter().position(|gate| gate.name == name).unwrap_or_else(|| {
+            // Most runs have one or two.
+            self.gates.reserve_exact(1);
+            self.gates.push(GateView {
+                name: name.to_owned(),
+                text: String::new(),
+                opened_at: None,
+                decision: None,
             });
+            self.gates.len() - 1
+        });
         &mut self.gates[at]
     }
 
     fn change(&mut self, command: CommandId, change: impl FnOnce(&mut StepView)) {
-        if let Some(step) = self
-            .live
-            .get(&command)
-            .and_then(|at| self.steps.get_mut(*at))
-        {
+        if let Some(step) = self.live.get(&command).and_then(|at| self.steps.get_mut(*at)) {
             change(step);
         }
     }
@@ -473,12 +385,8 @@ impl RunView {
     /// Closes the steps that the shared fold closed after an external request.
     fn close_answered(&mut self, state: StepState, at: Timestamp) {
         let open = &self.state.open;
-        let answered: Vec<CommandId> = self
-            .live
-            .keys()
-            .filter(|command| !open.contains_key(command))
-            .copied()
-            .collect();
+        let answered: Vec<CommandId> =
+            self.live.keys().filter(|command| !open.contains_key(command)).copied().collect();
         for command in answered {
             self.close(command, state, at);
         }
@@ -486,14 +394,7 @@ impl RunView {
 }
 
 fn resume_of(record: &Record) -> Option<ResumeView> {
-    let Event::RunResumed {
-        incarnation,
-        build,
-        host,
-        pid,
-        ..
-    } = &record.event
-    else {
+    let Event::RunResumed { incarnation, build, host, pid, .. } = &record.event else {
         return None;
     };
     Some(ResumeView {
@@ -506,12 +407,5 @@ fn resume_of(record: &Record) -> Option<ResumeView> {
 }
 
 fn decision(approved: bool, by: &str, reason: Option<&String>, at: Timestamp) -> Decision {
-    Decision {
-        approved,
-        by: by.to_owned(),
-        reason: reason.cloned(),
-        at,
-        seen: None,
-        plan: None,
-    }
+    Decision { approved, by: by.to_owned(), reason: reason.cloned(), at, seen: None, plan: None }
 }

@@ -123,10 +123,7 @@ pub enum StepState {
 impl StepState {
     /// Whether the step is over.
     pub const fn is_over(&self) -> bool {
-        matches!(
-            self,
-            Self::Done | Self::Skipped | Self::Failed | Self::GivenUp
-        )
+        matches!(self, Self::Done | Self::Skipped | Self::Failed | Self::GivenUp)
     }
 }
 
@@ -212,11 +209,8 @@ impl RunView {
     /// The step of a command, if it has one.
     pub fn step(&self, command: CommandId) -> Option<&StepView> {
         let at = self.live.get(&command).copied();
-        let at = at.or_else(|| {
-            self.steps
-                .binary_search_by_key(&command, |step| step.command)
-                .ok()
-        })?;
+        let at =
+            at.or_else(|| self.steps.binary_search_by_key(&command, |step| step.command).ok())?;
         self.steps.get(at)
     }
 }

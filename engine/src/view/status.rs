@@ -31,11 +31,7 @@ impl RunStatus {
             Some(RunEnd::Cancelled(_)) => Self::Cancelled,
             None if state.is_suspended() => Self::Parked,
             None if state.open.is_empty() => Self::Running,
-            None if state
-                .open
-                .values()
-                .any(|open| matches!(open, OpenCommand::Activity(_))) =>
-            {
+            None if state.open.values().any(|open| matches!(open, OpenCommand::Activity(_))) => {
                 Self::Running
             }
             None => Self::Waiting,

@@ -66,9 +66,8 @@ impl Worker {
                             let _ = until_ready.await;
                         }
                         let _slot = inquiry.take_slot().await;
-                        let before = hook
-                            .as_ref()
-                            .map_or(Before::Proceed, |hook| hook.before(&info));
+                        let before =
+                            hook.as_ref().map_or(Before::Proceed, |hook| hook.before(&info));
                         let allowed = inquiry.make().await;
                         let result = match allowed.map_or_else(Before::Fail, |()| before) {
                             Before::Fail(error) => Err(error),
@@ -88,12 +87,7 @@ impl Worker {
                 }
             };
             // If the worker is gone, an outcome check finds the result after a restart.
-            let _ = sender.send(Message::AttemptEnded {
-                run,
-                command,
-                number,
-                result,
-            });
+            let _ = sender.send(Message::AttemptEnded { run, command, number, result });
         };
         let task = self.steps.spawn(attempt.instrument(span));
         self.track_attempt(run, command, number, false, task);
@@ -115,10 +109,8 @@ impl Worker {
         let Some((check, info, input)) = found else {
             return;
         };
-        let settles_at = self.runs[&run]
-            .machine
-            .as_ref()
-            .and_then(|machine| machine.settles_at(command));
+        let settles_at =
+            self.runs[&run].machine.as_ref().and_then(|machine| machine.settles_at(command));
         if let Some(at) = settles_at.filter(|at| *at > self.now) {
             self.await_outcome_check(run, command, info.attempt.number);
             return self.deadlines.insert(at, run, command, Due::OutcomeCheck);
@@ -129,12 +121,7 @@ impl Worker {
         let number = info.attempt.number;
         let outcome_check = async move {
             let result = guarded(|| check(&input, setting)).await;
-            let _ = sender.send(Message::OutcomeCheckEnded {
-                run,
-                command,
-                number,
-                result,
-            });
+            let _ = sender.send(Message::OutcomeCheckEnded { run, command, number, result });
         };
         let task = self.steps.spawn(outcome_check.instrument(span));
         self.track_attempt(run, command, number, true, task);
@@ -147,16 +134,8 @@ impl Worker {
         function: impl FnOnce(&ActivityEntry) -> F,
     ) -> Option<(F, AttemptInfo, Json)> {
         let activity = self.runs.get(&run)?.state()?.activity(command)?;
-        let attempt = Attempt {
-            run,
-            command,
-            number: activity.attempt,
-        };
-        let info = AttemptInfo {
-            attempt,
-            activity: activity.name.clone(),
-            class: activity.class,
-        };
+        let attempt = Attempt { run, command, number: activity.attempt };
+        let info = AttemptInfo { attempt, activity: activity.name.clone(), class: activity.class };
         let name = &info.activity;
         let input = activity.input.clone();
         if oversize::is_placeholder(&input) {
@@ -185,19 +164,9 @@ impl Worker {
         let run = attempt.run;
         let command = attempt.command;
         let progress = Arc::new(move |text: String, details: Option<Json>| {
-            let _ = sender.send(Message::Progress {
-                run,
-                command,
-                text,
-                details,
-            });
+            let _ = sender.send(Message::Progress { run, command, text, details });
         });
-        AttemptSetting {
-            attempt,
-            clock: self.clock.clone(),
-            progress,
-            start_check: None,
-        }
+        AttemptSetting { attempt, clock: self.clock.clone(), progress, start_check: None }
     }
 
     pub(super) fn observer(&self, run: RunId, step: Option<CommandId>) -> Observer {
@@ -245,9 +214,8 @@ impl Worker {
             .filter(|_| !checking_outcome)
             .map(|limit| now.plus(limit.mul_f64(speed)));
         let earlier = driven.attempts.remove(&command);
-        let (lost_reply, check_failures) = earlier
-            .as_ref()
-            .map_or((false, 0), |r| (r.lost_reply, r.check_failures));
+        let (lost_reply, check_failures) =
+            earlier.as_ref().map_or((false, 0), |r| (r.lost_reply, r.check_failures));
         drop(earlier);
         let running = RunningAttempt {
             number,
@@ -274,10 +242,8 @@ impl Worker {
             return;
         };
         let limit = driven.options(command, false).timeout;
-        let Some(running) = driven
-            .attempts
-            .get_mut(&command)
-            .filter(|running| !running.checking_outcome)
+        let Some(running) =
+            driven.attempts.get_mut(&command).filter(|running| !running.checking_outcome)
         else {
             return;
         };
@@ -295,10 +261,9 @@ impl Worker {
         command: CommandId,
     ) -> Option<RunningAttempt> {
         let running = self.runs.get_mut(&run)?.attempts.remove(&command)?;
-        for (at, due) in [
-            (running.timeout_at, Due::Timeout),
-            (running.heartbeat_at, Due::Heartbeat),
-        ] {
+        for (at, due) in
+            [(running.timeout_at, Due::Timeout), (running.heartbeat_at, Due::Heartbeat)]
+        {
             if let Some(at) = at {
                 self.deadlines.remove(at, run, command, due);
             }
@@ -349,15 +314,10 @@ impl Worker {
     /// Aborts waits, and gives mutating attempts a moment to finish and be recorded.
     async fn finish_attempts(&mut self) -> Result<(), WorkerError> {
         for driven in self.runs.values_mut() {
-            let state = driven
-                .machine
-                .as_ref()
-                .map(|machine| &machine.state)
-                .or(driven.bare.as_ref());
+            let state =
+                driven.machine.as_ref().map(|machine| &machine.state).or(driven.bare.as_ref());
             let changing = |command: &CommandId| {
-                state
-                    .and_then(|s| s.activity(*command))
-                    .is_some_and(|a| a.class != Effect::Observe)
+                state.and_then(|s| s.activity(*command)).is_some_and(|a| a.class != Effect::Observe)
             };
             driven
                 .attempts
@@ -374,12 +334,7 @@ impl Worker {
             };
             self.now = self.clock.now();
             match message {
-                Some(Message::AttemptEnded {
-                    run,
-                    command,
-                    number,
-                    result,
-                }) => {
+                Some(Message::AttemptEnded { run, command, number, result }) => {
                     self.on_attempt_ended(run, command, number, result);
                     self.record_reverted(run);
                 }

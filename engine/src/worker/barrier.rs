@@ -44,9 +44,7 @@ impl Worker {
         let policy = driven.policy(*command);
         let machine = driven.machine.as_ref();
         let is_cancelled = machine.is_some_and(|it| refusal_after_cancel(it, *command).is_some());
-        let is_late = policy
-            .latest_start()
-            .is_some_and(|latest| self.now > latest);
+        let is_late = policy.latest_start().is_some_and(|latest| self.now > latest);
         let has_news = machine.is_some_and(|it| refusal_after_news(it, &policy).is_some());
         !(is_cancelled || is_late || has_news || policy.is_revert && barrier.has_failed())
     }
@@ -63,12 +61,8 @@ impl Worker {
 
     /// Reports to watchers what is held back and why.
     pub(super) fn report_blocked(&mut self) {
-        let Some(why) = self
-            .options
-            .barrier
-            .as_ref()
-            .filter(|_| !self.after.is_empty())
-            .map(Barrier::why)
+        let Some(why) =
+            self.options.barrier.as_ref().filter(|_| !self.after.is_empty()).map(Barrier::why)
         else {
             return;
         };
@@ -78,23 +72,12 @@ impl Worker {
             let Some(driven) = self.runs.get_mut(&run) else {
                 continue;
             };
-            if driven
-                .progress
-                .get(&command)
-                .is_some_and(|known| known.text == why)
-            {
+            if driven.progress.get(&command).is_some_and(|known| known.text == why) {
                 continue;
             }
-            driven
-                .progress
-                .insert(command, LastProgress::new(why.clone(), None, self.now));
-            let progress = Progress {
-                run,
-                command,
-                text: why.clone(),
-                at: self.now,
-                details: None,
-            };
+            driven.progress.insert(command, LastProgress::new(why.clone(), None, self.now));
+            let progress =
+                Progress { run, command, text: why.clone(), at: self.now, details: None };
             self.updates.send(Update::Progress(progress));
         }
     }

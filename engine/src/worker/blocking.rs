@@ -41,11 +41,7 @@ impl PollTracker {
         let mut current = self.lock();
         workflow.clone_into(&mut current.workflow);
         current.since = Some((run, started));
-        PollGuard {
-            run,
-            started,
-            _span: tracing::info_span!("run", %run, workflow).entered(),
-        }
+        PollGuard { run, started, _span: tracing::info_span!("run", %run, workflow).entered() }
     }
 
     fn lock(&self) -> MutexGuard<'_, CurrentPoll> {
@@ -64,17 +60,8 @@ impl Worker {
                 duration.as_millis()
             );
             tracing::warn!("{text}");
-            self.journal.note(OperationalNote {
-                run,
-                at: self.now,
-                command: None,
-                text,
-            });
-            self.measure(Metric::WorkflowBlocked {
-                workflow: &workflow,
-                run,
-                duration,
-            });
+            self.journal.note(OperationalNote { run, at: self.now, command: None, text });
+            self.measure(Metric::WorkflowBlocked { workflow: &workflow, run, duration });
         }
     }
 
@@ -87,9 +74,8 @@ impl Worker {
             while let Some(busy) = busy.upgrade() {
                 std::thread::sleep(WATCHDOG_INTERVAL);
                 let mut current = busy.lock();
-                if let Some((run, _)) = current
-                    .since
-                    .take_if(|(_, since)| since.elapsed() >= WATCHDOG_INTERVAL)
+                if let Some((run, _)) =
+                    current.since.take_if(|(_, since)| since.elapsed() >= WATCHDOG_INTERVAL)
                 {
                     let say = || {
                         tracing::error!(
@@ -101,9 +87,6 @@ impl Worker {
                 }
             }
         };
-        std::thread::Builder::new()
-            .name("windlass-watchdog".to_owned())
-            .spawn(patrol)
-            .map(drop)
+        std::thread::Builder::new().name("windlass-watchdog".to_owned()).spawn(patrol).map(drop)
     }
 }

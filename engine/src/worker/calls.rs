@@ -38,10 +38,7 @@ impl Callers {
 impl Worker {
     pub(super) fn on_call(&mut self, call: ClientCall, caller: Sender<CallResult>) {
         match call {
-            _ if self.stopping => self
-                .callers
-                .decided
-                .push((Err(EngineError::Stopped), caller)),
+            _ if self.stopping => self.callers.decided.push((Err(EngineError::Stopped), caller)),
             ClientCall::Start { .. } | ClientCall::Tell(_) => {
                 let answer = self.answer(call);
                 self.callers.decided.push((answer, caller));
@@ -80,14 +77,15 @@ impl Worker {
             ClientCall::Start { run, new, again } => {
                 reply(&self.start(self.lineages.newest(run), new, again)?)
             }
-            ClientCall::Tell(request) => reply(&self.apply_request(&Request {
-                run: self.lineages.newest(request.run),
-                ..request
-            })??),
+            ClientCall::Tell(request) => {
+                reply(&self.apply_request(&Request {
+                    run: self.lineages.newest(request.run),
+                    ..request
+                })??)
+            }
             ClientCall::Wait { run, goal } => {
-                let found = self
-                    .find(self.lineages.newest(run))?
-                    .ok_or(Refusal::NoSuchRun { run })?;
+                let found =
+                    self.find(self.lineages.newest(run))?.ok_or(Refusal::NoSuchRun { run })?;
                 reply(&WaitResult::of(&found.state, &goal))
             }
             ClientCall::Query { run, name } => self.query(self.lineages.newest(run), &name),
@@ -103,10 +101,7 @@ impl Worker {
             return Ok(false);
         };
         let Some(entry) = self.registry.find_workflow(&new.workflow, new.revision) else {
-            return Err(Refusal::NoSuchWorkflow {
-                workflow: new.workflow,
-            }
-            .into());
+            return Err(Refusal::NoSuchWorkflow { workflow: new.workflow }.into());
         };
         (entry.check_input)(&new.input).map_err(|error| {
             EngineError::Value(format!("the input of {}: {error}", new.workflow))
@@ -121,20 +116,17 @@ impl Worker {
     fn query(&mut self, run: RunId, name: &str) -> CallResult {
         let published =
             |machine: &ReplayMachine| machine.shared.lock().published.get(name).cloned();
-        let value = if let Some(machine) = self
-            .runs
-            .get(&run)
-            .and_then(|driven| driven.machine.as_ref())
-        {
-            published(machine)
-        } else {
-            let replayed = ReplayMachine::load(
-                history(self.journal.as_mut(), run)?,
-                &self.registry,
-                DeterminismCheck::Once,
-            );
-            published(&replayed.map_err(|mismatch| EngineError::Replay(mismatch.message))?)
-        };
+        let value =
+            if let Some(machine) = self.runs.get(&run).and_then(|driven| driven.machine.as_ref()) {
+                published(machine)
+            } else {
+                let replayed = ReplayMachine::load(
+                    history(self.journal.as_mut(), run)?,
+                    &self.registry,
+                    DeterminismCheck::Once,
+                );
+                published(&replayed.map_err(|mismatch| EngineError::Replay(mismatch.message))?)
+            };
         reply(&value.transpose().map_err(EngineError::Value)?)
     }
 

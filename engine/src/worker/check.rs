@@ -96,18 +96,10 @@ impl Worker {
 
     /// Answers an attempt whose inquiry is over. A stop from outside goes on record first.
     pub(super) fn on_inquiry(&mut self, answered: Answered) -> Result<(), WorkerError> {
-        let Answered {
-            attempt: Attempt { run, command, .. },
-            outside,
-            reply,
-        } = answered;
+        let Answered { attempt: Attempt { run, command, .. }, outside, reply } = answered;
         if let Permission::Stopped { by, reason } = &outside {
-            let cancel = Request {
-                run,
-                by: by.clone(),
-                reason: reason.clone(),
-                what: Action::Cancel,
-            };
+            let cancel =
+                Request { run, by: by.clone(), reason: reason.clone(), what: Action::Cancel };
             if let Err(refusal) = self.apply_request(&cancel)? {
                 tracing::debug!(%run, "the stop of {by} is not recorded now: {refusal}");
             }
@@ -149,20 +141,11 @@ impl Worker {
 
     /// Schedules the next attempt after one that was postponed.
     pub(super) fn postpone(&mut self, attempt: Attempt, error: ActivityError) {
-        let Attempt {
-            run,
-            command,
-            number,
-        } = attempt;
+        let Attempt { run, command, number } = attempt;
         let factor = 2_u32.saturating_pow(number.saturating_sub(1));
         let delay = SHORTEST_POSTPONEMENT.saturating_mul(factor);
         let due_at = self.now.plus(delay.min(LONGEST_POSTPONEMENT));
-        let event = Event::ActivityRetryScheduled {
-            command,
-            attempt: number,
-            error,
-            due_at,
-        };
+        let event = Event::ActivityRetryScheduled { command, attempt: number, error, due_at };
         self.record(run, event);
         self.deadlines.insert(due_at, run, command, Due::Retry);
     }

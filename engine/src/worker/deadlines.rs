@@ -30,10 +30,7 @@ pub(super) struct Deadlines {
 impl Deadlines {
     pub(super) fn insert(&mut self, at: Timestamp, run: RunId, command: CommandId, due: Due) {
         self.by_time.insert((at, run, command, due));
-        self.by_run
-            .entry(run)
-            .or_default()
-            .insert((command, due, at));
+        self.by_run.entry(run).or_default().insert((command, due, at));
     }
 
     pub(super) fn remove(&mut self, at: Timestamp, run: RunId, command: CommandId, due: Due) {
@@ -49,11 +46,8 @@ impl Deadlines {
 
     /// Takes one that is due by `now`.
     pub(super) fn pop_due(&mut self, now: Timestamp) -> Option<(RunId, CommandId, Due)> {
-        let (at, run, command, due) = self
-            .by_time
-            .first()
-            .copied()
-            .filter(|(at, ..)| *at <= now)?;
+        let (at, run, command, due) =
+            self.by_time.first().copied().filter(|(at, ..)| *at <= now)?;
         self.remove(at, run, command, due);
         Some((run, command, due))
     }

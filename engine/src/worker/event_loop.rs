@@ -43,16 +43,9 @@ impl Worker {
     pub(super) async fn run_boxed(mut self: Box<Self>) -> Result<WorkerReport, WorkerError> {
         let outcome = self.drive_runs().await;
         self.shut_down(outcome).await?;
-        let Self {
-            journal,
-            runs,
-            foreign,
-            ..
-        } = *self;
-        let mut runs: Vec<_> = runs
-            .into_values()
-            .filter_map(|driven| driven.state().cloned())
-            .collect();
+        let Self { journal, runs, foreign, .. } = *self;
+        let mut runs: Vec<_> =
+            runs.into_values().filter_map(|driven| driven.state().cloned()).collect();
         runs.sort_unstable_by_key(|state| state.run);
         journal.close()?;
         Ok(WorkerReport { runs, foreign })
@@ -136,25 +129,16 @@ impl Worker {
     fn on_message(&mut self, message: Message) -> Result<(), WorkerError> {
         self.wake_for(&message)?;
         match message {
-            Message::AttemptEnded {
-                run,
-                command,
-                number,
-                result,
-            } => self.on_attempt_ended(run, command, number, result),
+            Message::AttemptEnded { run, command, number, result } => {
+                self.on_attempt_ended(run, command, number, result)
+            }
             Message::Inquiry(answered) => self.on_inquiry(*answered)?,
-            Message::OutcomeCheckEnded {
-                run,
-                command,
-                number,
-                result,
-            } => self.on_outcome_check_ended(run, command, number, result),
-            Message::Progress {
-                run,
-                command,
-                text,
-                details,
-            } => self.on_progress(run, command, text, details),
+            Message::OutcomeCheckEnded { run, command, number, result } => {
+                self.on_outcome_check_ended(run, command, number, result)
+            }
+            Message::Progress { run, command, text, details } => {
+                self.on_progress(run, command, text, details)
+            }
             Message::Observed { run, payload } => self.on_observed(run, payload),
             Message::Request { request, reply } => self.on_request(&request, reply)?,
             #[cfg(feature = "embed")]
@@ -231,13 +215,7 @@ impl Worker {
             self.batch.clear();
             return;
         }
-        for NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        } in self.batch.drain(..)
-        {
+        for NewEvent { run, seq, at, event } in self.batch.drain(..) {
             // Only journal readers know the global number.
             self.updates.send(Update::Recorded(Arc::new(Record {
                 global: 0,
@@ -289,13 +267,7 @@ impl Worker {
         let Some(seq) = driven.state().map(|state| state.next_seq) else {
             return;
         };
-        let record = Record {
-            global: 0,
-            run,
-            seq,
-            at: self.now,
-            event,
-        };
+        let record = Record { global: 0, run, seq, at: self.now, event };
         let (event, result) = match (&mut driven.machine, &mut driven.bare) {
             (Some(machine), _) if record.event.asked().is_some() => {
                 machine.recorded(&record);
@@ -314,12 +286,7 @@ impl Worker {
             }
             (None, None) => (record.event, Ok(())),
         };
-        self.batch.push(NewEvent {
-            run,
-            seq,
-            at: self.now,
-            event,
-        });
+        self.batch.push(NewEvent { run, seq, at: self.now, event });
         if let Err(mismatch) = result {
             self.park_broken(run, mismatch);
         }
@@ -379,9 +346,7 @@ impl Worker {
             && asked.class == crate::activity::Effect::Irreversible
         {
             let approved = |gate: &String| {
-                self.runs[&run]
-                    .state()
-                    .is_some_and(|state| state.approved.contains(gate))
+                self.runs[&run].state().is_some_and(|state| state.approved.contains(gate))
             };
             if !asked.approval.as_ref().is_some_and(approved) {
                 let message = format!(
@@ -390,13 +355,7 @@ impl Worker {
                     asked.summary,
                     self.registry.program.resume(run)
                 );
-                self.park_broken(
-                    run,
-                    Mismatch {
-                        nondeterminism: false,
-                        message,
-                    },
-                );
+                self.park_broken(run, Mismatch { nondeterminism: false, message });
                 return false;
             }
         }
@@ -409,10 +368,9 @@ impl Worker {
             return false;
         }
         match &command.kind {
-            CommandKind::Activity(_) => self.after.push(PostCommit::Attempt {
-                run,
-                command: command.id,
-            }),
+            CommandKind::Activity(_) => {
+                self.after.push(PostCommit::Attempt { run, command: command.id })
+            }
             CommandKind::Timer { due_at, .. } => {
                 self.deadlines.insert(*due_at, run, command.id, Due::Timer);
             }
@@ -458,9 +416,7 @@ impl Worker {
     }
 
     fn end_run(&mut self, run: RunId, end: WorkflowResult<crate::json::Json>) {
-        let cancelling = self.runs[&run]
-            .state()
-            .is_some_and(|state| state.cancelling);
+        let cancelling = self.runs[&run].state().is_some_and(|state| state.cancelling);
         let event = match end {
             Ok(output) => match self.start_successor(run) {
                 Ok(()) => Event::RunCompleted { output },
@@ -469,15 +425,11 @@ impl Worker {
                     return self.park_broken(run, Mismatch::unsupported(error.to_string()));
                 }
             },
-            Err(error @ WorkflowError::Cancelled) => Event::RunCancelled {
-                error: error.to_string(),
-            },
-            Err(error) if cancelling => Event::RunCancelled {
-                error: error.to_string(),
-            },
-            Err(error) => Event::RunFailed {
-                error: error.to_string(),
-            },
+            Err(error @ WorkflowError::Cancelled) => {
+                Event::RunCancelled { error: error.to_string() }
+            }
+            Err(error) if cancelling => Event::RunCancelled { error: error.to_string() },
+            Err(error) => Event::RunFailed { error: error.to_string() },
         };
         self.record(run, event);
         self.deadlines.forget(run, |_| true);

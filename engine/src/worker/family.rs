@@ -36,11 +36,7 @@ impl Worker {
             .input
             .to()
             .ok()?;
-        Some((
-            self.lineages
-                .newest(RunId::of_key(&child.workflow, &child.key)),
-            child,
-        ))
+        Some((self.lineages.newest(RunId::of_key(&child.workflow, &child.key)), child))
     }
 
     /// Reconciles a step with its child: starts it, forwards a cancellation, or takes its result.
@@ -58,25 +54,14 @@ impl Worker {
             Some(found) if found.origin.parent != Some((parent, command)) => {
                 let message =
                     format!("run {run:#} has this key already; give each child a key of its own");
-                self.fail(
-                    parent,
-                    command,
-                    1,
-                    ActivityError::permanent("child-exists", message),
-                );
+                self.fail(parent, command, 1, ActivityError::permanent("child-exists", message));
             }
-            Some(StoredRun {
-                state: OpenRun {
-                    ended: Some(end), ..
-                },
-                ..
-            }) => self.end_child_step(parent, command, end),
+            Some(StoredRun { state: OpenRun { ended: Some(end), .. }, .. }) => {
+                self.end_child_step(parent, command, end)
+            }
             Some(_) => {}
         }
-        if self.runs[&parent]
-            .machine
-            .as_ref()
-            .is_some_and(|machine| machine.is_cancelled(command))
+        if self.runs[&parent].machine.as_ref().is_some_and(|machine| machine.is_cancelled(command))
         {
             self.cancel_child(parent, command);
         }
@@ -88,11 +73,7 @@ impl Worker {
         parent: RunId,
         command: CommandId,
         run: RunId,
-        Child {
-            workflow,
-            key,
-            input,
-        }: Child,
+        Child { workflow, key, input }: Child,
     ) {
         let Some(revision) = self.registry.revision(&workflow) else {
             let resume = self.registry.program.resume(parent);
@@ -107,16 +88,7 @@ impl Worker {
             parent: Some((parent, command)),
             ..self.runs[&parent].origin.clone()
         };
-        if !self.create_from(
-            parent,
-            run,
-            NewRun {
-                workflow,
-                revision,
-                input,
-                origin,
-            },
-        ) {
+        if !self.create_from(parent, run, NewRun { workflow, revision, input, origin }) {
             self.fail(parent, command, 1, oversize::error("the input"));
         }
     }
@@ -145,9 +117,7 @@ impl Worker {
             .get(&run)
             .is_some_and(|driven| driven.origin.parent == Some((parent, command)));
         if is_ours
-            && self
-                .state(run)
-                .is_some_and(|state| state.ended.is_none() && !state.cancelling)
+            && self.state(run).is_some_and(|state| state.ended.is_none() && !state.cancelling)
         {
             let was_suspended = self.is_suspended(run);
             let by = format!("run {parent}");
@@ -165,9 +135,7 @@ impl Worker {
         let Some((parent, command)) = self.runs[&run].origin.parent else {
             return;
         };
-        if self
-            .child(parent, command)
-            .is_some_and(|(awaited, _)| awaited == run)
+        if self.child(parent, command).is_some_and(|(awaited, _)| awaited == run)
             && let Some(end) = self.state(run).and_then(|state| state.ended.clone())
         {
             self.end_child_step(parent, command, end);
@@ -181,12 +149,9 @@ impl Worker {
             error: ActivityError::permanent(code, message),
         };
         let event = match end {
-            RunEnd::Completed(output) => Event::ActivityCompleted {
-                command,
-                attempt: 1,
-                output,
-                evidence: None,
-            },
+            RunEnd::Completed(output) => {
+                Event::ActivityCompleted { command, attempt: 1, output, evidence: None }
+            }
             RunEnd::Failed(message) => failed("child-failed", message),
             RunEnd::Cancelled(message) => failed(CHILD_CANCELLED, message),
         };
@@ -204,10 +169,7 @@ impl Worker {
             return Ok(());
         };
         let signals = std::mem::take(&mut machine.shared.lock().early_signals);
-        let revision = self
-            .registry
-            .revision(workflow)
-            .unwrap_or(machine.state.revision);
+        let revision = self.registry.revision(workflow).unwrap_or(machine.state.revision);
         let new = NewRun {
             workflow: workflow.to_owned(),
             revision,
@@ -232,29 +194,14 @@ impl Worker {
             return Err(SuccessorError::TooLarge);
         }
         let signals = signals.into_iter().flat_map(|(name, payloads)| {
-            payloads
-                .into_iter()
-                .map(move |payload| (name.clone(), payload))
+            payloads.into_iter().map(move |payload| (name.clone(), payload))
         });
         for (signal, payload) in signals.skip(carried) {
-            self.record(
-                next,
-                Event::SignalReceived {
-                    signal,
-                    payload,
-                    by: sender.clone(),
-                },
-            );
+            self.record(next, Event::SignalReceived { signal, payload, by: sender.clone() });
         }
         // The cancellation arrived after the workflow decided to continue.
         if is_cancelled && self.state(next).is_some_and(|state| !state.cancelling) {
-            self.record(
-                next,
-                Event::CancelRequested {
-                    by: sender,
-                    reason: None,
-                },
-            );
+            self.record(next, Event::CancelRequested { by: sender, reason: None });
         }
         Ok(())
     }

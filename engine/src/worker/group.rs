@@ -88,10 +88,7 @@ impl WorkerGroup {
             registry,
             clock_of: Box::new(clock_of),
             mailbox,
-            handle: WorkerHandle {
-                mailbox: sender,
-                updates: Updates::default(),
-            },
+            handle: WorkerHandle { mailbox: sender, updates: Updates::default() },
             members: BTreeMap::new(),
             workers: JoinSet::new(),
             forwards: JoinSet::new(),
@@ -147,10 +144,7 @@ impl WorkerGroup {
         let mut worker = make(Box::new(self.journal.for_member(name.clone())));
         worker.updates = self.handle.updates.clone();
         let handle = worker.handle();
-        let member = GroupMember {
-            handle: handle.clone(),
-            deferred: Vec::new(),
-        };
+        let member = GroupMember { handle: handle.clone(), deferred: Vec::new() };
         self.members.insert(name.clone(), member);
         let running = Box::new(worker).run_boxed();
         self.workers.spawn(running.map(|report| (name, report)));
@@ -159,10 +153,7 @@ impl WorkerGroup {
 
     /// Gives a running worker another run. If it returns first, its report lacks the run.
     pub fn add(&mut self, name: &str, run: RunId) {
-        if let Some((name, member)) = self
-            .members
-            .get_key_value(name)
-            .filter(|_| !self.is_stopping)
+        if let Some((name, member)) = self.members.get_key_value(name).filter(|_| !self.is_stopping)
         {
             self.assign(run, RunDriver::Member(name.clone()));
             member.handle.offer(run);
@@ -243,10 +234,7 @@ impl WorkerGroup {
             Err(WorkerError::Journal(JournalError::Locked { .. })) => {
                 Ok(GroupEvent::WorkerFenced { name })
             }
-            report => Ok(GroupEvent::WorkerEnded {
-                name,
-                report: report?,
-            }),
+            report => Ok(GroupEvent::WorkerEnded { name, report: report? }),
         }
     }
 
@@ -280,9 +268,7 @@ impl WorkerGroup {
             Message::AskUndriven { reply } => drop(reply.send(self.undriven())),
             Message::Stop => {
                 self.is_stopping = true;
-                self.members
-                    .values()
-                    .for_each(|member| member.handle.stop());
+                self.members.values().for_each(|member| member.handle.stop());
                 return Ok(Some(GroupEvent::Stopping));
             }
             // An embedding program's client needs a single worker.
@@ -336,14 +322,8 @@ impl WorkerGroup {
         };
         let at = (self.clock_of)(cluster).now();
         let numbered = (state.as_ref().map_or(1, |state| state.next_seq)..).zip(events);
-        let batch: Vec<NewEvent> = numbered
-            .map(|(seq, event)| NewEvent {
-                run,
-                seq,
-                at,
-                event,
-            })
-            .collect();
+        let batch: Vec<NewEvent> =
+            numbered.map(|(seq, event)| NewEvent { run, seq, at, event }).collect();
         match self.journal.append(&batch) {
             // Another writer has the run, and the caller learns that nothing was recorded.
             Err(JournalError::Locked { .. }) => return Ok(None),
@@ -351,14 +331,8 @@ impl WorkerGroup {
         }
         let _ = reply.send(Ok(()));
         let is_new = state.is_none();
-        let state = batch
-            .into_iter()
-            .fold(state, |state, new| self.announce(state, new));
-        let news = if is_new {
-            GroupEvent::Offered
-        } else {
-            GroupEvent::Changed
-        };
+        let state = batch.into_iter().fold(state, |state, new| self.announce(state, new));
+        let news = if is_new { GroupEvent::Offered } else { GroupEvent::Changed };
         Ok(state.map(|state| news(Box::new(state))))
     }
 
@@ -366,42 +340,20 @@ impl WorkerGroup {
         if let Action::Start { workflow, .. } = &request.what
             && self.registry.revision(workflow).is_none()
         {
-            return Err(Refusal::NoSuchWorkflow {
-                workflow: workflow.clone(),
-            });
+            return Err(Refusal::NoSuchWorkflow { workflow: workflow.clone() });
         }
-        let context = DecisionContext {
-            registry: &self.registry,
-            under_way: &|_| false,
-        };
+        let context = DecisionContext { registry: &self.registry, under_way: &|_| false };
         let events = decide(state, request, &context)?;
-        if events
-            .iter()
-            .any(|event| self.journal.stored_bytes(event) > MAX_PAYLOAD_BYTES)
-        {
-            return Err(Refusal::TooLong {
-                what: "request".to_owned(),
-                limit: MAX_PAYLOAD_BYTES,
-            });
+        if events.iter().any(|event| self.journal.stored_bytes(event) > MAX_PAYLOAD_BYTES) {
+            return Err(Refusal::TooLong { what: "request".to_owned(), limit: MAX_PAYLOAD_BYTES });
         }
         Ok(events)
     }
 
     /// Tells the watchers of an event, and returns the state after it.
     fn announce(&self, state: Option<OpenRun>, new: NewEvent) -> Option<OpenRun> {
-        let NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        } = new;
-        let record = Arc::new(Record {
-            global: 0,
-            run,
-            seq,
-            at,
-            event,
-        });
+        let NewEvent { run, seq, at, event } = new;
+        let record = Arc::new(Record { global: 0, run, seq, at, event });
         self.handle.updates.send(Update::Recorded(record.clone()));
         let Some(mut state) = state else {
             return OpenRun::begin(&record);
@@ -419,10 +371,7 @@ fn forward(
 ) -> impl Future<Output = Option<(WorkerHandle, Message)>> {
     let (relay, answer) = oneshot::channel();
     // Sent now, so that requests keep their order. A failure shows as a missing answer.
-    let _ = worker.mailbox.send(Message::Request {
-        request: request.clone(),
-        reply: relay,
-    });
+    let _ = worker.mailbox.send(Message::Request { request: request.clone(), reply: relay });
     async move {
         match answer.await {
             Err(_) | Ok(Err(Refusal::NoSuchRun { .. })) => {

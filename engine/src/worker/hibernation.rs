@@ -34,10 +34,7 @@ impl Worker {
     /// worker.
     #[must_use]
     pub fn hibernating(mut self, owner: impl Hibernation + 'static) -> Self {
-        self.sleeper = Some(Sleeper {
-            owner: Box::new(owner),
-            runs: Vec::new(),
-        });
+        self.sleeper = Some(Sleeper { owner: Box::new(owner), runs: Vec::new() });
         self
     }
 

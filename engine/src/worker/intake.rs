@@ -49,10 +49,9 @@ impl Worker {
     /// A run's current state, from memory or else from the journal.
     pub(super) fn find(&mut self, run: RunId) -> Result<Option<StoredRun>, JournalError> {
         match self.runs.get(&run) {
-            Some(driven) => Ok(driven.state().map(|state| StoredRun {
-                state: state.clone(),
-                origin: driven.origin.clone(),
-            })),
+            Some(driven) => Ok(driven
+                .state()
+                .map(|state| StoredRun { state: state.clone(), origin: driven.origin.clone() })),
             None => StoredRun::read(self.journal.as_mut(), run),
         }
     }
@@ -61,10 +60,7 @@ impl Worker {
         if self.fits(event) {
             Ok(())
         } else {
-            Err(Refusal::TooLong {
-                what: "request".to_owned(),
-                limit: MAX_PAYLOAD_BYTES,
-            })
+            Err(Refusal::TooLong { what: "request".to_owned(), limit: MAX_PAYLOAD_BYTES })
         }
     }
 
@@ -76,9 +72,7 @@ impl Worker {
         if let Action::Start { workflow, .. } = &request.what
             && self.registry.revision(workflow).is_none()
         {
-            return Err(Refusal::NoSuchWorkflow {
-                workflow: workflow.clone(),
-            });
+            return Err(Refusal::NoSuchWorkflow { workflow: workflow.clone() });
         }
         let state = self.runs.get(&run).and_then(|driven| driven.state());
         let context = DecisionContext {
@@ -86,9 +80,7 @@ impl Worker {
             under_way: &|command| self.under_way(run, command),
         };
         let events = decide(state, request, &context)?;
-        events
-            .iter()
-            .try_for_each(|event| self.refuse_too_large(event))?;
+        events.iter().try_for_each(|event| self.refuse_too_large(event))?;
         let was_suspended = self.is_suspended(run);
         let step = events.iter().find_map(overridden);
         for event in events {
@@ -119,10 +111,7 @@ impl Worker {
             | Action::SetTimeout { .. }
             | Action::Note { .. } => {}
         }
-        if matches!(
-            request.what,
-            Action::Cancel | Action::Pause | Action::Signal { .. }
-        ) {
+        if matches!(request.what, Action::Cancel | Action::Pause | Action::Signal { .. }) {
             self.end_overtaken_steps(run);
         }
         self.advance(run);
@@ -134,23 +123,10 @@ impl Worker {
         self.lineages.add(run);
         let origin = Origin::of(&event);
         let at = self.now;
-        self.batch.push(crate::event::NewEvent {
-            run,
-            seq: 1,
-            at,
-            event: event.clone(),
-        });
-        let first = Record {
-            global: 0,
-            run,
-            seq: 1,
-            at,
-            event,
-        };
+        self.batch.push(crate::event::NewEvent { run, seq: 1, at, event: event.clone() });
+        let first = Record { global: 0, run, seq: 1, at, event };
         let bare = OpenRun::begin(&first);
-        let turn = self
-            .busy
-            .enter(run, bare.as_ref().map_or("", |state| &state.workflow));
+        let turn = self.busy.enter(run, bare.as_ref().map_or("", |state| &state.workflow));
         let (machine, broken) =
             match ReplayMachine::load(vec![first], &self.registry, self.options.scrutiny) {
                 Ok(machine) => (Some(machine), None),
@@ -204,13 +180,11 @@ impl Worker {
         let Some(driven) = self.runs.get_mut(&run) else {
             return;
         };
-        let open: Vec<CommandId> = driven
-            .state()
-            .map_or_default(|state| state.open.keys().copied().collect());
+        let open: Vec<CommandId> =
+            driven.state().map_or_default(|state| state.open.keys().copied().collect());
         driven.attempts.retain(|command, _| open.contains(command));
         driven.progress.retain(|command, _| open.contains(command));
-        self.deadlines
-            .forget(run, |command| !open.contains(&command));
+        self.deadlines.forget(run, |command| !open.contains(&command));
         if was_suspended {
             return self.take_up(run);
         }
@@ -266,13 +240,7 @@ impl Worker {
                 .map(|(command, reported)| {
                     let text = reported.text.clone();
                     let details = reported.details.clone();
-                    Progress {
-                        run: *run,
-                        command: *command,
-                        text,
-                        at: reported.since,
-                        details,
-                    }
+                    Progress { run: *run, command: *command, text, at: reported.since, details }
                 })
                 .collect()
         };
@@ -285,10 +253,7 @@ impl Worker {
 }
 
 /// The step that an override targets.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the other events do not override a step"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other events do not override a step")]
 fn overridden(event: &Event) -> Option<CommandId> {
     match event {
         Event::RetryRequested { command, .. }

@@ -129,9 +129,7 @@ impl Worker {
         let mut keepers = std::mem::take(&mut driven.keepers);
         keepers.retain(|key, keeping| {
             let kept = wanted.get(key);
-            let Keeper {
-                upkeep, is_watch, ..
-            } = *keeping.keeper;
+            let Keeper { upkeep, is_watch, .. } = *keeping.keeper;
             let stays = is_suspended && keeping.watch.is_some() && is_due(key, upkeep) && !is_watch;
             let stays = stays && !machine.has_released(key);
             kept.map_or(stays, |kept| kept.generation == keeping.generation)
@@ -170,11 +168,7 @@ impl Worker {
             is_unsure: AtomicBool::new(false),
             entry: entry.clone(),
             setting: AttemptSetting {
-                attempt: Attempt {
-                    run,
-                    command: CommandId(u32::MAX),
-                    number: 1,
-                },
+                attempt: Attempt { run, command: CommandId(u32::MAX), number: 1 },
                 clock: self.clock.clone(),
                 progress: Arc::new(|_, _| {}),
                 start_check: None,
@@ -185,11 +179,7 @@ impl Worker {
             by: self.registry.program.name().to_owned(),
             tally: tokio::sync::Mutex::default(),
         });
-        Some(Keeping {
-            generation: kept.generation,
-            keeper,
-            watch: None,
-        })
+        Some(Keeping { generation: kept.generation, keeper, watch: None })
     }
 
     /// The attempts of a run that may go on, for [`Activity::renew`](crate::Activity::renew).
@@ -307,10 +297,7 @@ impl Keeper {
             let (reply, answer) = oneshot::channel();
             let run = self.setting.attempt.run;
             // If the worker is gone, there is no answer.
-            let _ = self
-                .worker
-                .mailbox
-                .send(Message::AskInFlight { run, reply });
+            let _ = self.worker.mailbox.send(Message::AskInFlight { run, reply });
             let Ok(in_flight) = answer.await else { return };
             self.renew(in_flight).await;
         }
@@ -456,10 +443,7 @@ impl Keeper {
     /// Returns once the finding is on disk.
     async fn record(&self, what: &str) -> Result<(), ActivityError> {
         let undone = UndoneRecord {
-            undone: Undone {
-                key: self.key.clone(),
-                what: what.to_owned(),
-            },
+            undone: Undone { key: self.key.clone(), what: what.to_owned() },
             is_covered: self.is_covered().await,
         };
         let payload = Json::of(&undone).transient(NOT_RECORDED)?;
@@ -471,10 +455,7 @@ impl Keeper {
             run: self.setting.attempt.run,
             by: self.by.clone(),
             reason: None,
-            what: Action::Signal {
-                signal: name.to_owned(),
-                payload,
-            },
+            what: Action::Signal { signal: name.to_owned(), payload },
         };
         let answer = self.worker.send(request).await;
         answer.transient(NOT_RECORDED)?.transient(NOT_RECORDED)

@@ -20,20 +20,13 @@ impl Worker {
         is_wanted: watch::Receiver<bool>,
         report: impl Fn(bool) + Send + Sync + 'static,
     ) -> Self {
-        self.linger = Some(Linger {
-            is_wanted,
-            report: Box::new(report),
-            is_lingering: false,
-        });
+        self.linger = Some(Linger { is_wanted, report: Box::new(report), is_lingering: false });
         self
     }
 
     pub(super) fn may_return(&mut self) -> bool {
         let is_done = self.reached_its_end()
-            && !self
-                .runs
-                .values()
-                .any(|it| it.owes_look() || it.owes_restore());
+            && !self.runs.values().any(|it| it.owes_look() || it.owes_restore());
         let Some(linger) = &mut self.linger else {
             return is_done;
         };

@@ -27,11 +27,7 @@ impl Worker {
         }
         // Only now, because a run may reach its children and its successor.
         for head in &heads {
-            if self
-                .runs
-                .get(&head.run)
-                .is_some_and(|driven| driven.machine.is_some())
-            {
+            if self.runs.get(&head.run).is_some_and(|driven| driven.machine.is_some()) {
                 self.resume_loaded(head.run);
             }
         }
@@ -46,11 +42,7 @@ impl Worker {
         if heads.any(|head| head.run == run && !head.ended) {
             self.load_run(run)?;
         }
-        if self
-            .runs
-            .get(&run)
-            .is_some_and(|driven| driven.machine.is_some())
-        {
+        if self.runs.get(&run).is_some_and(|driven| driven.machine.is_some()) {
             self.resume_loaded(run);
         }
         Ok(())
@@ -153,10 +145,7 @@ impl Worker {
             ));
             self.record(
                 run,
-                Event::RunUnparked {
-                    by: self.registry.program.name().to_owned(),
-                    reason,
-                },
+                Event::RunUnparked { by: self.registry.program.name().to_owned(), reason },
             );
         }
         if self.is_suspended(run) && !self.is_coming_to_rest(run) {
@@ -210,11 +199,9 @@ impl Worker {
             .collect();
         self.arm(run);
         for (command, phase, observes, needs_outcome_check, attempt) in open {
-            let in_flight = self
-                .runs
-                .get(&run)
-                .is_some_and(|driven| driven.attempts.contains_key(&command))
-                || self.after.iter().any(|after| after.is_of(run, command));
+            let in_flight =
+                self.runs.get(&run).is_some_and(|driven| driven.attempts.contains_key(&command))
+                    || self.after.iter().any(|after| after.is_of(run, command));
             // The end of an earlier step may have ended this one, or the run.
             let is_open = (self.state(run)).is_some_and(|state| state.open.contains_key(&command));
             let is_held = self.runs.get(&run).is_some_and(|it| it.holds_back(command));
@@ -223,14 +210,7 @@ impl Worker {
                 Phase::Began if observes => self.after.push(PostCommit::Attempt { run, command }),
                 Phase::Began if needs_outcome_check => {
                     let reason = "the runner stopped during the attempt".to_owned();
-                    self.record(
-                        run,
-                        Event::ActivityInDoubt {
-                            command,
-                            attempt,
-                            reason,
-                        },
-                    );
+                    self.record(run, Event::ActivityInDoubt { command, attempt, reason });
                     self.after.push(PostCommit::OutcomeCheck { run, command });
                 }
                 Phase::InDoubt => self.after.push(PostCommit::OutcomeCheck { run, command }),
@@ -242,16 +222,12 @@ impl Worker {
 }
 
 /// Whether a run is bound to another cluster; `None` if this is not a run's first record.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "only one event starts a run"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "only one event starts a run")]
 fn is_foreign(first: &Record, ours: Option<&str>) -> Option<bool> {
     match &first.event {
-        Event::RunStarted {
-            cluster: Some(bound),
-            ..
-        } => Some(ours.is_some_and(|ours| ours != bound)),
+        Event::RunStarted { cluster: Some(bound), .. } => {
+            Some(ours.is_some_and(|ours| ours != bound))
+        }
         Event::RunStarted { cluster: None, .. } => Some(false),
         _ => None,
     }

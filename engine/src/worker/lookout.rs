@@ -27,11 +27,7 @@ impl Worker {
     }
 
     pub(super) fn lookout(&self, run: RunId) -> Option<Lookout> {
-        Some(Lookout {
-            find: self.find_overtaking.clone()?,
-            run,
-            worker: self.handle(),
-        })
+        Some(Lookout { find: self.find_overtaking.clone()?, run, worker: self.handle() })
     }
 
     /// What an overtaken run waits for may never come. An unpause starts the waits again.

@@ -106,10 +106,7 @@ impl Worker {
     }
 
     /// Reports an event just before it is applied.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the other events are only for the history"
-    )]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are only for the history")]
     pub(super) fn observe(&self, run: RunId, event: &Event) {
         if let Event::RunStarted { workflow, .. } = event {
             tracing::info!(%run, workflow, "run started");
@@ -117,29 +114,16 @@ impl Worker {
         }
         let Some(state) = self.state(run) else { return };
         let workflow = state.workflow.as_str();
-        let name = |command| {
-            state
-                .activity(command)
-                .map_or("", |activity| activity.name.as_str())
-        };
+        let name = |command| state.activity(command).map_or("", |activity| activity.name.as_str());
         let step_ended = |command, ok| {
-            let duration = state.activity(command).map_or(Duration::ZERO, |activity| {
-                self.now.since(activity.scheduled_at)
-            });
-            Metric::StepEnded {
-                workflow,
-                step: name(command),
-                ok,
-                duration,
-            }
+            let duration = state
+                .activity(command)
+                .map_or(Duration::ZERO, |activity| self.now.since(activity.scheduled_at));
+            Metric::StepEnded { workflow, step: name(command), ok, duration }
         };
         let run_ended = |status| {
             tracing::info!(%run, workflow, "run {status}");
-            Metric::RunEnded {
-                workflow,
-                status,
-                duration: self.now.since(state.started_at),
-            }
+            Metric::RunEnded { workflow, status, duration: self.now.since(state.started_at) }
         };
         self.measure(match event {
             Event::ActivityCompleted { command, .. } => step_ended(*command, true),

@@ -111,10 +111,7 @@ impl WorkerHandle {
     #[cfg(feature = "embed")]
     pub(crate) async fn call(&self, call: ClientCall) -> Result<CallResult, WorkerGone> {
         let (reply, answer) = oneshot::channel();
-        self.mailbox.send(Message::Call {
-            call: Box::new(call),
-            reply,
-        })?;
+        self.mailbox.send(Message::Call { call: Box::new(call), reply })?;
         answer.await.map_err(|_| WorkerGone)
     }
 
@@ -243,10 +240,7 @@ impl Worker {
 
     /// A handle that talks to this worker.
     pub fn handle(&self) -> WorkerHandle {
-        WorkerHandle {
-            mailbox: self.sender.clone(),
-            updates: self.updates.clone(),
-        }
+        WorkerHandle { mailbox: self.sender.clone(), updates: self.updates.clone() }
     }
 }
 
@@ -305,16 +299,11 @@ impl ActiveRun {
     }
 
     fn policy(&self, command: CommandId) -> Policy {
-        self.machine
-            .as_ref()
-            .map_or_default(|machine| machine.options(command))
+        self.machine.as_ref().map_or_default(|machine| machine.options(command))
     }
 
     fn state(&self) -> Option<&OpenRun> {
-        self.machine
-            .as_ref()
-            .map(|machine| &machine.state)
-            .or(self.bare.as_ref())
+        self.machine.as_ref().map(|machine| &machine.state).or(self.bare.as_ref())
     }
 
     /// The workflow's limits. A user's override applies to attempts, but not to outcome checks.
@@ -406,18 +395,9 @@ enum Message {
 
 /// An action to run once the batch is on disk.
 enum PostCommit {
-    Attempt {
-        run: RunId,
-        command: CommandId,
-    },
-    OutcomeCheck {
-        run: RunId,
-        command: CommandId,
-    },
-    Reply {
-        reply: oneshot::Sender<Result<(), Refusal>>,
-        answer: Result<(), Refusal>,
-    },
+    Attempt { run: RunId, command: CommandId },
+    OutcomeCheck { run: RunId, command: CommandId },
+    Reply { reply: oneshot::Sender<Result<(), Refusal>>, answer: Result<(), Refusal> },
 }
 
 impl PostCommit {

@@ -66,36 +66,23 @@ impl Default for WorkerOptions {
 impl WorkerOptions {
     /// Runs until it is stopped. Messages name the executable.
     pub fn service() -> Self {
-        Self {
-            until: Until::Stopped,
-            ..Self::default()
-        }
-        .named(&own_name(), "unversioned")
+        Self { until: Until::Stopped, ..Self::default() }.named(&own_name(), "unversioned")
     }
 
     /// Runs until all runs have ended or are parked, but not before the first was started. Messages
     /// name the executable.
     pub fn job() -> Self {
-        Self {
-            until: Until::Ended,
-            awaits_first_run: true,
-            ..Self::service()
-        }
+        Self { until: Until::Ended, awaits_first_run: true, ..Self::service() }
     }
 
     /// Sets the program and build names for messages and histories.
     #[must_use]
     pub fn named(self, program: &str, build: &str) -> Self {
-        Self {
-            build: format!("{program}@{build}"),
-            ..self
-        }
+        Self { build: format!("{program}@{build}"), ..self }
     }
 
     pub(crate) fn program(&self) -> Program {
-        self.build
-            .split_once('@')
-            .map_or_default(|(name, _)| Program::named(name))
+        self.build.split_once('@').map_or_default(|(name, _)| Program::named(name))
     }
 }
 

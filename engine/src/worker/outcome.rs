@@ -28,10 +28,7 @@ impl Worker {
         }
         self.untrack_attempt(run, command);
         self.forget_progress(run, command);
-        if result
-            .as_ref()
-            .is_err_and(|error| error.code == ActivityError::FENCED)
-        {
+        if result.as_ref().is_err_and(|error| error.code == ActivityError::FENCED) {
             // Another worker took over. Leave the attempt open, as after a crash, for it or the
             // next worker to resolve.
             self.stopping = true;
@@ -41,12 +38,7 @@ impl Worker {
             Ok(output) => {
                 self.record(
                     run,
-                    Event::ActivityCompleted {
-                        command,
-                        attempt: number,
-                        output,
-                        evidence: None,
-                    },
+                    Event::ActivityCompleted { command, attempt: number, output, evidence: None },
                 );
                 self.advance(run);
             }
@@ -112,11 +104,7 @@ impl Worker {
             FailureKind::Unknown if needs_outcome_check => {
                 self.record(
                     run,
-                    Event::ActivityInDoubt {
-                        command,
-                        attempt: number,
-                        reason: error.message,
-                    },
+                    Event::ActivityInDoubt { command, attempt: number, reason: error.message },
                 );
                 self.mark_lost_reply(run, command, number);
                 self.after.push(PostCommit::OutcomeCheck { run, command });
@@ -135,14 +123,7 @@ impl Worker {
         attempt: u32,
         error: ActivityError,
     ) {
-        self.record(
-            run,
-            Event::ActivityFailed {
-                command,
-                attempt,
-                error,
-            },
-        );
+        self.record(run, Event::ActivityFailed { command, attempt, error });
         self.advance(run);
     }
 
@@ -155,18 +136,12 @@ impl Worker {
             return;
         };
         if error.code == ActivityError::POSTPONED {
-            let attempt = Attempt {
-                run,
-                command,
-                number,
-            };
+            let attempt = Attempt { run, command, number };
             return self.postpone(attempt, error);
         }
         let failures = activity.failures + 1;
         let summary = activity.summary.clone();
-        let after_outage = self
-            .blames_outage(run, command, &error.code)
-            .then_some(OUTAGE_DELAY);
+        let after_outage = self.blames_outage(run, command, &error.code).then_some(OUTAGE_DELAY);
         let mut delay = self.next_delay(run, command, number, failures, &error);
         if self.blames_login(&error, delay.is_none()) {
             ActivityError::AWAITS_LOGIN.clone_into(&mut error.code);
@@ -177,12 +152,7 @@ impl Worker {
                 let due_at = self.now.plus(delay);
                 self.record(
                     run,
-                    Event::ActivityRetryScheduled {
-                        command,
-                        attempt: number,
-                        error,
-                        due_at,
-                    },
+                    Event::ActivityRetryScheduled { command, attempt: number, error, due_at },
                 );
                 self.deadlines.insert(due_at, run, command, Due::Retry);
             }
@@ -191,12 +161,7 @@ impl Worker {
             }
             None => self.park(
                 run,
-                ParkReason::RetriesExhausted {
-                    command,
-                    summary,
-                    attempts: failures,
-                    error,
-                },
+                ParkReason::RetriesExhausted { command, summary, attempts: failures, error },
             ),
         }
     }
@@ -210,14 +175,11 @@ impl Worker {
         error: &ActivityError,
     ) -> Option<Duration> {
         let machine = self.runs.get(&run)?.machine.as_ref()?;
-        let delay = machine.options(command).limits.retry.delay(
-            Attempt {
-                run,
-                command,
-                number,
-            },
-            failures,
-        )?;
+        let delay = machine
+            .options(command)
+            .limits
+            .retry
+            .delay(Attempt { run, command, number }, failures)?;
         Some(delay.max(Duration::from_secs(error.retry_after_seconds.unwrap_or(0))))
     }
 
@@ -242,12 +204,7 @@ impl Worker {
                 let evidence = Some(evidence);
                 self.record(
                     run,
-                    Event::ActivityCompleted {
-                        command,
-                        attempt: number,
-                        output,
-                        evidence,
-                    },
+                    Event::ActivityCompleted { command, attempt: number, output, evidence },
                 );
                 self.advance(run);
             }
@@ -293,15 +250,12 @@ impl Worker {
         match delay.or_else(|| self.next_delay(run, command, number, failures, error)) {
             Some(delay) if error.kind != FailureKind::Permanent => {
                 self.mark_lost_reply(run, command, number);
-                if let Some(running) = self
-                    .runs
-                    .get_mut(&run)
-                    .and_then(|driven| driven.attempts.get_mut(&command))
+                if let Some(running) =
+                    self.runs.get_mut(&run).and_then(|driven| driven.attempts.get_mut(&command))
                 {
                     running.check_failures = failures;
                 }
-                self.deadlines
-                    .insert(self.now.plus(delay), run, command, Due::OutcomeCheck);
+                self.deadlines.insert(self.now.plus(delay), run, command, Due::OutcomeCheck);
             }
             Some(_) | None => {
                 self.park_in_doubt(
@@ -315,30 +269,16 @@ impl Worker {
     }
 
     fn park_in_doubt(&mut self, run: RunId, command: CommandId, attempt: u32, evidence: String) {
-        let Some(summary) = self
-            .activity(run, command)
-            .map(|activity| activity.summary.clone())
+        let Some(summary) = self.activity(run, command).map(|activity| activity.summary.clone())
         else {
             return;
         };
         let verdict = OutcomeVerdict::CannotTell;
         self.record(
             run,
-            Event::ActivityProbed {
-                command,
-                attempt,
-                verdict,
-                evidence: evidence.clone(),
-            },
+            Event::ActivityProbed { command, attempt, verdict, evidence: evidence.clone() },
         );
-        self.park(
-            run,
-            ParkReason::InDoubt {
-                command,
-                summary,
-                evidence,
-            },
-        );
+        self.park(run, ParkReason::InDoubt { command, summary, evidence });
     }
 
     /// Notes that the next outcome check follows a reply that was just lost.
@@ -365,13 +305,7 @@ impl Worker {
             timeout_at: None,
             heartbeat_at: None,
         };
-        Some(
-            self.runs
-                .get_mut(&run)?
-                .attempts
-                .entry(command)
-                .or_insert(waiting),
-        )
+        Some(self.runs.get_mut(&run)?.attempts.entry(command).or_insert(waiting))
     }
 
     fn activity(&self, run: RunId, command: CommandId) -> Option<&OpenActivity> {
@@ -392,12 +326,9 @@ impl Worker {
         number: u32,
         checking_outcome: bool,
     ) -> bool {
-        self.runs
-            .get(&run)
-            .and_then(|driven| driven.attempts.get(&command))
-            .is_some_and(|running| {
-                running.number == number && running.checking_outcome == checking_outcome
-            })
+        self.runs.get(&run).and_then(|driven| driven.attempts.get(&command)).is_some_and(
+            |running| running.number == number && running.checking_outcome == checking_outcome,
+        )
     }
 
     pub(super) fn forget_progress(&mut self, run: RunId, command: CommandId) {

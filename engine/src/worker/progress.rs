@@ -23,12 +23,7 @@ pub(super) struct LastProgress {
 impl LastProgress {
     /// A first report, which is always noted.
     pub(super) fn new(text: String, details: Option<Json>, at: Timestamp) -> Self {
-        Self {
-            text,
-            details,
-            since: at,
-            noted: at,
-        }
+        Self { text, details, since: at, noted: at }
     }
 
     /// The updated state and whether to write a note; `None` for an identical report.
@@ -48,14 +43,7 @@ impl LastProgress {
         // Notes hold only text, so changed details don't trigger one.
         let is_due = known.text != text && at.since(known.noted) >= RENOTE_INTERVAL;
         let noted = if is_due { at } else { known.noted };
-        Some((
-            Self {
-                since: known.since,
-                noted,
-                ..new
-            },
-            is_due,
-        ))
+        Some((Self { since: known.since, noted, ..new }, is_due))
     }
 }
 
@@ -65,8 +53,7 @@ fn is_alike(one: &str, other: &str) -> bool {
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split_whitespace()
-        .map(|word| if is_number(word) { "" } else { word })
+    text.split_whitespace().map(|word| if is_number(word) { "" } else { word })
 }
 
 fn is_number(word: &str) -> bool {
@@ -89,16 +76,8 @@ mod tests {
             "last heard 14000 ms ago (term 11), 20 entries",
             true,
         );
-        check(
-            "node worker-0 does not drain",
-            "node worker-1 does not drain",
-            false,
-        );
-        check(
-            "172.18.0.3 seeks a leader",
-            "172.18.0.4 seeks a leader",
-            false,
-        );
+        check("node worker-0 does not drain", "node worker-1 does not drain", false);
+        check("172.18.0.3 seeks a leader", "172.18.0.4 seeks a leader", false);
         check("1 pod", "1 pod is new", false);
         check("0 pods", "none pods", false);
     }
@@ -122,15 +101,9 @@ mod tests {
             known = Some(reported);
         }
         assert_eq!(noted, [0, 60, 120]);
-        assert_eq!(
-            LastProgress::update(known.as_ref(), "waited 130 s", None, at(132)),
-            None
-        );
+        assert_eq!(LastProgress::update(known.as_ref(), "waited 130 s", None, at(132)), None);
         let done = LastProgress::new("done".to_owned(), None, at(132));
-        assert_eq!(
-            LastProgress::update(known.as_ref(), "done", None, at(132)),
-            Some((done, true))
-        );
+        assert_eq!(LastProgress::update(known.as_ref(), "done", None, at(132)), Some((done, true)));
     }
 
     #[test]

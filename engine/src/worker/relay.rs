@@ -38,10 +38,7 @@ impl HandleRelay {
     pub fn new() -> (Self, WorkerHandle) {
         let (sender, mailbox) = mailbox();
         let updates = Updates::default();
-        let handle = WorkerHandle {
-            mailbox: sender,
-            updates: updates.clone(),
-        };
+        let handle = WorkerHandle { mailbox: sender, updates: updates.clone() };
         (Self { mailbox, updates }, handle)
     }
 

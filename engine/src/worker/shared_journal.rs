@@ -37,22 +37,14 @@ impl JournalShare {
     pub(super) fn new(mut journal: Box<dyn Journal>) -> Result<Self, JournalError> {
         let heads = journal.runs()?.into_iter().filter(|head| !head.ended);
         let shared = SharedJournal {
-            open: heads
-                .map(|head| (head.run, RunDriver::Unassigned))
-                .collect(),
+            open: heads.map(|head| (head.run, RunDriver::Unassigned)).collect(),
             journal: Some(journal),
         };
-        Ok(Self {
-            shared: Arc::new(Mutex::new(shared)),
-            driver: RunDriver::Unassigned,
-        })
+        Ok(Self { shared: Arc::new(Mutex::new(shared)), driver: RunDriver::Unassigned })
     }
 
     pub(super) fn for_member(&self, name: Arc<str>) -> Self {
-        Self {
-            shared: self.shared.clone(),
-            driver: RunDriver::Member(name),
-        }
+        Self { shared: self.shared.clone(), driver: RunDriver::Member(name) }
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, SharedJournal> {
@@ -118,10 +110,7 @@ impl Journal for JournalShare {
 
     fn incarnation(&self) -> u64 {
         let shared = self.lock();
-        shared
-            .journal
-            .as_ref()
-            .map_or(0, |journal| journal.incarnation())
+        shared.journal.as_ref().map_or(0, |journal| journal.incarnation())
     }
 
     /// Repairs are made and reported before a journal is shared.
@@ -131,10 +120,7 @@ impl Journal for JournalShare {
 
     fn stored_bytes(&self, event: &Event) -> usize {
         let shared = self.lock();
-        shared
-            .journal
-            .as_ref()
-            .map_or(0, |journal| journal.stored_bytes(event))
+        shared.journal.as_ref().map_or(0, |journal| journal.stored_bytes(event))
     }
 
     /// The group closes the journal, after its last worker.

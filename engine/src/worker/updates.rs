@@ -15,15 +15,11 @@ pub(super) struct Updates(Arc<OnceLock<broadcast::Sender<Update>>>);
 
 impl Updates {
     pub(super) fn subscribe(&self) -> broadcast::Receiver<Update> {
-        self.0
-            .get_or_init(|| broadcast::Sender::new(BACKLOG))
-            .subscribe()
+        self.0.get_or_init(|| broadcast::Sender::new(BACKLOG)).subscribe()
     }
 
     pub(super) fn is_watched(&self) -> bool {
-        self.0
-            .get()
-            .is_some_and(|sender| sender.receiver_count() > 0)
+        self.0.get().is_some_and(|sender| sender.receiver_count() > 0)
     }
 
     pub(super) fn send(&self, update: Update) {

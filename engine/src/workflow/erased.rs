@@ -109,9 +109,7 @@ pub(super) fn entry<W: Send + Sync + 'static>(
     let read = description.read;
     ActivityEntry {
         // No code of the activity runs before the future is polled.
-        run: bind(read, world, |activity, cx| {
-            Box::pin(async move { activity.run(cx).await })
-        }),
+        run: bind(read, world, |activity, cx| Box::pin(async move { activity.run(cx).await })),
         outcome_check: bind(read, world, |activity, cx| {
             Box::pin(async move { activity.check_outcome(cx).await })
         }),
@@ -130,9 +128,7 @@ pub(super) fn entry<W: Send + Sync + 'static>(
                 Ok(())
             })
         }),
-        renew: description
-            .renewed_every
-            .map(|every| (every, bind_renewal(read, world.clone()))),
+        renew: description.renewed_every.map(|every| (every, bind_renewal(read, world.clone()))),
         requests: Arc::new(move |input| read(input).map_or_default(|activity| activity.requests())),
         assumed: description.assumed,
         check_output: description.check_output,

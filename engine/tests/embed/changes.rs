@@ -22,32 +22,16 @@ async fn run_uses_its_own_revision_and_messages_name_the_program() {
     let harness = EngineHarness::new();
     let engine = harness.open(Registry::new().define(&FLOW, old)).await;
     engine.start(&FLOW, "a", 0).await.unwrap();
-    let engine = harness
-        .restart(engine, Registry::new().define(&SECOND, new))
-        .await;
-    let parked = engine
-        .start(&FLOW, "a", 0)
-        .await
-        .unwrap()
-        .result()
-        .await
-        .unwrap_err()
-        .to_string();
+    let engine = harness.restart(engine, Registry::new().define(&SECOND, new)).await;
+    let parked = engine.start(&FLOW, "a", 0).await.unwrap().result().await.unwrap_err().to_string();
     assert!(
         parked.contains("restart shop with build shop@1.2") && !parked.contains("windlass "),
         "{parked}"
     );
-    let engine = harness
-        .restart(
-            engine,
-            Registry::new().define(&FLOW, old).define(&SECOND, new),
-        )
-        .await;
+    let engine =
+        harness.restart(engine, Registry::new().define(&FLOW, old).define(&SECOND, new)).await;
     for (key, result) in [("a", 1), ("b", 2)] {
-        assert_eq!(
-            engine.start(&SECOND, key, 0).await.unwrap().result().await,
-            Ok(result)
-        );
+        assert_eq!(engine.start(&SECOND, key, 0).await.unwrap().result().await, Ok(result));
     }
 }
 
@@ -63,12 +47,8 @@ async fn mistakes_in_the_registry_are_refused_at_the_start() {
     let registry = registry.outcome_check(&ECHO_STEP, &world, async |_, _| {
         Ok(OutcomeCheck::CannotTell(String::new()))
     });
-    let error = harness
-        .builder(registry)
-        .open_with(harness.journal.clone())
-        .await
-        .unwrap_err()
-        .to_string();
+    let error =
+        harness.builder(registry).open_with(harness.journal.clone()).await.unwrap_err().to_string();
     for part in [
         "workflow flow is registered twice",
         "step say is registered twice",
@@ -82,28 +62,17 @@ async fn mistakes_in_the_registry_are_refused_at_the_start() {
 async fn a_patch_is_retired_in_two_deployments() {
     let harness = EngineHarness::new();
     let patched = Registry::new().define(&FLOW, async |ctx, n| {
-        if ctx.patched("say") {
-            new(ctx, n).await
-        } else {
-            old(ctx, n).await
-        }
+        if ctx.patched("say") { new(ctx, n).await } else { old(ctx, n).await }
     });
     let deprecated = Registry::new().define(&FLOW, |ctx, n| {
         ctx.deprecate_patch("say");
         new(ctx, n)
     });
     let mut engine = harness.open(patched).await;
-    for (key, next) in [
-        ("marked", deprecated),
-        ("unmarked", Registry::new().define(&FLOW, new)),
-    ] {
+    for (key, next) in [("marked", deprecated), ("unmarked", Registry::new().define(&FLOW, new))] {
         engine.start(&FLOW, key, 0).await.unwrap();
         engine = harness.restart(engine, next).await;
-        assert_eq!(
-            engine.start(&FLOW, key, 0).await.unwrap().result().await,
-            Ok(2),
-            "{key}"
-        );
+        assert_eq!(engine.start(&FLOW, key, 0).await.unwrap().result().await, Ok(2), "{key}");
     }
 }
 
@@ -136,8 +105,5 @@ async fn lines_logged_outside_replays_appear_once() {
         .result()
         .await
         .unwrap();
-    assert_eq!(
-        harness.echoed.all(),
-        (0..1000).map(|round| round.to_string()).collect::<Vec<_>>()
-    );
+    assert_eq!(harness.echoed.all(), (0..1000).map(|round| round.to_string()).collect::<Vec<_>>());
 }

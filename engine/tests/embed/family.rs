@@ -17,11 +17,7 @@ async fn child(ctx: WorkflowContext, number: u32) -> WorkflowResult<u32> {
         ctx.call(&ECHO_STEP, "child undone".to_owned()).await?;
         return Err(cancelled);
     }
-    if number < 3 {
-        ctx.continue_as_new(&CHILD, number + 1).await
-    } else {
-        Ok(number)
-    }
+    if number < 3 { ctx.continue_as_new(&CHILD, number + 1).await } else { Ok(number) }
 }
 
 fn with_child() -> Registry {
@@ -29,12 +25,7 @@ fn with_child() -> Registry {
 }
 
 fn count(harness: &EngineHarness, test: fn(&Event) -> bool) -> usize {
-    harness
-        .journal
-        .records()
-        .iter()
-        .filter(|record| test(&record.event))
-        .count()
+    harness.journal.records().iter().filter(|record| test(&record.event)).count()
 }
 
 #[tokio::test(start_paused = true)]
@@ -47,11 +38,7 @@ async fn children_run_once_wherever_the_power_is_cut() {
     });
     let check = async |harness: &EngineHarness| {
         let engine = harness.open(registry.clone()).await;
-        let run = engine
-            .start(&FLOW, "a", 0)
-            .label("fleet", "north")
-            .await
-            .unwrap();
+        let run = engine.start(&FLOW, "a", 0).label("fleet", "north").await.unwrap();
         assert_eq!(run.result().await, Ok(13));
         assert_eq!(
             engine
@@ -81,17 +68,10 @@ async fn a_cancelled_parent_waits_for_its_child_and_then_cleans_up() {
     let registry = with_child().define(&FLOW, async |ctx, _| {
         let result = ctx.child(&CHILD, "work", 0).await;
         let undone = ctx.child(&CHILD, "undo", 3).await?;
-        ctx.call(&ECHO_STEP, format!("{result:?} {undone}"))
-            .await
-            .and(result)
+        ctx.call(&ECHO_STEP, format!("{result:?} {undone}")).await.and(result)
     });
     let harness = EngineHarness::new();
-    let run = harness
-        .open(registry.clone())
-        .await
-        .start(&FLOW, "a", 0)
-        .await
-        .unwrap();
+    let run = harness.open(registry.clone()).await.start(&FLOW, "a", 0).await.unwrap();
     tokio::time::sleep(HOUR * 3 / 2).await;
     run.cancel("me").await.unwrap();
     assert!(matches!(run.result().await, Err(RunError::Cancelled(_))));
@@ -102,46 +82,22 @@ async fn a_cancelled_parent_waits_for_its_child_and_then_cleans_up() {
     {
         let engine = cut.open(registry.clone()).await;
         engine.run(run.id()).result().await.unwrap_err();
-        let ends: Vec<_> = engine
-            .search(Filter::new())
-            .await
-            .unwrap()
-            .iter()
-            .map(|run| run.status)
-            .collect();
-        assert_eq!(
-            ends,
-            [
-                RunStatus::Completed,
-                RunStatus::Cancelled,
-                RunStatus::Cancelled
-            ]
-        );
+        let ends: Vec<_> =
+            engine.search(Filter::new()).await.unwrap().iter().map(|run| run.status).collect();
+        assert_eq!(ends, [RunStatus::Completed, RunStatus::Cancelled, RunStatus::Cancelled]);
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn dropped_child_is_cancelled_across_any_power_cut() {
     let registry = with_child().define(&FLOW, async |ctx, _| {
-        Ok(ctx
-            .timeout(HOUR / 2, ctx.child(&CHILD, "c", 3))
-            .await?
-            .unwrap_or(0))
+        Ok(ctx.timeout(HOUR / 2, ctx.child(&CHILD, "c", 3)).await?.unwrap_or(0))
     });
     let check = async |harness: &EngineHarness| {
         let engine = harness.open(registry.clone()).await;
-        assert_eq!(
-            engine.start(&FLOW, "a", 0).await.unwrap().result().await,
-            Ok(0)
-        );
+        assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(0));
         assert!(matches!(
-            engine
-                .find(&CHILD, "c")
-                .await
-                .unwrap()
-                .unwrap()
-                .result()
-                .await,
+            engine.find(&CHILD, "c").await.unwrap().unwrap().result().await,
             Err(RunError::Cancelled(_))
         ));
     };
@@ -158,17 +114,8 @@ async fn unrelated_run_is_not_mistaken_for_a_child() {
         .open(with_child().define(&FLOW, |ctx, number| ctx.child(&CHILD, "same", number)))
         .await;
     let first = engine.start(&FLOW, "a", 4).await.unwrap();
-    let error = engine
-        .start(&FLOW, "b", 5)
-        .await
-        .unwrap()
-        .result()
-        .await
-        .unwrap_err();
-    assert!(
-        error.to_string().contains("has this key already"),
-        "{error}"
-    );
+    let error = engine.start(&FLOW, "b", 5).await.unwrap().result().await.unwrap_err();
+    assert!(error.to_string().contains("has this key already"), "{error}");
     assert_eq!(first.result().await, Ok(4));
 }
 
@@ -208,12 +155,7 @@ fn digits() -> Registry {
 #[tokio::test(start_paused = true)]
 async fn unread_signals_carry_over_once_in_order_across_power_cuts() {
     let harness = EngineHarness::new();
-    let run = harness
-        .open(digits())
-        .await
-        .start(&FLOW, "a", 0)
-        .await
-        .unwrap();
+    let run = harness.open(digits()).await.start(&FLOW, "a", 0).await.unwrap();
     for digit in [1, 2, 3, 0] {
         run.signal("digit", &digit).await.unwrap();
     }
@@ -221,10 +163,7 @@ async fn unread_signals_carry_over_once_in_order_across_power_cuts() {
     assert_eq!(run.result().await, Ok(123));
     for cut in harness.cuts().skip(sent) {
         let run = cut.open(digits()).await.start(&FLOW, "a", 0).await.unwrap();
-        assert_eq!(
-            tokio::time::timeout(10 * HOUR, run.result()).await,
-            Ok(Ok(123))
-        );
+        assert_eq!(tokio::time::timeout(10 * HOUR, run.result()).await, Ok(Ok(123)));
     }
 }
 
@@ -238,20 +177,8 @@ async fn a_key_finds_its_run_when_the_earlier_ones_are_pruned() {
         tokio::time::sleep(HOUR).await;
     }
     idle().await;
-    assert_eq!(
-        engine
-            .prune(harness.clock.now().plus(HOUR))
-            .await
-            .unwrap()
-            .runs,
-        2
-    );
-    let run = harness
-        .restart(engine, digits())
-        .await
-        .start(&FLOW, "a", 0)
-        .await
-        .unwrap();
+    assert_eq!(engine.prune(harness.clock.now().plus(HOUR)).await.unwrap().runs, 2);
+    let run = harness.restart(engine, digits()).await.start(&FLOW, "a", 0).await.unwrap();
     run.signal("digit", &0).await.unwrap();
     assert_eq!(run.result().await, Ok(42));
 }

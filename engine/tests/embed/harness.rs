@@ -21,10 +21,7 @@ pub struct Lines(Mutex<Vec<String>>);
 
 impl Lines {
     pub fn push(&self, line: impl Into<String>) {
-        self.0
-            .lock()
-            .expect("no test panics with the lock")
-            .push(line.into());
+        self.0.lock().expect("no test panics with the lock").push(line.into());
     }
 
     pub fn all(&self) -> Vec<String> {
@@ -52,16 +49,11 @@ impl EngineHarness {
             cx.world().push(text);
             Ok(())
         });
-        Engine::builder(registry)
-            .named("shop", "1.2")
-            .clock(self.clock.clone())
+        Engine::builder(registry).named("shop", "1.2").clock(self.clock.clone())
     }
 
     pub async fn open(&self, registry: Registry) -> Engine {
-        self.builder(registry)
-            .open_with(self.journal.reopen())
-            .await
-            .expect("the engine opens")
+        self.builder(registry).open_with(self.journal.reopen()).await.expect("the engine opens")
     }
 
     /// Shuts an engine down once it is idle, and opens the next.

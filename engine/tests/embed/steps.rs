@@ -23,11 +23,7 @@ fn large() -> String {
 async fn a_large_value_fails_its_step_and_the_run_replays() {
     let registry = Registry::new()
         .step(&STEP, &Arc::new(()), async |_, case| {
-            if case == 0 {
-                Ok(large())
-            } else {
-                Err(ActivityError::permanent("wordy", large()))
-            }
+            if case == 0 { Ok(large()) } else { Err(ActivityError::permanent("wordy", large())) }
         })
         .define(&FLOW, async |ctx, case| {
             let result = if case == 2 {
@@ -66,29 +62,15 @@ async fn no_other_large_value_stops_the_worker() {
     });
     let engine = EngineHarness::new().open(registry).await;
     for case in ["result", "hold", "child", "continue"] {
-        let error = engine
-            .start(&TEXT, case, case.to_owned())
-            .await
-            .unwrap()
-            .result()
-            .await
-            .unwrap_err();
-        assert!(
-            error.to_string().contains("does not fit an event of 4 MiB"),
-            "{case}: {error}"
-        );
+        let error =
+            engine.start(&TEXT, case, case.to_owned()).await.unwrap().result().await.unwrap_err();
+        assert!(error.to_string().contains("does not fit an event of 4 MiB"), "{case}: {error}");
     }
     let run = engine.start(&TEXT, "gate", String::new()).await.unwrap();
-    assert!(
-        run.wait_for_gate("go")
-            .await
-            .unwrap()
-            .ends_with("(shortened)")
-    );
-    for refused in [
-        run.signal("s", &large()).await,
-        engine.start(&TEXT, "input", large()).await.map(drop),
-    ] {
+    assert!(run.wait_for_gate("go").await.unwrap().ends_with("(shortened)"));
+    for refused in
+        [run.signal("s", &large()).await, engine.start(&TEXT, "input", large()).await.map(drop)]
+    {
         assert!(
             matches!(refused, Err(EngineError::Refused(Refusal::TooLong { .. }))),
             "{refused:?}"
@@ -99,48 +81,29 @@ async fn no_other_large_value_stops_the_worker() {
 #[tokio::test(start_paused = true)]
 async fn used_up_attempts_park_unless_the_workflow_wants_the_error() {
     let registry = Registry::new()
-        .step(&STEP, &Arc::new(()), async |cx, case| {
-            match (case, cx.attempt().number) {
-                (0, 3) => Ok(String::new()),
-                (1, _) => std::future::pending().await,
-                _ => panic!("the shelf is empty"),
-            }
+        .step(&STEP, &Arc::new(()), async |cx, case| match (case, cx.attempt().number) {
+            (0, 3) => Ok(String::new()),
+            (1, _) => std::future::pending().await,
+            _ => panic!("the shelf is empty"),
         })
         .define(&FLOW, async |ctx, case| {
-            let step = ctx.call(&STEP, case).retry(RetryPolicy {
-                attempts: 2,
-                ..RetryPolicy::default()
-            });
-            if case == 0 {
-                step
-            } else {
-                step.fail_when_exhausted()
-            }
-            .await
-            .map(|_| case)
+            let step =
+                ctx.call(&STEP, case).retry(RetryPolicy { attempts: 2, ..RetryPolicy::default() });
+            if case == 0 { step } else { step.fail_when_exhausted() }.await.map(|_| case)
         });
     let engine = EngineHarness::new().open(registry).await;
     let run = engine.start(&FLOW, "0", 0).await.unwrap();
     assert!(matches!(
         run.result().await,
-        Err(RunError::Parked(ParkReason::RetriesExhausted {
-            attempts: 2,
-            ..
-        }))
+        Err(RunError::Parked(ParkReason::RetriesExhausted { attempts: 2, .. }))
     ));
     run.unpark("me").await.unwrap();
     assert_eq!(run.result().await, Ok(0));
-    for (case, error) in [
-        (1, "step: timed out after 2 min"),
-        (2, "step: the activity panicked: the shelf is empty"),
-    ] {
+    for (case, error) in
+        [(1, "step: timed out after 2 min"), (2, "step: the activity panicked: the shelf is empty")]
+    {
         assert_eq!(
-            engine
-                .start(&FLOW, error, case)
-                .await
-                .unwrap()
-                .result()
-                .await,
+            engine.start(&FLOW, error, case).await.unwrap().result().await,
             Err(RunError::Failed(error.to_owned()))
         );
     }
@@ -161,10 +124,7 @@ fn slow_bank(harness: &EngineHarness, takes: Duration) -> Registry {
         .outcome_check(&CHARGE, &ledger, async |cx, ()| {
             let is_booked = cx.world().all().contains(&cx.idempotency_key());
             Ok(if is_booked {
-                OutcomeCheck::Happened {
-                    output: 1,
-                    evidence: "booked".into(),
-                }
+                OutcomeCheck::Happened { output: 1, evidence: "booked".into() }
             } else {
                 OutcomeCheck::DidNotHappen("none".into())
             })
@@ -180,10 +140,7 @@ async fn a_charge_that_lands_just_after_its_timeout_is_not_repeated() {
             ctx.call(&CHARGE, ()).timeout(Duration::from_secs(2)).await
         }))
         .await;
-    assert_eq!(
-        engine.start(&FLOW, "a", 0).await.unwrap().result().await,
-        Ok(1)
-    );
+    assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
     tokio::time::sleep(HOUR).await;
     assert_eq!(harness.echoed.all().len(), 1);
 }
@@ -191,9 +148,8 @@ async fn a_charge_that_lands_just_after_its_timeout_is_not_repeated() {
 #[tokio::test(start_paused = true)]
 async fn restarts_neither_shorten_nor_prolong_the_time_to_settle() {
     let harness = EngineHarness::new();
-    let registry = slow_bank(&harness, 5 * HOUR).define(&FLOW, async |ctx, _| {
-        ctx.call(&CHARGE, ()).settle(6 * HOUR).await
-    });
+    let registry = slow_bank(&harness, 5 * HOUR)
+        .define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).settle(6 * HOUR).await);
     let mut engine = harness.open(registry.clone()).await;
     let started = harness.clock.now();
     engine.start(&FLOW, "a", 0).await.unwrap();
@@ -201,10 +157,7 @@ async fn restarts_neither_shorten_nor_prolong_the_time_to_settle() {
         engine = harness.restart(engine, registry.clone()).await;
         tokio::time::sleep(HOUR).await;
     }
-    assert_eq!(
-        engine.start(&FLOW, "a", 0).await.unwrap().result().await,
-        Ok(1)
-    );
+    assert_eq!(engine.start(&FLOW, "a", 0).await.unwrap().result().await, Ok(1));
     assert_eq!(harness.clock.now().since(started).as_secs() / 60, 360);
     tokio::time::sleep(10 * HOUR).await;
     assert_eq!(harness.echoed.all().len(), 1);
@@ -213,29 +166,17 @@ async fn restarts_neither_shorten_nor_prolong_the_time_to_settle() {
 #[tokio::test(start_paused = true)]
 async fn a_step_in_doubt_parks_even_if_the_workflow_wants_errors() {
     let without_check = Registry::new()
-        .step(&CHARGE, &Arc::new(()), async |_, ()| {
-            Err(ActivityError::unknown("lost", "no reply"))
-        })
-        .define(&FLOW, async |ctx, _| {
-            ctx.call(&CHARGE, ()).fail_when_exhausted().await
-        });
-    let hanging_check = without_check
-        .clone()
-        .outcome_check(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
+        .step(&CHARGE, &Arc::new(()), async |_, ()| Err(ActivityError::unknown("lost", "no reply")))
+        .define(&FLOW, async |ctx, _| ctx.call(&CHARGE, ()).fail_when_exhausted().await);
+    let hanging_check =
+        without_check.clone().outcome_check(&CHARGE, &Arc::new(()), |_, ()| std::future::pending());
     for registry in [without_check, hanging_check] {
-        let run = EngineHarness::new()
-            .open(registry)
-            .await
-            .start(&FLOW, "a", 0)
-            .await
-            .unwrap();
+        let run = EngineHarness::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
         let result = tokio::time::timeout(2 * HOUR, run.result()).await.unwrap();
         let Err(RunError::Parked(ParkReason::InDoubt { command, .. })) = result else {
             panic!("{result:?}")
         };
-        run.mark_done(command, &7, "me", "it is on the statement")
-            .await
-            .unwrap();
+        run.mark_done(command, &7, "me", "it is on the statement").await.unwrap();
         assert_eq!(run.result().await, Ok(7));
     }
 }
@@ -244,10 +185,7 @@ async fn a_step_in_doubt_parks_even_if_the_workflow_wants_errors() {
 async fn waits_of_different_types_are_joined_and_bounded() {
     let registry = Registry::new().define(&FLOW, async |ctx, _| {
         let (number, echoed) = ctx
-            .join(
-                ctx.timeout(HOUR, ctx.signal("number")),
-                ctx.call(&ECHO_STEP, "both".to_owned()),
-            )
+            .join(ctx.timeout(HOUR, ctx.signal("number")), ctx.call(&ECHO_STEP, "both".to_owned()))
             .await;
         echoed.and(number).map(Option::unwrap_or_default)
     });
@@ -258,14 +196,8 @@ async fn waits_of_different_types_are_joined_and_bounded() {
     let cancelled = start("cancelled").await;
     signalled.signal("number", &4).await.unwrap();
     cancelled.cancel("me").await.unwrap();
-    assert_eq!(
-        (signalled.result().await, late.result().await),
-        (Ok(4), Ok(0))
-    );
-    assert!(matches!(
-        cancelled.result().await,
-        Err(RunError::Cancelled(_))
-    ));
+    assert_eq!((signalled.result().await, late.result().await), (Ok(4), Ok(0)));
+    assert!(matches!(cancelled.result().await, Err(RunError::Cancelled(_))));
 }
 
 #[tokio::test(start_paused = true)]
@@ -277,17 +209,9 @@ async fn deadline_passes_on_cancellation_without_aborting_a_change() {
         })
         .define(&FLOW, async |ctx, _| {
             let charged = ctx.timeout(HOUR, ctx.call(&CHARGE, ())).await;
-            Err(WorkflowError::Failed(format!(
-                "{charged:?} {:?}",
-                ctx.sleep(HOUR).await
-            )))
+            Err(WorkflowError::Failed(format!("{charged:?} {:?}", ctx.sleep(HOUR).await)))
         });
-    let run = EngineHarness::new()
-        .open(registry)
-        .await
-        .start(&FLOW, "a", 0)
-        .await
-        .unwrap();
+    let run = EngineHarness::new().open(registry).await.start(&FLOW, "a", 0).await.unwrap();
     idle().await;
     run.cancel("me").await.unwrap();
     assert_eq!(
@@ -300,20 +224,10 @@ async fn deadline_passes_on_cancellation_without_aborting_a_change() {
 async fn a_deadline_does_not_abandon_a_charge_in_doubt() {
     let harness = EngineHarness::new();
     let registry = slow_bank(&harness, 2 * HOUR).define(&FLOW, async |ctx, _| {
-        Ok(ctx
-            .timeout(HOUR, ctx.call(&CHARGE, ()).settle(3 * HOUR))
-            .await?
-            .unwrap_or(0))
+        Ok(ctx.timeout(HOUR, ctx.call(&CHARGE, ()).settle(3 * HOUR)).await?.unwrap_or(0))
     });
     assert_eq!(
-        harness
-            .open(registry)
-            .await
-            .start(&FLOW, "a", 0)
-            .await
-            .unwrap()
-            .result()
-            .await,
+        harness.open(registry).await.start(&FLOW, "a", 0).await.unwrap().result().await,
         Ok(1)
     );
 }
@@ -326,10 +240,7 @@ async fn a_panic_is_scrubbed_like_any_error() {
         })
         .scrubbing()
         .define(&FLOW, async |ctx, case| {
-            ctx.call(&STEP, case)
-                .retry(RetryPolicy::NEVER)
-                .await
-                .map(|_| case)
+            ctx.call(&STEP, case).retry(RetryPolicy::NEVER).await.map(|_| case)
         });
     let error = EngineHarness::new()
         .open(registry)
@@ -341,8 +252,5 @@ async fn a_panic_is_scrubbed_like_any_error() {
         .await
         .unwrap_err()
         .to_string();
-    assert!(
-        error.contains("is down") && !error.contains("hunter2"),
-        "{error}"
-    );
+    assert!(error.contains("is down") && !error.contains("hunter2"), "{error}");
 }

@@ -19,13 +19,9 @@ fn open_shop(dir: &Path) -> Child {
         .env(SHOP, dir)
         .stdout(Stdio::piped());
     let mut shop = command.spawn().expect("it starts");
-    let mut lines = BufReader::new(shop.stdout.as_mut().expect("it is piped"))
-        .lines()
-        .map_while(Result::ok);
-    assert!(
-        lines.any(|line| line.contains("waiting for approvals")),
-        "the shop did not open"
-    );
+    let mut lines =
+        BufReader::new(shop.stdout.as_mut().expect("it is piped")).lines().map_while(Result::ok);
+    assert!(lines.any(|line| line.contains("waiting for approvals")), "the shop did not open");
     shop
 }
 
@@ -58,29 +54,19 @@ async fn every_card_is_charged_once_through_sixty_kills() {
     for id in 1..=10 {
         let booked: Vec<_> = ledger
             .lines()
-            .filter_map(|line| {
-                line.strip_prefix(&format!("order-{id} "))?
-                    .split(' ')
-                    .next()
-            })
+            .filter_map(|line| line.strip_prefix(&format!("order-{id} "))?.split(' ').next())
             .collect();
         let expected = match id {
             7 => (vec![], "free"),
             9 => (vec!["1000", "-1000"], "free"),
             _ => (vec!["1000"], "shipped"),
         };
-        assert_eq!(
-            (booked, read(&format!("stock-{id}")).as_str()),
-            expected,
-            "order {id}"
-        );
+        assert_eq!((booked, read(&format!("stock-{id}")).as_str()), expected, "order {id}");
     }
 }
 
 #[test]
 fn the_front_page_has_the_hello_example() {
-    let (_, code) = include_str!("../../examples/hello.rs")
-        .split_once("\n\n")
-        .unwrap();
+    let (_, code) = include_str!("../../examples/hello.rs").split_once("\n\n").unwrap();
     assert!(include_str!("../../README.md").contains(code));
 }

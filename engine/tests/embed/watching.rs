@@ -49,47 +49,34 @@ async fn steps_run_in_spans_and_are_counted_once() {
             }
         })
         .define(&FLOW, async |ctx, number| {
-            ctx.call(&STEP, ())
-                .await
-                .and(ctx.sleep(HOUR).await)
-                .map(|()| number)
+            ctx.call(&STEP, ()).await.and(ctx.sleep(HOUR).await).map(|()| number)
         });
     let harness = EngineHarness::new();
     for _ in 0..2 {
         let echoed = harness.echoed.clone();
-        #[expect(
-            clippy::wildcard_enum_match_arm,
-            reason = "the others are not counted here"
-        )]
-        let builder = harness
-            .builder(registry.clone())
-            .metrics(move |metric| match metric {
-                Metric::RunStarted { workflow, .. } => echoed.push(workflow),
-                Metric::StepRetried { step, code, .. } => echoed.push(format!("{step} {code}")),
-                Metric::StepEnded {
-                    step, ok, duration, ..
-                } => echoed.push(format!("{step} {ok} {}", duration.as_secs())),
-                Metric::RunEnded {
-                    status, duration, ..
-                } => echoed.push(format!("{status} {}", duration.as_secs())),
-                _ => {}
-            });
+        #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not counted here")]
+        let builder = harness.builder(registry.clone()).metrics(move |metric| match metric {
+            Metric::RunStarted { workflow, .. } => echoed.push(workflow),
+            Metric::StepRetried { step, code, .. } => echoed.push(format!("{step} {code}")),
+            Metric::StepEnded { step, ok, duration, .. } => {
+                echoed.push(format!("{step} {ok} {}", duration.as_secs()))
+            }
+            Metric::RunEnded { status, duration, .. } => {
+                echoed.push(format!("{status} {}", duration.as_secs()))
+            }
+            _ => {}
+        });
         let engine = builder.open_with(harness.journal.reopen()).await.unwrap();
         let run = engine.start(&FLOW, "a", 0).await.unwrap().id();
         tokio::time::sleep(HOUR * 2 / 3).await;
         engine.shutdown().await.unwrap();
         let line = logged("knocking").unwrap();
         assert!(
-            line.contains(&format!(
-                r#"step{{run={run} workflow="flow" step="knock" attempt=1"#
-            )),
+            line.contains(&format!(r#"step{{run={run} workflow="flow" step="knock" attempt=1"#)),
             "{line}"
         );
     }
-    assert_eq!(
-        harness.echoed.all(),
-        ["flow", "knock busy", "knock true 2", "completed 3602"]
-    );
+    assert_eq!(harness.echoed.all(), ["flow", "knock busy", "knock true 2", "completed 3602"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -97,28 +84,16 @@ async fn blocking_workflow_is_reported_during_and_after() {
     const BLOCKS: WorkflowDef<(), bool> = WorkflowDef::new("blocks", 1);
     assert_eq!(logged("workflow blocks"), None);
     let registry = Registry::new().define(&BLOCKS, async |ctx, ()| {
-        let named = format!(
-            "workflow blocks (run {:#}) is blocking its thread",
-            ctx.run_id()
-        );
+        let named = format!("workflow blocks (run {:#}) is blocking its thread", ctx.run_id());
         let started = Instant::now();
         while logged(&named).is_none() && started.elapsed().as_secs() < 30 {
             std::thread::sleep(Duration::from_millis(100));
         }
         Ok(logged(&named).is_some())
     });
-    let run = EngineHarness::new()
-        .open(registry)
-        .await
-        .start(&BLOCKS, "a", ())
-        .await
-        .unwrap();
+    let run = EngineHarness::new().open(registry).await.start(&BLOCKS, "a", ()).await.unwrap();
     assert_eq!(run.result().await, Ok(true));
     assert!(
-        logged(&format!(
-            "workflow blocks (run {:#}) blocked its thread for",
-            run.id()
-        ))
-        .is_some()
+        logged(&format!("workflow blocks (run {:#}) blocked its thread for", run.id())).is_some()
     );
 }

@@ -100,19 +100,13 @@ fn harness(answers: Option<Vec<Permission>>) -> WorkerHarness {
 }
 
 fn news() -> Action {
-    Action::Signal {
-        signal: "news".to_owned(),
-        payload: Json::null(),
-    }
+    Action::Signal { signal: "news".to_owned(), payload: Json::null() }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_cancel_ends_what_an_approval_without_a_worker_was_to_start() {
-    let cases: [(&str, &[&str]); 3] = [
-        ("gate-then-write", &["clean up"]),
-        ("gate-then-gate", &[]),
-        ("gate-then-timer", &[]),
-    ];
+    let cases: [(&str, &[&str]); 3] =
+        [("gate-then-write", &["clean up"]), ("gate-then-gate", &[]), ("gate-then-timer", &[])];
     for (workflow, touched) in cases {
         let harness = harness(None);
         let run = harness.start(workflow).await;
@@ -189,18 +183,12 @@ async fn a_postponed_write_uses_up_no_retry() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stop_from_outside_is_recorded_in_the_name_of_that_person() {
-    let stopped = Permission::Stopped {
-        by: "ana".to_owned(),
-        reason: Some("freeze".to_owned()),
-    };
+    let stopped = Permission::Stopped { by: "ana".to_owned(), reason: Some("freeze".to_owned()) };
     let harness = harness(Some(vec![stopped; 2]));
     let run = harness.start("write-and-revert").await;
     assert_eq!(harness.state(run), "cancelled: cancelled");
     assert_eq!(harness.touched(), ["revert"]);
-    let cancel = Event::CancelRequested {
-        by: "ana".to_owned(),
-        reason: Some("freeze".to_owned()),
-    };
+    let cancel = Event::CancelRequested { by: "ana".to_owned(), reason: Some("freeze".to_owned()) };
     assert!(harness.records(run).iter().any(|it| it.event == cancel));
 }
 
@@ -209,12 +197,7 @@ async fn a_request_that_arrives_while_a_permit_is_asked_comes_first() {
     let cases = [
         ("write-and-revert", Action::Cancel, "cancelled", 1),
         ("write-and-revert", Action::Pause, "paused", 0),
-        (
-            "relying-on-signals",
-            news(),
-            "failed: write: the run got",
-            0,
-        ),
+        ("relying-on-signals", news(), "failed: write: the run got", 0),
     ];
     for (workflow, what, state, reverts) in cases {
         let harness = harness(Some(Vec::new()));
@@ -249,10 +232,11 @@ async fn limited_writes_take_turns_and_are_checked_at_their_turn() {
         outcomes.into_iter().try_for_each(|it| it.map(drop))
     }
     let harness = WorkerHarness::new(|registry| {
-        registry
-            .permit(Scripted(Arc::default()))
-            .writes_at_once(2.try_into().unwrap())
-            .workflow("five-writes", 1, five_writes)
+        registry.permit(Scripted(Arc::default())).writes_at_once(2.try_into().unwrap()).workflow(
+            "five-writes",
+            1,
+            five_writes,
+        )
     });
     let person = async |handle: windlass_engine::WorkerHandle, run| {
         tokio::time::sleep(Duration::from_secs(15)).await;

@@ -42,20 +42,12 @@ async fn steps(ctx: WorkflowContext, count: u32) -> WorkflowResult<()> {
 async fn cost(runs: u16, each: u32) -> (u64, u64) {
     let dir = tempfile::tempdir().unwrap();
     let media = Counting::default();
-    let options = JournalOptions {
-        media: Arc::new(media.clone()),
-        ..JournalOptions::default()
-    };
+    let options = JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() };
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
     let journal = DiskJournal::open(dir.path(), &clock, options).unwrap();
     let opened = media.so_far();
-    let registry = Registry::new()
-        .workflow("steps", 1, steps)
-        .activity::<Step>(&Arc::new(()));
-    let options = WorkerOptions {
-        until: Until::Ended,
-        ..WorkerOptions::default()
-    };
+    let registry = Registry::new().workflow("steps", 1, steps).activity::<Step>(&Arc::new(()));
+    let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
     let worker = Worker::new(Box::new(journal), registry, clock, options);
     let handle = worker.handle();
     let starts = futures::future::join_all((0..runs).map(|run| handle.send(start(run, each))));
@@ -79,16 +71,8 @@ fn start(run: u16, each: u32) -> Request {
         approvals: Vec::new(),
         plan: None,
     };
-    let run = RunId::new(
-        Timestamp::from_micros(1),
-        [0, 0, 0, 0, 0, 0, 0, 0, high, low],
-    );
-    Request {
-        run,
-        by: "test".to_owned(),
-        reason: None,
-        what,
-    }
+    let run = RunId::new(Timestamp::from_micros(1), [0, 0, 0, 0, 0, 0, 0, 0, high, low]);
+    Request { run, by: "test".to_owned(), reason: None, what }
 }
 
 // Catches: a second sync per append.
@@ -96,11 +80,7 @@ fn start(run: u16, each: u32) -> Request {
 async fn a_sequential_step_is_one_write_and_one_sync() {
     for count in [1, 2, 100] {
         let commits = u64::from(count) + 1;
-        assert_eq!(
-            cost(1, count).await,
-            (commits, commits),
-            "{count} steps, and the start"
-        );
+        assert_eq!(cost(1, count).await, (commits, commits), "{count} steps, and the start");
     }
 }
 
@@ -121,17 +101,12 @@ async fn a_request_that_waits_shares_the_sync_of_the_resume() {
     let dir = tempfile::tempdir().unwrap();
     let media = Counting::default();
     let signal = Request {
-        what: Action::Signal {
-            signal: "go".to_owned(),
-            payload: Json::null(),
-        },
+        what: Action::Signal { signal: "go".to_owned(), payload: Json::null() },
         ..start(0, 0)
     };
     for (request, ends) in [(start(0, 0), false), (signal, true)] {
-        let options = JournalOptions {
-            media: Arc::new(media.clone()),
-            ..JournalOptions::default()
-        };
+        let options =
+            JournalOptions { media: Arc::new(media.clone()), ..JournalOptions::default() };
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let journal = DiskJournal::open(dir.path(), &clock, options).unwrap();
         let (_, opened) = media.so_far();

@@ -38,8 +38,7 @@ impl Activity for Shut {
     async fn run(self, cx: ActivityContext<Latch>) -> Result<(), ActivityError> {
         cx.world().is_shut.store(self.0, Ordering::Relaxed);
         cx.world().writes.fetch_add(1, Ordering::Relaxed);
-        cx.sleep(Duration::from_secs(if self.0 { 0 } else { 100 }))
-            .await;
+        cx.sleep(Duration::from_secs(if self.0 { 0 } else { 100 })).await;
         Ok(())
     }
 
@@ -82,10 +81,7 @@ async fn knocking(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 }
 
 async fn checked(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
-    let check = Touch {
-        mode: Mode::Slow,
-        ..touch("check")
-    };
+    let check = Touch { mode: Mode::Slow, ..touch("check") };
     ctx.run(DeclareTouch(check)).await?;
     let step = ctx.run(OnceTouch(touch("reboot")));
     step.checked(ctx.now(), MINUTE).await
@@ -110,10 +106,7 @@ async fn keeping(ctx: WorkflowContext, (): ()) -> WorkflowResult<usize> {
 async fn lifting(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     ctx.keep("latch", &Shut(true));
     let step = ctx.run(Shut(false)).lifts("latch");
-    let retry = RetryPolicy {
-        initial: MINUTE * 5,
-        ..RetryPolicy::default()
-    };
+    let retry = RetryPolicy { initial: MINUTE * 5, ..RetryPolicy::default() };
     step.timeout(MINUTE).retry(retry).await
 }
 
@@ -136,12 +129,7 @@ async fn send(handle: &WorkerHandle, run: RunId, what: Action) {
 }
 
 pub fn approve(gate: &str) -> Action {
-    Action::Approve {
-        gate: gate.to_owned(),
-        in_advance: false,
-        seen: None,
-        plan: None,
-    }
+    Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
 }
 
 #[tokio::test(start_paused = true)]

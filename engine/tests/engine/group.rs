@@ -19,9 +19,7 @@ fn registry(system: &str) -> Registry {
         Ok(cx.world().clone())
     };
     let job = |ctx: WorkflowContext, ()| async move { ctx.call(&WRITE, ()).await };
-    Registry::new()
-        .step(&WRITE, &Arc::new(system.to_owned()), write)
-        .workflow("job", 1, job)
+    Registry::new().step(&WRITE, &Arc::new(system.to_owned()), write).workflow("job", 1, job)
 }
 
 struct TestGroup {
@@ -37,22 +35,13 @@ impl TestGroup {
         let shared = clock.clone();
         let clock_of = move |_: Option<&str>| shared.clone();
         let group = WorkerGroup::new(Box::new(journal.reopen()), registry("none"), clock_of);
-        Self {
-            group: group.unwrap(),
-            journal,
-            clock,
-        }
+        Self { group: group.unwrap(), journal, clock }
     }
 
     /// Serves the group until the request is answered, and returns what it reported.
     async fn send(&mut self, run: RunId, what: Action) -> Vec<GroupEvent> {
         let handle = self.group.handle();
-        let request = Request {
-            run,
-            by: "ana".to_owned(),
-            reason: None,
-            what,
-        };
+        let request = Request { run, by: "ana".to_owned(), reason: None, what };
         let mut answer = std::pin::pin!(handle.send(request));
         let mut events = Vec::new();
         loop {
@@ -78,10 +67,7 @@ impl TestGroup {
         };
         let events = self.send(run, start).await;
         assert!(matches!(&events[..], [GroupEvent::Offered(state)] if state.run == run));
-        let options = WorkerOptions {
-            until: Until::Ended,
-            ..WorkerOptions::default()
-        };
+        let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
         let make = |journal| Worker::new(journal, registry(system), self.clock.clone(), options);
         (run, self.group.spawn(system, &[run], make))
     }
@@ -100,10 +86,7 @@ impl TestGroup {
 #[tokio::test(start_paused = true)]
 async fn each_run_acts_on_its_own_system() {
     let mut test = TestGroup::new();
-    let runs = [
-        ("a", test.start("a").await.0),
-        ("b", test.start("b").await.0),
-    ];
+    let runs = [("a", test.start("a").await.0), ("b", test.start("b").await.0)];
     while !test.group.is_idle() {
         test.group.next().await.unwrap();
     }
@@ -120,26 +103,12 @@ async fn a_request_waits_for_a_worker_that_is_stopping() {
     let (run, worker) = test.start("a").await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     worker.stop();
-    let reported = test
-        .send(
-            run,
-            Action::Note {
-                text: "seen".to_owned(),
-            },
-        )
-        .await;
-    assert!(matches!(
-        reported[..],
-        [GroupEvent::WorkerEnded { .. }, GroupEvent::Changed(_)]
-    ));
+    let reported = test.send(run, Action::Note { text: "seen".to_owned() }).await;
+    assert!(matches!(reported[..], [GroupEvent::WorkerEnded { .. }, GroupEvent::Changed(_)]));
     let events = test.events(run);
     let is_in_order = matches!(
         events[2..],
-        [
-            Event::ActivityScheduled { .. },
-            Event::ActivityCompleted { .. },
-            Event::NoteAdded { .. }
-        ]
+        [Event::ActivityScheduled { .. }, Event::ActivityCompleted { .. }, Event::NoteAdded { .. }]
     );
     assert!(is_in_order, "{events:?}");
 }

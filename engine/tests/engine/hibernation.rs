@@ -41,10 +41,7 @@ impl HibernatingRun {
     /// Returns an hour after the start.
     pub async fn start(harness: &WorkerHarness, workflow: &str) -> Self {
         let calls = Arc::default();
-        let options = WorkerOptions {
-            until: Until::Ended,
-            ..WorkerOptions::default()
-        };
+        let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
         let worker = harness
             .worker_on(Box::new(harness.journal.reopen()), options)
             .hibernating(Owner(harness.registry().clone(), Arc::clone(&calls)));
@@ -57,12 +54,7 @@ impl HibernatingRun {
         let worker = worker.unwrap();
         started.unwrap().unwrap();
         sleep(HOUR).await;
-        Self {
-            run,
-            handle,
-            worker,
-            calls,
-        }
+        Self { run, handle, worker, calls }
     }
 
     pub fn calls(&self) -> String {
@@ -88,9 +80,7 @@ fn harness(instances: &Arc<()>) -> WorkerHarness {
     }
     let instances = Arc::downgrade(instances);
     WorkerHarness::new(|registry| {
-        registry.workflow("waits", 1, move |ctx, (): ()| {
-            waits(ctx, instances.upgrade())
-        })
+        registry.workflow("waits", 1, move |ctx, (): ()| waits(ctx, instances.upgrade()))
     })
 }
 

@@ -29,8 +29,5 @@ fn an_address_is_removed_from_output_and_its_parts_stay_in_results() {
     remember_address(&format!("https://ping.example.com/services/{key}"));
     assert_eq!(scrub(key), key);
     let printed = format!("no services at /services/{key} of ping.example.com");
-    assert_eq!(
-        scrub_output(&printed),
-        "no services at /services/REDACTED of ping.example.com"
-    );
+    assert_eq!(scrub_output(&printed), "no services at /services/REDACTED of ping.example.com");
 }

@@ -119,15 +119,8 @@ fn recorded(workflow: &str, events: impl IntoIterator<Item = Event>) -> MemoryJo
     };
     let events = std::iter::once(started).chain(events);
     let at = Timestamp::from_micros(1);
-    let events: Vec<NewEvent> = (1..)
-        .zip(events)
-        .map(|(seq, event)| NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        })
-        .collect();
+    let events: Vec<NewEvent> =
+        (1..).zip(events).map(|(seq, event)| NewEvent { run, seq, at, event }).collect();
     let mut journal = MemoryJournal::new();
     journal.append(&events).unwrap();
     journal
@@ -181,20 +174,11 @@ async fn resume(journal: &MemoryJournal, unreadable: Option<u64>) -> Outcome {
         .workflow("long", 1, long)
         .workflow("wide", 1, wide)
         .activity::<Observe>(&looks);
-    let watched = Watched {
-        journal: journal.reopen(),
-        replayed,
-        most_ahead: most_ahead.clone(),
-        unreadable,
-    };
+    let watched =
+        Watched { journal: journal.reopen(), replayed, most_ahead: most_ahead.clone(), unreadable };
     let clock = Arc::new(TokioClock::starting_at(Timestamp::from_micros(1)));
-    let options = WorkerOptions {
-        until: Until::Settled,
-        ..WorkerOptions::default()
-    };
-    let report = Worker::new(Box::new(watched), registry, clock, options)
-        .run()
-        .await;
+    let options = WorkerOptions { until: Until::Settled, ..WorkerOptions::default() };
+    let report = Worker::new(Box::new(watched), registry, clock, options).run().await;
     Outcome {
         report,
         looks: looks.load(Ordering::Relaxed),
@@ -218,11 +202,7 @@ async fn wide(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     let looks = (0..WIDTH).map(|i| {
         let ctx = ctx.clone();
         async move {
-            let shift = if i == WIDTH - 1 && ctx.patched("later") {
-                1_000
-            } else {
-                0
-            };
+            let shift = if i == WIDTH - 1 && ctx.patched("later") { 1_000 } else { 0 };
             ctx.run(Observe(i + shift)).await
         }
     });
@@ -262,31 +242,21 @@ async fn a_run_that_cannot_be_read_to_its_end_is_not_driven() {
     for unreadable in [2, 300, 2 * u64::from(STEPS)] {
         let before = journal.appends();
         let outcome = resume(&journal, Some(unreadable)).await;
-        let failed = outcome
-            .report
-            .expect_err("the journal's damage ends the worker");
+        let failed = outcome.report.expect_err("the journal's damage ends the worker");
         assert!(
             matches!(failed, WorkerError::Journal(JournalError::Corrupt { record, .. }) if record == unreadable),
             "{failed}"
         );
-        assert_eq!(
-            (outcome.looks, journal.appends()),
-            (0, before),
-            "unreadable at {unreadable}"
-        );
+        assert_eq!((outcome.looks, journal.appends()), (0, before), "unreadable at {unreadable}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_long_run_of_other_code_is_parked_before_it_is_read_to_its_end() {
-    let events = [asked(0, 5)]
-        .into_iter()
-        .chain((1..STEPS).flat_map(|i| [asked(i, i), answered(i, i)]));
+    let events =
+        [asked(0, 5)].into_iter().chain((1..STEPS).flat_map(|i| [asked(i, i), answered(i, i)]));
     let outcome = resume(&recorded("long", events), None).await;
-    assert_eq!(
-        (end(&outcome).as_str(), outcome.looks),
-        ("another course", 0)
-    );
+    assert_eq!((end(&outcome).as_str(), outcome.looks), ("another course", 0));
 }
 
 // Catches: the lookahead stops at the buffered records and misses the 600th command.
@@ -301,11 +271,7 @@ async fn patch_lookup_scans_the_whole_remaining_history() {
     let (asks, answers) = looks(WIDTH - 1, |i| i);
     let before = resume(&recorded("wide", asks.chain(answers)), None).await;
     let sum: u32 = (0..WIDTH).sum();
-    assert_eq!(
-        end(&before),
-        format!("Completed({sum})"),
-        "recorded before the change"
-    );
+    assert_eq!(end(&before), format!("Completed({sum})"), "recorded before the change");
 
     let (asks, answers) = looks(WIDTH + 999, |i| if i == WIDTH - 1 { WIDTH } else { i });
     let marker = Event::PatchMarked {
@@ -315,9 +281,5 @@ async fn patch_lookup_scans_the_whole_remaining_history() {
     let mut events: Vec<Event> = asks.collect();
     events.insert(events.len() - 1, marker);
     let after = resume(&recorded("wide", events.into_iter().chain(answers)), None).await;
-    assert_eq!(
-        end(&after),
-        format!("Completed({})", sum + 1_000),
-        "recorded after it"
-    );
+    assert_eq!(end(&after), format!("Completed({})", sum + 1_000), "recorded after it");
 }

@@ -21,10 +21,7 @@ async fn waits(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 }
 
 async fn writes(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
-    let write = ctx.run(DeclareTouch(Touch {
-        mode: Mode::LoseRequest,
-        ..touch("write")
-    }));
+    let write = ctx.run(DeclareTouch(Touch { mode: Mode::LoseRequest, ..touch("write") }));
     write.await
 }
 
@@ -35,10 +32,7 @@ async fn after_outage(workflow: &str, recovers: bool) -> (Event, usize) {
     });
     let is_on = Arc::new(AtomicBool::new(true));
     let seen = is_on.clone();
-    let options = WorkerOptions {
-        until: Until::Settled,
-        ..WorkerOptions::default()
-    };
+    let options = WorkerOptions { until: Until::Settled, ..WorkerOptions::default() };
     let worker = harness
         .worker_on(Box::new(harness.journal.reopen()), options)
         .outlasting_outages("lost", move || seen.load(Ordering::Relaxed));
@@ -147,10 +141,7 @@ impl Activity for Flush {
             return Ok(OutcomeCheck::CannotTell("all is dry".to_owned()));
         }
         cx.world().admit()?;
-        Ok(OutcomeCheck::Happened {
-            output: (),
-            evidence: "it has flowed".to_owned(),
-        })
+        Ok(OutcomeCheck::Happened { output: (), evidence: "it has flowed".to_owned() })
     }
 }
 
@@ -166,11 +157,7 @@ async fn flushes(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 
 async fn parks(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     ctx.keep("valve", &CloseValve);
-    ctx.run(Flush {
-        leaves_trace: false,
-    })
-    .lifts("valve")
-    .await
+    ctx.run(Flush { leaves_trace: false }).lifts("valve").await
 }
 
 /// The events of a run whose valve refuses for a day. The worker must leave it closed.
@@ -184,10 +171,7 @@ async fn after_refusals(workflow: &str, is_of_login: bool) -> Vec<Event> {
             .workflow("flushes", 1, flushes)
             .workflow("parks", 1, parks)
     });
-    let options = WorkerOptions {
-        until: Until::Settled,
-        ..WorkerOptions::default()
-    };
+    let options = WorkerOptions { until: Until::Settled, ..WorkerOptions::default() };
     let seen = valve.clone();
     let worker = harness
         .worker_on(Box::new(harness.journal.reopen()), options)
@@ -200,16 +184,9 @@ async fn after_refusals(workflow: &str, is_of_login: bool) -> Vec<Event> {
         tokio::time::sleep(WEEK / 7).await;
         valve.refuses.store(false, Ordering::Relaxed);
     };
-    futures::future::join(refusals, worker.run())
-        .await
-        .1
-        .unwrap();
+    futures::future::join(refusals, worker.run()).await.1.unwrap();
     assert!(!valve.is_open.load(Ordering::Relaxed));
-    harness
-        .records(run)
-        .into_iter()
-        .map(|it| it.event)
-        .collect()
+    harness.records(run).into_iter().map(|it| it.event).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -224,18 +201,11 @@ async fn a_write_and_an_outcome_check_wait_for_a_new_login() {
 #[tokio::test(start_paused = true)]
 async fn a_worker_stays_for_what_a_parked_step_has_lifted() {
     let events = after_refusals("parks", false).await;
-    assert!(
-        events
-            .iter()
-            .any(|it| matches!(it, Event::RunParked { .. }))
-    );
+    assert!(events.iter().any(|it| matches!(it, Event::RunParked { .. })));
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_outcome_check_waits_for_what_its_step_has_lifted() {
     let events = after_refusals("flushes", false).await;
-    assert!(
-        matches!(events.last(), Some(Event::RunCompleted { .. })),
-        "{events:#?}"
-    );
+    assert!(matches!(events.last(), Some(Event::RunCompleted { .. })), "{events:#?}");
 }

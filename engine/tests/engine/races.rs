@@ -143,10 +143,8 @@ async fn the_loser_gets_its_outcome_and_no_further_attempt_whatever_append_fails
 
 #[tokio::test(start_paused = true)]
 async fn a_killed_loser_gets_an_outcome_check() {
-    for (mode, expect) in [
-        (Mode::HangAfter, &["kick", "next"][..]),
-        (Mode::HangBefore, &["next"]),
-    ] {
+    for (mode, expect) in [(Mode::HangAfter, &["kick", "next"][..]), (Mode::HangBefore, &["next"])]
+    {
         let harness = harness(mode);
         let run = harness.start_and_kill("race").await;
         harness.resume().await;
@@ -159,12 +157,8 @@ async fn a_killed_loser_gets_an_outcome_check() {
 async fn an_irreversible_loser_is_awaited_too() {
     let harness = harness(Mode::Slow);
     let run = harness.start("irreversible").await;
-    let approve = Action::Approve {
-        gate: "go".to_owned(),
-        in_advance: false,
-        seen: None,
-        plan: None,
-    };
+    let approve =
+        Action::Approve { gate: "go".to_owned(), in_advance: false, seen: None, plan: None };
     harness.send(run, approve).await;
     assert_eq!(harness.touched(), ["kick", "next"]);
     assert_settled(&harness, run);
@@ -174,10 +168,7 @@ async fn an_irreversible_loser_is_awaited_too() {
 async fn a_loser_in_doubt_parks_the_run_and_does_not_swallow_its_cancellation() {
     let harness = harness(Mode::HangBlind);
     let run = harness.start("race").await;
-    assert_eq!(
-        harness.state(run),
-        "parked: kick: in doubt: the world is dark"
-    );
+    assert_eq!(harness.state(run), "parked: kick: in doubt: the world is dark");
     harness.send(run, Action::Cancel).await;
     assert!(harness.state(run).starts_with("cancelled"));
     assert_eq!(harness.touched(), ["kick"]);
@@ -220,10 +211,7 @@ async fn a_history_in_which_the_loser_was_cancelled_still_replays() {
     let current = harness(Mode::Slow);
     let run = current.with_workflow("race", former).start("race").await;
     let records = current.records(run);
-    let cancelled = Event::CommandCancelled {
-        command: CommandId(2),
-        target: CommandId(0),
-    };
+    let cancelled = Event::CommandCancelled { command: CommandId(2), target: CommandId(0) };
     assert!(records.iter().any(|record| record.event == cancelled));
     assert_eq!(current.state(run), "completed null");
     assert_every_prefix_replays(&current, &records);

@@ -34,10 +34,7 @@ async fn heeding(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 
 async fn draining(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
     ctx.heed_pauses(|_| true);
-    let drain = ctx.run(DeclareTouch(Touch {
-        mode: Mode::Slow,
-        ..touch("drain")
-    }));
+    let drain = ctx.run(DeclareTouch(Touch { mode: Mode::Slow, ..touch("drain") }));
     let drain = drain.unless_signalled("a", 0).unless_signalled("b", 0);
     let outcome = drain.unless_paused(0).interruptible().await;
     let revert = ctx.run(DeclareTouch(touch("uncordon"))).reverts();
@@ -78,10 +75,7 @@ fn harness() -> WorkerHarness {
 }
 
 fn signal(name: &str) -> Action {
-    Action::Signal {
-        signal: name.to_owned(),
-        payload: Json::null(),
-    }
+    Action::Signal { signal: name.to_owned(), payload: Json::null() }
 }
 
 async fn send_after_a_second(harness: &WorkerHarness, workflow: &str, what: Action) -> RunId {
@@ -113,10 +107,7 @@ async fn the_next_worker_brings_a_paused_run_to_rest_unless_its_journal_was_rest
     for (by, touched) in cases {
         let harness = harness();
         let run = harness.start_and_kill("heeding").await;
-        let pause = Request {
-            by: by.to_owned(),
-            ..signed(run, Action::Pause)
-        };
+        let pause = Request { by: by.to_owned(), ..signed(run, Action::Pause) };
         let now = harness.records(run)[0].at;
         let mut journal = harness.journal.reopen();
         let answer = record_offline_with(&mut journal, harness.registry(), &pause, now);

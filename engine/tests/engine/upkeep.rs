@@ -83,11 +83,7 @@ fn harness() -> (WorkerHarness, Arc<AtomicBool>) {
 }
 
 fn count(harness: &WorkerHarness, run: RunId, is_it: fn(&Event) -> bool) -> usize {
-    harness
-        .records(run)
-        .iter()
-        .filter(|it| is_it(&it.event))
-        .count()
+    harness.records(run).iter().filter(|it| is_it(&it.event)).count()
 }
 
 #[tokio::test(start_paused = true)]
@@ -101,13 +97,7 @@ async fn a_watch_reports_once_in_a_run_that_was_found_paused() {
         tokio::time::sleep(Duration::from_secs(600)).await;
     };
     harness.with_worker("dark", lit).await;
-    assert_eq!(
-        count(&harness, run, |it| matches!(
-            it,
-            Event::SignalReceived { .. }
-        )),
-        1
-    );
+    assert_eq!(count(&harness, run, |it| matches!(it, Event::SignalReceived { .. })), 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -24,9 +24,7 @@ async fn sleeper(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 
 async fn gated(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
     let yes = ctx.gate(Gate::new("go", "Shall it?")).await?;
-    ctx.run(IrreversibleTouch(touch("x")))
-        .approved(&yes)
-        .await?;
+    ctx.run(IrreversibleTouch(touch("x"))).approved(&yes).await?;
     Ok(yes.by)
 }
 
@@ -39,23 +37,13 @@ async fn once(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 }
 
 async fn slow_then_once(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
-    ctx.run(DeclareTouch(Touch {
-        mode: Mode::Slow,
-        ..touch("slow")
-    }))
-    .await?;
+    ctx.run(DeclareTouch(Touch { mode: Mode::Slow, ..touch("slow") })).await?;
     ctx.run(OnceTouch(touch("kick"))).await
 }
 
 async fn impatient(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
-    let few = RetryPolicy {
-        attempts: 3,
-        ..RetryPolicy::default()
-    };
-    ctx.run(Wait { seconds: 3600 })
-        .timeout(Duration::from_secs(60))
-        .retry(few)
-        .await
+    let few = RetryPolicy { attempts: 3, ..RetryPolicy::default() };
+    ctx.run(Wait { seconds: 3600 }).timeout(Duration::from_secs(60)).retry(few).await
 }
 
 async fn heartbeating(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
@@ -68,10 +56,7 @@ async fn heartbeating(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 async fn careful(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     ctx.hold("pool/worker/paused", "unpause pool worker", &false)?;
     ctx.run(DeclareTouch(touch("pause"))).await?;
-    let waited = ctx
-        .run(Wait { seconds: 3600 })
-        .timeout(Duration::from_secs(7200))
-        .await;
+    let waited = ctx.run(Wait { seconds: 3600 }).timeout(Duration::from_secs(7200)).await;
     ctx.run(DeclareTouch(touch("unpause"))).await?;
     ctx.mark_reverted("pool/worker/paused");
     waited.map(drop)
@@ -86,8 +71,7 @@ async fn signalled(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 async fn patient(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
     match ctx
         .race(
-            ctx.run(Wait { seconds: 3600 })
-                .timeout(Duration::from_secs(7200)),
+            ctx.run(Wait { seconds: 3600 }).timeout(Duration::from_secs(7200)),
             ctx.sleep(Duration::from_secs(60)),
         )
         .await
@@ -98,13 +82,7 @@ async fn patient(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
 }
 
 async fn refused(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
-    match ctx
-        .run(DeclareTouch(Touch {
-            mode: Mode::Refused,
-            ..touch("x")
-        }))
-        .await
-    {
+    match ctx.run(DeclareTouch(Touch { mode: Mode::Refused, ..touch("x") })).await {
         Err(WorkflowError::Activity { error, .. }) => {
             Err(WorkflowError::Failed(format!("gave up: {}", error.code)))
         }
@@ -156,14 +134,7 @@ async fn a_month_passes_in_no_time_and_costs_two_events() {
     let run = harness.start("sleeper").await;
     assert_eq!(harness.state(run), "completed null");
     assert_eq!(harness.elapsed_days(), 30);
-    assert_eq!(
-        harness
-            .history(run)
-            .lines()
-            .filter(|line| line.starts_with("Timer"))
-            .count(),
-        2
-    );
+    assert_eq!(harness.history(run).lines().filter(|line| line.starts_with("Timer")).count(), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -172,11 +143,7 @@ async fn nothing_happens_that_is_not_on_record() {
         let harness = harness().crash_at_append(crash_at);
         harness.start("three").await;
         // The failed append carried the next step's intent, so that step did not run.
-        assert_eq!(
-            harness.touched().len() as u64,
-            crash_at - 1,
-            "crash at append {crash_at}"
-        );
+        assert_eq!(harness.touched().len() as u64, crash_at - 1, "crash at append {crash_at}");
     }
 }
 
@@ -184,10 +151,7 @@ async fn nothing_happens_that_is_not_on_record() {
 async fn exhausted_retries_park_until_a_user_resumes() {
     let harness = harness();
     let run = harness.start("impatient").await;
-    assert_eq!(
-        harness.state(run),
-        "parked: wait 3600 s: timed out after 60 s (3 attempts)"
-    );
+    assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (3 attempts)");
     insta::assert_snapshot!(harness.history(run), @"
     RunStarted
     ActivityScheduled #0
@@ -208,9 +172,7 @@ async fn a_silent_attempt_is_aborted() {
     harness.world.stop_heartbeats();
     let run = harness.start("heartbeating").await;
     assert!(
-        harness
-            .state(run)
-            .starts_with("parked: wait 3600 s: no sign of progress for 90 s"),
+        harness.state(run).starts_with("parked: wait 3600 s: no sign of progress for 90 s"),
         "{}",
         harness.state(run)
     );
@@ -233,10 +195,7 @@ async fn attempt_in_doubt_is_checked_and_never_repeated() {
         harness.history(run)
     };
     let happened = check(Mode::HangAfter, "completed 1", 1).await;
-    assert!(
-        happened.contains("ActivityInDoubt #0\nActivityCompleted #0"),
-        "{happened}"
-    );
+    assert!(happened.contains("ActivityInDoubt #0\nActivityCompleted #0"), "{happened}");
     let not = check(Mode::HangBefore, "completed 2", 1).await;
     assert!(
         not.contains(
@@ -244,12 +203,7 @@ async fn attempt_in_doubt_is_checked_and_never_repeated() {
         ),
         "{not}"
     );
-    check(
-        Mode::HangBlind,
-        "parked: kick: in doubt: the world is dark",
-        1,
-    )
-    .await;
+    check(Mode::HangBlind, "parked: kick: in doubt: the world is dark", 1).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -284,35 +238,17 @@ async fn a_gate_waits_for_a_person() {
     let refusal = harness
         .try_send(
             run,
-            Action::Approve {
-                gate: "gone".to_owned(),
-                in_advance: false,
-                seen: None,
-                plan: None,
-            },
+            Action::Approve { gate: "gone".to_owned(), in_advance: false, seen: None, plan: None },
         )
         .unwrap_err();
-    assert_eq!(
-        refusal.to_string(),
-        format!("gate gone is not open in run {run:#}; open: go")
-    );
+    assert_eq!(refusal.to_string(), format!("gate gone is not open in run {run:#}; open: go"));
     harness
-        .send(
-            run,
-            Action::Approve {
-                gate: gate(),
-                in_advance: false,
-                seen: None,
-                plan: None,
-            },
-        )
+        .send(run, Action::Approve { gate: gate(), in_advance: false, seen: None, plan: None })
         .await;
     assert_eq!(harness.state(run), r#"completed "tester""#);
     assert_eq!(harness.touched(), ["x"]);
     let rejected = harness.start("gated").await;
-    harness
-        .send(rejected, Action::Reject { gate: gate() })
-        .await;
+    harness.send(rejected, Action::Reject { gate: gate() }).await;
     assert_eq!(harness.state(rejected), "failed: tester rejected gate go");
 }
 
@@ -321,9 +257,7 @@ async fn irreversible_step_needs_an_approval() {
     let harness = harness();
     let run = harness.start("unapproved").await;
     assert!(
-        harness
-            .state(run)
-            .contains("irreversible and has no recorded approval"),
+        harness.state(run).contains("irreversible and has no recorded approval"),
         "{}",
         harness.state(run)
     );
@@ -347,15 +281,7 @@ async fn signals_are_buffered_in_order_until_awaited() {
     let run = harness.start("told").await;
     for number in [4, 2] {
         let payload = windlass_engine::Json::of(&number).unwrap();
-        harness
-            .send(
-                run,
-                Action::Signal {
-                    signal: "number".to_owned(),
-                    payload,
-                },
-            )
-            .await;
+        harness.send(run, Action::Signal { signal: "number".to_owned(), payload }).await;
     }
     assert_eq!(harness.state(run), "completed 42");
 }
@@ -391,10 +317,7 @@ async fn mismatched_code_parks_the_run_and_old_code_resumes_it() {
 async fn a_stop_lets_a_change_finish_and_begins_nothing_new() {
     let harness = harness();
     let run = harness.start_and_stop("slow-then-once").await;
-    assert_eq!(
-        harness.history(run),
-        "RunStarted\nActivityScheduled #0\nActivityCompleted #0"
-    );
+    assert_eq!(harness.history(run), "RunStarted\nActivityScheduled #0\nActivityCompleted #0");
     harness.resume().await;
     assert_eq!(
         (harness.state(run).as_str(), harness.touched()),
@@ -408,9 +331,5 @@ async fn many_runs_share_their_commits() {
     let harness = harness();
     harness.start_many("three", 100).await;
     assert_eq!(harness.touched().len(), 300);
-    assert!(
-        harness.commits() < 40,
-        "{} commits for a hundred runs",
-        harness.commits()
-    );
+    assert!(harness.commits() < 40, "{} commits for a hundred runs", harness.commits());
 }

@@ -30,12 +30,7 @@ impl<'a> Documents<'a> {
         let is_json = text.trim_ascii_start().starts_with(b"{");
         let mark = start.len() - text.len();
         from.consume(mark);
-        Ok(Self {
-            from,
-            limit,
-            lines: 0,
-            is_json,
-        })
+        Ok(Self { from, limit, lines: 0, is_json })
     }
 
     /// The next document that has more than comments.

@@ -19,19 +19,12 @@ pub struct InputError {
 
 impl InputError {
     pub fn new(fault: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self {
-            line: None,
-            fault: fault.into(),
-            advice: advice.into(),
-        }
+        Self { line: None, fault: fault.into(), advice: advice.into() }
     }
 
     #[must_use]
     pub fn at(self, line: u64) -> Self {
-        Self {
-            line: Some(line),
-            ..self
-        }
+        Self { line: Some(line), ..self }
     }
 
     /// For a text that follows so many lines of its file.
@@ -57,17 +50,11 @@ impl InputError {
     }
 
     pub(crate) fn too_deep() -> Self {
-        Self::new(
-            "it is nested too deeply",
-            "check that this is the file you meant",
-        )
+        Self::new("it is nested too deeply", "check that this is the file you meant")
     }
 
     pub(crate) fn second_document() -> Self {
-        Self::new(
-            "a second document begins here",
-            "keep one, or make two files",
-        )
+        Self::new("a second document begins here", "keep one, or make two files")
     }
 
     pub(crate) fn missing(field: &str) -> Self {
@@ -80,18 +67,12 @@ impl InputError {
 
     pub(crate) fn unknown_field(field: &str, known: &[&str]) -> Self {
         let field = quoted(field);
-        Self::new(
-            format!("there is no field `{field}` here"),
-            instead(&field, known),
-        )
+        Self::new(format!("there is no field `{field}` here"), instead(&field, known))
     }
 
     pub(crate) fn unknown_value(value: &str, known: &[&str]) -> Self {
         let value = quoted(value);
-        Self::new(
-            format!("\"{value}\" is not known here"),
-            instead(&value, known),
-        )
+        Self::new(format!("\"{value}\" is not known here"), instead(&value, known))
     }
 }
 

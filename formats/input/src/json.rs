@@ -86,17 +86,10 @@ fn syntax_fault(said: &str, line: &str, rest: &str) -> InputError {
         no_break_space()
     } else if rest.starts_with('\t') {
         tab(line.trim_start())
-    } else if is_trailing
-        && ["{", "[", "---", "HTTP/"]
-            .iter()
-            .any(|it| rest.starts_with(it))
-    {
+    } else if is_trailing && ["{", "[", "---", "HTTP/"].iter().any(|it| rest.starts_with(it)) {
         InputError::second_document()
     } else {
-        InputError::new(
-            "this is not JSON",
-            "check the quotes, the commas and the brackets",
-        )
+        InputError::new("this is not JSON", "check the quotes, the commas and the brackets")
     }
 }
 

@@ -90,12 +90,7 @@ pub const MIRROR_RELEASES: usize = 32;
 pub const SNAPSHOT_OBJECTS: usize = 500_000;
 
 const fn limit(name: &'static str, bytes: u64, values: usize, origin: Origin) -> Limit {
-    Limit {
-        name,
-        bytes,
-        values,
-        origin,
-    }
+    Limit { name, bytes, values, origin }
 }
 
 /// A limit in bytes, in its largest whole unit: `256 KiB`.

@@ -6,9 +6,7 @@ pub(crate) const NO_BREAK: char = '\u{a0}';
 
 /// Refuses a text that was copied with the fence of its code block.
 pub fn refuse_fence(text: &str) -> Result<(), InputError> {
-    let found = (1..)
-        .zip(text.lines())
-        .find(|(_, it)| it.starts_with("```"));
+    let found = (1..).zip(text.lines()).find(|(_, it)| it.starts_with("```"));
     found.map_or(Ok(()), |(line, _)| Err(fence().at(line)))
 }
 
@@ -20,10 +18,7 @@ pub(crate) fn fence() -> InputError {
 }
 
 pub(crate) fn no_break_space() -> InputError {
-    InputError::new(
-        "it has a no-break space (U+00A0)",
-        "replace each with a plain space",
-    )
+    InputError::new("it has a no-break space (U+00A0)", "replace each with a plain space")
 }
 
 /// Names the tab in a line.

@@ -91,13 +91,10 @@ pub fn decode(mut bytes: Vec<u8>) -> Result<String, InputError> {
         })?
     } else {
         let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes);
-        text.ok_or_else(|| refuse("it is damaged UTF-16, or not text"))?
-            .into_owned()
+        text.ok_or_else(|| refuse("it is damaged UTF-16, or not text"))?.into_owned()
     };
     if text.contains('\0') {
-        return Err(refuse(
-            "it is in UTF-16 without a byte-order mark, or not text",
-        ));
+        return Err(refuse("it is in UTF-16 without a byte-order mark, or not text"));
     }
     Ok(text)
 }

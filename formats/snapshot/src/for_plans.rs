@@ -46,18 +46,8 @@ pub const PLAN_KINDS: [CapturedKind; 18] = [
         ..kept("v1", "ConfigMap", "configmaps", &["data"])
     },
     kept("v1", "Namespace", "namespaces", &[]),
-    kept(
-        "network.openshift.io/v1",
-        "NetNamespace",
-        "netnamespaces",
-        &["egressIPs"],
-    ),
-    kept(
-        "network.openshift.io/v1",
-        "HostSubnet",
-        "hostsubnets",
-        &["egressIPs", "egressCIDRs"],
-    ),
+    kept("network.openshift.io/v1", "NetNamespace", "netnamespaces", &["egressIPs"]),
+    kept("network.openshift.io/v1", "HostSubnet", "hostsubnets", &["egressIPs", "egressCIDRs"]),
     kept(
         "network.openshift.io/v1",
         "EgressNetworkPolicy",
@@ -68,18 +58,9 @@ pub const PLAN_KINDS: [CapturedKind; 18] = [
         "k8s.ovn.org/v1",
         "EgressIP",
         "egressips",
-        &[
-            "spec.egressIPs",
-            "spec.namespaceSelector",
-            "spec.podSelector",
-        ],
+        &["spec.egressIPs", "spec.namespaceSelector", "spec.podSelector"],
     ),
-    kept(
-        "k8s.ovn.org/v1",
-        "EgressFirewall",
-        "egressfirewalls",
-        &["spec.egress"],
-    ),
+    kept("k8s.ovn.org/v1", "EgressFirewall", "egressfirewalls", &["spec.egress"]),
     kept(
         "nmstate.io/v1",
         "NodeNetworkConfigurationPolicy",
@@ -142,11 +123,7 @@ pub const PLAN_KINDS: [CapturedKind; 18] = [
         "operators.coreos.com/v1alpha1",
         "CatalogSource",
         "catalogsources",
-        &[
-            "spec.image",
-            "spec.address",
-            "status.connectionState.lastObservedState",
-        ],
+        &["spec.image", "spec.address", "status.connectionState.lastObservedState"],
     ),
     kept(
         "operators.coreos.com/v2",

@@ -72,24 +72,13 @@ const POD: [&str; 9] = [
 ];
 
 const SIGNERS: [(&str, &str); 3] = [
-    (
-        "openshift-kube-apiserver-operator",
-        "kube-apiserver-to-kubelet-signer",
-    ),
-    (
-        "openshift-kube-apiserver-operator",
-        "loadbalancer-serving-signer",
-    ),
-    (
-        "openshift-kube-controller-manager-operator",
-        "csr-signer-signer",
-    ),
+    ("openshift-kube-apiserver-operator", "kube-apiserver-to-kubelet-signer"),
+    ("openshift-kube-apiserver-operator", "loadbalancer-serving-signer"),
+    ("openshift-kube-controller-manager-operator", "csr-signer-signer"),
 ];
 
-const GATES: [(&str, &str); 2] = [
-    ("openshift-config-managed", "admin-gates"),
-    ("openshift-config", "admin-acks"),
-];
+const GATES: [(&str, &str); 2] =
+    [("openshift-config-managed", "admin-gates"), ("openshift-config", "admin-acks")];
 
 pub(crate) const fn kept(
     api_version: &'static str,
@@ -97,28 +86,15 @@ pub(crate) const fn kept(
     plural: &'static str,
     fields: &'static [&'static str],
 ) -> CapturedKind {
-    CapturedKind {
-        api_version,
-        kind,
-        plural,
-        scope: CaptureScope::All,
-        fields,
-    }
+    CapturedKind { api_version, kind, plural, scope: CaptureScope::All, fields }
 }
 
-const WORKLOAD: [&str; 4] = [
-    "spec.replicas",
-    "spec.selector",
-    "spec.template.metadata.labels",
-    "status.replicas",
-];
+const WORKLOAD: [&str; 4] =
+    ["spec.replicas", "spec.selector", "spec.template.metadata.labels", "status.replicas"];
 
 /// Whether a KubeletConfig or ContainerRuntimeConfig has failed, but not what it sets.
-const NODE_SETTINGS: [&str; 3] = [
-    "metadata.generation",
-    "spec.machineConfigPoolSelector",
-    "status.observedGeneration",
-];
+const NODE_SETTINGS: [&str; 3] =
+    ["metadata.generation", "spec.machineConfigPoolSelector", "status.observedGeneration"];
 
 /// The kinds of a cluster's layout, which a rehearsal needs, in the order in which they are read.
 pub const KINDS: [CapturedKind; 26] = [
@@ -167,10 +143,7 @@ pub const KINDS: [CapturedKind; 26] = [
         "config.openshift.io/v1",
         "ImageDigestMirrorSet",
         "imagedigestmirrorsets",
-        &[
-            "spec.imageDigestMirrors[].source",
-            "spec.imageDigestMirrors[].mirrors",
-        ],
+        &["spec.imageDigestMirrors[].source", "spec.imageDigestMirrors[].mirrors"],
     ),
     kept(
         "operator.openshift.io/v1",
@@ -213,12 +186,7 @@ pub const KINDS: [CapturedKind; 26] = [
         "machine.openshift.io/v1beta1",
         "Machine",
         "machines",
-        &[
-            "status.phase",
-            "status.nodeRef.kind",
-            "status.nodeRef.name",
-            "metadata.ownerReferences",
-        ],
+        &["status.phase", "status.nodeRef.kind", "status.nodeRef.name", "metadata.ownerReferences"],
     ),
     kept(
         "machine.openshift.io/v1beta1",
@@ -269,30 +237,15 @@ pub const KINDS: [CapturedKind; 26] = [
     kept("apps/v1", "Deployment", "deployments", &WORKLOAD),
     kept("apps/v1", "ReplicaSet", "replicasets", &WORKLOAD),
     kept("apps/v1", "StatefulSet", "statefulsets", &WORKLOAD),
-    kept(
-        "apps/v1",
-        "DaemonSet",
-        "daemonsets",
-        &["spec.selector", "spec.template.metadata.labels"],
-    ),
-    kept(
-        "v1",
-        "Pod",
-        "pods",
-        &["metadata.ownerReferences", "spec.nodeName", "status.phase"],
-    ),
+    kept("apps/v1", "DaemonSet", "daemonsets", &["spec.selector", "spec.template.metadata.labels"]),
+    kept("v1", "Pod", "pods", &["metadata.ownerReferences", "spec.nodeName", "status.phase"]),
     kept(
         "machineconfiguration.openshift.io/v1",
         "MachineOSConfig",
         "machineosconfigs",
         &["spec.machineConfigPool.name"],
     ),
-    kept(
-        "machineconfiguration.openshift.io/v1",
-        "KubeletConfig",
-        "kubeletconfigs",
-        &NODE_SETTINGS,
-    ),
+    kept("machineconfiguration.openshift.io/v1", "KubeletConfig", "kubeletconfigs", &NODE_SETTINGS),
     kept(
         "machineconfiguration.openshift.io/v1",
         "ContainerRuntimeConfig",
@@ -305,12 +258,7 @@ pub const KINDS: [CapturedKind; 26] = [
         "virtualmachineinstances",
         &["spec.evictionStrategy", "status.phase", "status.nodeName"],
     ),
-    kept(
-        "postgresql.cnpg.io/v1",
-        "Cluster",
-        "clusters",
-        &["spec.instances"],
-    ),
+    kept("postgresql.cnpg.io/v1", "Cluster", "clusters", &["spec.instances"]),
     CapturedKind {
         scope: CaptureScope::Without("olm.copiedFrom"),
         ..kept(
@@ -362,9 +310,7 @@ impl CapturedKind {
     pub fn of(object: &Value) -> Option<&'static Self> {
         let version = &object["apiVersion"];
         let kind = &object["kind"];
-        KINDS
-            .iter()
-            .find(|kept| *version == kept.api_version && *kind == kept.kind)
+        KINDS.iter().find(|kept| *version == kept.api_version && *kind == kept.kind)
     }
 
     /// Trims an object to the kept fields; `None` if it can be omitted entirely.
@@ -381,10 +327,7 @@ impl CapturedKind {
         if let Some(namespace) = metadata["namespace"].as_str() {
             trimmed["metadata"]["namespace"] = json!(namespace);
         }
-        for (key, kept) in [
-            ("labels", labels(metadata)),
-            ("annotations", annotations(metadata)),
-        ] {
+        for (key, kept) in [("labels", labels(metadata)), ("annotations", annotations(metadata))] {
             if !kept.is_empty() {
                 trimmed["metadata"][key] = kept.into();
             }
@@ -471,9 +414,7 @@ fn labels(metadata: &Value) -> Map<String, Value> {
 fn annotations(metadata: &Value) -> Map<String, Value> {
     let known = |key: &str| ANNOTATIONS.iter().any(|known| key.starts_with(known));
     let all = metadata["annotations"].as_object().into_iter().flatten();
-    all.filter(|(key, _)| known(key))
-        .map(|(key, value)| (key.clone(), value.clone()))
-        .collect()
+    all.filter(|(key, _)| known(key)).map(|(key, value)| (key.clone(), value.clone())).collect()
 }
 
 /// Keeps who owns `spec.paused`, by which a run knows an earlier run's pause.
@@ -503,15 +444,10 @@ fn keep_pod(spec: &Value, kept: &mut Value) {
         return;
     };
     for (volume, kept) in volumes.iter().zip(kept) {
-        for (kind, source) in volume
-            .as_object()
-            .into_iter()
-            .flatten()
-            .filter(|(kind, _)| *kind != "name")
+        for (kind, source) in
+            volume.as_object().into_iter().flatten().filter(|(kind, _)| *kind != "name")
         {
-            let claim = source
-                .get("claimName")
-                .map(|claim| json!({ "claimName": claim }));
+            let claim = source.get("claimName").map(|claim| json!({ "claimName": claim }));
             kept[kind] = claim.unwrap_or_else(|| json!({}));
         }
     }
@@ -529,9 +465,7 @@ fn slim(object: &mut Value) {
         }
     }
     let is_pod = object["kind"] == "Pod";
-    let conditions = object
-        .pointer_mut("/status/conditions")
-        .and_then(Value::as_array_mut);
+    let conditions = object.pointer_mut("/status/conditions").and_then(Value::as_array_mut);
     if let Some(conditions) = conditions.filter(|_| is_pod) {
         conditions.retain(|condition| condition["type"] == "Ready");
         for condition in conditions.iter_mut().filter_map(Value::as_object_mut) {
@@ -554,12 +488,8 @@ fn slim(object: &mut Value) {
 
 /// Copies the field at a dotted path; `[]` iterates over a list.
 fn copy(from: &Value, to: &mut Value, path: &str) {
-    let (head, rest) = path
-        .split_once('.')
-        .map_or((path, None), |(head, rest)| (head, Some(rest)));
-    let (key, each) = head
-        .strip_suffix("[]")
-        .map_or((head, false), |key| (key, true));
+    let (head, rest) = path.split_once('.').map_or((path, None), |(head, rest)| (head, Some(rest)));
+    let (key, each) = head.strip_suffix("[]").map_or((head, false), |key| (key, true));
     let Some(source) = from.get(key).filter(|value| !value.is_null()) else {
         return;
     };

@@ -49,9 +49,7 @@ impl Capture {
 /// The `ClusterVersion`, if the objects include everything that a rehearsal can't do without.
 pub fn check_essentials(objects: &[Value]) -> Result<&Value, String> {
     let of = |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
-    let version = of("ClusterVersion")
-        .next()
-        .ok_or("it has no ClusterVersion")?;
+    let version = of("ClusterVersion").next().ok_or("it has no ClusterVersion")?;
     for pool in ["master", "worker"] {
         if !of("MachineConfigPool").any(|object| object["metadata"]["name"] == pool) {
             return Err(format!("it has no MachineConfigPool {pool}"));

@@ -30,10 +30,6 @@ impl Connections {
             }
             ClusterEndpoint::Client(_) | ClusterEndpoint::None => Settings::default(),
         };
-        ClusterAccess {
-            settings,
-            endpoint,
-            plain_http: PlainHttp(self.allow_http.clone()),
-        }
+        ClusterAccess { settings, endpoint, plain_http: PlainHttp(self.allow_http.clone()) }
     }
 }

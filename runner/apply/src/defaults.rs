@@ -55,9 +55,6 @@ impl GivenOptions<'_> {
     fn is_given(&self, long: &str) -> bool {
         let argument = self.argument(long);
         let source = argument.and_then(|arg| self.matches.value_source(arg.get_id().as_str()));
-        matches!(
-            source,
-            Some(ValueSource::CommandLine | ValueSource::EnvVariable)
-        )
+        matches!(source, Some(ValueSource::CommandLine | ValueSource::EnvVariable))
     }
 }

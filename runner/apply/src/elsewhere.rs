@@ -21,9 +21,7 @@ pub fn or_none<T: Default>(messages: &dyn Messages, found: Result<T, Failure>) -
         // Without a kubeconfig, no cluster was meant.
         if failure.kind != FailureClass::Usage {
             let cause = failure.message;
-            messages.info(&format!(
-                "the runs of other machines are not checked: {cause}"
-            ));
+            messages.info(&format!("the runs of other machines are not checked: {cause}"));
         }
         T::default()
     })
@@ -55,11 +53,7 @@ pub fn check(
 
 /// The error for a start beside such a run, with the class that it has within one journal.
 fn refusal(messages: &dyn Messages, run: &RunElsewhere) -> Failure {
-    let kind = if run.driver.is_some() {
-        FailureClass::Busy
-    } else {
-        FailureClass::NeedsPerson
-    };
+    let kind = if run.driver.is_some() { FailureClass::Busy } else { FailureClass::NeedsPerson };
     let message = format!(
         "nothing was changed: run {:#} of another journal is open on this cluster",
         run.state.run
@@ -72,10 +66,7 @@ fn refusal(messages: &dyn Messages, run: &RunElsewhere) -> Failure {
 
 /// Deletes a journal's replica from the cluster.
 pub fn removal_command(journal: &str) -> String {
-    format!(
-        "oc delete secret -n {NAMESPACE} -l {}",
-        replica_selector(journal)
-    )
+    format!("oc delete secret -n {NAMESPACE} -l {}", replica_selector(journal))
 }
 
 /// Prints the runs. Returns the next step, if there are any.
@@ -102,10 +93,7 @@ pub fn introduce(messages: &dyn Messages, found: &[RunElsewhere], can_ask: bool)
 /// The way past a run that is in the way of a new one.
 fn print_removal(messages: &dyn Messages, found: &[RunElsewhere]) {
     // A directory has the journal's runs on other clusters too.
-    for run in found
-        .iter()
-        .filter(|run| run.place == IN_CLUSTER && run.driver.is_none())
-    {
+    for run in found.iter().filter(|run| run.place == IN_CLUSTER && run.driver.is_none()) {
         messages.notice(&format!(
             "only if run {:#} is known to be over, remove its copy, which may be the last one: {}",
             run.state.run,

@@ -18,10 +18,7 @@ const NOTICEABLE: [(&[&str], &str); 7] = [
     (&["pin-images"], "pulls images"),
     (&["set-channel", "set-hosted-channel"], "sets the channel"),
     (&["pause-pool", "hold-node-pool"], "pauses pools"),
-    (
-        &["pause-health-check", "pause-node-health-check"],
-        "pauses health checks",
-    ),
+    (&["pause-health-check", "pause-node-health-check"], "pauses health checks"),
     (&["hold-operator"], "holds operators"),
     (&["silence-alerts"], "silences alerts"),
     (&["guard-pools"], "adds admission policies"),
@@ -86,9 +83,7 @@ pub fn of_fleet(plan: &FleetPlan, approved: &[String]) -> Vec<String> {
     let mut text = Vec::new();
     match start.zip(lines.split_first()) {
         Some((start, (first, others))) => {
-            text.push(format!(
-                "This {first} without another question, starting with {start}."
-            ));
+            text.push(format!("This {first} without another question, starting with {start}."));
             add_others(&mut text, others);
         }
         None => text.push("This changes nothing before its first question.".to_owned()),
@@ -118,9 +113,7 @@ fn unasked<'a>(prepared: &'a PreparedRun, approved: &[String]) -> Vec<&'a Commit
 
 fn first_question(steps: &[PlannedStep], approved: &[String]) -> Option<usize> {
     let asks = |gate: &String| !approved.contains(gate);
-    steps
-        .iter()
-        .position(|step| step.gate.as_ref().is_some_and(asks))
+    steps.iter().position(|step| step.gate.as_ref().is_some_and(asks))
 }
 
 /// The noticeable changes before the first question that have no sentence of their own.
@@ -162,9 +155,6 @@ fn add_others(text: &mut Vec<String>, others: &[String]) {
         text.push(format!("It also {does}."));
     }
     if others.len() > LISTED {
-        text.push(format!(
-            "The plan above has {} more of this kind.",
-            others.len() - LISTED
-        ));
+        text.push(format!("The plan above has {} more of this kind.", others.len() - LISTED));
     }
 }

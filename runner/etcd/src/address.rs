@@ -46,13 +46,10 @@ impl FromStr for EtcdAddress {
     type Err = EtcdError;
 
     fn from_str(text: &str) -> EtcdResult<Self> {
-        let rest = text
-            .strip_prefix(SCHEME)
-            .ok_or_else(|| invalid("does not start with etcd://"))?;
+        let rest =
+            text.strip_prefix(SCHEME).ok_or_else(|| invalid("does not start with etcd://"))?;
         if rest.contains('@') {
-            return Err(invalid(
-                "contains a login: set ETCDCTL_USER and ETCDCTL_PASSWORD instead",
-            ));
+            return Err(invalid("contains a login: set ETCDCTL_USER and ETCDCTL_PASSWORD instead"));
         }
         let (members, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let prefix = prefix.trim_end_matches('/');

@@ -106,18 +106,12 @@ pub(crate) struct KvRange {
 
 impl KvRange {
     pub(crate) fn key(key: &str) -> Self {
-        Self {
-            start: key.to_owned(),
-            ..Self::default()
-        }
+        Self { start: key.to_owned(), ..Self::default() }
     }
 
     /// All keys that start with a text.
     pub(crate) fn under(prefix: &str) -> Self {
-        Self {
-            end: format!("{prefix}{}", char::MAX),
-            ..Self::key(prefix)
-        }
+        Self { end: format!("{prefix}{}", char::MAX), ..Self::key(prefix) }
     }
 }
 

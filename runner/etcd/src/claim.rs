@@ -104,8 +104,7 @@ impl EtcdClaim {
     pub fn put_value(&self, key: &str, text: &str) -> EtcdResult<bool> {
         let is_held = KvCondition::CreatedAt(self.key(), self.hold.fence);
         let store = &self.session.store;
-        self.session
-            .with_lease(|lease| store.overwrite_value(key, text, lease, Some(&is_held)))
+        self.session.with_lease(|lease| store.overwrite_value(key, text, lease, Some(&is_held)))
     }
 
     /// Frees the unit at once, and tells the next holder that no work is under way.
@@ -143,10 +142,7 @@ fn acquire(
     let store = &session.store;
     let key = store.keys().of(KeyFolder::Claim, unit);
     let holder_key = store.keys().of(KeyFolder::Holder, unit);
-    let own = StoredClaim {
-        owner: session.owner(),
-        write: unique_id(),
-    };
+    let own = StoredClaim { owner: session.owner(), write: unique_id() };
     let hold = |fence| ClaimHold {
         fence,
         owner: own.owner.clone(),

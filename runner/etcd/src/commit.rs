@@ -93,11 +93,7 @@ pub(crate) struct ChainCursor {
 
 impl ChainCursor {
     pub(crate) fn start(run: RunId) -> Self {
-        Self {
-            run,
-            last: 0,
-            hash: String::new(),
-        }
+        Self { run, last: 0, hash: String::new() }
     }
 
     pub(crate) fn next_key(&self, keys: &JournalKeys) -> String {
@@ -163,11 +159,9 @@ impl ChainCursor {
         let text = error.to_string();
         let variant = text.strip_prefix("unknown variant `");
         match variant.and_then(|rest| rest.split_once('`')) {
-            Some((name, _)) => EtcdError::UnknownEvent {
-                run: self.run,
-                seq: self.last + 1,
-                name: name.to_owned(),
-            },
+            Some((name, _)) => {
+                EtcdError::UnknownEvent { run: self.run, seq: self.last + 1, name: name.to_owned() }
+            }
             None => EtcdError::damaged(key, text),
         }
     }

@@ -74,9 +74,7 @@ impl EtcdStore {
             lease: 0,
         };
         let damage = self.damage_of(run)?;
-        damage
-            .map(|_| self.substitute(run, &entry, Some(unit)))
-            .transpose()
+        damage.map(|_| self.substitute(run, &entry, Some(unit))).transpose()
     }
 
     fn substitute(&self, run: RunId, entry: &KvEntry, unit: Option<&str>) -> EtcdResult<HeadEntry> {
@@ -91,10 +89,7 @@ impl EtcdStore {
             "place": 0,
             "version": "",
         });
-        let entry = KvEntry {
-            value: to_json(&substitute)?,
-            ..entry.clone()
-        };
+        let entry = KvEntry { value: to_json(&substitute)?, ..entry.clone() };
         let mut head = HeadEntry::parse(run, &entry)?;
         head.is_substitute = true;
         Ok(head)

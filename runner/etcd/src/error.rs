@@ -71,17 +71,11 @@ pub struct ErrorText {
 
 impl ErrorText {
     pub(crate) fn new(fault: impl Into<String>) -> Self {
-        Self {
-            fault: fault.into(),
-            advice: None,
-        }
+        Self { fault: fault.into(), advice: None }
     }
 
     pub(crate) fn advised(fault: impl Into<String>, advice: impl Into<String>) -> Self {
-        Self {
-            fault: fault.into(),
-            advice: Some(advice.into()),
-        }
+        Self { fault: fault.into(), advice: Some(advice.into()) }
     }
 }
 
@@ -174,11 +168,7 @@ impl EtcdError {
     }
 
     pub(crate) fn damaged(key: &str, detail: impl fmt::Display) -> Self {
-        Self::Damaged {
-            run: None,
-            key: key.to_owned(),
-            detail: detail.to_string(),
-        }
+        Self::Damaged { run: None, key: key.to_owned(), detail: detail.to_string() }
     }
 
     /// This error, where it keeps the outcome of a write from being known.
@@ -204,10 +194,9 @@ impl From<EtcdError> for JournalError {
         match error {
             EtcdError::NewerFormat { found, known } => Self::NewerFormat { found, known },
             EtcdError::UnknownEvent { seq, name, .. } => Self::UnknownEvent { name, record: seq },
-            EtcdError::Unsettled(_) => Self::SyncFailed {
-                path: "etcd".into(),
-                source: io::Error::other(error),
-            },
+            EtcdError::Unsettled(_) => {
+                Self::SyncFailed { path: "etcd".into(), source: io::Error::other(error) }
+            }
             _ => Self::Io {
                 action: "using",
                 path: "the journal in etcd".into(),
@@ -230,10 +219,7 @@ mod tests {
                 "etcd refused the request: it demands a login; set ETCDCTL_USER",
             ),
             (EtcdError::Rejected(ErrorText::new("a; b")), "a; b"),
-            (
-                EtcdError::LeaseGone,
-                "the lease in etcd has expired; try again",
-            ),
+            (EtcdError::LeaseGone, "the lease in etcd has expired; try again"),
             (
                 EtcdError::Damaged {
                     run: Some(RunId::from_bytes([1; 16])),
@@ -251,16 +237,8 @@ mod tests {
     #[test]
     fn the_text_tells_whether_one_run_is_damaged() {
         let run = RunId::from_bytes([1; 16]);
-        let damaged = |run| EtcdError::Damaged {
-            run,
-            key: String::new(),
-            detail: String::new(),
-        };
-        let unknown = EtcdError::UnknownEvent {
-            run,
-            seq: 1,
-            name: String::new(),
-        };
+        let damaged = |run| EtcdError::Damaged { run, key: String::new(), detail: String::new() };
+        let unknown = EtcdError::UnknownEvent { run, seq: 1, name: String::new() };
         for error in [
             damaged(Some(run)),
             damaged(None),
@@ -268,14 +246,8 @@ mod tests {
             EtcdError::Removed(run),
             EtcdError::NoSpace,
         ] {
-            assert_eq!(
-                is_damage(&error.to_string()),
-                error.damaged_run().is_some(),
-                "{error}"
-            );
+            assert_eq!(is_damage(&error.to_string()), error.damaged_run().is_some(), "{error}");
         }
-        assert!(is_damage(
-            "`windlass journal set-aside 8a91c0de` exports the run"
-        ));
+        assert!(is_damage("`windlass journal set-aside 8a91c0de` exports the run"));
     }
 }

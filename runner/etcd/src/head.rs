@@ -61,11 +61,7 @@ impl HeadEntry {
     }
 
     pub(crate) fn position(&self) -> RunHead {
-        RunHead {
-            run: self.run,
-            last_seq: self.stored.last,
-            ended: self.stored.ended,
-        }
+        RunHead { run: self.run, last_seq: self.stored.last, ended: self.stored.ended }
     }
 
     pub(crate) fn last(&self) -> u64 {
@@ -199,22 +195,14 @@ impl RunTip {
             }
             self.apply(new);
         }
-        Ok(RunWrites {
-            pieces: commit.pieces,
-            puts,
-        })
+        Ok(RunWrites { pieces: commit.pieces, puts })
     }
 
     fn apply(&mut self, new: &NewEvent) {
         self.last = new.seq;
         self.ended = new.event.ends_run();
-        let record = Record {
-            global: 0,
-            run: new.run,
-            seq: new.seq,
-            at: new.at,
-            event: new.event.clone(),
-        };
+        let record =
+            Record { global: 0, run: new.run, seq: new.seq, at: new.at, event: new.event.clone() };
         match &mut self.state {
             Some(state) => state.apply(&record),
             None if new.seq == 1 => self.state = OpenRun::begin(&record).map(without_input),
@@ -223,11 +211,7 @@ impl RunTip {
     }
 
     pub(crate) fn put_head(&self, keys: &JournalKeys) -> EtcdResult<KvOperation> {
-        let limit = if self.ended {
-            MAX_FINAL_BYTES
-        } else {
-            MAX_SUMMARY_BYTES
-        };
+        let limit = if self.ended { MAX_FINAL_BYTES } else { MAX_SUMMARY_BYTES };
         let head = StoredHead {
             last: self.last,
             ended: self.ended,

@@ -80,11 +80,7 @@ impl SessionHoldings {
     }
 
     pub(crate) fn owner(&self) -> LockOwner {
-        LockOwner {
-            pid: std::process::id(),
-            host: self.host.clone(),
-            since: SystemClock.now(),
-        }
+        LockOwner { pid: std::process::id(), host: self.host.clone(), since: SystemClock.now() }
     }
 
     /// Calls `write` with the lease, and once more with a new one if that has expired.
@@ -101,9 +97,7 @@ impl SessionHoldings {
 
     pub(crate) fn open_lease(&self) -> EtcdResult<i64> {
         match self.lease.load(Ordering::SeqCst) {
-            0 => Err(EtcdError::Rejected(ErrorText::new(
-                "this runner has stopped",
-            ))),
+            0 => Err(EtcdError::Rejected(ErrorText::new("this runner has stopped"))),
             lease => Ok(lease),
         }
     }
@@ -140,10 +134,9 @@ impl SessionHoldings {
     fn review_claims(&self, lease: i64) -> EtcdResult<()> {
         let keys = self.store.keys();
         let held_before = self.claims().clone();
-        let entries = self.store.list(KvRange {
-            keys_only: true,
-            ..KvRange::under(&keys.of(KeyFolder::Claim, ""))
-        })?;
+        let entries = self
+            .store
+            .list(KvRange { keys_only: true, ..KvRange::under(&keys.of(KeyFolder::Claim, "")) })?;
         let stored: HashMap<&str, &KvEntry> = entries
             .iter()
             .filter_map(|entry| Some((keys.name_in(KeyFolder::Claim, &entry.key)?, entry)))

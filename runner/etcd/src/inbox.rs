@@ -71,11 +71,7 @@ impl InboxRequest {
             RequestStage::Taken(_) => or_taken,
             RequestStage::Refused(_) => false,
         };
-        is_open.then(|| Self {
-            unit: stored.unit,
-            request: stored.request,
-            key: entry.key.clone(),
-        })
+        is_open.then(|| Self { unit: stored.unit, request: stored.request, key: entry.key.clone() })
     }
 }
 
@@ -120,11 +116,7 @@ impl EtcdStore {
         ];
         self.transact(vec![is_new], post).map_err(|error| {
             // etcd can apply a write and still answer that it has no space.
-            if error == EtcdError::NoSpace {
-                error.unsettled()
-            } else {
-                error
-            }
+            if error == EtcdError::NoSpace { error.unsettled() } else { error }
         })?;
         let outcome = self.await_answer(&posted).map_err(EtcdError::unsettled)?;
         if let Err(error) = self.api().revoke(posted.lease) {
@@ -192,9 +184,7 @@ impl SessionHoldings {
     pub(crate) fn requests(&self, unit: &str) -> EtcdResult<Vec<InboxRequest>> {
         let inbox = KvRange::under(&self.store.keys().of(KeyFolder::Inbox, ""));
         let entries = self.store.list(inbox)?;
-        let open = entries
-            .iter()
-            .filter_map(|entry| InboxRequest::of(entry, true));
+        let open = entries.iter().filter_map(|entry| InboxRequest::of(entry, true));
         Ok(open.filter(|request| request.unit == unit).collect())
     }
 
@@ -202,10 +192,7 @@ impl SessionHoldings {
         let Some(hold) = self.hold(&inbox.unit) else {
             return Ok(false);
         };
-        let entry = |fence| TakenRequest {
-            request: inbox.request.clone(),
-            fence,
-        };
+        let entry = |fence| TakenRequest { request: inbox.request.clone(), fence };
         {
             let mut taken = self.taken();
             if taken.contains_key(&inbox.key) {

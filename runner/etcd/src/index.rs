@@ -69,11 +69,8 @@ impl EtcdStore {
         let heads = self.indexed_heads(known, BTreeSet::new())?;
         let (ended, open): (Vec<_>, Vec<_>) = heads.iter().partition(|head| head.position().ended);
         let open = open.iter().map(|head| (head.run, head.unit().to_owned()));
-        let next = StoredIndex {
-            origin: known.origin,
-            revision: index.read_at,
-            open: open.collect(),
-        };
+        let next =
+            StoredIndex { origin: known.origin, revision: index.read_at, open: open.collect() };
         if ended.is_empty() && next.open == known.open {
             return Ok(());
         }
@@ -127,10 +124,7 @@ impl EtcdStore {
             (stored.origin == origin && stored.revision < entry.modified).then_some(stored)
         });
         Ok(RunIndex {
-            stored: stored.unwrap_or(StoredIndex {
-                origin,
-                ..StoredIndex::default()
-            }),
+            stored: stored.unwrap_or(StoredIndex { origin, ..StoredIndex::default() }),
             modified: modified(entry),
             read_at: found.revision,
         })

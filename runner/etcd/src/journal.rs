@@ -137,15 +137,7 @@ impl EtcdJournal {
             then.push(KvOperation::Delete(KvRange::key(&key)));
             requests.push(key);
         }
-        Ok(RunAppend {
-            tip,
-            first,
-            fence,
-            when,
-            pieces: writes.pieces,
-            then,
-            requests,
-        })
+        Ok(RunAppend { tip, first, fence, when, pieces: writes.pieces, then, requests })
     }
 
     /// The run's tip, if the events continue it.
@@ -207,10 +199,7 @@ impl EtcdJournal {
         let mut change = KvTransaction::default();
         for part in batch {
             for piece in &part.pieces {
-                let put = KvTransaction {
-                    when: part.when.clone(),
-                    then: vec![piece.clone()],
-                };
+                let put = KvTransaction { when: part.when.clone(), then: vec![piece.clone()] };
                 if self.submit(&put, || Ok(None))?.is_none() {
                     return Err(self.explain_refusal(batch)?);
                 }
@@ -304,11 +293,7 @@ impl EtcdJournal {
         if self.session.is_some() && self.fence(&tip.unit).is_none() {
             return self.locked(&tip.unit);
         }
-        JournalError::Conflict {
-            run: tip.run,
-            expected,
-            found,
-        }
+        JournalError::Conflict { run: tip.run, expected, found }
     }
 
     /// Names the unit's last holder, if there is one.

@@ -93,9 +93,7 @@ impl JournalKeys {
 
     /// The inverse of [`Self::of`].
     pub(crate) fn name_in<'a>(&self, folder: KeyFolder, key: &'a str) -> Option<&'a str> {
-        key.strip_prefix(&self.root)?
-            .strip_prefix(folder.name())?
-            .strip_prefix('/')
+        key.strip_prefix(&self.root)?.strip_prefix(folder.name())?.strip_prefix('/')
     }
 
     pub(crate) fn run_in(&self, folder: KeyFolder, key: &str) -> Option<RunId> {

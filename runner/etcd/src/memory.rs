@@ -32,13 +32,7 @@ impl SeenJournal {
     }
 
     pub(crate) fn fresh(machine: String, restores: u64) -> Self {
-        Self {
-            machine,
-            restores,
-            wrote: 0,
-            saw: 0,
-            lost: None,
-        }
+        Self { machine, restores, wrote: 0, saw: 0, lost: None }
     }
 
     /// With what another process of this machine has saved.

@@ -122,12 +122,7 @@ impl EtcdStore {
         let folder = self.keys().all_of(KeyFolder::Note, run);
         let exists = KvCondition::Exists(self.keys().of(KeyFolder::Head, run));
         for notes in notes.chunks(MAX_OPERATIONS) {
-            let put = |note| {
-                Ok(KvOperation::Put(
-                    folder.clone() + &unique_id(),
-                    to_json(note)?,
-                ))
-            };
+            let put = |note| Ok(KvOperation::Put(folder.clone() + &unique_id(), to_json(note)?));
             let puts = notes.iter().map(put).collect::<EtcdResult<_>>()?;
             self.transact(vec![exists.clone()], puts)?;
         }
@@ -136,10 +131,7 @@ impl EtcdStore {
 
     fn trim_notes(&self, run: RunId) -> EtcdResult<()> {
         let all = KvRange::under(&self.keys().all_of(KeyFolder::Note, run));
-        let entries = self.list(KvRange {
-            keys_only: true,
-            ..all.clone()
-        })?;
+        let entries = self.list(KvRange { keys_only: true, ..all.clone() })?;
         if entries.len() > NOTES_PER_RUN {
             let end = entries[entries.len() - NOTES_PER_RUN].key.clone();
             let delete = KvOperation::Delete(KvRange { end, ..all });

@@ -71,9 +71,7 @@ impl EtcdOptions {
             || tls.skips_verification;
         Ok(Self {
             tls: uses_tls.then_some(tls),
-            login: get("USER")
-                .map(|user| login(&user, get("PASSWORD").as_deref()))
-                .transpose()?,
+            login: get("USER").map(|user| login(&user, get("PASSWORD").as_deref())).transpose()?,
             ..Self::default()
         })
     }
@@ -89,10 +87,7 @@ fn login(user: &str, password: Option<&str>) -> EtcdResult<EtcdLogin> {
                 "set ETCDCTL_PASSWORD",
             ))
         })?;
-    Ok(EtcdLogin {
-        user: user.to_owned(),
-        password: password.into(),
-    })
+    Ok(EtcdLogin { user: user.to_owned(), password: password.into() })
 }
 
 /// Accepts what Go's `strconv.ParseBool` does.

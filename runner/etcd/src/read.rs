@@ -111,10 +111,8 @@ impl EtcdStore {
         let mut runs = BTreeSet::new();
         // A run that has lost its head still has its input.
         for folder in [KeyFolder::Head, KeyFolder::Input] {
-            let entries = self.list(KvRange {
-                keys_only: true,
-                ..KvRange::under(&self.keys().of(folder, ""))
-            })?;
+            let entries = self
+                .list(KvRange { keys_only: true, ..KvRange::under(&self.keys().of(folder, "")) })?;
             let keys = entries.iter().map(|entry| &entry.key);
             runs.extend(keys.filter_map(|key| self.keys().run_in(folder, key)));
         }
@@ -277,11 +275,7 @@ impl EtcdStore {
             }
             None => self.or_salvaged(head, self.fold(head))?,
         };
-        Ok(EtcdRun {
-            head: head.position(),
-            unit: head.unit().to_owned(),
-            state,
-        })
+        Ok(EtcdRun { head: head.position(), unit: head.unit().to_owned(), state })
     }
 
     /// A large input is only in the first commit. Folding the history reports why it can't be read.

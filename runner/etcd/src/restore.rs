@@ -62,10 +62,7 @@ impl EtcdStore {
         let Some(memory) = memory.as_mut() else {
             return Ok(false);
         };
-        let notice = StoredNotice {
-            restores: memory.seen.restores + 1,
-            text: text.to_owned(),
-        };
+        let notice = StoredNotice { restores: memory.seen.restores + 1, text: text.to_owned() };
         let outcome = self.transact(
             vec![KvCondition::ModifiedAt(key.clone(), memory.notice)],
             vec![KvOperation::Put(key, to_json(&notice)?)],
@@ -141,15 +138,10 @@ impl EtcdStore {
         let entry = |key: &str| now.entries.iter().find(|entry| entry.key == key);
         let lost = if now.revision < seen.saw {
             let was = seen.saw;
-            Some(format!(
-                "etcd's revision went back from {was} to {}",
-                now.revision
-            ))
+            Some(format!("etcd's revision went back from {was} to {}", now.revision))
         } else if modified(entry(&own)) < seen.wrote {
             let wrote = seen.wrote;
-            Some(format!(
-                "etcd has lost what was written at revision {wrote}"
-            ))
+            Some(format!("etcd has lost what was written at revision {wrote}"))
         } else if parse_notice(entry(&notice))?.restores < seen.restores {
             Some("etcd has lost the notice of an earlier restore".to_owned())
         } else {

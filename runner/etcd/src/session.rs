@@ -46,12 +46,7 @@ impl EtcdStore {
         let holdings = Arc::new(SessionHoldings::new(self.clone(), host, lease, wake));
         let weak = Arc::downgrade(&holdings);
         spawn("etcd-lease", move || keep_alive(&weak, &woken, ttl / 3))?;
-        Ok(EtcdSession {
-            holdings,
-            journal_id,
-            incarnation,
-            server,
-        })
+        Ok(EtcdSession { holdings, journal_id, incarnation, server })
     }
 }
 

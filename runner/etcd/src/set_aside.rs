@@ -72,9 +72,7 @@ impl DamagedRun {
             Some(RunEnd::Completed(output)) => Event::RunCompleted { output },
             Some(RunEnd::Cancelled(error)) => Event::RunCancelled { error },
             Some(RunEnd::Failed(error)) => Event::RunFailed { error },
-            None => Event::RunFailed {
-                error: format!("{by} set the run aside: {why}"),
-            },
+            None => Event::RunFailed { error: format!("{by} set the run aside: {why}") },
         };
         push(&mut history, end);
         history
@@ -111,14 +109,7 @@ impl EtcdStore {
         }
         let head_modified = modified(head.as_ref());
         entries.extend(input.into_iter().chain(head));
-        Ok(Some(DamagedRun {
-            run,
-            cause,
-            entries,
-            head: parsed,
-            head_modified,
-            readable,
-        }))
+        Ok(Some(DamagedRun { run, cause, entries, head: parsed, head_modified, readable }))
     }
 
     /// Export its keys first. A worker that still drives it from memory loses its claim.

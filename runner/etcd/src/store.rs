@@ -67,18 +67,13 @@ impl EtcdStore {
             api: Box::new(GatewayClient::new(address, options)?),
             address: address.clone(),
             options: options.clone(),
-            keys: JournalKeys {
-                root: format!("{}/", address.prefix()),
-            },
+            keys: JournalKeys { root: format!("{}/", address.prefix()) },
             lengths: Mutex::default(),
             appends: Mutex::default(),
             damage: Mutex::default(),
             memory: Mutex::default(),
         };
-        Ok(Self {
-            shared: Arc::new(shared),
-            limit: RetryLimit::Bounded,
-        })
+        Ok(Self { shared: Arc::new(shared), limit: RetryLimit::Bounded })
     }
 
     pub fn address(&self) -> &EtcdAddress {
@@ -92,10 +87,7 @@ impl EtcdStore {
         };
         let identity: StoredIdentity = entry.parse()?;
         if identity.format > FORMAT {
-            return Err(EtcdError::NewerFormat {
-                found: identity.format,
-                known: FORMAT,
-            });
+            return Err(EtcdError::NewerFormat { found: identity.format, known: FORMAT });
         }
         let missing = || EtcdError::damaged(&entry.key, "it has no journal id");
         identity.id.ok_or_else(missing).map(Some)
@@ -107,16 +99,13 @@ impl EtcdStore {
             return Ok(id);
         }
         let key = self.keys().meta();
-        let identity = StoredIdentity {
-            format: FORMAT,
-            id: uuid::Uuid::now_v7().to_string().parse().ok(),
-        };
+        let identity =
+            StoredIdentity { format: FORMAT, id: uuid::Uuid::now_v7().to_string().parse().ok() };
         self.transact(
             vec![KvCondition::CreatedAt(key.clone(), 0)],
             vec![KvOperation::Put(key.clone(), to_json(&identity)?)],
         )?;
-        self.journal_id()?
-            .ok_or_else(|| EtcdError::damaged(&key, "it was deleted"))
+        self.journal_id()?.ok_or_else(|| EtcdError::damaged(&key, "it was deleted"))
     }
 
     /// How many attempts to write ended without a verdict, and had to be repeated.
@@ -153,10 +142,7 @@ impl EtcdStore {
 
     /// The same journal, for a worker: calls wait for etcd until the process stops.
     pub(crate) fn enduring(&self) -> Self {
-        Self {
-            shared: self.shared.clone(),
-            limit: RetryLimit::UntilStopped,
-        }
+        Self { shared: self.shared.clone(), limit: RetryLimit::UntilStopped }
     }
 
     pub(crate) fn api(&self) -> &dyn EtcdApi {

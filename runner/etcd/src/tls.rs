@@ -29,9 +29,7 @@ pub(crate) fn connector(tls: &EtcdTls) -> EtcdResult<TlsConnector> {
         })?;
     let builder = if tls.skips_verification {
         let verifier = Arc::new(AnyEtcdCertificate(algorithms));
-        builder
-            .dangerous()
-            .with_custom_certificate_verifier(verifier)
+        builder.dangerous().with_custom_certificate_verifier(verifier)
     } else {
         builder.with_root_certificates(authorities(tls.authorities.as_deref())?)
     };
@@ -50,9 +48,8 @@ pub(crate) fn connector(tls: &EtcdTls) -> EtcdResult<TlsConnector> {
 }
 
 fn authorities(named: Option<&Path>) -> EtcdResult<RootCertStore> {
-    let file = named
-        .map(Path::to_owned)
-        .or_else(|| std::env::var_os("SSL_CERT_FILE").map(PathBuf::from));
+    let file =
+        named.map(Path::to_owned).or_else(|| std::env::var_os("SSL_CERT_FILE").map(PathBuf::from));
     let found = match file {
         Some(file) => certificates("ETCDCTL_CACERT", &file)?,
         None => system_authorities()?,
@@ -67,14 +64,8 @@ fn system_authorities() -> EtcdResult<Vec<CertificateDer<'static>>> {
     let found = rustls_native_certs::load_native_certs();
     if found.certs.is_empty() {
         let why = found.errors.first().map(|error| format!(" ({error})"));
-        let fault = format!(
-            "this system has no CA certificates{}",
-            why.unwrap_or_default()
-        );
-        return Err(EtcdError::Settings(ErrorText::advised(
-            fault,
-            "set ETCDCTL_CACERT",
-        )));
+        let fault = format!("this system has no CA certificates{}", why.unwrap_or_default());
+        return Err(EtcdError::Settings(ErrorText::advised(fault, "set ETCDCTL_CACERT")));
     }
     Ok(found.certs)
 }
@@ -90,9 +81,7 @@ fn certificates(variable: &str, file: &Path) -> EtcdResult<Vec<CertificateDer<'s
 }
 
 fn read(variable: &str, file: &Path) -> EtcdResult<Vec<u8>> {
-    CERTIFICATES
-        .read(file)
-        .map_err(|error| unusable(variable, file, error))
+    CERTIFICATES.read(file).map_err(|error| unusable(variable, file, error))
 }
 
 fn unusable(variable: &str, file: &Path, why: impl Display) -> EtcdError {

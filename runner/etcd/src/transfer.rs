@@ -39,10 +39,7 @@ impl EtcdStore {
                 }
             }
         }
-        let finish = vec![
-            tip.put_head(self.keys())?,
-            KvOperation::Delete(KvRange::key(&marker)),
-        ];
+        let finish = vec![tip.put_head(self.keys())?, KvOperation::Delete(KvRange::key(&marker))];
         if self.transact(guard, finish)?.succeeded {
             return Ok(true);
         }
@@ -94,9 +91,7 @@ impl EtcdStore {
 
 fn into_commits(records: &[Record]) -> EtcdResult<(RunId, Vec<Vec<NewEvent>>)> {
     let refused = |why: &str| {
-        EtcdError::Rejected(ErrorText::new(format!(
-            "the history can't be imported: {why}"
-        )))
+        EtcdError::Rejected(ErrorText::new(format!("the history can't be imported: {why}")))
     };
     let run = records.first().ok_or_else(|| refused("it is empty"))?.run;
     let mut commits = Vec::new();
@@ -115,12 +110,7 @@ fn into_commits(records: &[Record]) -> EtcdResult<(RunId, Vec<Vec<NewEvent>>)> {
             commit_bytes = 0;
         }
         commit_bytes += bytes;
-        commit.push(NewEvent {
-            run,
-            seq,
-            at: record.at,
-            event: record.event.clone(),
-        });
+        commit.push(NewEvent { run, seq, at: record.at, event: record.event.clone() });
     }
     commits.push(commit);
     Ok((run, commits))

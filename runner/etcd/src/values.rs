@@ -80,10 +80,7 @@ impl EtcdStore {
         guard: Option<&KvCondition>,
     ) -> EtcdResult<bool> {
         let key = self.keys().of(KeyFolder::Value, key);
-        let read = KvOperation::Read(KvRange {
-            keys_only: true,
-            ..KvRange::key(&key)
-        });
+        let read = KvOperation::Read(KvRange { keys_only: true, ..KvRange::key(&key) });
         for _ in 0..MAX_RACES {
             let found = self.transact(guard.cloned().into_iter().collect(), vec![read.clone()])?;
             if !found.succeeded {

@@ -34,7 +34,10 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Clone, Debug)]
 pub enum JournalChange {
     /// Each run's events come in order, each once.
-    Recorded { unit: String, record: Record },
+    Recorded {
+        unit: String,
+        record: Record,
+    },
     /// May be lost for a run that had ended, if the stream is.
     Removed(RunId),
     Claim {
@@ -42,7 +45,10 @@ pub enum JournalChange {
         holder: Option<LockOwner>,
     },
     /// A shared value was written or deleted.
-    Value { key: String, text: Option<String> },
+    Value {
+        key: String,
+        text: Option<String>,
+    },
     /// May come more than once.
     Request(InboxRequest),
     /// The claims, values and requests that existed at the start have been delivered.
@@ -81,11 +87,7 @@ impl EtcdStore {
 
 /// The revision that created a run, and the end of its history.
 fn past(head: &HeadEntry) -> (i64, ChainCursor) {
-    let cursor = ChainCursor {
-        run: head.run,
-        last: head.last(),
-        hash: head.hash().to_owned(),
-    };
+    let cursor = ChainCursor { run: head.run, last: head.last(), hash: head.hash().to_owned() };
     (head.created, cursor)
 }
 
@@ -265,10 +267,8 @@ impl JournalFollower {
         } else if keys.name_in(KeyFolder::Inbox, &entry.key).is_some() {
             InboxRequest::of(entry, known.is_none()).map(JournalChange::Request)
         } else {
-            SharedValue::of(keys, entry).map(|value| JournalChange::Value {
-                key: value.key,
-                text: Some(value.text),
-            })
+            SharedValue::of(keys, entry)
+                .map(|value| JournalChange::Value { key: value.key, text: Some(value.text) })
         };
         if let Some(change) = change {
             self.delivered.insert(entry.key.clone(), entry.modified);

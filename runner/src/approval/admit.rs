@@ -66,8 +66,7 @@ impl Runner {
                 reason: first.reason.clone(),
                 what: first_approval_action(&first)?,
             };
-            self.record_request(record, &self.clock_of_run(&run))
-                .await?;
+            self.record_request(record, &self.clock_of_run(&run)).await?;
             self.record_identity(run.run, &first.by, 1).await;
             Err(incomplete(&first, "is recorded"))
         })
@@ -110,18 +109,14 @@ impl Runner {
         }
         let person = self.token_owner()?.ok_or_else(|| needs_token(&rule))?;
         let clusters = self.cluster_names(&run);
-        let request = Request {
-            by: person.name.clone(),
-            ..request
-        };
+        let request = Request { by: person.name.clone(), ..request };
         if matches!(need, Need::Operator) {
             person.require_operator(&clusters)?;
             return Ok(Admission::Whole(request));
         }
         person.require_approver(&clusters)?;
-        let quorum = Quorum::new(rules.rule_for(&self.ruled_names(&run)), || {
-            self.starters(run.run)
-        })?;
+        let quorum =
+            Quorum::new(rules.rule_for(&self.ruled_names(&run)), || self.starters(run.run))?;
         let given = self.first_approvals(run.run)?;
         quorum.check(&person.name, subject.as_ref(), &given)?;
         if matches!(need, Need::Approver) || quorum.needed() == 1 {
@@ -277,10 +272,7 @@ fn incomplete(first: &FirstApproval, what: &str) -> Failure {
     let FirstApproval { by, subject, .. } = first;
     Failure::new(
         FailureClass::NeedsPerson,
-        format!(
-            "the approval of {subject} by {by} {what}: {}; nothing begins yet",
-            first.tally()
-        ),
+        format!("the approval of {subject} by {by} {what}: {}; nothing begins yet", first.tally()),
         "another approver repeats this command, with their own token",
     )
 }

@@ -32,11 +32,7 @@ impl<'a> GatesAhead<'a> {
         let has_opened =
             |gate: &PlannedGate| recorded(view, &gate.name).is_some_and(|it| !is_ahead(it));
         let last = planned.iter().rposition(has_opened);
-        Self {
-            view,
-            reached: last.map_or(0, |last| last + 1),
-            planned,
-        }
+        Self { view, reached: last.map_or(0, |last| last + 1), planned }
     }
 
     /// Those that can be approved ahead.
@@ -46,9 +42,7 @@ impl<'a> GatesAhead<'a> {
             return Vec::new();
         }
         let to_come = self.planned[self.reached..].iter();
-        to_come
-            .filter(|gate| !state.approved.contains(&gate.name))
-            .collect()
+        to_come.filter(|gate| !state.approved.contains(&gate.name)).collect()
     }
 
     /// The gates with these names, in which `*` stands for any text. Fails for a name that fits no

@@ -31,10 +31,8 @@ impl Aliases {
             return names;
         };
         if self.read.insert(known.kubeconfig.clone()) {
-            let connection = Connection {
-                kubeconfig: Some(known.kubeconfig.clone()),
-                context: None,
-            };
+            let connection =
+                Connection { kubeconfig: Some(known.kubeconfig.clone()), context: None };
             for (name, server) in connection.context_servers() {
                 if !is_generated(&name) {
                     self.by_server.entry(server).or_default().push(name);
@@ -112,10 +110,6 @@ impl Runner {
                 by_id.entry(id).or_default().insert(name);
             }
         }
-        Ok(Aliases {
-            by_id,
-            by_server: self.team()?.contexts,
-            read: BTreeSet::new(),
-        })
+        Ok(Aliases { by_id, by_server: self.team()?.contexts, read: BTreeSet::new() })
     }
 }

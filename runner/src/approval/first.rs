@@ -15,20 +15,14 @@ pub(super) fn for_action(
     reason: Option<String>,
 ) -> Result<FirstApproval, Failure> {
     first.reason = reason;
-    if let Action::Approve {
-        seen: Some(seen), ..
-    } = action
+    if let Action::Approve { seen: Some(seen), .. } = action
         && let ApprovalSubject::Gate { step, .. } = &first.subject
         && let Some(OpenCommand::Gate { gate, text, .. }) = run.open.get(step)
     {
         let asked = text_digest(text);
         if *seen != asked {
-            let refusal = Refusal::OtherText {
-                run: run.run,
-                gate: gate.clone(),
-                seen: seen.clone(),
-                asked,
-            };
+            let refusal =
+                Refusal::OtherText { run: run.run, gate: gate.clone(), seen: seen.clone(), asked };
             return Err(refusal.into());
         }
         first.seen = Some(asked);
@@ -41,8 +35,5 @@ pub fn first_approval_action(first: &FirstApproval) -> Result<Action, Failure> {
         let message = format!("the approval can't be recorded: {error}");
         Failure::new(FailureClass::Failed, message, "retry")
     })?;
-    Ok(Action::Signal {
-        signal: SIGNAL.to_owned(),
-        payload,
-    })
+    Ok(Action::Signal { signal: SIGNAL.to_owned(), payload })
 }

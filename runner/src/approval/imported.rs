@@ -44,10 +44,7 @@ impl Runner {
             Err(Failure::new(
                 FailureClass::Forbidden,
                 format!("{rule}, and gate {gate} of run {id:#} was approved in another journal"),
-                format!(
-                    "withdraw that there: windlass approve {id:#} {} --withdraw",
-                    quote(gate)
-                ),
+                format!("withdraw that there: windlass approve {id:#} {} --withdraw", quote(gate)),
             ))
         })
     }
@@ -68,10 +65,7 @@ pub(crate) fn began_under_rule(history: &[Record]) -> bool {
 }
 
 /// Who has said yes, if the event is an approval or an override.
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "the others let nothing begin"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others let nothing begin")]
 fn approver(event: &Event) -> Option<&str> {
     match event {
         Event::GateApproved { by, .. }

@@ -35,10 +35,7 @@ impl RuledCluster {
     /// A hosted cluster counts with and without its namespace.
     pub(super) fn names(clusters: &[Self]) -> Vec<String> {
         let mut names = Vec::new();
-        for Self {
-            id, name, hosted, ..
-        } in clusters
-        {
+        for Self { id, name, hosted, .. } in clusters {
             let short = hosted.as_deref().and_then(|it| it.rsplit('/').next());
             let all = [Some(name.as_str()), hosted.as_deref(), short];
             names.extend(all.into_iter().flatten().map(str::to_owned));
@@ -69,9 +66,7 @@ impl Runner {
         let planned = members.chain(input.done().map(|one| (&one.name, &one.id)));
         let left_out = |warning: &String| cluster_left_out(warning).map(str::to_owned);
         let names = planned.map(|(name, id)| self.member_name(name, id));
-        names
-            .chain(input.warnings.iter().filter_map(left_out))
-            .collect()
+        names.chain(input.warnings.iter().filter_map(left_out)).collect()
     }
 
     /// What rules are matched against: also the hosted clusters that a run works on.
@@ -79,12 +74,7 @@ impl Runner {
         RuledCluster::names(&fleet_input(run).map_or_else(
             || {
                 let id = run.cluster.as_deref().unwrap_or_default();
-                vec![RuledCluster::new(
-                    id,
-                    self.run_label(run),
-                    &run.workflow,
-                    &run.input,
-                )]
+                vec![RuledCluster::new(id, self.run_label(run), &run.workflow, &run.input)]
             },
             |input| self.ruled_members(&input),
         ))
@@ -116,10 +106,7 @@ mod tests {
         let names = |workflow| {
             RuledCluster::names(&[RuledCluster::new("id", "hub".to_owned(), workflow, &input)])
         };
-        assert_eq!(
-            names("hosted-restart"),
-            ["hub", "clusters/prod-1", "prod-1", "id:id"]
-        );
+        assert_eq!(names("hosted-restart"), ["hub", "clusters/prod-1", "prod-1", "id:id"]);
         assert_eq!(names("eus-update"), ["hub", "id:id"]);
     }
 }

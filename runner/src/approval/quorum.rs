@@ -18,11 +18,7 @@ impl Quorum {
         rule: ApprovalRule,
         starters: impl FnOnce() -> Result<Vec<String>, Failure>,
     ) -> Result<Self, Failure> {
-        let starters = if rule.not_starter {
-            starters()?
-        } else {
-            Vec::new()
-        };
+        let starters = if rule.not_starter { starters()? } else { Vec::new() };
         Ok(Self { rule, starters })
     }
 
@@ -46,9 +42,7 @@ impl Quorum {
             Err(Failure::new(FailureClass::Forbidden, message, next))
         };
         if self.bars(name) {
-            return refuse(format!(
-                "{name} started this run, so someone else must approve"
-            ));
+            return refuse(format!("{name} started this run, so someone else must approve"));
         }
         let is_own = |first: &FirstApproval| {
             Some(&first.subject) == subject && is_same_person(&first.by, name)

@@ -64,18 +64,13 @@ impl ApprovalRules {
             } else {
                 "an approver other than the starter"
             };
-            rule.applies()
-                .then(|| format!("cluster {cluster} needs {who}"))
+            rule.applies().then(|| format!("cluster {cluster} needs {who}"))
         })
     }
 }
 
 fn is_match(pattern: &NamePattern, name: &str) -> bool {
-    if name.starts_with(ID_PREFIX) {
-        pattern.0 == name
-    } else {
-        pattern.matches(name)
-    }
+    if name.starts_with(ID_PREFIX) { pattern.0 == name } else { pattern.matches(name) }
 }
 
 impl ApprovalRule {

@@ -84,9 +84,7 @@ impl PresentedToken {
             None => LOGIN.value(&variable(TOKEN_FILE_VARIABLE)?, "token"),
         };
         let token = token.inspect(|token| remember(token));
-        Some(Self {
-            fingerprint: token.map(|token| fingerprint(token.trim())),
-        })
+        Some(Self { fingerprint: token.map(|token| fingerprint(token.trim())) })
     }
 }
 
@@ -154,9 +152,7 @@ impl Runner {
         let mut contexts = BTreeMap::<String, Vec<String>>::new();
         // For a cluster that it does not know, a runner tries its own kubeconfig.
         for access in self.candidates("") {
-            let own = access
-                .connection()
-                .map(windlass_cluster::Connection::context_servers);
+            let own = access.connection().map(windlass_cluster::Connection::context_servers);
             for (name, server) in own.unwrap_or_default() {
                 if !is_generated(&name) && rules.rule_for(std::slice::from_ref(&name)).applies() {
                     contexts.entry(server).or_default().push(name);

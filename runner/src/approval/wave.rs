@@ -96,11 +96,7 @@ impl FleetClusters {
 
     /// The clusters that a person has chosen, so none is passed over.
     pub fn named(fleet: RunId, names: Vec<String>) -> Self {
-        Self {
-            fleet,
-            names,
-            is_wave: false,
-        }
+        Self { fleet, names, is_wave: false }
     }
 
     /// The cluster with this name, if it waits for its turn in an open fleet, and has no open run.
@@ -200,19 +196,13 @@ impl FleetClusters {
 
     fn nothing_fits(&self, pattern: &str) -> Failure {
         if self.names.is_empty() {
-            return Failure::usage(
-                "the wave has no cluster with work to do",
-                "name another wave",
-            );
+            return Failure::usage("the wave has no cluster with work to do", "name another wave");
         }
         Failure::not_found(format!("no planned gate fits {pattern}"), self.see_gates())
     }
 
     fn see_gates(&self) -> String {
-        format!(
-            "`windlass plan -f FILE` lists the gates of fleet {:#}",
-            self.fleet
-        )
+        format!("`windlass plan -f FILE` lists the gates of fleet {:#}", self.fleet)
     }
 
     fn read(&self, runner: &Runner) -> Result<(OpenRun, FleetProgress), Failure> {
@@ -322,11 +312,7 @@ impl FleetClusters {
 
 impl ClusterGate {
     fn new(member: &FleetMember, gate: &str, allows: Vec<String>) -> Self {
-        Self {
-            label: member.label().to_owned(),
-            gate: gate.to_owned(),
-            allows,
-        }
+        Self { label: member.label().to_owned(), gate: gate.to_owned(), allows }
     }
 }
 
@@ -359,12 +345,7 @@ impl<'a> GateTarget<'a> {
     ) -> Option<Self> {
         let mut members = progress.input.members().zip(&progress.members);
         let ((_, planned), member) = members.find(|(_, it)| it.name == name)?;
-        Some(Self {
-            gates: MemberGates { fleet, progress },
-            planned,
-            member,
-            gate,
-        })
+        Some(Self { gates: MemberGates { fleet, progress }, planned, member, gate })
     }
 
     /// Sends the request to the cluster's run if it has one, and else to the fleet.

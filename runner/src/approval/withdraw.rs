@@ -119,11 +119,8 @@ pub(crate) fn withdrawals_of_all(
     }
     let gates = RunView::fold(&history).map_or_default(|view| view.gates);
     let approved = |gate: &GateView| gate.decision.as_ref().is_some_and(|it| it.approved);
-    let mut names: BTreeSet<String> = gates
-        .into_iter()
-        .filter(approved)
-        .map(|it| it.name)
-        .collect();
+    let mut names: BTreeSet<String> =
+        gates.into_iter().filter(approved).map(|it| it.name).collect();
     for first in FirstApproval::open_in(&history) {
         if let ApprovalSubject::Gate { name, .. } | ApprovalSubject::Ahead { name } = first.subject
         {
@@ -133,20 +130,11 @@ pub(crate) fn withdrawals_of_all(
     let mut found = Vec::new();
     for name in names {
         // An approval that the run has used can't be the one that was withdrawn.
-        if let Ok(Action::Signal { signal, payload }) = withdrawal(
-            history.clone(),
-            planned,
-            &name,
-            reason,
-            now,
-            Occasion::LostWithdrawal,
-        ) {
+        if let Ok(Action::Signal { signal, payload }) =
+            withdrawal(history.clone(), planned, &name, reason, now, Occasion::LostWithdrawal)
+        {
             let by = current_user();
-            let event = Event::SignalReceived {
-                signal,
-                payload,
-                by,
-            };
+            let event = Event::SignalReceived { signal, payload, by };
             history = followed_by(history, now, event.clone());
             found.push((name, event));
         }
@@ -175,13 +163,9 @@ fn withdrawal(
     if let Some(why) = super::members::why_passed_on(&history, gate) {
         return Err(why);
     }
-    let is_partial = FirstApproval::open_in(&history)
-        .iter()
-        .any(|first| first.subject.is_of_gate(gate));
-    let decided = view
-        .gates
-        .iter()
-        .find(|it| it.name == gate && it.decision.is_some());
+    let is_partial =
+        FirstApproval::open_in(&history).iter().any(|first| first.subject.is_of_gate(gate));
+    let decided = view.gates.iter().find(|it| it.name == gate && it.decision.is_some());
     if decided.is_none() && !is_partial {
         return Err("it has no approval".to_owned());
     }

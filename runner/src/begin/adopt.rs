@@ -57,9 +57,7 @@ pub struct AdoptOptions {
 
 impl AdoptOptions {
     fn reason(&self) -> Option<String> {
-        self.reason
-            .as_deref()
-            .map(|reason| scrub(reason).into_owned())
+        self.reason.as_deref().map(|reason| scrub(reason).into_owned())
     }
 }
 
@@ -100,14 +98,7 @@ impl Runner {
             } else {
                 ReplicaSource::Directory(PathBuf::from(&options.from))
             };
-            RunAdoption {
-                runner: self,
-                access,
-                options,
-                source,
-            }
-            .run(approver)
-            .await
+            RunAdoption { runner: self, access, options, source }.run(approver).await
         })
     }
 }
@@ -141,11 +132,7 @@ impl RunAdoption<'_> {
         let found = select_runs(self.options, &self.source, open)?;
         let now = self.access.settings.clock.now();
         for found in &found {
-            self.runner.report(RunnerEvent::RunFound {
-                replica,
-                found,
-                now,
-            });
+            self.runner.report(RunnerEvent::RunFound { replica, found, now });
         }
         let runs = self.runs_of(&cluster, &found)?;
         for found in found.iter().filter(|found| runs.contains(&found.run)) {
@@ -164,14 +151,9 @@ impl RunAdoption<'_> {
         }
         // Replicas are not signed: anyone with write access decides what a run does.
         let allowed = local_uses(self.options, &found, &runs);
-        let source = if runs.len() == 1 {
-            "This run"
-        } else {
-            "These runs"
-        };
+        let source = if runs.len() == 1 { "This run" } else { "These runs" };
         approver.approve(source, &allowed).await?;
-        self.take_over(cluster, &lease, runs, &allowed, &found)
-            .await
+        self.take_over(cluster, &lease, runs, &allowed, &found).await
     }
 
     /// Gives the journal's open runs on this cluster the ends that they have had since. Returns
@@ -182,9 +164,7 @@ impl RunAdoption<'_> {
         lease: &LeaseReading,
     ) -> Result<bool, Failure> {
         let runner = self.runner;
-        let mut open = runner
-            .view_if_present()?
-            .map_or_default(|it| it.open_runs().runs);
+        let mut open = runner.view_if_present()?.map_or_default(|it| it.open_runs().runs);
         open.retain(|run| run.cluster.as_deref() == Some(cluster.id().as_str()));
         if open.is_empty() {
             return Ok(false);
@@ -233,36 +213,22 @@ impl RunAdoption<'_> {
         first_read: &[Adoptable],
     ) -> Result<Adopted, Failure> {
         let from = &self.options.from;
-        let only = if let [run] = runs.as_slice() {
-            Some(*run)
-        } else {
-            None
-        };
+        let only = if let [run] = runs.as_slice() { Some(*run) } else { None };
         let clock = &self.access.settings.clock;
         let mut session = Session::open(self.runner, clock, only, &self.options.replica)?;
         self.runner.remember(&cluster, self.access, true)?;
         // The lease comes first, so that no write of the old worker can still take effect.
-        let reason = self
-            .options
-            .reason()
-            .unwrap_or_else(|| format!("adopted from replica {from}"));
-        let mode = AcquireMode::TakeOver {
-            reason,
-            force: self.options.force,
-        };
+        let reason =
+            self.options.reason().unwrap_or_else(|| format!("adopted from replica {from}"));
+        let mode = AcquireMode::TakeOver { reason, force: self.options.force };
         let id = session.id;
         let ownership = ownership::acquire(self.runner, &cluster, id, &mode, &runs).await?;
         let make_safe = MakeSafe::on(self.runner, &cluster);
         let pools = open_pools(first_read, &runs);
         let mut writes = make_safe.pause_pools(&pools).await;
         // The replica may have grown since it was first read.
-        let found = self
-            .source
-            .open_runs(&self.source.copies().await?, before)?;
-        if local_uses(self.options, &found, &runs)
-            .iter()
-            .any(|line| !allowed.contains(line))
-        {
+        let found = self.source.open_runs(&self.source.copies().await?, before)?;
+        if local_uses(self.options, &found, &runs).iter().any(|line| !allowed.contains(line)) {
             ownership.release(self.runner).await;
             let message = format!(
                 "a run in replica {from} was rewritten while it was being adopted; nothing was run"
@@ -278,9 +244,7 @@ impl RunAdoption<'_> {
         writes.extend(make_safe.pause_pools(&later_pools).await);
         let adopted: Vec<OpenRun> = states(&found, &runs).collect();
         self.relocate_backups(&cluster, &adopted).await?;
-        let is_required = found
-            .iter()
-            .all(|it| it.required || !runs.contains(&it.run));
+        let is_required = found.iter().all(|it| it.required || !runs.contains(&it.run));
         let mut paused = 0;
         for found in found.into_iter().filter(|found| runs.contains(&found.run)) {
             let seen = find_overtaking(&cluster, clock, &found.records).await;
@@ -301,12 +265,7 @@ impl RunAdoption<'_> {
         // Only now: until the import, this journal's own replica may be ahead of it.
         session.attach_replica(&cluster, Some(ownership)).await?;
         session.runs.clone_from(&runs);
-        Ok(Adopted {
-            session,
-            runs,
-            paused,
-            is_handover,
-        })
+        Ok(Adopted { session, runs, paused, is_handover })
     }
 
     /// Comes before the import, because the user was not asked about the old directory.
@@ -359,12 +318,7 @@ impl RunAdoption<'_> {
     ) -> Result<bool, Failure> {
         let on_lease = ownership.positions().on_lease(found.run);
         let on_lease = on_lease.as_deref();
-        let Adoptable {
-            run,
-            journal: origin,
-            required,
-            records,
-        } = found;
+        let Adoptable { run, journal: origin, required, records } = found;
         self.runner.refuse_hidden_approval(&records)?;
         let replicated = records.len() as u64;
         let later_owner = before.owner_after(run, &origin);
@@ -373,9 +327,8 @@ impl RunAdoption<'_> {
         }
         let retry = format!("windlass adopt --from {} {run}", quote(self.source.name()));
         let marker = ImportMarker::begin(self.runner.journal_dir()?, run, retry)?;
-        let new = marker.import(session.journal.as_mut(), records, &|error| {
-            import_refused(run, error)
-        })?;
+        let new = marker
+            .import(session.journal.as_mut(), records, &|error| import_refused(run, error))?;
         let history = history(session.journal.as_mut(), run)?;
 
         let started_here = new == 0 && origin == session.id.to_string();
@@ -406,17 +359,8 @@ impl RunAdoption<'_> {
                 by: current_user(),
                 reason: self.options.reason(),
             });
-            if let Some(Request {
-                by,
-                what: Action::Signal { signal, payload },
-                ..
-            }) = identity
-            {
-                events.push(Event::SignalReceived {
-                    signal,
-                    payload,
-                    by,
-                });
+            if let Some(Request { by, what: Action::Signal { signal, payload }, .. }) = identity {
+                events.push(Event::SignalReceived { signal, payload, by });
             }
         }
         events.extend(lost_pause.map(|Pause { by, reason, .. }| Event::RunPaused { by, reason }));
@@ -440,9 +384,7 @@ impl RunAdoption<'_> {
                 by: current_user(),
                 reason: pause_reason(lacked.as_deref(), earlier_pause.as_ref()),
             });
-        } else if OpenRun::fold(&history)
-            .as_ref()
-            .and_then(PauseCause::of_run)
+        } else if OpenRun::fold(&history).as_ref().and_then(PauseCause::of_run)
             != Some(PauseCause::PlanUnapproved)
         {
             events.extend(for_policy);
@@ -488,11 +430,7 @@ impl RunAdoption<'_> {
             }
         });
         if let Some(position) = &lacked {
-            self.runner.report(RunnerEvent::ReplicaLacks {
-                run,
-                position,
-                withdrawn: &withdrawn,
-            });
+            self.runner.report(RunnerEvent::ReplicaLacks { run, position, withdrawn: &withdrawn });
         }
         Ok(was_paused || is_held || is_unapproved || !is_complete)
     }
@@ -529,10 +467,7 @@ fn select_runs(
                 "replica {from} has no open run {text}; its open runs: {}",
                 available.join(", ")
             );
-            Err(Failure::not_found(
-                message,
-                format!("windlass adopt --from {from}"),
-            ))
+            Err(Failure::not_found(message, format!("windlass adopt --from {from}")))
         }
         _ => Err(Failure::usage(
             format!("{text} matches several runs: {}", available.join(", ")),
@@ -550,9 +485,7 @@ fn states(found: &[Adoptable], runs: &[RunId]) -> impl Iterator<Item = OpenRun> 
 
 fn open_pools(found: &[Adoptable], runs: &[RunId]) -> Vec<OpenPool> {
     let adopted = found.iter().filter(|found| runs.contains(&found.run));
-    adopted
-        .flat_map(|found| OpenPool::of_replica(&found.records))
-        .collect()
+    adopted.flat_map(|found| OpenPool::of_replica(&found.records)).collect()
 }
 
 /// The runs' actions on this machine. Inputs suffice: a step that does not follow from the input

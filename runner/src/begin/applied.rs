@@ -52,12 +52,7 @@ impl Runner {
         let all = self.all_file_runs()?.into_iter();
         let (own, mut others): (Vec<_>, Vec<_>) = all.partition(|run| run.file.name == name);
         others.retain(|run| run.state.ended.is_none());
-        Ok(FileRuns {
-            runner: self.clone(),
-            name: name.to_owned(),
-            own,
-            others,
-        })
+        Ok(FileRuns { runner: self.clone(), name: name.to_owned(), own, others })
     }
 
     /// Newest first.
@@ -70,9 +65,7 @@ impl Runner {
             return Err(damage.into());
         }
         let newest_first = read.runs.into_iter().rev();
-        Ok(newest_first
-            .filter_map(|state| self.file_run(&journal, state))
-            .collect())
+        Ok(newest_first.filter_map(|state| self.file_run(&journal, state)).collect())
     }
 
     fn file_run(&self, journal: &JournalView, state: OpenRun) -> Option<FileRun> {
@@ -80,10 +73,7 @@ impl Runner {
             let members = input.members();
             let clusters = members.map(|(_, one)| (one.id.clone(), one.name.clone()));
             let clusters = clusters.collect();
-            let unrecorded = AppliedFile {
-                name: input.name.clone(),
-                lines: Vec::new(),
-            };
+            let unrecorded = AppliedFile { name: input.name.clone(), lines: Vec::new() };
             (input.file.clone().unwrap_or(unrecorded), clusters)
         } else {
             labels::file(&state)?;
@@ -93,11 +83,7 @@ impl Runner {
         if labels::is_applied_again(&state) {
             file = files_of(journal, state.run).last().unwrap_or(file);
         }
-        Some(FileRun {
-            state,
-            file,
-            clusters,
-        })
+        Some(FileRun { state, file, clusters })
     }
 
     /// Fails if the file has had another run on one of these clusters since its plan was made,
@@ -167,8 +153,7 @@ impl FileRuns {
         Ok(match self.runner.fleet_table(id)? {
             Some(table) => {
                 let rows = table.clusters.into_iter();
-                rows.filter_map(|row| Some((row.cluster_id, row.run?)))
-                    .collect()
+                rows.filter_map(|row| Some((row.cluster_id, row.run?))).collect()
             }
             None => run.clusters.keys().map(|one| (one.clone(), id)).collect(),
         })

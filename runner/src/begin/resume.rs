@@ -94,9 +94,7 @@ impl Runner {
             let journal = self.view()?;
             let is_open = |run: &RunId| journal.state(*run).is_some_and(|it| it.ended.is_none());
             let named = options.run.as_ref().filter(|_| !self.is_shared());
-            let open_copy = named
-                .and_then(|it| journal.resolve(it).ok())
-                .filter(is_open);
+            let open_copy = named.and_then(|it| journal.resolve(it).ok()).filter(is_open);
             self.update_from_replica(&options.replica).await?;
             self.hold_restored().await?;
             // The run may have been started after the journal's backup.
@@ -114,13 +112,7 @@ impl Runner {
             if open_copy.is_some_and(|run| only == Some(run) && !is_open(&run)) {
                 return Ok(Resumed::AdoptedElsewhere);
             }
-            let resumption = Resumption {
-                runner: self,
-                access,
-                options,
-                journal,
-                only,
-            };
+            let resumption = Resumption { runner: self, access, options, journal, only };
             match resumption.run().await {
                 Err(failure) if self.restore.borrow().is_some() => {
                     Err(self.held_for(failure).await)
@@ -173,9 +165,7 @@ impl Resumption<'_> {
             return Ok(Resumed::Suspended(open));
         }
         // A parked run that is not named stays parked.
-        let continuing = open
-            .iter()
-            .filter(|run| self.only.is_some() || run.parked.is_none());
+        let continuing = open.iter().filter(|run| self.only.is_some() || run.parked.is_none());
         let requests = continuing.flat_map(|run| self.unpark_and_approve(run));
         self.admit_all(requests.collect()).await?;
         if self.only.is_some()
@@ -184,15 +174,11 @@ impl Resumption<'_> {
             return Err(failure);
         }
         let overridden = self.only.filter(|_| self.options.override_window);
-        let request = overridden
-            .map(|run| self.window_override(run))
-            .transpose()?;
+        let request = overridden.map(|run| self.window_override(run)).transpose()?;
         self.admit_all(Vec::from_iter(request.clone())).await?;
         // A live worker is sent these at once, and a dead one's claim only delays them.
         let is_for_worker = self.only.is_some() && (request.is_some() || first.parked.is_some());
-        self.runner
-            .outwait_dead_workers(&open, !is_for_worker)
-            .await?;
+        self.runner.outwait_dead_workers(&open, !is_for_worker).await?;
         let Some(owner) = self.runner.rival_of(self.only.map(|_| first)).await else {
             let open = self.runner.leave_claimed(open).await;
             return self.claim(&open, request).await;
@@ -208,10 +194,7 @@ impl Resumption<'_> {
         match request {
             Some(request) if is_driven => Ok(Resumed::Forwarded {
                 run: first.run,
-                delivery: self
-                    .runner
-                    .send(request, &self.access.settings.clock)
-                    .await?,
+                delivery: self.runner.send(request, &self.access.settings.clock).await?,
             }),
             None if is_driven && first.parked.is_none() => {
                 Err(JournalError::Locked { owner }.into())
@@ -231,8 +214,7 @@ impl Resumption<'_> {
             RunKind::Cluster => {
                 let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
                 self.runs_of(&cluster, std::slice::from_ref(run))?;
-                self.runner
-                    .remember(&cluster, &access, self.names_context())?;
+                self.runner.remember(&cluster, &access, self.names_context())?;
                 clock = access.settings.clock;
             }
             RunKind::Watch => {
@@ -240,10 +222,7 @@ impl Resumption<'_> {
             }
             RunKind::Fleet => {}
         }
-        for request in window_override
-            .into_iter()
-            .chain(self.unpark_and_approve(run))
-        {
+        for request in window_override.into_iter().chain(self.unpark_and_approve(run)) {
             self.runner.send(request, &clock).await?;
         }
         self.runner.offer(run).await?;
@@ -262,10 +241,7 @@ fn paused(run: &OpenRun) -> Option<Failure> {
         let next = format!("windlass explain {:#}", run.run);
         return Some(Failure::new(FailureClass::NeedsPerson, message, next));
     }
-    let mut message = format!(
-        "run {:#} was paused by {}: {}",
-        run.run, pause.by, pause.reason
-    );
+    let mut message = format!("run {:#} was paused by {}: {}", run.run, pause.by, pause.reason);
     if needs_rest(run) {
         message = format!("{message} ({WAY_TO_REST})");
     }

@@ -171,9 +171,7 @@ impl Starter {
         &self,
         replica: &ReplicaOptions,
     ) -> Result<Vec<RunElsewhere>, Failure> {
-        self.runner
-            .runs_in_replicas(&self.planner.cluster, replica)
-            .await
+        self.runner.runs_in_replicas(&self.planner.cluster, replica).await
     }
 
     /// Fails if an open run does not allow this one beside it.
@@ -243,8 +241,7 @@ impl Starter {
             let _turn = StartLock::take(dir).await?;
             self.planner.open = self.runner.blocking_runs(cluster).await?;
             self.refuse_open_run(&input)?;
-            self.runner
-                .refuse_overtaken(&options, &[self.planner.cluster.id().as_str()].into())?;
+            self.runner.refuse_overtaken(&options, &[self.planner.cluster.id().as_str()].into())?;
             self.runner.remember(&self.planner.cluster, access, false)?;
             let uses = local_use_of(&prepared.plan.workflow, &prepared.input);
             self.runner.remember_allowed(&uses.lines())?;
@@ -257,9 +254,7 @@ impl Starter {
             };
             // Before the run is created, so a refusal leaves nothing behind.
             session.claim(&self.planner.cluster).await?;
-            requests
-                .iter()
-                .try_for_each(|request| session.record(request))?;
+            requests.iter().try_for_each(|request| session.record(request))?;
             Ok((run, Started::Here(Box::new(session))))
         })
     }
@@ -357,14 +352,10 @@ impl Starter {
                 reason: None,
                 what,
             }),
-            StartMode::Real(_) => [
-                user_request(run, options.reason.clone(), start),
-                user_request(run, None, plan),
-            ]
-            .map(|request| Request {
-                by: options.requester(),
-                ..request
-            }),
+            StartMode::Real(_) => {
+                [user_request(run, options.reason.clone(), start), user_request(run, None, plan)]
+                    .map(|request| Request { by: options.requester(), ..request })
+            }
         })
     }
 }
@@ -414,10 +405,7 @@ pub(crate) fn plan_signal(
             "plan again",
         )
     })?;
-    Ok(Action::Signal {
-        signal: PLAN_SIGNAL.to_owned(),
-        payload,
-    })
+    Ok(Action::Signal { signal: PLAN_SIGNAL.to_owned(), payload })
 }
 
 /// The same seed yields the same run, including its id.

@@ -165,10 +165,7 @@ impl Runner {
 
 /// A run that `start` hands to this process gets the replica that it would have had without it.
 fn for_other_runs() -> ReplicaOptions {
-    ReplicaOptions {
-        defaults_to_cluster: true,
-        ..ReplicaOptions::default()
-    }
+    ReplicaOptions { defaults_to_cluster: true, ..ReplicaOptions::default() }
 }
 
 fn refuse_suspended(watch: &OpenRun) -> Result<(), Failure> {

@@ -27,19 +27,11 @@ impl ClusterAccess {
     /// This access, or that to no cluster if the run needs none.
     #[must_use]
     pub fn for_input(self, input: &WorkflowInput) -> Self {
-        if input.is_without_cluster() {
-            self.without_cluster()
-        } else {
-            self
-        }
+        if input.is_without_cluster() { self.without_cluster() } else { self }
     }
 
     pub(crate) fn without_cluster(self) -> Self {
-        Self {
-            endpoint: ClusterEndpoint::None,
-            settings: Settings::default(),
-            ..self
-        }
+        Self { endpoint: ClusterEndpoint::None, settings: Settings::default(), ..self }
     }
 
     /// The context that the user chose. Like kubectl, it takes an empty name for none.

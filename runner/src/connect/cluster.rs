@@ -77,22 +77,13 @@ impl Runner {
     pub(crate) fn warn_of_plain_http(&self, run: &OpenRun, cluster: &Cluster) {
         let uses = local_use_of(&run.workflow, &run.input);
         if let Err(cause) = uses.check_probes(cluster.plain_http()) {
-            self.report(RunnerEvent::ProbeNotAllowed {
-                run: run.run,
-                cause: &cause,
-            });
+            self.report(RunnerEvent::ProbeNotAllowed { run: run.run, cause: &cause });
         } else if let Err(cause) = uses.check_transport(cluster.plain_http()) {
-            self.report(RunnerEvent::HookNotAllowed {
-                run: run.run,
-                cause: &cause,
-            });
+            self.report(RunnerEvent::HookNotAllowed { run: run.run, cause: &cause });
         }
     }
 }
 
 pub(crate) fn wrong_cluster(message: String) -> Failure {
-    Failure::usage(
-        message,
-        "choose the run's cluster with --context or --kubeconfig",
-    )
+    Failure::usage(message, "choose the run's cluster with --context or --kubeconfig")
 }

@@ -61,10 +61,7 @@ impl KnownContext {
             Some(login) => ClusterEndpoint::Hub(connection, login),
             None => ClusterEndpoint::Kubeconfig(connection),
         };
-        Self::candidates(known, own)
-            .into_iter()
-            .map(endpoint)
-            .collect()
+        Self::candidates(known, own).into_iter().map(endpoint).collect()
     }
 
     /// The ways to reach a cluster. The recorded login comes first, because the run was checked with
@@ -74,14 +71,8 @@ impl KnownContext {
         let Some(known) = known else {
             return vec![own.clone()];
         };
-        let by_name = Connection {
-            context: Some(known.context.clone()),
-            ..own.clone()
-        };
-        let recorded = Connection {
-            kubeconfig: Some(known.kubeconfig.clone()),
-            ..by_name.clone()
-        };
+        let by_name = Connection { context: Some(known.context.clone()), ..own.clone() };
+        let recorded = Connection { kubeconfig: Some(known.kubeconfig.clone()), ..by_name.clone() };
         let mut found: Vec<(Connection, Connection)> = Vec::new();
         let mut has_server = false;
         for connection in [&recorded, own, &by_name] {
@@ -101,10 +92,8 @@ impl KnownContext {
         // The recorded name may be unknown here, or lead elsewhere: many are called `admin`.
         if !has_server {
             let names = own.contexts_at(|server| without_login(server) == known.server);
-            let others = names.into_iter().map(|name| Connection {
-                context: Some(name),
-                ..own.clone()
-            });
+            let others =
+                names.into_iter().map(|name| Connection { context: Some(name), ..own.clone() });
             found.splice(..0, others.map(|other| (other.clone(), other)));
         }
         if found.is_empty() {
@@ -112,10 +101,7 @@ impl KnownContext {
             let moved = by_name.pinned().map(|_| by_name);
             return moved.into_iter().chain([own.clone()]).collect();
         }
-        found
-            .into_iter()
-            .map(|(connection, _)| connection)
-            .collect()
+        found.into_iter().map(|(connection, _)| connection).collect()
     }
 
     /// The context's name. Those that the installer and `oc login` choose say nothing, or too much,
@@ -142,9 +128,7 @@ impl KnownContext {
 
     /// `None` also if the file is unreadable: the next `start` or `resume` replaces it.
     pub(crate) fn read(journal: &Path, cluster: &str) -> Option<Self> {
-        Documents::in_directory(journal)
-            .read(&context_of(cluster))
-            .ok()?
+        Documents::in_directory(journal).read(&context_of(cluster)).ok()?
     }
 
     pub(crate) fn save(&self, journal: &Path) -> Result<(), Failure> {
@@ -204,9 +188,6 @@ mod tests {
         };
         check("harbour", "harbour");
         check("admin", "harbour.example.com");
-        check(
-            "default/api-harbour-example-com:6443/kube:admin",
-            "harbour.example.com",
-        );
+        check("default/api-harbour-example-com:6443/kube:admin", "harbour.example.com");
     }
 }

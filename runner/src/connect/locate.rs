@@ -53,10 +53,7 @@ impl Runner {
     /// `cluster east, run 8a91c0de`, or only the run if its cluster has no known name.
     pub fn run_title(&self, run: RunId) -> String {
         let title = self.first_state(run).as_ref().and_then(labels::title);
-        title.map_or_else(
-            || format!("run {run:#}"),
-            |title| format!("{title}, run {run:#}"),
-        )
+        title.map_or_else(|| format!("run {run:#}"), |title| format!("{title}, run {run:#}"))
     }
 
     /// The clock of a cluster's runs. A simulated cluster has its own.
@@ -69,10 +66,7 @@ impl Runner {
                 None => Arc::new(SystemClock),
             }
         };
-        clocks
-            .entry(cluster.to_owned())
-            .or_insert_with(find)
-            .clone()
+        clocks.entry(cluster.to_owned()).or_insert_with(find).clone()
     }
 
     pub(crate) fn set_clock(&self, cluster: &str, clock: &Arc<dyn Clock>) {
@@ -108,8 +102,7 @@ impl Runner {
         };
         let document = context_of(&known.cluster);
         Documents::Etcd(store).write(&document, known)?;
-        self.shared_contexts
-            .set(document.key(), Some(known.clone()));
+        self.shared_contexts.set(document.key(), Some(known.clone()));
         Ok(())
     }
 
@@ -212,9 +205,7 @@ pub(crate) fn no_context(cluster: &str) -> Failure {
         format!("no known kubeconfig context leads to cluster {cluster}"),
         "name one with `windlass resume RUN --context NAME`",
     )
-    .because(FailureCause::NoContext {
-        cluster: cluster.to_owned(),
-    })
+    .because(FailureCause::NoContext { cluster: cluster.to_owned() })
 }
 
 /// Why a run is left alone.

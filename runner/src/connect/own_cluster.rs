@@ -67,10 +67,7 @@ async fn hosts(cluster: &Cluster, own: &ClusterId) -> Result<bool, Failure> {
         Err(error) if error.is_forbidden() => Ok(false),
         Err(error) => Err(Failure::new(
             FailureClass::Unavailable,
-            format!(
-                "can't tell whether cluster {} hosts this pod: {error}",
-                cluster.id()
-            ),
+            format!("can't tell whether cluster {} hosts this pod: {error}", cluster.id()),
             "check the cluster, then retry",
         )),
     }

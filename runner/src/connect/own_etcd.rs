@@ -61,9 +61,7 @@ impl Runner {
 /// Empty for a name that can't be resolved.
 async fn resolve(authority: &str) -> BTreeSet<IpAddr> {
     let authority = authority.rsplit('@').next().unwrap_or_default();
-    let has_port = authority
-        .rsplit_once(':')
-        .is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+    let has_port = authority.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     let port = if has_port { "" } else { ":443" };
     let lookup = tokio::net::lookup_host(format!("{authority}{port}"));
     match tokio::time::timeout(LOOKUP_LIMIT, lookup).await {

@@ -57,9 +57,7 @@ impl RecentConnections {
         };
         let mut outcome = self.find_or_begin(key, host, access);
         let known = outcome.wait_for(Option::is_some).await;
-        let result = known
-            .ok()
-            .and_then(|it| it.as_ref().map(ConnectOutcome::result));
+        let result = known.ok().and_then(|it| it.as_ref().map(ConnectOutcome::result));
         result.unwrap_or_else(|| {
             Err(Failure::new(
                 FailureClass::Failed,
@@ -100,10 +98,7 @@ impl RecentConnections {
             all.remove(oldest);
         }
         let (sender, outcome) = watch::channel(None);
-        all.push(RecentConnection {
-            key,
-            outcome: outcome.clone(),
-        });
+        all.push(RecentConnection { key, outcome: outcome.clone() });
         let owner = Arc::downgrade(self);
         tokio::spawn(async move {
             let keep = async {

@@ -67,16 +67,8 @@ impl Reconnect<'_> {
             let read = self.runner.read_unblocked(move |it| it.view()?.run(run));
             boots.extend(requested_reboots(&read.await?.view));
         }
-        let budget = if boots.is_empty() {
-            OUTAGE_BUDGET
-        } else {
-            REBOOTS_BUDGET
-        };
-        Ok(ApiDowntime {
-            boots,
-            until: self.settings.clock.now().plus(budget),
-            reported: None,
-        })
+        let budget = if boots.is_empty() { OUTAGE_BUDGET } else { REBOOTS_BUDGET };
+        Ok(ApiDowntime { boots, until: self.settings.clock.now().plus(budget), reported: None })
     }
 
     async fn report(&self, outage: &mut ApiDowntime, failure: &Failure) {
@@ -100,15 +92,9 @@ fn requested_reboots(view: &RunView) -> Vec<Boot> {
         StepKind::Activity { name, input, .. } if name == ArmReboot::NAME.as_str() => {
             Some(vec![input.to::<ArmReboot>().ok()?.boot])
         }
-        StepKind::Activity { name, input, .. } if name == ReadServers::NAME.as_str() => Some(
-            input
-                .to::<ReadServers>()
-                .ok()?
-                .boots
-                .all()
-                .cloned()
-                .collect(),
-        ),
+        StepKind::Activity { name, input, .. } if name == ReadServers::NAME.as_str() => {
+            Some(input.to::<ReadServers>().ok()?.boots.all().cloned().collect())
+        }
         StepKind::Activity { .. }
         | StepKind::Timer { .. }
         | StepKind::Signal { .. }

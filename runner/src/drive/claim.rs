@@ -81,14 +81,10 @@ impl Claimant<'_> {
             return Ok(Ok(Claimed::Taken(holder)));
         }
         let first = runner.candidates(id).into_iter().next();
-        let reconnect = Reconnect {
-            runner,
-            open,
-            settings: &first.ok_or_else(|| no_context(id))?.settings,
-        };
-        let reached = reconnect
-            .retry(|| Box::pin(runner.reach(Some(id), runner.candidates(id))))
-            .await;
+        let reconnect =
+            Reconnect { runner, open, settings: &first.ok_or_else(|| no_context(id))?.settings };
+        let reached =
+            reconnect.retry(|| Box::pin(runner.reach(Some(id), runner.candidates(id)))).await;
         let ReachedCluster { cluster, access } = reached.map_err(|failure| {
             // The command's own kubeconfig was only a guess.
             let is_guess =
@@ -102,9 +98,7 @@ impl Claimant<'_> {
         runner.refuse_own_cluster(&cluster).await?;
         runner.refuse_own_etcd(&cluster, &access).await?;
         let attempts = ClaimAttempts::ThroughOutage(&reconnect);
-        self.take(&cluster, &access.settings.clock, open, attempts)
-            .await
-            .map(Ok)
+        self.take(&cluster, &access.settings.clock, open, attempts).await.map(Ok)
     }
 
     /// What keeps this journal from needing the lease, which the runs' owner may hold.
@@ -191,9 +185,7 @@ impl Claimant<'_> {
                     Err(holder) => return Ok(Err(holder)),
                 };
             }
-            let Self {
-                runner, journal, ..
-            } = *self;
+            let Self { runner, journal, .. } = *self;
             let lease = ownership::acquire_under(runner, cluster, journal, unit.as_ref());
             let ownership = lease.await?;
             Ok(Ok((unit, ownership)))
@@ -210,11 +202,7 @@ impl Claimant<'_> {
     ) -> Result<ClusterClaim, Failure> {
         let replicas = self.replicas;
         let attached = match &ownership {
-            Some(own) => {
-                replicas
-                    .attach_under(cluster, clock, &own.positions())
-                    .await
-            }
+            Some(own) => replicas.attach_under(cluster, clock, &own.positions()).await,
             None => replicas.attach(cluster, clock, false).await,
         };
         match attached {

@@ -22,18 +22,9 @@ pub(crate) async fn run_directly<A: ClusterActivity>(
     run: RunId,
     activity: A,
 ) -> Result<A::Output, ActivityError> {
-    let attempt = Attempt {
-        run,
-        command: CommandId(0),
-        number: 1,
-    };
+    let attempt = Attempt { run, command: CommandId(0), number: 1 };
     let quiet = Arc::new(|_: String| {});
-    let cx = ActivityContext::new(
-        cluster.clone(),
-        attempt,
-        RereadingClock::around(clock),
-        quiet,
-    );
+    let cx = ActivityContext::new(cluster.clone(), attempt, RereadingClock::around(clock), quiet);
     if cluster.has_silence_limit() {
         return activity.run(cx).await;
     }

@@ -32,11 +32,7 @@ impl WorkerFront {
             Listener::bind(dir).map_err(|e| Failure::io("opening the socket in", dir, &e))?;
         let mut background = JoinSet::new();
         background.spawn(listener.serve(group.clone(), None));
-        Ok(Self {
-            handle: group,
-            background,
-            relay: None,
-        })
+        Ok(Self { handle: group, background, relay: None })
     }
 
     /// A server's `runs` are brought up to date, so that it is offered every later one.
@@ -61,11 +57,7 @@ impl WorkerFront {
         Ok(Self {
             handle,
             background: JoinSet::new(),
-            relay: Some(RunningRelay {
-                member: member.clone(),
-                stop,
-                ended: Box::pin(ended),
-            }),
+            relay: Some(RunningRelay { member: member.clone(), stop, ended: Box::pin(ended) }),
         })
     }
 

@@ -31,10 +31,7 @@ impl Runner {
             };
             let options = ResumeOptions {
                 run: Some(run.run.to_string()),
-                replica: ReplicaOptions {
-                    defaults_to_cluster: true,
-                    ..ReplicaOptions::default()
-                },
+                replica: ReplicaOptions { defaults_to_cluster: true, ..ReplicaOptions::default() },
                 ..ResumeOptions::default()
             };
             // Otherwise another worker has the run by now.
@@ -42,9 +39,7 @@ impl Runner {
                 return Ok(None);
             };
             let reason = "no runner stays until the window closes".to_owned();
-            let skip = Action::Skip {
-                step: timer.to_string(),
-            };
+            let skip = Action::Skip { step: timer.to_string() };
             if let Err(failure) = session.record(&user_request(run.run, Some(reason), skip)) {
                 session.close().await?;
                 return Err(failure);

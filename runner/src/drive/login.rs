@@ -30,10 +30,7 @@ pub(crate) struct LoginKeeper {
 
 impl LoginKeeper {
     pub(crate) fn new(cluster: &Arc<Cluster>) -> Self {
-        Self {
-            cluster: cluster.clone(),
-            told: watch::Sender::default(),
-        }
+        Self { cluster: cluster.clone(), told: watch::Sender::default() }
     }
 
     /// For a run that the worker has read.

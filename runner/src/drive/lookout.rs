@@ -55,9 +55,7 @@ impl Presence {
             self.until = Some(at);
         }
         // The last check could not know this write's premises, and its input may be older than that.
-        if let Event::ActivityScheduled {
-            activity, class, ..
-        } = event
+        if let Event::ActivityScheduled { activity, class, .. } = event
             && *class != Effect::Observe
             && meaning_of(activity).is_some_and(RecordedMeaning::has_premises)
         {
@@ -139,14 +137,8 @@ impl Lookout {
             return None;
         }
         let began = clock.now();
-        let compared = Box::pin(compare(
-            &self.0.cluster,
-            clock,
-            &expected,
-            history,
-            Asker::Runner,
-        ))
-        .await;
+        let compared =
+            Box::pin(compare(&self.0.cluster, clock, &expected, history, Asker::Runner)).await;
         if compared.overtaking.is_none() && !compared.is_partial {
             self.runs().get_mut(&run)?.until = Some(began);
         }

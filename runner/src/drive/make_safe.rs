@@ -59,10 +59,7 @@ impl MakeSafe {
         if found.is_none_or(|it| it.paused || it.target == it.rolled_out) {
             return Ok(None);
         }
-        let pause = PausePool {
-            pool: pool.clone(),
-            even_required: false,
-        };
+        let pause = PausePool { pool: pool.clone(), even_required: false };
         if self.write(*run, pause).await?.already {
             return Ok(None);
         }
@@ -109,10 +106,7 @@ impl MakeSafe {
         let run = run.run;
         let vcenters = input.goal.vcenters;
         match Box::pin(self.write(run, StartLeftVms { run, vcenters })).await {
-            Ok(nodes) => nodes
-                .iter()
-                .map(|node| self.vm_started(run, node))
-                .collect(),
+            Ok(nodes) => nodes.iter().map(|node| self.vm_started(run, node)).collect(),
             Err(failure) => {
                 self.runner.report(RunnerEvent::RunSkipped(&failure));
                 Vec::new()
@@ -141,10 +135,7 @@ impl MakeSafe {
 
     async fn write<A: ClusterActivity>(&self, run: RunId, step: A) -> Result<A::Output, Failure> {
         const {
-            assert!(
-                matches!(A::EFFECT, Effect::Declare),
-                "it must be safe to repeat"
-            );
+            assert!(matches!(A::EFFECT, Effect::Declare), "it must be safe to repeat");
         };
         let outcome = run_directly(&self.cluster, &self.clock, run, step).await;
         outcome.map_err(|error| survey_failure(&error))
@@ -173,9 +164,7 @@ impl SafeWrite {
             run: self.run,
             by: AUTHOR.to_owned(),
             reason: None,
-            what: Action::Note {
-                text: self.text.clone(),
-            },
+            what: Action::Note { text: self.text.clone() },
         }
     }
 

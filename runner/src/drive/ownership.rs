@@ -92,12 +92,8 @@ async fn take(
     adopting: &[RunId],
 ) -> Result<Ownership, Failure> {
     runner.refuse_own_cluster(cluster).await?;
-    let claim = Claim {
-        holder,
-        who: current_user(),
-        pid: std::process::id(),
-        held: runner.leases.clone(),
-    };
+    let claim =
+        Claim { holder, who: current_user(), pid: std::process::id(), held: runner.leases.clone() };
     let held = lease::take(cluster, &claim, taking, adopting, &|text| {
         runner.report(RunnerEvent::LeaseProgress(text));
     })
@@ -152,22 +148,14 @@ pub(crate) fn existing_holder(runner: &Runner) -> Result<Option<Holder>, Failure
 
 fn holder(dir: &Path, id: JournalId) -> Result<Holder, Failure> {
     static START: OnceLock<String> = OnceLock::new();
-    let start = START
-        .get_or_init(|| RunId::generate(SystemClock.now()).to_string())
-        .clone();
+    let start = START.get_or_init(|| RunId::generate(SystemClock.now()).to_string()).clone();
     // A copy of the journal is another file, on another machine or on this one.
     let file = dir.join("journal.id");
-    let place = std::fs::metadata(&file)
-        .map_err(|e| Failure::io("looking at", &file, &e))?
-        .ino();
+    let place = std::fs::metadata(&file).map_err(|e| Failure::io("looking at", &file, &e))?.ino();
     // The machine id is confidential.
     let place = blake3::hash(format!("{}/{place}", machine_id()).as_bytes());
     let home = format!("{}.{}", hostname(), &place.to_hex()[..10]);
-    Ok(Holder {
-        home,
-        journal: id.to_string(),
-        start,
-    })
+    Ok(Holder { home, journal: id.to_string(), start })
 }
 
 impl Ownership {
@@ -283,9 +271,9 @@ impl Ownership {
             Ok(Ok(ReleaseOutcome::Released)) => {}
             Ok(Ok(ReleaseOutcome::Lost(lost))) => return Some(lost),
             Ok(Ok(ReleaseOutcome::LeftToExpire)) => runner.report(RunnerEvent::LeaseKept),
-            Ok(Err(error)) => runner.report(RunnerEvent::LeaseNotReleased {
-                cause: &error.to_string(),
-            }),
+            Ok(Err(error)) => {
+                runner.report(RunnerEvent::LeaseNotReleased { cause: &error.to_string() })
+            }
             Err(_) => runner.report(RunnerEvent::LeaseNotReleased { cause: "no answer" }),
         }
         None
@@ -325,10 +313,9 @@ impl From<LeaseError> for Failure {
                 FailureClass::Failed,
                 "`windlass rbac` prints the permissions that this login needs",
             ),
-            LeaseError::Call { .. } => (
-                FailureClass::Unavailable,
-                "fix this and retry; nothing was changed",
-            ),
+            LeaseError::Call { .. } => {
+                (FailureClass::Unavailable, "fix this and retry; nothing was changed")
+            }
         };
         let failure = Self::new(kind, error.to_string(), next);
         if let LeaseError::Forbidden { .. } = error {

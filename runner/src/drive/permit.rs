@@ -63,10 +63,7 @@ impl StopPermit {
 /// A paused fleet stops no run: `windlass pause` records the pause in each run's own history.
 fn stop_of_fleet(word: &FleetWord, positions: &RunPositions, run: RunId) -> Option<Permission> {
     if let Some(reason) = word.reason_to_stop(run) {
-        return Some(Permission::Stopped {
-            by: requester(word.fleet),
-            reason: Some(reason),
-        });
+        return Some(Permission::Stopped { by: requester(word.fleet), reason: Some(reason) });
     }
     if word.is_cancelled {
         return None;
@@ -75,8 +72,6 @@ fn stop_of_fleet(word: &FleetWord, positions: &RunPositions, run: RunId) -> Opti
     word.member_of(run)?;
     Some(Permission::Stopped {
         by: OTHER_JOURNAL.to_owned(),
-        reason: Some(format!(
-            "the cluster's lease says that its fleet {position}"
-        )),
+        reason: Some(format!("the cluster's lease says that its fleet {position}")),
     })
 }

@@ -165,9 +165,7 @@ impl Session {
 
     pub(crate) fn import(&mut self, histories: Vec<LongerHistory>) -> Result<(), Failure> {
         let journal = self.journal.as_mut();
-        import_histories(&self.runner, histories, &mut |it| {
-            import_run(journal, it).map(drop)
-        })
+        import_histories(&self.runner, histories, &mut |it| import_run(journal, it).map(drop))
     }
 
     /// The session keeps the lease, or releases it if the replica can't be attached.

@@ -19,9 +19,7 @@ pub(crate) fn power_on(journal: &JournalView, run: &OpenRun) -> Result<Option<Po
     };
     let mut last = None;
     for record in journal.records_of(run.run) {
-        if let Event::ActivityScheduled {
-            activity, input, ..
-        } = record?.event
+        if let Event::ActivityScheduled { activity, input, .. } = record?.event
             && activity == UpgradeVm::NAME.as_str()
             && let Ok(UpgradeVm { node, .. }) = input.to()
             && node.boot.node.as_str() == name

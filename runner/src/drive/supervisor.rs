@@ -153,9 +153,7 @@ impl Supervisor {
         runs: &[RunId],
         claim: Option<ClusterClaim>,
     ) -> Result<(), Failure> {
-        let claimed = claim
-            .as_ref()
-            .map(|claim| WorkUnit::Cluster(claim.cluster.id().to_string()));
+        let claimed = claim.as_ref().map(|claim| WorkUnit::Cluster(claim.cluster.id().to_string()));
         let mut units = Vec::new();
         for run in runs {
             if let Some(state) = self.group.state(*run)? {
@@ -279,10 +277,7 @@ impl Supervisor {
     }
 
     fn on_worker_ended(&mut self, name: &str, runs: Vec<OpenRun>) {
-        let unit = &self
-            .workers
-            .remove(name)
-            .expect("`drive` spawns each worker");
+        let unit = &self.workers.remove(name).expect("`drive` spawns each worker");
         let until = self.setup.until;
         // Nothing else makes a worker return early.
         let was_fenced = !self.is_stopping && !runs.iter().all(|run| is_settled(run, until));
@@ -303,10 +298,8 @@ impl Supervisor {
     }
 
     fn on_news(&mut self, unit: &WorkUnit, news: UnitNews) -> Result<(), Failure> {
-        let is_pausing = matches!(
-            self.units.get(unit),
-            Some(UnitPhase::Resting(_) | UnitPhase::StandingBy(_))
-        );
+        let is_pausing =
+            matches!(self.units.get(unit), Some(UnitPhase::Resting(_) | UnitPhase::StandingBy(_)));
         if matches!(news, UnitNews::Rested) && !is_pausing {
             return Ok(());
         }
@@ -361,14 +354,8 @@ impl Supervisor {
         }
         let known = self.runs.get(&state.run).map(|wanted| &wanted.unit);
         let unit = WorkUnit::of(&state, known.or(unbound_to));
-        let wanted = WantedRun {
-            unit: unit.clone(),
-            is_due: true,
-            run: DrivenRun {
-                state,
-                failure: None,
-            },
-        };
+        let wanted =
+            WantedRun { unit: unit.clone(), is_due: true, run: DrivenRun { state, failure: None } };
         self.runs.insert(wanted.run.state.run, wanted);
         unit
     }
@@ -386,9 +373,7 @@ impl Supervisor {
     }
 
     fn open_ids(&self, unit: &WorkUnit) -> Vec<RunId> {
-        self.open_on(unit)
-            .map(|wanted| wanted.run.state.run)
-            .collect()
+        self.open_on(unit).map(|wanted| wanted.run.state.run).collect()
     }
 
     /// Takes the next step that the unit's runs call for.

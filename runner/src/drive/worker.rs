@@ -65,11 +65,7 @@ impl Runner {
 impl Session {
     /// Spawns the worker on the current runtime, and opens its control socket.
     pub fn drive(self, gates: GatePolicy) -> Result<ActiveWorker, Failure> {
-        let until = if gates == GatePolicy::Stop {
-            Until::Settled
-        } else {
-            Until::Ended
-        };
+        let until = if gates == GatePolicy::Stop { Until::Settled } else { Until::Ended };
         self.supervise(until, None)
     }
 
@@ -127,12 +123,7 @@ impl Session {
             self.replicas.finish().await;
             ending.conclude(closed.and(runs), until).await
         });
-        Ok(ActiveWorker {
-            handle,
-            member,
-            task,
-            outcome: None,
-        })
+        Ok(ActiveWorker { handle, member, task, outcome: None })
     }
 
     fn report_recovery(&self) {
@@ -183,8 +174,7 @@ impl ActiveWorker {
     pub fn finish(self) -> RunnerFuture<'static, Vec<OpenRun>> {
         Box::pin(async move {
             let runs = self.finish_each().await?.into_iter();
-            runs.map(|run| run.failure.map_or(Ok(run.state), Err))
-                .collect()
+            runs.map(|run| run.failure.map_or(Ok(run.state), Err)).collect()
         })
     }
 }
@@ -193,9 +183,5 @@ impl ActiveWorker {
 fn crashed(error: &tokio::task::JoinError) -> Failure {
     let next =
         "`windlass resume`; no progress was lost. This is a bug in windlass, please report it";
-    Failure::new(
-        FailureClass::Failed,
-        format!("the runner crashed: {error}"),
-        next,
-    )
+    Failure::new(FailureClass::Failed, format!("the runner crashed: {error}"), next)
 }

@@ -125,10 +125,7 @@ fn read_index(source: &mut dyn BufRead) -> Result<FleetIndex, ReadError> {
     let mut index: FleetIndex =
         serde_json::from_slice(&line).map_err(|_| wrong_index("is malformed"))?;
     if index.format > FORMAT {
-        return Err(ReadError::NewerFormat {
-            found: index.format,
-            known: FORMAT,
-        });
+        return Err(ReadError::NewerFormat { found: index.format, known: FORMAT });
     }
     let is_canonical = index.line() == line;
     let signature = std::mem::take(&mut index.signature);
@@ -173,14 +170,9 @@ impl<R: Read> Read for HashingReader<R> {
 
 fn wrong_run(listed: &IndexedRun, why: &str) -> ReadError {
     let run = listed.run;
-    wrong_index(&format!(
-        "lists run {run:#}, which is missing or was changed: {why}"
-    ))
+    wrong_index(&format!("lists run {run:#}, which is missing or was changed: {why}"))
 }
 
 fn wrong_index(detail: &str) -> ReadError {
-    ReadError::Wrong {
-        part: Part::Header,
-        detail: detail.to_owned(),
-    }
+    ReadError::Wrong { part: Part::Header, detail: detail.to_owned() }
 }

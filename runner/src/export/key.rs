@@ -64,10 +64,7 @@ impl SigningKey {
 
     fn make(journal: &Path, path: &Path) -> Result<Vec<u8>, Failure> {
         private::check(journal)?;
-        let made = std::fs::DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(journal);
+        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(journal);
         made.map_err(|e| Failure::io("creating the journal's directory", journal, &e))?;
         let document = Self::generate()?;
         let mut file = OpenOptions::new()
@@ -76,10 +73,8 @@ impl SigningKey {
             .mode(0o600)
             .open(path)
             .map_err(|e| Failure::io("creating the key in", path, &e))?;
-        file.write_all(&document)
-            .map_err(|e| Failure::io("creating the key in", path, &e))?;
-        file.sync_all()
-            .map_err(|e| Failure::io("creating the key in", path, &e))?;
+        file.write_all(&document).map_err(|e| Failure::io("creating the key in", path, &e))?;
+        file.sync_all().map_err(|e| Failure::io("creating the key in", path, &e))?;
         Ok(document)
     }
 

@@ -89,13 +89,7 @@ impl<'a> ExportSource<'a> {
         // From the export, so that the clusters have their redacted names.
         let mut clusters = self.runner.fleet_runs(&records_in(&own)?)?;
         let mut texts = vec![(self.run, own)];
-        for ClusterRun {
-            label,
-            run,
-            records,
-            ..
-        } in &mut clusters
-        {
+        for ClusterRun { label, run, records, .. } in &mut clusters {
             if records.is_empty() {
                 (self.warn)(&format!(
                     "warning: run {run:#} of cluster {label} is not in this journal, so the export \
@@ -109,11 +103,7 @@ impl<'a> ExportSource<'a> {
             total.redacted += exported.redacted;
             texts.push((*run, text));
         }
-        Ok(ExportParts {
-            texts,
-            clusters,
-            total,
-        })
+        Ok(ExportParts { texts, clusters, total })
     }
 
     fn write_run(
@@ -128,18 +118,7 @@ impl<'a> ExportSource<'a> {
         let key = self.key.public();
         let has_index = self.is_fleet && run == self.run;
         let write = if has_index { export_indexed } else { export };
-        write(
-            &log.reader,
-            Export {
-                run,
-                build,
-                journal: None,
-                key,
-                sign: &sign,
-                redactor,
-            },
-            out,
-        )
+        write(&log.reader, Export { run, build, journal: None, key, sign: &sign, redactor }, out)
     }
 }
 

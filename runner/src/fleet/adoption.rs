@@ -35,11 +35,7 @@ pub enum MemberStanding {
     Work(Box<PreparedRun>, Option<Adoption>),
     /// It lacks only its soak time and check, although its run has failed or was cancelled. The plan
     /// is that run's.
-    Unchecked {
-        prepared: Box<PreparedRun>,
-        adoption: Adoption,
-        why: String,
-    },
+    Unchecked { prepared: Box<PreparedRun>, adoption: Adoption, why: String },
 }
 
 /// An open run that a fleet may wait for.
@@ -100,11 +96,7 @@ impl Runner {
         let adoption = Adoption { run, is_outdated };
         let has_failed = state.cancelling || matches!(state.ended, Some(RunEnd::Failed(_)));
         Ok(if has_failed {
-            MemberStanding::Unchecked {
-                prepared,
-                adoption,
-                why,
-            }
+            MemberStanding::Unchecked { prepared, adoption, why }
         } else {
             MemberStanding::Work(prepared, Some(adoption))
         })
@@ -171,19 +163,12 @@ impl Runner {
         let first = fleet_of(&view.by).and_then(|parent| journal.records_of(parent).next()?.ok());
         let parent = first.as_ref().and_then(OpenRun::begin);
         let is_of_namesake = parent.is_some_and(|parent| is_fleet_named(&parent, fleet));
-        let updates = input
-            .to::<EusUpdate>()
-            .ok()
-            .zip(state.input.to::<EusUpdate>().ok());
+        let updates = input.to::<EusUpdate>().ok().zip(state.input.to::<EusUpdate>().ok());
         let has_same_settings = digest_of_options(&state.input) == digest_of_options(input)
             && updates.is_none_or(|(ours, theirs)| ours.is_on_path_of(&theirs));
         let is_outdated = !has_same_settings && has_goal(workflow);
-        Ok(
-            (is_of_namesake || has_same_settings).then_some(AdoptableRun {
-                adoption: Adoption { run, is_outdated },
-                is_of_namesake,
-            }),
-        )
+        Ok((is_of_namesake || has_same_settings)
+            .then_some(AdoptableRun { adoption: Adoption { run, is_outdated }, is_of_namesake }))
     }
 
     /// `ours` takes the place of the run's input.
@@ -208,10 +193,7 @@ impl Runner {
         let outline = Outline {
             cluster_name: labels::name(&state),
             from: labels::version(&state).map(str::to_owned),
-            updates: labels::target(&state)
-                .map(str::to_owned)
-                .into_iter()
-                .collect(),
+            updates: labels::target(&state).map(str::to_owned).into_iter().collect(),
             p50_seconds: if state.ended.is_some() { 0 } else { work },
             ..Outline::default()
         };
@@ -236,12 +218,7 @@ impl Runner {
         let journal = self.view_if_present()?;
         let mut open = journal.map_or_default(|it| it.open_runs().runs);
         open.retain(|run| !is_watch(run));
-        let FleetInput {
-            name,
-            workflow,
-            waves,
-            ..
-        } = fleet;
+        let FleetInput { name, workflow, waves, .. } = fleet;
         for run in &open {
             let mut members = waves.iter_mut().flat_map(|wave| &mut wave.clusters);
             if let Some(other) = fleet_input(run).filter(|other| other.name == *name) {

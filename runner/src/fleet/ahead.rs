@@ -34,23 +34,15 @@ pub(super) fn identity_requests(approvals: &[PassedApproval]) -> Vec<Request> {
     let mut requests = Vec::new();
     // An identity covers its author's latest events, as far as they have none yet.
     for (index, (approval, identity)) in approvals.iter().enumerate().rev() {
-        let own = || {
-            approvals[index..]
-                .iter()
-                .filter(|it| it.0.by == approval.by)
-        };
+        let own = || approvals[index..].iter().filter(|it| it.0.by == approval.by);
         // It must not spill over to a later approval that nobody has confirmed.
         if let Some(identity) = identity.clone().filter(|_| own().all(|it| it.1.is_some())) {
             let events = own().count();
-            requests.extend(
-                Identity { events, ..identity }
-                    .signal()
-                    .map(|what| Request {
-                        what,
-                        reason: None,
-                        ..approval.clone()
-                    }),
-            );
+            requests.extend(Identity { events, ..identity }.signal().map(|what| Request {
+                what,
+                reason: None,
+                ..approval.clone()
+            }));
         }
     }
     requests
@@ -112,9 +104,7 @@ fn kept_in(records: &[Record], cluster: &str) -> BTreeMap<String, KeptApproval> 
         } else if let Some(gate) = WithdrawnApproval::in_event(event).and_then(|it| own(&it.gate)) {
             first_approvers.remove(&gate);
             kept.remove(&gate);
-        } else if let Event::GateApproved {
-            gate, by, reason, ..
-        } = event
+        } else if let Event::GateApproved { gate, by, reason, .. } = event
             && let Some(gate) = own(gate)
         {
             let mut names = first_approvers.remove(&gate).unwrap_or_default();
@@ -124,12 +114,8 @@ fn kept_in(records: &[Record], cluster: &str) -> BTreeMap<String, KeptApproval> 
             if let Some(identity) = identity.as_mut().filter(|_| names.len() > 1) {
                 identity.username = None;
             }
-            let approval = KeptApproval {
-                identity,
-                by: names.join(" and "),
-                reason: reason.clone(),
-                at: *at,
-            };
+            let approval =
+                KeptApproval { identity, by: names.join(" and "), reason: reason.clone(), at: *at };
             kept.insert(gate, approval);
         }
     }

@@ -39,13 +39,7 @@ pub(super) fn blocked_start(
     } else {
         now.plus(CHECK_IN_WINDOW_EVERY).min(fails_at)
     };
-    ChildStart::Blocked(Blockage {
-        why,
-        since,
-        needed_by,
-        fails_at,
-        check_at,
-    })
+    ChildStart::Blocked(Blockage { why, since, needed_by, fails_at, check_at })
 }
 
 #[cfg(test)]
@@ -58,10 +52,7 @@ mod tests {
     }
 
     fn start(calendar: Option<&str>, now: u64) -> ChildStart {
-        let member = FleetMember {
-            expected_seconds: 3600,
-            ..FleetMember::default()
-        };
+        let member = FleetMember { expected_seconds: 3600, ..FleetMember::default() };
         let calendar = calendar.map(|yaml| Calendar::parse(yaml).unwrap());
         blocked_start(&member, calendar, "why".to_owned(), at(0), at(now))
     }

@@ -87,20 +87,14 @@ impl KeptState {
 fn need_of(state: &OpenRun) -> Option<String> {
     let run = state.run;
     if state.is_suspended() {
-        let how = if state.parked.is_some() {
-            "parked"
-        } else {
-            "paused"
-        };
+        let how = if state.parked.is_some() { "parked" } else { "paused" };
         return Some(format!("it is {how}: windlass explain {run:#}"));
     }
     let gate = state.open_gates().next()?;
     if is_about_findings(gate) {
         return Some(format!("the preflight blocks it: windlass explain {run:#}"));
     }
-    Some(format!(
-        "it waits for approval at gate {gate}: windlass approve {run:#}"
-    ))
+    Some(format!("it waits for approval at gate {gate}: windlass approve {run:#}"))
 }
 
 #[cfg(test)]

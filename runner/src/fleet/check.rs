@@ -73,11 +73,7 @@ pub(super) async fn check(
     let last_seen = Arc::new(Mutex::new("the cluster does not answer".to_owned()));
     let seen = last_seen.clone();
     let report = move |text| *seen.lock().unwrap_or_else(PoisonError::into_inner) = text;
-    let attempt = Attempt {
-        run: fleet,
-        command: CommandId(0),
-        number: 1,
-    };
+    let attempt = Attempt { run: fleet, command: CommandId(0), number: 1 };
     let clock = reached.access.settings.clock.clone();
     let cx = ActivityContext::new(reached.cluster.clone(), attempt, clock, Arc::new(report));
     // In a task of its own, or what it sees of the cluster would go into the fleet's history.
@@ -94,10 +90,9 @@ pub(super) async fn check(
     };
     match outcome {
         Ok(evidence) => Ok(MemberHealth::Healthy(evidence.join("; "))),
-        Err(error) if is_unasked && error.code == FORBIDDEN => Ok(MemberHealth::Healthy(format!(
-            "warning: not checked: {}",
-            error.message
-        ))),
+        Err(error) if is_unasked && error.code == FORBIDDEN => {
+            Ok(MemberHealth::Healthy(format!("warning: not checked: {}", error.message)))
+        }
         Err(error) if error.kind == FailureKind::Permanent => {
             Ok(MemberHealth::Unhealthy(error.message))
         }
@@ -108,11 +103,7 @@ pub(super) async fn check(
 async fn evidence(
     cx: &ActivityContext<Cluster>,
     input: &WorkflowInput,
-    CheckBasis {
-        accepted,
-        workloads,
-        ..
-    }: CheckBasis,
+    CheckBasis { accepted, workloads, .. }: CheckBasis,
 ) -> Result<Vec<String>, ActivityError> {
     let mut evidence = vec!["the API server answers".to_owned()];
     let mut settings = input.settings().cloned().unwrap_or_default();
@@ -137,10 +128,8 @@ async fn evidence(
         evidence.push(health.run(cx.clone()).await?.evidence);
     }
     if !settings.probes.is_empty() {
-        let probes = ProbeHealth {
-            probes: settings.probes,
-            label: "the end of the soak time".to_owned(),
-        };
+        let probes =
+            ProbeHealth { probes: settings.probes, label: "the end of the soak time".to_owned() };
         evidence.extend(probes.run(cx.clone()).await?.evidence);
     }
     if let Some(workloads) = workloads {

@@ -37,10 +37,7 @@ struct KnownFleets {
 
 impl OpenFleets {
     pub(crate) fn of(runner: &Runner) -> Self {
-        Self {
-            runner: runner.clone(),
-            known: Arc::default(),
-        }
+        Self { runner: runner.clone(), known: Arc::default() }
     }
 
     /// The first answer of an open fleet that has the cluster with this id. `asker` is the run
@@ -107,10 +104,7 @@ impl KnownFleets {
         if let Some(error) = read.damage.filter(|error| !is_lasting(error)) {
             return Err(error.into());
         }
-        let fleets = read
-            .runs
-            .iter()
-            .filter(|run| RunKind::of(run) == RunKind::Fleet);
+        let fleets = read.runs.iter().filter(|run| RunKind::of(run) == RunKind::Fleet);
         let open: BTreeSet<RunId> = fleets.map(|fleet| fleet.run).collect();
         self.words.retain(|fleet, _| open.contains(fleet));
         self.histories.retain(|fleet, _| open.contains(fleet));

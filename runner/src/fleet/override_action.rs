@@ -14,10 +14,7 @@ pub fn override_action(table: &FleetTable, wanted: &ClusterOverride) -> Result<A
         return Err(Failure::usage("the reason is empty", "say why"));
     }
     if (table.progress.input.done()).any(|one| one.name == wanted.cluster) {
-        return Err(Failure::usage(
-            format!("cluster {} is done", wanted.cluster),
-            next,
-        ));
+        return Err(Failure::usage(format!("cluster {} is done", wanted.cluster), next));
     }
     let mut wanted = wanted.clone();
     if let Some(member) = table.progress.input.member_named(&wanted.cluster) {
@@ -30,8 +27,5 @@ pub fn override_action(table: &FleetTable, wanted: &ClusterOverride) -> Result<A
         let message = format!("the request can't be recorded: {error}");
         Failure::new(FailureClass::Failed, message, "retry")
     })?;
-    Ok(Action::Signal {
-        signal: CLUSTER_SIGNAL.to_owned(),
-        payload,
-    })
+    Ok(Action::Signal { signal: CLUSTER_SIGNAL.to_owned(), payload })
 }

@@ -86,12 +86,7 @@ impl FleetPort for WorkerPort {
 
     fn next_need(&self, run: RunId, known: Option<String>) -> PortFuture<'_, Option<String>> {
         let changed = move |runs: &BoardRuns| Some(need(runs, run)).filter(|need| *need != known);
-        Box::pin(async move {
-            self.board
-                .until(run, changed)
-                .await
-                .map_err(|e| transient(&e))
-        })
+        Box::pin(async move { self.board.until(run, changed).await.map_err(|e| transient(&e)) })
     }
 
     fn check<'a>(&'a self, cluster: &'a str) -> PortFuture<'a, MemberHealth> {
@@ -272,10 +267,7 @@ impl WorkerPort {
         };
         let mut basis = CheckBasis::default();
         if let Some(run) = self.fleets.find(fleet, &member.id, run_of).await? {
-            let history = self
-                .runner
-                .read_unblocked(move |it| it.history(run))
-                .await?;
+            let history = self.runner.read_unblocked(move |it| it.history(run)).await?;
             basis = CheckBasis::of(&history, self.is_canary(member));
         }
         let mut members = self.input.members();
@@ -327,18 +319,14 @@ impl WorkerPort {
             Err(failure) if child.blocked_since.is_some() => return Ok(blocked(failure)),
             reached => reached?,
         };
-        (self.runner)
-            .refuse_lost_child(&reached.cluster, self.fleet, run)
-            .await?;
+        (self.runner).refuse_lost_child(&reached.cluster, self.fleet, run).await?;
         let dir = self.runner.journal_dir()?;
         let planner = self.planner(&reached, member, child).await?;
         let planner = planner.requiring_no_safeguards();
         if let Some(open) = planner.blocking_run(&input) {
             return self.adopt(open, &approved).await;
         }
-        self.runner
-            .refuse_own_etcd(&planner.cluster, &reached.access)
-            .await?;
+        self.runner.refuse_own_etcd(&planner.cluster, &reached.access).await?;
         ownership::refuse_if_held(&self.runner, &planner.cluster).await?;
         self.runner.refuse_run_elsewhere(&planner, &input).await?;
         let prepared = match approved.turn(&planner, input.clone(), &calendars).await? {
@@ -514,11 +502,9 @@ impl WorkerPort {
     /// A person may have paused or cancelled the fleet since this step was scheduled.
     fn refuse_if_halted(&self) -> Result<(), Failure> {
         match self.board.state(self.fleet).map_err(unavailable)? {
-            Some(fleet) if fleet.cancelling => Err(Failure::new(
-                FailureClass::Failed,
-                "the fleet was cancelled",
-                "start it again",
-            )),
+            Some(fleet) if fleet.cancelling => {
+                Err(Failure::new(FailureClass::Failed, "the fleet was cancelled", "start it again"))
+            }
             Some(fleet) if fleet.paused.is_some() => Err(try_again("the fleet is paused")),
             Some(_) | None => Ok(()),
         }
@@ -579,11 +565,7 @@ impl WorkerPort {
         start: &StartChild,
         prepared: &PreparedRun,
     ) -> Vec<String> {
-        let is_ours = |run| {
-            self.runner
-                .started_by(run)
-                .is_ok_and(|by| by == requester(self.fleet))
-        };
+        let is_ours = |run| self.runner.started_by(run).is_ok_and(|by| by == requester(self.fleet));
         let is_retried = |run| Some(run) == start.follows || is_ours(run);
         let stops = prepared.overrules.iter();
         let seen =
@@ -605,12 +587,7 @@ impl WorkerPort {
     }
 
     fn request(&self, run: RunId, what: Action, reason: String) -> Request {
-        Request {
-            run,
-            by: requester(self.fleet),
-            reason: Some(reason),
-            what,
-        }
+        Request { run, by: requester(self.fleet), reason: Some(reason), what }
     }
 
     async fn deliver(&self, request: Request) -> Result<Result<(), Refusal>, Failure> {
@@ -633,10 +610,7 @@ fn try_again(message: &str) -> Failure {
 }
 
 fn unavailable(failure: Failure) -> Failure {
-    Failure {
-        kind: FailureClass::Unavailable,
-        ..failure
-    }
+    Failure { kind: FailureClass::Unavailable, ..failure }
 }
 
 fn transient(failure: &Failure) -> ActivityError {

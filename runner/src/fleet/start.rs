@@ -54,14 +54,7 @@ impl Runner {
             // Before a journal is created for it.
             checked(&start.input)?;
             start.input.digest.clone_from(&start.digest);
-            let StartOptions {
-                approvals,
-                reason,
-                replica,
-                file,
-                by,
-                ..
-            } = start.options.clone();
+            let StartOptions { approvals, reason, replica, file, by, .. } = start.options.clone();
             let in_advance =
                 (start.input.members()).any(|(_, member)| !member.approvals.is_empty());
             let (run, by) = self.admit_start(
@@ -95,20 +88,15 @@ impl Runner {
                 plan: Some(start.digest),
             };
             let labels = reason.as_deref().map(reason_signal);
-            let labels = labels.map(|signal| Request {
-                by: by.clone(),
-                ..user_request(run, None, signal)
-            });
+            let labels =
+                labels.map(|signal| Request { by: by.clone(), ..user_request(run, None, signal) });
             let username = match start.input.members().next() {
                 Some((_, first)) => self.username_on(&first.id).await,
                 None => None,
             };
             let identity = self.identity_request(run, &by, username, Identity::ALL_EVENTS);
             let mut others = hold_request(run).into_iter().chain(labels).chain(identity);
-            let request = Request {
-                by,
-                ..user_request(run, reason, action)
-            };
+            let request = Request { by, ..user_request(run, reason, action) };
             if let Some(mut session) = session {
                 session.replicas.attach_directory(clock).await?;
                 session.record(&request)?;

@@ -61,10 +61,7 @@ impl MemberPlan {
         calendars: &[Calendar],
     ) -> Result<MemberTurn, Failure> {
         let mut pinned = input.with_approved_target(&self.scope);
-        if let Some(why) = planner
-            .reached(pinned.as_mut().unwrap_or(&mut input))
-            .await?
-        {
+        if let Some(why) = planner.reached(pinned.as_mut().unwrap_or(&mut input)).await? {
             return Ok(MemberTurn::Other(ChildStart::AtTarget(why)));
         }
         let mut rest = planner.plan_rest(input).await;

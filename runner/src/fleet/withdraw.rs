@@ -41,12 +41,8 @@ impl Runner {
         let word = FleetWord::read(self.view()?.records_of(fleet).map_while(Result::ok));
         let reason = word.and_then(|word| word.reason_to_stop(run));
         let reason = reason.unwrap_or_else(|| "its fleet has left it out".to_owned());
-        let answer = send(Request {
-            run,
-            by: requester(fleet),
-            reason: Some(reason),
-            what: Action::Cancel,
-        });
+        let answer =
+            send(Request { run, by: requester(fleet), reason: Some(reason), what: Action::Cancel });
         let answer = answer.await;
         // A refusal does not matter if the run has ended, or another call was first.
         match self.withdrawal_of(run)? {
@@ -125,12 +121,7 @@ impl Runner {
                 (true, _) if state.ended.is_some() => return Ok(Withdrawal::Ended),
                 (true, _) => return Ok(Withdrawal::GoesOn),
             };
-            let request = Request {
-                run,
-                by: by.to_owned(),
-                reason: Some(reason.to_owned()),
-                what,
-            };
+            let request = Request { run, by: by.to_owned(), reason: Some(reason.to_owned()), what };
             let answer = send(request).await;
             refused = answer.err().map(|failure| (history.len(), failure));
         }
@@ -141,12 +132,7 @@ impl Runner {
 fn has_written(history: &[Record], ignored: &[ActivityName]) -> bool {
     let mut writing = BTreeSet::new();
     for Record { event, .. } in history {
-        if let Event::ActivityScheduled {
-            command,
-            class,
-            activity,
-            ..
-        } = event
+        if let Event::ActivityScheduled { command, class, activity, .. } = event
             && *class != Effect::Observe
             && ignored.iter().all(|name| name.as_str() != activity)
         {

@@ -70,10 +70,7 @@ mod tests {
         ] {
             let warning = check(&fixed(hours), months).unwrap();
             let theirs = format!("UTC+0{hours}:00 for this machine");
-            assert!(
-                warning.contains(ours) && warning.contains(&theirs),
-                "{warning}"
-            );
+            assert!(warning.contains(ours) && warning.contains(&theirs), "{warning}");
         }
     }
 }

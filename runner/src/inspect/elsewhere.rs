@@ -133,11 +133,7 @@ impl Runner {
             .filter(|run| runs.iter().all(|it| it.state.run != *run))
             .map(|run| standing_of(run, &self.readable(run), lease, Some(&copies)))
             .filter(|standing| standing.end.is_none() && standing.is_taken_over());
-        Ok(ClusterRuns {
-            runs,
-            unreplicated,
-            cluster,
-        })
+        Ok(ClusterRuns { runs, unreplicated, cluster })
     }
 
     async fn runs_in(
@@ -173,9 +169,7 @@ impl Runner {
     /// open on the lease, so no earlier one counts.
     pub(super) fn open_foreign_run(&self, lease: &LeaseReading) -> Result<Option<RunId>, Failure> {
         let positions = lease.record.iter().flat_map(LeaseRecord::positions);
-        let last = positions
-            .filter_map(|(_, text)| cluster_run_time(text))
-            .max();
+        let last = positions.filter_map(|(_, text)| cluster_run_time(text)).max();
         let mut foreign = self.foreign_positions(lease)?.into_iter();
         let newest = foreign.find(|(_, at, _)| Some(*at) == last);
         Ok(newest.and_then(|(run, _, is_open)| is_open.then_some(run)))
@@ -243,10 +237,8 @@ impl Runner {
         let replica = ReplicaOptions::default();
         let found = self.runs_in_replicas(&planner.cluster, &replica).await;
         let found = found.unwrap_or_else(|failure| {
-            let warning = format!(
-                "the runs of other machines are not checked: {}",
-                failure.message
-            );
+            let warning =
+                format!("the runs of other machines are not checked: {}", failure.message);
             self.report(RunnerEvent::JournalWarning(&warning));
             Vec::new()
         });

@@ -56,10 +56,7 @@ impl Runner {
         Hints::new(journal, move |before| {
             let entry = before.rsplit(" | ").next().unwrap_or_default();
             let cluster = entry.split(' ').find_map(|word| members.get(word));
-            ClusterOptions {
-                with_run: false,
-                ..runner.cluster_options(cluster)
-            }
+            ClusterOptions { with_run: false, ..runner.cluster_options(cluster) }
         })
     }
 
@@ -85,15 +82,9 @@ impl Runner {
 fn options_for(known: &KnownContext) -> ClusterOptions {
     if let Some(login) = &known.hub {
         // Without such a context the command fails. Without the option it would go to the hub.
-        return ClusterOptions {
-            context: Some(login.name.clone()),
-            ..ClusterOptions::default()
-        };
+        return ClusterOptions { context: Some(login.name.clone()), ..ClusterOptions::default() };
     }
-    let mut connection = Connection {
-        kubeconfig: None,
-        context: Some(known.context.clone()),
-    };
+    let mut connection = Connection { kubeconfig: None, context: Some(known.context.clone()) };
     let is_default = KnownContext::server_of(&connection).as_ref() == Some(&known.server);
     if !is_default {
         connection.kubeconfig = Some(known.kubeconfig.clone());

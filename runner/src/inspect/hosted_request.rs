@@ -66,10 +66,7 @@ mod tests {
             cluster: HostedName::new("clusters", "shop").into(),
             pool: None,
             from: "old".to_owned(),
-            to: Release {
-                version: "4.17.11".parse().unwrap(),
-                image: "new".to_owned(),
-            },
+            to: Release { version: "4.17.11".parse().unwrap(), image: "new".to_owned() },
             held: None,
             keeps_release: false,
         };
@@ -80,11 +77,7 @@ mod tests {
             ("newer", "4.16.20", true),
             ("old", "4.16.20", true),
         ] {
-            assert_eq!(
-                has_moved_on(&change, image, version),
-                expect,
-                "{image}, {version}"
-            );
+            assert_eq!(has_moved_on(&change, image, version), expect, "{image}, {version}");
         }
     }
 }

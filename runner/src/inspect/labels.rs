@@ -44,10 +44,7 @@ impl RunLabels {
         version: Option<&str>,
         reason: Option<&str>,
     ) -> Self {
-        Self::default()
-            .with(CLUSTER, cluster)
-            .with(VERSION, version)
-            .with(REASON, reason)
+        Self::default().with(CLUSTER, cluster).with(VERSION, version).with(REASON, reason)
     }
 
     /// Gives them to a run that gets no plan.
@@ -69,8 +66,7 @@ impl RunLabels {
     }
 
     pub(crate) fn in_fleet(self, name: &str, known: Option<&KnownContext>) -> Self {
-        self.reached_by(known)
-            .with(CLUSTER, Some(&name_in_fleet(name, known)))
+        self.reached_by(known).with(CLUSTER, Some(&name_in_fleet(name, known)))
     }
 
     pub(crate) fn cluster(&self) -> Option<&String> {
@@ -102,9 +98,7 @@ impl Serialize for RunLabels {
 /// A fleet that lists the contexts of `oc login` has not named its clusters.
 pub(crate) fn name_in_fleet(name: &str, known: Option<&KnownContext>) -> String {
     let unnamed = known.filter(|known| known.context == name && known.given_name().is_none());
-    unnamed
-        .and_then(server_name)
-        .unwrap_or_else(|| name.to_owned())
+    unnamed.and_then(server_name).unwrap_or_else(|| name.to_owned())
 }
 
 pub(crate) fn reason_signal(reason: &str) -> Action {
@@ -157,10 +151,7 @@ impl Runner {
 fn next_name(runs: &[OpenRun], known: &KnownContext, is_shared: bool) -> Option<String> {
     let host = known.host();
     let named = || {
-        let names = runs
-            .iter()
-            .rev()
-            .filter_map(|run| Some((run.run, cluster(run)?)));
+        let names = runs.iter().rev().filter_map(|run| Some((run.run, cluster(run)?)));
         names.filter(|(_, name)| *name != host)
     };
     let by_fleet = named().find(|(run, _)| is_fleet_child(*run));

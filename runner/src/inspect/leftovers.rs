@@ -48,9 +48,7 @@ impl ChangeSurvey {
 
     /// What to say instead of the record, if someone has removed a part of the change.
     pub fn correction(&self, run: RunId, key: &str) -> Option<&str> {
-        self.corrections
-            .get(&(run, key.to_owned()))
-            .map(String::as_str)
+        self.corrections.get(&(run, key.to_owned())).map(String::as_str)
     }
 
     /// Only an ended run's change is gone permanently. An open run may make it again.
@@ -103,8 +101,7 @@ impl ChangeSurvey {
                 if is_guard(key) && self.is_in_force(run.run, key) == Some(true) {
                     match Box::pin(find_lifted(&cluster)).await {
                         Ok(Some(what)) => {
-                            self.corrections
-                                .insert((run.run, key.clone()), lifted_text(&what));
+                            self.corrections.insert((run.run, key.clone()), lifted_text(&what));
                         }
                         Ok(None) => {}
                         Err(error) => self.note_unread(runner.run_label(run), error)?,
@@ -120,11 +117,7 @@ impl ChangeSurvey {
 
     fn note_unread(&mut self, cluster: String, error: ActivityError) -> Result<(), Failure> {
         if error.code == "timeout" {
-            return Err(Failure::new(
-                FailureClass::Unavailable,
-                error.message,
-                "retry",
-            ));
+            return Err(Failure::new(FailureClass::Unavailable, error.message, "retry"));
         }
         self.failures.push((cluster, error.message));
         Ok(())
@@ -254,9 +247,7 @@ fn patch_of(run: &OpenRun, key: &str) -> Option<HookPatch> {
     let (name, _) = hook_and_stage(key)?;
     let mut input = WorkflowInput::parse(&run.workflow, &run.input).ok()?;
     let hooks = &input.extras_mut().hooks.all;
-    let hook = hooks
-        .iter()
-        .find(|it| it.name == name && it.undo.is_none())?;
+    let hook = hooks.iter().find(|it| it.name == name && it.undo.is_none())?;
     let HookAction::Patch(patch) = &hook.work.action else {
         return None;
     };

@@ -52,13 +52,8 @@ impl Runner {
             None => Vec::new(),
         };
         let is_later = |it: &&OpenRun| it.ended.is_none() && RunKind::of(it) == RunKind::Cluster;
-        let later = runs
-            .iter()
-            .filter(is_later)
-            .find(|it| it.started_at > view.state.last_at);
-        let later_run = later
-            .map(|it| it.run)
-            .filter(|_| view.state.ended.is_some());
+        let later = runs.iter().filter(is_later).find(|it| it.started_at > view.state.last_at);
+        let later_run = later.map(|it| it.run).filter(|_| view.state.ended.is_some());
         runs.retain(|it| it.run != run && it.ended.is_some() && Unfinished::is_possible(it));
         runs.push(view.state);
         let mut all = RunModels::default();
@@ -101,15 +96,10 @@ impl Runner {
             && model.state_at(state.last_at).stands_still()
             && let Err(failure) = Box::pin(self.look_at_overtaking(&mut model)).await
         {
-            tracing::debug!(
-                cause = failure.message,
-                "can't tell if the run is overtaken"
-            );
+            tracing::debug!(cause = failure.message, "can't tell if the run is overtaken");
         }
         let others = all.models.values();
-        let other_alarms = others
-            .flat_map(|it| Alarm::of(it, it.view.state.last_at))
-            .collect();
+        let other_alarms = others.flat_map(|it| Alarm::of(it, it.view.state.last_at)).collect();
         let worker = all.workers.of(&model.view.state).cloned();
         Ok(ReadModel {
             worker: if model.is_driven { worker } else { None },
@@ -152,10 +142,7 @@ impl RunModels {
     /// For a list, which shows only each run's state and need. In etcd each history would cost
     /// requests of its own, while one pass through a log has them all.
     pub fn for_list(runner: &Runner) -> Self {
-        Self {
-            takes_summaries: runner.is_shared(),
-            ..Self::default()
-        }
+        Self { takes_summaries: runner.is_shared(), ..Self::default() }
     }
 
     pub fn get(&self, run: RunId) -> Option<&RunModel> {
@@ -244,11 +231,8 @@ impl RunModels {
         };
         let clusters: BTreeSet<String> = idle.values().cloned().collect();
         let answers = in_turns(clusters.into_iter().map(ask).collect()).await;
-        let leases: BTreeMap<_, _> = answers
-            .into_iter()
-            .flatten()
-            .map(|(lease, id)| (id, lease))
-            .collect();
+        let leases: BTreeMap<_, _> =
+            answers.into_iter().flatten().map(|(lease, id)| (id, lease)).collect();
         let runs: Vec<RunId> = idle.keys().copied().collect();
         let mut histories: BTreeMap<RunId, Vec<Record>> = BTreeMap::new();
         for record in journal.records_of_each(&runs) {

@@ -174,10 +174,7 @@ async fn has_rejoined(cluster: &Cluster, run: &RunView) -> Result<bool, Failure>
         return Ok(false);
     };
     let central = Box::pin(Central::look(cluster)).await.map_err(unread)?;
-    let mut voters = central
-        .raft(kick.database)
-        .into_iter()
-        .flat_map(Raft::voters);
+    let mut voters = central.raft(kick.database).into_iter().flat_map(Raft::voters);
     Ok(voters.any(|it| it.address == kick.address && it.short != kick.short))
 }
 

@@ -40,10 +40,7 @@ pub(super) async fn reachable(
             }
             // The plan asks again, and reports it.
             Err(failure) => {
-                tracing::debug!(
-                    cause = failure.message,
-                    "the planned releases may be in reach"
-                );
+                tracing::debug!(cause = failure.message, "the planned releases may be in reach");
                 break;
             }
         }
@@ -110,12 +107,7 @@ mod tests {
                 found.push(candidate.workflow().to_owned());
             }
         }
-        let expected = [
-            "--to 4.18.5 --via 4.17.11",
-            "--to 4.18.5",
-            "--to 4.18",
-            "cluster-update",
-        ];
+        let expected = ["--to 4.18.5 --via 4.17.11", "--to 4.18.5", "--to 4.18", "cluster-update"];
         assert_eq!(found, expected);
     }
 }

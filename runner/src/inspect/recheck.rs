@@ -35,10 +35,7 @@ impl Runner {
                 let message = format!("the check of run {run:#} can't be recorded: {error}");
                 Failure::new(FailureClass::Failed, message, "windlass preflight")
             })?;
-            Ok(Action::Signal {
-                signal: RECHECK_SIGNAL.to_owned(),
-                payload,
-            })
+            Ok(Action::Signal { signal: RECHECK_SIGNAL.to_owned(), payload })
         })
     }
 
@@ -58,17 +55,15 @@ impl Runner {
             let next = next_recheck(history, &offline_registry());
             let next = next.map_err(|it| failed(unreplayable::cause(&it.message).to_owned()))?;
             let has_begun = next.is_none();
-            let (activity, input) = next
-                .or(recorded)
-                .ok_or_else(|| nothing_ahead(run, &state.workflow))?;
+            let (activity, input) =
+                next.or(recorded).ok_or_else(|| nothing_ahead(run, &state.workflow))?;
             let id = state.cluster.as_deref().unwrap_or(Cluster::NONE);
             let (cluster, access) = self.reach_known(id).await?;
             let registry = register(Registry::new(), &cluster);
             let output = registry.run_activity(activity, &input, access.settings.clock.clone());
             let output = output.await.map_err(|error| survey_failure(&error))?;
-            let mut report = output
-                .to::<RecheckReport>()
-                .map_err(|error| failed(error.to_string()))?;
+            let mut report =
+                output.to::<RecheckReport>().map_err(|error| failed(error.to_string()))?;
             if has_begun && !report.steps.is_empty() {
                 let begun = report.steps.remove(0);
                 report.found.obstacles.retain(|it| it.step != begun);
@@ -95,8 +90,5 @@ fn nothing_ahead(run: RunId, workflow: &str) -> Failure {
     } else {
         format!("run {run:#} is of {workflow}, which does not repeat its preflight")
     };
-    Failure::usage(
-        message,
-        "`windlass preflight WORKFLOW` makes the checks of a start",
-    )
+    Failure::usage(message, "`windlass preflight WORKFLOW` makes the checks of a start")
 }

@@ -98,11 +98,7 @@ impl Runner {
             let rest = self.rest_after(&model, &history).await?;
             let mut new_local_use = local_use_of(&ended.workflow, &ended.input).lines();
             new_local_use.retain(|line| !self.was_allowed(line));
-            Ok(RestOfRun {
-                ended,
-                rest,
-                new_local_use,
-            })
+            Ok(RestOfRun { ended, rest, new_local_use })
         })
     }
 
@@ -124,14 +120,7 @@ impl Runner {
     async fn rest_after(&self, run: &RunModel, history: &[Record]) -> Result<Rest, Failure> {
         let expected = Expectation::of(history);
         let planner = self.advisory_planner(&run.view.state).await?;
-        Box::pin(rest_of(
-            &planner,
-            run,
-            history,
-            &expected,
-            CleanUp::ByNextRun,
-        ))
-        .await
+        Box::pin(rest_of(&planner, run, history, &expected, CleanUp::ByNextRun)).await
     }
 
     async fn advisory_planner(&self, run: &OpenRun) -> Result<Planner, Failure> {
@@ -294,10 +283,7 @@ fn halves_left(
     let removes = leaving != joining && leaving.is_some_and(|it| found.has_member(it));
     let is_replaced =
         leaving.is_some() && found.name.split(',').count() > staying + usize::from(removes);
-    (
-        removes,
-        !is_replaced && joining.is_some_and(|it| !found.has_member(it)),
-    )
+    (removes, !is_replaced && joining.is_some_and(|it| !found.has_member(it)))
 }
 
 /// The adoption of the opposite migration, if people have switched back to the former plugin.
@@ -324,11 +310,7 @@ fn way_back(input: &WorkflowInput, found: &FieldValue) -> Option<WorkflowInput> 
 
 fn work(input: &WorkflowInput, found: &FieldValue) -> Result<Rest, Failure> {
     let (what, command) = describe(input, found)?;
-    Ok(Rest::Work {
-        what,
-        command,
-        input: Some((input.workflow(), input.json()?)),
-    })
+    Ok(Rest::Work { what, command, input: Some((input.workflow(), input.json()?)) })
 }
 
 /// Whether an update has reached its goal, apart from the pauses and policies that are left.
@@ -348,9 +330,7 @@ async fn is_updated(planner: &Planner, input: &WorkflowInput) -> Result<bool, Fa
     let pools = Survey { cluster, clock }.read(ListPools {}).await?;
     Ok(is_at_target
         && version.status.desired.image == at.image
-        && pools
-            .iter()
-            .all(|it| it.nodes == 0 || it.target == it.rolled_out))
+        && pools.iter().all(|it| it.nodes == 0 || it.target == it.rolled_out))
 }
 
 async fn has_paused_checks(planner: &Planner, run: &RunView) -> Result<bool, Failure> {
@@ -407,10 +387,7 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
     };
     let migration = |adopts: bool, is_live: bool| {
         let (what, verb) = if adopts {
-            (
-                "the rest of the migration, and its clean-up",
-                "adopt-procedure",
-            )
+            ("the rest of the migration, and its clean-up", "adopt-procedure")
         } else {
             ("the whole migration, if it is still wanted", "start")
         };
@@ -421,10 +398,7 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
         } else {
             ""
         };
-        Ok((
-            format!("{what}{outage}"),
-            with_host_options(&command, &input.json()?),
-        ))
+        Ok((format!("{what}{outage}"), with_host_options(&command, &input.json()?)))
     };
     let (what, options) = match input {
         WorkflowInput::ToOvn(it) | WorkflowInput::ToSdn(it) => return migration(it.adopt, it.live),
@@ -438,26 +412,19 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
             Wanted::Version(to) => (update_to(to.to_string()), format!("--to {to}")),
             Wanted::Digest(to) => (update_to(to.clone()), format!("--to-image {}", quote(to))),
             Wanted::Current => {
-                let option = if it.settings.keep_paused {
-                    " --keep-paused"
-                } else {
-                    ""
-                };
+                let option = if it.settings.keep_paused { " --keep-paused" } else { "" };
                 (it.wanted.to_string(), format!("--to current{option}"))
             }
-            Wanted::Newest => (
-                update_to("the newest release".to_owned()),
-                "--to latest".to_owned(),
-            ),
-            Wanted::NewestPatch => (
-                update_to("the newest patch release".to_owned()),
-                "--to latest-patch".to_owned(),
-            ),
+            Wanted::Newest => {
+                (update_to("the newest release".to_owned()), "--to latest".to_owned())
+            }
+            Wanted::NewestPatch => {
+                (update_to("the newest patch release".to_owned()), "--to latest-patch".to_owned())
+            }
         },
-        WorkflowInput::Remove(OvnCentralRemove { node, .. }) => (
-            format!("removing {node}"),
-            format!("--node {}", quote(node)),
-        ),
+        WorkflowInput::Remove(OvnCentralRemove { node, .. }) => {
+            (format!("removing {node}"), format!("--node {}", quote(node)))
+        }
         WorkflowInput::Add(OvnCentralAdd { node, .. }) => {
             (format!("adding {node}"), format!("--node {}", quote(node)))
         }
@@ -477,11 +444,7 @@ fn describe(input: &WorkflowInput, found: &FieldValue) -> Result<(String, String
         WorkflowInput::Plain(..) => ("what a new plan shows".to_owned(), "…".to_owned()),
     };
     let mut command = format!("windlass start {workflow} {options}");
-    if let WorkflowInput::Cluster(ClusterUpdate {
-        channel: Some(channel),
-        ..
-    }) = input
-    {
+    if let WorkflowInput::Cluster(ClusterUpdate { channel: Some(channel), .. }) = input {
         command.extend([" --channel ", &quote(channel.as_str())]);
     }
     Ok((what, command))

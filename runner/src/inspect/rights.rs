@@ -35,10 +35,9 @@ impl Runner {
         let asked = Box::pin(roles::missing_for_rounds(cluster, &run.workflow));
         match timeout(ANSWER_LIMIT, asked).await {
             Ok(Ok(None)) => {}
-            Ok(Ok(Some(cause))) => self.report(RunnerEvent::RoundsNotAllowed {
-                run: run.run,
-                cause: &cause,
-            }),
+            Ok(Ok(Some(cause))) => {
+                self.report(RunnerEvent::RoundsNotAllowed { run: run.run, cause: &cause })
+            }
             unknown => tracing::debug!(?unknown, "the login's rights could not be read"),
         }
     }

@@ -85,16 +85,10 @@ pub fn run_named<R: Borrow<OpenRun>>(name: &str, runs: &[R]) -> Result<Option<Ru
     let all = first_of_each.clone();
     first_of_each.retain(|old| !all.iter().any(|new| labels::is_rebuilt_as(old, new)));
     if first_of_each.len() > 1 {
-        let problem = format!(
-            "{} clusters or fleets are named {name}",
-            first_of_each.len()
-        );
+        let problem = format!("{} clusters or fleets are named {name}", first_of_each.len());
         return Err(ambiguous(&problem, &first_of_each));
     }
-    if named
-        .iter()
-        .any(|run| run.ended.is_none() && !is_watch(run))
-    {
+    if named.iter().any(|run| run.ended.is_none() && !is_watch(run)) {
         named.retain(|run| !is_watch(run));
     }
     let first = named.first().map(|run| run.run);
@@ -117,10 +111,7 @@ fn ambiguous(problem: &str, runs: &[&OpenRun]) -> Failure {
     if runs.len() > CHOICES {
         choices.push(format!("and {} more", runs.len() - CHOICES));
     }
-    Failure::usage(
-        format!("{problem}: {}", choices.join(", ")),
-        "use one of these ids",
-    )
+    Failure::usage(format!("{problem}: {}", choices.join(", ")), "use one of these ids")
 }
 
 #[cfg(test)]
@@ -142,11 +133,7 @@ mod tests {
 
     #[test]
     fn a_name_means_the_open_run_or_else_the_latest() {
-        let mut runs = vec![
-            ended(1, "a", "east"),
-            open(2, "a", "east"),
-            ended(3, "a", "east"),
-        ];
+        let mut runs = vec![ended(1, "a", "east"), open(2, "a", "east"), ended(3, "a", "east")];
         assert_eq!(select("east", &runs), "2");
         runs.remove(1);
         assert_eq!(select("east", &runs), "3");
@@ -177,11 +164,7 @@ mod tests {
             run.input = Json::of(&json!({"terms": {"cluster": name}})).expect("it is JSON");
             run
         };
-        let runs = [
-            hosted(1, "eu/shop"),
-            hosted(2, "us/shop"),
-            hosted(3, "eu/bank"),
-        ];
+        let runs = [hosted(1, "eu/shop"), hosted(2, "us/shop"), hosted(3, "eu/bank")];
         assert_eq!(select("bank", &runs), "3");
         assert_eq!(select("us/shop", &runs), "2");
         assert!(select("shop", &runs).starts_with("2 clusters"));
@@ -195,9 +178,7 @@ mod tests {
     fn a_name_that_is_also_part_of_an_id_is_refused() {
         let runs = [open(1, "a", "0202"), open(2, "b", "west")];
         let select = |by_id| or_by_name("0202", by_id, || Ok(runs.to_vec()));
-        let refusal = select(Ok(runs[1].run))
-            .expect_err("it has two meanings")
-            .message;
+        let refusal = select(Ok(runs[1].run)).expect_err("it has two meanings").message;
         assert!(refusal.contains("01010101 (") && refusal.contains("02020202 ("));
         assert_eq!(select(Err(no_such_run("0202"))), Ok(runs[0].run));
     }

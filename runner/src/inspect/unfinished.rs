@@ -83,9 +83,7 @@ pub(super) async fn have_all_rebooted(survey: &Survey<'_>, run: &RunView) -> Res
     let network = survey.cluster.must_get(None, "cluster").await;
     let network: ClusterNetwork = network.map_err(unread)?;
     let both = [NetworkPlugin::OvnKubernetes, NetworkPlugin::OpenShiftSdn];
-    let plugin = both
-        .into_iter()
-        .find(|it| it.name() == network.spec.network_type);
+    let plugin = both.into_iter().find(|it| it.name() == network.spec.network_type);
     let Some((plugin, migration)) = plugin.zip(input.migration_mut()) else {
         return Ok(false);
     };
@@ -98,21 +96,13 @@ pub(super) async fn have_all_rebooted(survey: &Survey<'_>, run: &RunView) -> Res
     let is_own_switch = steps::first_output::<SwitchPlugin>(run).is_none_or(|it| !it.already);
     let prepared = steps::first_output::<CheckPrepared>(run).filter(|_| is_own_switch);
     let old_ids = prepared.map_or_default(|it| it.boot_ids);
-    Ok(boots
-        .all()
-        .all(|boot| rebooted.contains(&boot.node) && !old_ids.contains(&boot.boot_id)))
+    Ok(boots.all().all(|boot| rebooted.contains(&boot.node) && !old_ids.contains(&boot.boot_id)))
 }
 
 /// Whether an offline migration is between its switch and its last reboot, also after a switch by hand.
 pub(super) async fn is_switched(survey: &Survey<'_>, run: &RunView) -> Result<bool, Failure> {
     let check = steps::of::<CheckMigration>(run).find_map(steps::input::<CheckMigration>);
-    let Some(CheckMigration {
-        from,
-        to,
-        live: false,
-        ..
-    }) = check
-    else {
+    let Some(CheckMigration { from, to, live: false, .. }) = check else {
         return Ok(false);
     };
     let found = Box::pin(survey.read(InferStep { from, to })).await?;

@@ -116,8 +116,7 @@ impl Runner {
     pub async fn first_with_unrecorded(&self) -> Result<Option<OpenRun>, Failure> {
         let mut runs = self.view()?.runs().runs;
         let mut survey = ChangeSurvey::default();
-        self.add_unrecorded(&mut runs, &[], &BTreeSet::new(), &mut survey)
-            .await;
+        self.add_unrecorded(&mut runs, &[], &BTreeSet::new(), &mut survey).await;
         runs.retain(|it| survey.in_force.keys().any(|(run, _)| *run == it.run));
         Ok(runs.into_iter().min_by_key(|run| run.last_at))
     }
@@ -214,10 +213,7 @@ async fn unowned_changes(
 }
 
 fn has_ended_early(run: &OpenRun) -> bool {
-    matches!(
-        EndCause::of(run),
-        Some(EndCause::Cancelled | EndCause::Failed)
-    )
+    matches!(EndCause::of(run), Some(EndCause::Cancelled | EndCause::Failed))
 }
 
 fn add_changes(
@@ -243,11 +239,7 @@ fn add_changes(
         if let Some(name) = &restored.member {
             text = format!("{name}: {text}");
         }
-        let held = PendingRevert {
-            text,
-            prior: Json::null(),
-            since: run.last_at,
-        };
+        let held = PendingRevert { text, prior: Json::null(), since: run.last_at };
         survey.in_force.insert((run.run, key.clone()), true);
         run.held.insert(key, held);
     }
@@ -271,11 +263,7 @@ pub(crate) async fn marked_changes(cluster: &Cluster) -> Result<Vec<MarkedChange
         }
     }
     let policies = if_allowed(cluster.list_if_served::<AdmissionPolicy>(&all).await)?;
-    let tickets = (
-        TICKETS,
-        format!("{TICKETS} {VERSION}"),
-        format!("{HELD}- {GUARDED}-"),
-    );
+    let tickets = (TICKETS, format!("{TICKETS} {VERSION}"), format!("{HELD}- {GUARDED}-"));
     for (name, objects, marks) in [tickets, (POLICY, POLICY.to_owned(), format!("{HELD_BY}-"))] {
         if left_policy(&pools) == Some(name) || policies.iter().any(|it| it.name() == name) {
             found.push(MarkedChange {

@@ -62,13 +62,7 @@ impl Runner {
             let known = own.and_then(|_| self.candidates(id).into_iter().next());
             let access = known.unwrap_or_else(|| access.clone());
             runner.remember(&cluster, &access, false)?;
-            Ok(Visit {
-                runner,
-                access,
-                runs,
-                cluster,
-                _dir: dir,
-            })
+            Ok(Visit { runner, access, runs, cluster, _dir: dir })
         })
     }
 }

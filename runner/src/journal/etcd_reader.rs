@@ -62,10 +62,7 @@ impl Iterator for EtcdRecords {
 pub(super) fn readable(heads: Result<Vec<RunHead>, EtcdError>) -> ReadableRuns {
     match heads {
         Ok(runs) => ReadableRuns { runs, damage: None },
-        Err(error) => ReadableRuns {
-            runs: Vec::new(),
-            damage: Some(error.into()),
-        },
+        Err(error) => ReadableRuns { runs: Vec::new(), damage: Some(error.into()) },
     }
 }
 
@@ -96,9 +93,7 @@ pub(super) fn all_records(
     store: &EtcdStore,
     ReadableRuns { runs, damage }: ReadableRuns,
 ) -> Vec<Result<Record, JournalError>> {
-    let histories = runs
-        .iter()
-        .flat_map(|head| EtcdRecords::of(store, head.run));
+    let histories = runs.iter().flat_map(|head| EtcdRecords::of(store, head.run));
     let mut records: Vec<_> = histories.chain(damage.map(Err)).collect();
     records.retain(|record| !record.as_ref().is_err_and(super::is_of_one_run));
     records.sort_by_key(|record| record.as_ref().map_or(u64::MAX, |record| record.global));
@@ -107,10 +102,8 @@ pub(super) fn all_records(
 
 /// The records that may show who last held a change that an ended run left behind, oldest first.
 pub(super) fn records_since_leftovers(store: &EtcdStore, runs: &[OpenRun]) -> Vec<Record> {
-    let leaving: Vec<&OpenRun> = runs
-        .iter()
-        .filter(|run| run.ended.is_some() && !run.held.is_empty())
-        .collect();
+    let leaving: Vec<&OpenRun> =
+        runs.iter().filter(|run| run.ended.is_some() && !run.held.is_empty()).collect();
     let may_hold = |run: &&OpenRun| {
         let follows =
             |left: &&OpenRun| left.cluster == run.cluster && left.started_at <= run.last_at;

@@ -34,19 +34,13 @@ impl ImportMarker {
         if let Some(mark) = read(dir)? {
             // One import at a time: never overwrite another's marker.
             return if mark.run == run {
-                Ok(Self {
-                    documents,
-                    is_resumed: true,
-                })
+                Ok(Self { documents, is_resumed: true })
             } else {
                 Err(unfinished(&mark))
             };
         }
         documents.write(&MARKER, &PendingImport { run, finish })?;
-        Ok(Self {
-            documents,
-            is_resumed: false,
-        })
+        Ok(Self { documents, is_resumed: false })
     }
 
     /// Imports a history and returns how many events were new. The marker stays until

@@ -30,7 +30,5 @@ pub(crate) fn left_behind(journal: &JournalView, cluster: &ClusterId) -> Vec<Ope
 pub(crate) fn left_paused(journal: &JournalView, cluster: &ClusterId) -> Vec<PoolName> {
     let runs = left_behind(journal, cluster);
     let keys = runs.iter().flat_map(|run| run.held.keys());
-    keys.filter_map(|key| paused_pool(key))
-        .map(PoolName::new)
-        .collect()
+    keys.filter_map(|key| paused_pool(key)).map(PoolName::new).collect()
 }

@@ -68,11 +68,8 @@ impl fmt::Display for JournalLocation {
 fn mistaken_scheme(text: &str) -> Option<&str> {
     let (word, rest) = text.split_at(text.find([':', '/'])?);
     let is_word = !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || c == '+');
-    let separators: &[&str] = if word.eq_ignore_ascii_case("etcd") {
-        &["://", ":/", ":", "//"]
-    } else {
-        &["://"]
-    };
+    let separators: &[&str] =
+        if word.eq_ignore_ascii_case("etcd") { &["://", ":/", ":", "//"] } else { &["://"] };
     let separator = separators.iter().find(|start| rest.starts_with(**start))?;
     is_word.then(|| &text[..word.len() + separator.len()])
 }
@@ -85,10 +82,7 @@ fn local_dir(address: &EtcdAddress) -> Option<PathBuf> {
 }
 
 fn state_home() -> Option<PathBuf> {
-    let absolute = |name: &str| {
-        std::env::var_os(name)
-            .map(PathBuf::from)
-            .filter(|path| path.is_absolute())
-    };
+    let absolute =
+        |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")))
 }

@@ -56,12 +56,8 @@ mod tests {
     }
 
     fn node(name: &str, from: i64, to: i64) -> NodeUpdate {
-        let [started, back] = [from, to].map(|second| {
-            Some(Moment {
-                at: at(second),
-                is_seen: true,
-            })
-        });
+        let [started, back] =
+            [from, to].map(|second| Some(Moment { at: at(second), is_seen: true }));
         NodeUpdate {
             node: name.to_owned(),
             pool: Some("worker".to_owned()),
@@ -81,20 +77,12 @@ mod tests {
                 node("before-the-watch", 0, 100),
                 node("whole", 100, 400),
                 node("in-a-gap", 900, 950),
-                NodeUpdate {
-                    started: None,
-                    ..node("crashed", 1000, 1060)
-                },
-                NodeUpdate {
-                    down: None,
-                    ..node("no-reboot", 1100, 1110)
-                },
+                NodeUpdate { started: None, ..node("crashed", 1000, 1060) },
+                NodeUpdate { down: None, ..node("no-reboot", 1100, 1110) },
             ],
             ..ClusterHistory::default()
         };
-        history.watch.stage = Some(Stage::Complete {
-            version: "4.18.5".to_owned(),
-        });
+        history.watch.stage = Some(Stage::Complete { version: "4.18.5".to_owned() });
         history.watch.joined_at = Some(at(0));
         history.watch.gaps.push(Gap {
             from: at(500),

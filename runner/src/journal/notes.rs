@@ -31,18 +31,12 @@ impl Runner {
         note.text = scrub(&note.text).into_owned();
         if note.text.trim().is_empty() || note.text.len() > LONGEST {
             let message = format!("a note must have a text, of at most {LONGEST} bytes");
-            return Err(Failure::usage(
-                message,
-                format!("windlass note {run:#} '…'"),
-            ));
+            return Err(Failure::usage(message, format!("windlass note {run:#} '…'")));
         }
         self.check_journal_dir()?;
         // Another command may add one at the same time. In etcd, the revision shows that.
-        let _turn = if self.is_shared() {
-            None
-        } else {
-            Some(StartLock::take(self.journal_dir()?).await?)
-        };
+        let _turn =
+            if self.is_shared() { None } else { Some(StartLock::take(self.journal_dir()?).await?) };
         self.merge_notes(run, &[note])
     }
 
@@ -53,11 +47,7 @@ impl Runner {
         for _ in 0..ATTEMPTS {
             let found = documents.find(&document)?;
             let mut notes = found.value?.unwrap_or_default();
-            let missing: Vec<_> = new
-                .iter()
-                .filter(|it| !notes.contains(it))
-                .cloned()
-                .collect();
+            let missing: Vec<_> = new.iter().filter(|it| !notes.contains(it)).cloned().collect();
             if missing.is_empty() {
                 return Ok(());
             }

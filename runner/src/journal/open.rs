@@ -20,9 +20,6 @@ pub(crate) fn open_on(
     dir: &Path,
     clock: &Arc<dyn Clock>,
 ) -> Result<DiskJournal, JournalError> {
-    let options = JournalOptions {
-        media,
-        ..JournalOptions::default()
-    };
+    let options = JournalOptions { media, ..JournalOptions::default() };
     DiskJournal::open(dir, clock, options)
 }

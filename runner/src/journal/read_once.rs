@@ -65,14 +65,9 @@ impl JournalMemory {
         index: usize,
         open: &dyn Fn() -> JournalRecords,
     ) -> Option<Result<Record, JournalError>> {
-        let mut all = self
-            .histories
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let known = all.entry(run).or_insert_with(|| KnownHistory {
-            records: Vec::new(),
-            rest: open(),
-        });
+        let mut all = self.histories.lock().unwrap_or_else(PoisonError::into_inner);
+        let known =
+            all.entry(run).or_insert_with(|| KnownHistory { records: Vec::new(), rest: open() });
         while known.records.len() <= index {
             match known.rest.next()? {
                 Ok(record) => known.records.push(record),

@@ -26,10 +26,7 @@ impl ContextScope {
             format!("belongs to cluster {}", self.runner.run_label(run))
         };
         Failure::usage(
-            format!(
-                "run {:#} {what}, but --context selects the runs of {}",
-                run.run, self.context
-            ),
+            format!("run {:#} {what}, but --context selects the runs of {}", run.run, self.context),
             "leave out --context, or name a run of that cluster",
         )
     }

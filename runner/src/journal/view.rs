@@ -110,17 +110,11 @@ impl JournalView {
     }
 
     pub(crate) fn named_by(self, runner: &Runner) -> Self {
-        Self {
-            names: Some(runner.clone()),
-            ..self
-        }
+        Self { names: Some(runner.clone()), ..self }
     }
 
     pub(super) fn limited_to(self, scope: ContextScope) -> Self {
-        Self {
-            scope: Some(scope),
-            ..self
-        }
+        Self { scope: Some(scope), ..self }
     }
 
     pub(super) fn etcd(&self) -> Option<&EtcdStore> {
@@ -346,10 +340,7 @@ impl JournalView {
     /// What an export reads. A run in etcd is first copied to a private temporary directory.
     pub fn log_of(&self, run: RunId) -> Result<RunLog, Failure> {
         match &self.source {
-            RecordSource::Folder(reader) => Ok(RunLog {
-                reader: reader.clone(),
-                _scratch: None,
-            }),
+            RecordSource::Folder(reader) => Ok(RunLog { reader: reader.clone(), _scratch: None }),
             RecordSource::Etcd(store) => scratch_log(store.history(run)?),
         }
     }
@@ -375,10 +366,7 @@ impl JournalView {
     fn with_names(&self, runs: &[RunId]) -> Vec<String> {
         let all = self.named_runs().runs;
         let named = |(run, id): (&RunId, String)| {
-            let name = all
-                .iter()
-                .find(|one| one.run == *run)
-                .and_then(labels::name);
+            let name = all.iter().find(|one| one.run == *run).and_then(labels::name);
             name.map_or_else(|| id.clone(), |name| format!("{id} ({name})"))
         };
         runs.iter().zip(short_ids(runs)).map(named).collect()
@@ -459,10 +447,7 @@ impl JournalView {
             Some(ReadableRuns { runs, damage: None })
         };
         // Accept text copied from our output: `run …708192a3`.
-        let text = text
-            .trim()
-            .trim_start_matches("run")
-            .trim_start_matches([' ', '/', '…', '.']);
+        let text = text.trim().trim_start_matches("run").trim_start_matches([' ', '/', '…', '.']);
         if let Ok(run) = text.parse::<RunId>() {
             return Ok(run);
         }
@@ -543,10 +528,7 @@ fn scratch_log(records: Vec<Record>) -> Result<RunLog, Failure> {
     import_run(&mut journal, records)
         .map_err(|e| Failure::new(FailureClass::Failed, e.to_string(), "windlass verify"))?;
     Box::new(journal).close()?;
-    Ok(RunLog {
-        reader: JournalReader::open(&dir)?,
-        _scratch: Some(scratch),
-    })
+    Ok(RunLog { reader: JournalReader::open(&dir)?, _scratch: Some(scratch) })
 }
 
 /// The worker that holds a directory's journal, if it responds.
@@ -637,18 +619,8 @@ mod tests {
             id("018f2b6c-1d2e-7a3b-8c40-1e6f00000001"),
             id("018f2b6c-1d2e-7a3b-8c41-1e6f00000001"),
         ];
-        let expect = [
-            "f708192a3",
-            "0708192a3",
-            "00000000",
-            "0-1e6f00000001",
-            "1-1e6f00000001",
-        ];
+        let expect = ["f708192a3", "0708192a3", "00000000", "0-1e6f00000001", "1-1e6f00000001"];
         assert_eq!(short_ids(&runs), expect);
-        assert!(
-            runs.iter()
-                .zip(&expect)
-                .all(|(run, name)| matches_id(*run, name))
-        );
+        assert!(runs.iter().zip(&expect).all(|(run, name)| matches_id(*run, name)));
     }
 }

@@ -38,13 +38,7 @@ pub(crate) type LongerHistory = Vec<Record>;
 impl RunLook {
     pub(crate) fn closed_history(&self) -> Option<LongerHistory> {
         let now = self.cluster.time();
-        closed_history(
-            &self.history,
-            &self.standing,
-            &self.lease,
-            &self.copies,
-            now,
-        )
+        closed_history(&self.history, &self.standing, &self.lease, &self.copies, now)
     }
 }
 
@@ -163,9 +157,7 @@ impl Runner {
 
     /// Whether the lease knows more than this journal of one of its own open runs.
     pub(crate) fn is_behind(&self, lease: &LeaseReading, runs: &[OpenRun]) -> bool {
-        let own = runs
-            .iter()
-            .filter(|it| it.ended.is_none() && lease.is_ours(it.run));
+        let own = runs.iter().filter(|it| it.ended.is_none() && lease.is_ours(it.run));
         let mut own = own.filter(|it| lease.position(it.run).is_some() && !it.awaits_recovery());
         own.any(|it| !standing_of(it.run, &self.readable(it.run), lease, None).is_current())
     }

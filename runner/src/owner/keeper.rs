@@ -38,10 +38,7 @@ impl HistoryKeeper {
         let Some(state) = OpenRun::fold(&records) else {
             return;
         };
-        let history = KeptHistory {
-            journal: self.journal.clone(),
-            records,
-        };
+        let history = KeptHistory { journal: self.journal.clone(), records };
         let runner = self.runner.clone();
         let cluster = self.cluster.clone();
         let mut writes = self.writes.lock().unwrap_or_else(PoisonError::into_inner);

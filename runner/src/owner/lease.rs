@@ -67,8 +67,7 @@ impl LeaseReading {
 
     /// Whether a run that this journal has is still its own.
     pub(crate) fn is_ours(&self, run: RunId) -> bool {
-        self.adopter(run)
-            .is_none_or(|it| Some(it) == self.journal.as_deref())
+        self.adopter(run).is_none_or(|it| Some(it) == self.journal.as_deref())
     }
 
     pub(crate) fn is_with_runbook(&self, run: RunId) -> bool {

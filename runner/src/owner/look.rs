@@ -51,12 +51,7 @@ impl Runner {
         let id = cluster.id().to_string();
         let here = move |runner: &Self| (existing_holder(runner), runner.clock_of(Some(&id)));
         let (us, clock) = self.read_unblocked(here).await;
-        Ok(LeaseReading::new(
-            record,
-            us?.as_ref(),
-            clock.now(),
-            cluster.clock_skew(),
-        ))
+        Ok(LeaseReading::new(record, us?.as_ref(), clock.now(), cluster.clock_skew()))
     }
 
     /// By the lease alone.
@@ -73,8 +68,7 @@ impl Runner {
     pub(crate) fn readable(&self, run: RunId) -> Vec<Record> {
         let records = self.view().map(|journal| journal.records_of(run));
         let records = records.into_iter().flatten();
-        self.followed_history(run)
-            .unwrap_or_else(|| records.map_while(Result::ok).collect())
+        self.followed_history(run).unwrap_or_else(|| records.map_while(Result::ok).collect())
     }
 
     /// The id of the cluster whose lease names the run's owner, if this journal can find it.
@@ -105,13 +99,7 @@ impl Runner {
                 });
                 standing = standing_of(run, &history, &lease, Some(&copies));
             }
-            Ok(RunLook {
-                cluster,
-                lease,
-                standing,
-                history,
-                copies,
-            })
+            Ok(RunLook { cluster, lease, standing, history, copies })
         })
     }
 
@@ -145,11 +133,7 @@ impl Runner {
         let obstacle = self.undriven().await.remove(&run).flatten();
         if let Some(why) = obstacle.filter(|why| is_ended_login(why) && !self.is_shared()) {
             let next = "log in again with `oc login`";
-            return Some(Err(Failure::with_advice(
-                FailureClass::Unavailable,
-                &why,
-                next,
-            )));
+            return Some(Err(Failure::with_advice(FailureClass::Unavailable, &why, next)));
         }
         self.look_at_run(&self.first_state(run)?).await
     }
@@ -160,10 +144,7 @@ impl Runner {
         &self,
         copy: &OpenRun,
     ) -> Result<Option<Vec<Record>>, Failure> {
-        if !matches!(
-            EndCause::of(copy),
-            None | Some(EndCause::Moved | EndCause::Abandoned)
-        ) {
+        if !matches!(EndCause::of(copy), None | Some(EndCause::Moved | EndCause::Abandoned)) {
             return Ok(None);
         }
         let run = copy.run;

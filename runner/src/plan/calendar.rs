@@ -127,22 +127,11 @@ fn overhang(blackout: &Blackout, from: Zone, to: Zone) -> Vec<Blackout> {
     // Summer time can change the side on which the days reach over, so each month is tried.
     let mut found: Vec<Blackout> = Vec::new();
     for day in (1..=12).filter_map(|month| NaiveDate::from_ymd_opt(2027, month, 1)) {
-        let sample = Blackout {
-            first: day,
-            last: day,
-            ..blackout.clone()
-        };
+        let sample = Blackout { first: day, last: day, ..blackout.clone() };
         for next in span_overhang(&sample, from, to) {
-            let days = if next.first < day {
-                monthly.with_day_before()
-            } else {
-                monthly.with_day_after()
-            };
-            let wider = Blackout {
-                monthly: Some(days),
-                reason: next.reason,
-                ..blackout.clone()
-            };
+            let days =
+                if next.first < day { monthly.with_day_before() } else { monthly.with_day_after() };
+            let wider = Blackout { monthly: Some(days), reason: next.reason, ..blackout.clone() };
             if !found.contains(&wider) {
                 found.push(wider);
             }
@@ -175,12 +164,7 @@ fn span_overhang(blackout: &Blackout, from: Zone, to: Zone) -> Vec<Blackout> {
     let mut days = Vec::new();
     for (first, last) in before.into_iter().chain(after) {
         if first <= last && is_storable(first) && is_storable(last) {
-            days.push(Blackout {
-                first,
-                last,
-                monthly: None,
-                reason: reason.clone(),
-            });
+            days.push(Blackout { first, last, monthly: None, reason: reason.clone() });
         }
     }
     days
@@ -246,10 +230,7 @@ mod tests {
             Whole(calendar(BERLIN, &["2027-03-01", "2027-04-01 fair"])),
         ];
         let all = ["2027-03-01", "2027-02-01 typed", "2027-04-01 fair"];
-        assert_eq!(
-            combine_calendars(&sources),
-            Ok(Some(calendar(sunday, &all)))
-        );
+        assert_eq!(combine_calendars(&sources), Ok(Some(calendar(sunday, &all))));
     }
 
     #[test]

@@ -51,10 +51,7 @@ impl Planner {
             return Ok(None);
         }
         let minors = Minor::of(&from.version).path_to(eus.target);
-        let hops = minors.into_iter().map(|minor| Hop {
-            minor,
-            release: None,
-        });
+        let hops = minors.into_iter().map(|minor| Hop { minor, release: None });
         Ok(Some(UpdatePath {
             channel: eus.channel.clone(),
             from,
@@ -143,9 +140,7 @@ impl Planner {
         let mut releases = Vec::new();
         for version in named.iter().filter(|it| **it > present.version) {
             let conditional = cluster.status.conditional_updates.iter();
-            let mut all = cluster
-                .plain_updates()
-                .chain(conditional.map(|it| &it.release));
+            let mut all = cluster.plain_updates().chain(conditional.map(|it| &it.release));
             let listed = all.find(|it| it.version == version.to_string());
             releases.push(Release {
                 version: version.clone(),

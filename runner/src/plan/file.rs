@@ -79,10 +79,7 @@ pub enum PlanFileError {
     #[error("does not match its own digest, {0}")]
     OtherDigest(String),
     #[error("was made at {made_at} and expired at {expires_at}")]
-    Expired {
-        made_at: Timestamp,
-        expires_at: Timestamp,
-    },
+    Expired { made_at: Timestamp, expires_at: Timestamp },
 }
 
 impl PlanFile {
@@ -158,9 +155,7 @@ impl PlanFile {
 
     /// The signer's public key.
     pub fn signer(&self) -> Option<&str> {
-        self.signature
-            .as_ref()
-            .map(|signature| signature.key.as_str())
+        self.signature.as_ref().map(|signature| signature.key.as_str())
     }
 
     fn check_signature(&self, content: Value, trusted: &[String]) -> Result<(), PlanFileError> {
@@ -171,10 +166,7 @@ impl PlanFile {
             return Err(PlanFileError::Changed);
         }
         if !trusted.contains(key) {
-            return Err(PlanFileError::Stranger {
-                by: self.made_by.clone(),
-                key: key.clone(),
-            });
+            return Err(PlanFileError::Stranger { by: self.made_by.clone(), key: key.clone() });
         }
         Ok(())
     }
@@ -210,10 +202,7 @@ mod tests {
         ] {
             let placement = Placement {
                 begin_at: hour(opens),
-                window: Window {
-                    begins: hour(opens),
-                    ends: hour(closes),
-                },
+                window: Window { begins: hour(opens), ends: hour(closes) },
                 latest_start: hour(closes),
             };
             let step = "update".to_owned();
@@ -235,11 +224,7 @@ mod tests {
         let trusted = [stored.signer().unwrap().to_owned()];
         let read = |text: &str| PlanFile::read(text.as_bytes(), stored.made_at, &trusted);
         let steps = read(text).unwrap().plan.steps;
-        assert!(
-            steps
-                .iter()
-                .any(|step| step.pool.as_deref() == Some("worker"))
-        );
+        assert!(steps.iter().any(|step| step.pool.as_deref() == Some("worker")));
         let changed = text.replacen(r#""summary":"#, r#""pool": "infra", "summary":"#, 1);
         assert_eq!(read(&changed), Err(PlanFileError::Changed));
     }

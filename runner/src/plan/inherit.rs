@@ -110,12 +110,7 @@ impl Runner {
             if calendar.is_none() && parts.is_empty() {
                 return Ok(None);
             }
-            Ok(Some(Inheritance {
-                from: earlier.run,
-                calendar,
-                parts,
-                new_local_use,
-            }))
+            Ok(Some(Inheritance { from: earlier.run, calendar, parts, new_local_use }))
         })
     }
 }
@@ -133,9 +128,9 @@ async fn continued_run(
     let workflow = input.workflow();
     Ok(match inherits_from(workflow) {
         Some(InheritsFrom::Update) => continued_update(journal, planner).await?,
-        Some(InheritsFrom::Migration) if input.adopts_migration() => left_behind(journal, cluster)
-            .into_iter()
-            .rfind(is_migration),
+        Some(InheritsFrom::Migration) if input.adopts_migration() => {
+            left_behind(journal, cluster).into_iter().rfind(is_migration)
+        }
         Some(InheritsFrom::Rollout(rollout_of)) => {
             let mut runs = journal.runs_on(cluster.as_str()).runs;
             runs.retain(|run| run.workflow == workflow);
@@ -203,11 +198,8 @@ fn holds_paused_pool(run: &OpenRun, pools: &[PoolState]) -> bool {
 fn may_have_left_rhel_nodes(run: &OpenRun) -> bool {
     let input = WorkflowInput::parse(&run.workflow, &run.input).ok();
     matches!(run.ended, Some(RunEnd::Failed(_) | RunEnd::Cancelled(_)))
-        && input.is_some_and(|input| {
-            input
-                .settings()
-                .is_some_and(|settings| settings.rhel.is_some())
-        })
+        && input
+            .is_some_and(|input| input.settings().is_some_and(|settings| settings.rhel.is_some()))
 }
 
 /// `runs` are those of the same workflow, oldest first. See [`InheritsFrom::Rollout`].
@@ -275,9 +267,7 @@ fn take_over(
     let ours = &mut input.extras_mut().workloads;
     let theirs = &earlier.extras_mut().workloads;
     let given = ours.clone();
-    ours.mode = ours
-        .mode
-        .or(theirs.mode.filter(|_| ours.protect.is_empty()));
+    ours.mode = ours.mode.or(theirs.mode.filter(|_| ours.protect.is_empty()));
     if ours.protect.is_empty() {
         ours.protect.clone_from(&theirs.protect);
     }
@@ -297,13 +287,10 @@ fn take_over(
     }
     if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) =
         (&mut *input, &earlier)
-        && let (None, Some(operators)) = (
-            ours.options.get(OPERATORS_FIELD),
-            theirs.options.get(OPERATORS_FIELD),
-        )
+        && let (None, Some(operators)) =
+            (ours.options.get(OPERATORS_FIELD), theirs.options.get(OPERATORS_FIELD))
     {
-        ours.options
-            .insert(OPERATORS_FIELD.to_owned(), operators.clone());
+        ours.options.insert(OPERATORS_FIELD.to_owned(), operators.clone());
         parts.push(InheritedOption::Operators);
     }
     let theirs = &earlier.extras_mut().hooks;
@@ -313,10 +300,8 @@ fn take_over(
         parts.push(InheritedOption::Hooks);
     }
     if let (WorkflowInput::Hosted(_, ours), WorkflowInput::Hosted(_, theirs)) = (input, &earlier)
-        && let (None, Some(probes)) = (
-            ours.options.get(PROBES_FIELD),
-            theirs.options.get(PROBES_FIELD),
-        )
+        && let (None, Some(probes)) =
+            (ours.options.get(PROBES_FIELD), theirs.options.get(PROBES_FIELD))
     {
         let read = HealthProbes::deserialize(probes);
         refuse_missing_programs(&read.map_err(|error| Failure::usage(error.to_string(), ""))?)?;

@@ -67,10 +67,7 @@ impl WorkflowInput {
         let next = "plan again with this build";
         let parsed = declaration_of(workflow).and_then(|known| Self::parse_as(known, json));
         let Some(parsed) = parsed else {
-            return Err(Failure::usage(
-                format!("there is no workflow {workflow}"),
-                next,
-            ));
+            return Err(Failure::usage(format!("there is no workflow {workflow}"), next));
         };
         parsed.map_err(|e| {
             Failure::usage(format!("the input of {workflow} can't be read: {e}"), next)
@@ -146,19 +143,12 @@ impl WorkflowInput {
 
     /// Input is recorded verbatim and would not work with its secrets redacted.
     pub fn refuse_secrets(&self) -> Result<(), Failure> {
-        let Some(line) = self
-            .local_use()?
-            .lines()
-            .into_iter()
-            .find(|line| scrub(line) != *line)
+        let Some(line) = self.local_use()?.lines().into_iter().find(|line| scrub(line) != *line)
         else {
             return Ok(());
         };
         Err(Failure::usage(
-            format!(
-                "this would put a secret into the plan and the journal: {}",
-                scrub(&line)
-            ),
+            format!("this would put a secret into the plan and the journal: {}", scrub(&line)),
             "leave it out; a probe can read it from url_file or token_file, a command from a file \
              or its environment",
         ))
@@ -295,10 +285,8 @@ impl WorkflowInput {
         settings.rounds = true;
         settings.chooses_nodes = true;
         settings.credentials.get_or_insert_default();
-        settings.longest_window_seconds = settings
-            .windows
-            .as_ref()
-            .map(|calendar| calendar.longest(now).as_secs());
+        settings.longest_window_seconds =
+            settings.windows.as_ref().map(|calendar| calendar.longest(now).as_secs());
         let given = settings.estimates.take();
         settings.estimates = Some(merged(estimates, given));
         if let Some(mut layered) = layered {
@@ -369,11 +357,7 @@ impl WorkflowInput {
             settings.planned.clone_from(&draft.findings.pins);
         }
         for timed in draft.steps() {
-            let DryRunStep::Activity {
-                asked,
-                result: Ok(output),
-            } = &timed.what
-            else {
+            let DryRunStep::Activity { asked, result: Ok(output) } = &timed.what else {
                 continue;
             };
             let is = |name: ActivityName| asked.activity == name.as_str();
@@ -397,11 +381,7 @@ impl WorkflowInput {
 /// Probe commands run locally, and a missing one would stop the run mid-maintenance.
 pub fn refuse_missing_programs(probes: &HealthProbes) -> Result<(), Failure> {
     probes.check_programs().map_err(|error| {
-        Failure::with_advice(
-            FailureClass::Usage,
-            &error,
-            "correct the probes, then plan again",
-        )
+        Failure::with_advice(FailureClass::Usage, &error, "correct the probes, then plan again")
     })
 }
 

@@ -42,11 +42,7 @@ impl Runner {
             }
             (None, None | Some(RunEnd::Completed(_))) => return Ok(None),
         };
-        Ok(OpenRun::fold(&history).map(|state| GivenUpRun {
-            state,
-            history,
-            is_foreign,
-        }))
+        Ok(OpenRun::fold(&history).map(|state| GivenUpRun { state, history, is_foreign }))
     }
 
     /// For a plan file and a fleet, whose plans inherit nothing.
@@ -106,10 +102,8 @@ pub(super) fn take_left_blackouts(
 fn blackouts_of(earlier: &GivenUpRun, now: Timestamp) -> Result<Option<CalendarSource>, Failure> {
     let run = &earlier.state;
     let mut input = WorkflowInput::parse(&run.workflow, &run.input)?;
-    let calendar = inherited_calendar(calendar_standing(
-        &earlier.history,
-        input.calendar_mut().take(),
-    ))?;
+    let calendar =
+        inherited_calendar(calendar_standing(&earlier.history, input.calendar_mut().take()))?;
     let yesterday = (now.to_datetime() - TimeDelta::days(1)).date_naive();
     let lasting = |mut calendar: Calendar| {
         calendar.blackouts.retain(|it| it.last >= yesterday);

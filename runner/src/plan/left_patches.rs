@@ -36,8 +36,6 @@ pub(super) fn left_patches(
 }
 
 fn patch_named<'a>(hooks: &'a [Hook], name: &str) -> Option<&'a HookAction> {
-    let hook = hooks
-        .iter()
-        .find(|it| it.name == name && it.stage == StageKind::Run)?;
+    let hook = hooks.iter().find(|it| it.name == name && it.stage == StageKind::Run)?;
     matches!(hook.work.action, HookAction::Patch(_)).then_some(&hook.work.action)
 }

@@ -44,14 +44,8 @@ pub struct BlockingRun {
 const REPAIRS: [&str; 3] = [HOSTED_BACKUP, HOSTED_ETCD_REPLACE, HOSTED_ETCD_RESTORE];
 
 /// The workflows that can't go on with a broken hosted etcd, and that change no etcd themselves.
-const REPAIRABLE: [&str; 6] = [
-    CLUSTER_UPDATE,
-    EUS_UPDATE,
-    HOSTED_CONFIG,
-    HOSTED_POOL_REPLACE,
-    HOSTED_RESTART,
-    HOSTED_UPDATE,
-];
+const REPAIRABLE: [&str; 6] =
+    [CLUSTER_UPDATE, EUS_UPDATE, HOSTED_CONFIG, HOSTED_POOL_REPLACE, HOSTED_RESTART, HOSTED_UPDATE];
 
 /// The checks that fail because a run is in progress.
 const CHECKS_AFFECTED_BY_RUN: [&str; 13] = [
@@ -84,10 +78,7 @@ impl Runner {
             let mut open = open_runs(self);
             self.add_names(&mut open);
             for run in &open {
-                self.report(RunnerEvent::OpenRunUnreachable {
-                    run,
-                    title: &title(run),
-                });
+                self.report(RunnerEvent::OpenRunUnreachable { run, title: &title(run) });
             }
         })?;
         // No journal means no leftovers. Damage is reported when it is opened for writing.
@@ -171,11 +162,7 @@ impl BlockingRun {
                     "{title} is running on this cluster: pid {} on {}, since {since}",
                     owner.pid, owner.host
                 );
-                (
-                    FailureClass::Busy,
-                    summary,
-                    format!("windlass status {id:#} --watch"),
-                )
+                (FailureClass::Busy, summary, format!("windlass status {id:#} --watch"))
             }
             _ if run.awaits_recovery() => (
                 FailureClass::NeedsPerson,
@@ -256,10 +243,7 @@ impl BlockingRun {
 
     /// The open run causes most failures, so its next command replaces the check's advice.
     pub fn with_next_step(&self, failure: Failure) -> Failure {
-        Failure {
-            next: self.next.clone(),
-            ..failure
-        }
+        Failure { next: self.next.clone(), ..failure }
     }
 
     /// Why a plan that was just shown can't be carried out now.
@@ -279,10 +263,8 @@ impl BlockingRun {
                 && CHECKS_AFFECTED_BY_RUN.contains(&check.id.as_str())
         };
         for check in report.checks.iter_mut().filter(is_of_run) {
-            check.remedy = Some(format!(
-                "run {:#} is open, and may be the cause: {}",
-                self.run, self.next
-            ));
+            check.remedy =
+                Some(format!("run {:#} is open, and may be the cause: {}", self.run, self.next));
         }
     }
 }
@@ -317,10 +299,7 @@ mod tests {
     fn run_title_includes_the_target() {
         let check = |workflow: &str, input: &str, expect: &str| {
             let input = serde_json::from_str(input).expect("it is JSON");
-            assert_eq!(
-                title(&run(workflow, &input)),
-                format!("run 8a8a8a8a ({expect})")
-            );
+            assert_eq!(title(&run(workflow, &input)), format!("run 8a8a8a8a ({expect})"));
         };
         check("eus-update", r#"{"target": "4.18"}"#, "eus-update to 4.18");
         check(
@@ -338,11 +317,8 @@ mod tests {
 
     #[test]
     fn suggests_one_command_to_continue() {
-        let owner = LockOwner {
-            pid: 4242,
-            host: "bastion".to_owned(),
-            since: Timestamp::from_micros(0),
-        };
+        let owner =
+            LockOwner { pid: 4242, host: "bastion".to_owned(), since: Timestamp::from_micros(0) };
         let run = run("eus-update", &serde_json::json!({"target": "4.18"}));
         let idle = BlockingRun::of(&run, None).refusal();
         assert_eq!(
@@ -357,10 +333,6 @@ mod tests {
             (driven.kind, driven.next.as_str()),
             (FailureClass::Busy, "windlass status 8a8a8a8a --watch")
         );
-        assert!(
-            driven.message.contains("pid 4242 on bastion"),
-            "{}",
-            driven.message
-        );
+        assert!(driven.message.contains("pid 4242 on bastion"), "{}", driven.message);
     }
 }

@@ -227,9 +227,8 @@ impl Planner {
         if let WorkflowInput::Hosted(_, input) = input {
             let Self { cluster, clock, .. } = self;
             let given = input.settings.cluster.clone();
-            input.settings.cluster = Survey { cluster, clock }
-                .read(ResolveHosted { given })
-                .await?;
+            input.settings.cluster =
+                Survey { cluster, clock }.read(ResolveHosted { given }).await?;
         }
         Ok(())
     }
@@ -296,12 +295,7 @@ pub(super) async fn plan_with_checks(
         draft: &draft,
         inventory,
         estimates: &estimates,
-        notes: asked
-            .local_use()?
-            .check_transport(cluster.plain_http())
-            .err()
-            .into_iter()
-            .collect(),
+        notes: asked.local_use()?.check_transport(cluster.plain_http()).err().into_iter().collect(),
         registry: &registry,
     };
     let mut plan = plan(&found);
@@ -311,16 +305,11 @@ pub(super) async fn plan_with_checks(
         match roles::missing(cluster, workflow, role, &kube_ovn).await {
             Ok(blocker) if is_read_only => plan.warnings.extend(blocker),
             Ok(blocker) => plan.blockers.extend(blocker),
-            Err(error) => plan
-                .warnings
-                .push(format!("permissions: not checked: {error}")),
+            Err(error) => plan.warnings.push(format!("permissions: not checked: {error}")),
         }
         plan.digest = plan.digest_of_content();
     }
-    let outline = Outline {
-        cluster_name: planner.cluster_name().await,
-        ..outline(&found, &plan)
-    };
+    let outline = Outline { cluster_name: planner.cluster_name().await, ..outline(&found, &plan) };
     let mut prepared = PreparedRun {
         run_would_ask: run_would_ask(&plan.blockers, &draft.preflight),
         runbook: Runbook::default(),
@@ -419,9 +408,7 @@ async fn runbook_in_series(
 
 /// An address that the cluster would refuse only once the run has started.
 fn refuse_bad_upstream(input: &WorkflowInput) -> Result<(), Failure> {
-    let url = input
-        .settings()
-        .and_then(|settings| settings.upstream.as_deref());
+    let url = input.settings().and_then(|settings| settings.upstream.as_deref());
     url.map_or(Ok(()), check_address).map_err(|error| {
         Failure::with_advice(
             FailureClass::Usage,

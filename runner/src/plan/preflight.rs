@@ -63,12 +63,8 @@ impl Planner {
             let version = cluster.must_get::<ClusterVersion>(None, "version").await;
             let from = version.and_then(|version| present(&version));
             let from = Minor::of(&from.map_err(|e| survey_failure(&e))?.version);
-            let forecast = ForecastOperators {
-                settings,
-                from,
-                hops: from.path_to(eus.target),
-                hosted: false,
-            };
+            let forecast =
+                ForecastOperators { settings, from, hops: from.path_to(eus.target), hosted: false };
             let findings = survey.read(forecast).await?.findings;
             let forecast = findings.report(&eus.settings.accepted_checks);
             report.checks.extend(forecast.checks);

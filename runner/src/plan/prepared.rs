@@ -60,11 +60,7 @@ impl PreparedRun {
                 "{workflow} can't start on this cluster: {blockers} blockers, printed above"
             ),
         };
-        let is_left = self
-            .plan
-            .warnings
-            .iter()
-            .any(|warning| is_line_of(LOCK, warning));
+        let is_left = self.plan.warnings.iter().any(|warning| is_line_of(LOCK, warning));
         let next = if is_left { LEFT_BEHIND } else { RESOLVE };
         Err(Failure::new(FailureClass::Failed, message, next))
     }
@@ -78,10 +74,7 @@ impl PreparedRun {
             } else {
                 format!("its gates are: {}", gates.join(", "))
             };
-            return Err(Failure::usage(
-                format!("the plan has no gate {unknown}"),
-                next,
-            ));
+            return Err(Failure::usage(format!("the plan has no gate {unknown}"), next));
         }
         Ok(if yes { gates } else { named.to_vec() })
     }
@@ -89,11 +82,7 @@ impl PreparedRun {
 
 /// The blockers, on one line if they fit.
 fn join_blockers(blockers: &[String]) -> String {
-    let between = if blockers.iter().any(|blocker| blocker.contains('\n')) {
-        "\n"
-    } else {
-        " | "
-    };
+    let between = if blockers.iter().any(|blocker| blocker.contains('\n')) { "\n" } else { " | " };
     blockers.join(between)
 }
 

@@ -11,10 +11,7 @@ impl Planner {
     /// For plans and checks that start nothing.
     #[must_use]
     pub fn advisory(self) -> Self {
-        Self {
-            is_advisory: true,
-            ..self
-        }
+        Self { is_advisory: true, ..self }
     }
 
     /// Returns whether it has excused the login. One that has only some of the writes was meant
@@ -35,9 +32,7 @@ impl Planner {
         access.verdict = CheckVerdict::Warn;
         let summary = "this login is read-only: it can't start the run, and no write was tried";
         access.evidence.insert(0, summary.to_owned());
-        access.remedy = Some(format!(
-            "`windlass rbac {workflow}` prints the roles for a start"
-        ));
+        access.remedy = Some(format!("`windlass rbac {workflow}` prints the roles for a start"));
         true
     }
 

@@ -210,17 +210,13 @@ impl Planner {
         start: Timestamp,
         detect_layered: bool,
     ) -> Estimated {
-        let clock: Arc<dyn Clock> = Arc::new(LaterClock {
-            ahead: start.since(self.now()),
-            base: self.clock.clone(),
-        });
+        let clock: Arc<dyn Clock> =
+            Arc::new(LaterClock { ahead: start.since(self.now()), base: self.clock.clone() });
         let later = Self {
             learns_from: self.learns_from.clone(),
             ..Self::without_journal(self.cluster.clone(), clock)
         };
-        let used_up = input
-            .calendar_mut()
-            .take_if(|it| it.first_from(start).is_err());
+        let used_up = input.calendar_mut().take_if(|it| it.first_from(start).is_err());
         let has_hooks = !input.extras_mut().hooks.is_empty();
         let (input, path) = with_assumed_path(leg, input);
         let (input, inventory) = later.resolve(input, detect_layered).await?;
@@ -249,10 +245,7 @@ impl Planner {
         if used_up.is_some() {
             let needs = match window {
                 Some(window) => format!("it needs one of {}", format::duration(window)),
-                None => format!(
-                    "each hop takes up to {}",
-                    format::duration(draft.hop_needs())
-                ),
+                None => format!("each hop takes up to {}", format::duration(draft.hop_needs())),
             };
             blockers.push(format!("no window is left for this run, and {needs}"));
         }
@@ -298,9 +291,7 @@ fn unchecked(here: Minor, target: Minor, knows_plugin: bool, is_kuryr: bool) -> 
     }
     let gone = first_release_without(NetworkPlugin::OpenShiftSdn.name());
     if let Some(gone) = gone.filter(|gone| !knows_plugin && here < *gone && *gone <= target) {
-        lines.push(format!(
-            "the network plugin; OpenShift SDN needs another run before {gone}"
-        ));
+        lines.push(format!("the network plugin; OpenShift SDN needs another run before {gone}"));
     }
     lines
 }
@@ -322,16 +313,10 @@ fn with_assumed_path(leg: Leg, input: WorkflowInput) -> (WorkflowInput, Option<U
         planned: None,
         settings,
     };
-    let hops = from.path_to(to).into_iter().map(|minor| Hop {
-        minor,
-        release: None,
-    });
+    let hops = from.path_to(to).into_iter().map(|minor| Hop { minor, release: None });
     let path = UpdatePath {
         channel: update.channel.clone(),
-        from: Release {
-            version: from.first(),
-            image: PINNED_LATER.to_owned(),
-        },
+        from: Release { version: from.first(), image: PINNED_LATER.to_owned() },
         hops: hops.collect(),
         source: String::new(),
         notes: Vec::new(),
@@ -341,16 +326,8 @@ fn with_assumed_path(leg: Leg, input: WorkflowInput) -> (WorkflowInput, Option<U
 
 /// An update's settings, and how many days its pools may stay paused.
 fn update_settings(input: &WorkflowInput) -> Option<(UpdateSettings, u32)> {
-    if let WorkflowInput::Eus(EusUpdate {
-        settings,
-        pause_days,
-        ..
-    })
-    | WorkflowInput::Cluster(ClusterUpdate {
-        settings,
-        pause_days,
-        ..
-    }) = input
+    if let WorkflowInput::Eus(EusUpdate { settings, pause_days, .. })
+    | WorkflowInput::Cluster(ClusterUpdate { settings, pause_days, .. }) = input
     {
         return Some((settings.clone(), *pause_days));
     }
@@ -436,9 +413,7 @@ impl RouteRun {
             Leg::Minor { to, .. } => {
                 let exact = named.exact.into_iter().find(|it| to.has(it));
                 let channel = named.channel.unwrap_or_else(|| channel_of(to));
-                let release = exact
-                    .as_ref()
-                    .map_or("latest".to_owned(), Version::to_string);
+                let release = exact.as_ref().map_or("latest".to_owned(), Version::to_string);
                 let options = ["--to", release.as_str(), "--channel", channel.as_str()];
                 let options = options.map(str::to_owned).to_vec();
                 let input = WorkflowInput::Cluster(ClusterUpdate {

@@ -64,10 +64,9 @@ impl Planner {
             match goal {
                 Goal::Release(find) => survey.read(*find).await,
                 Goal::Network { from, to } => self.adopt_unless_migrated(input, from, to).await,
-                Goal::Hardware {
-                    goal,
-                    accepted_checks,
-                } => hardware_reached(&survey, goal, &accepted_checks).await,
+                Goal::Hardware { goal, accepted_checks } => {
+                    hardware_reached(&survey, goal, &accepted_checks).await
+                }
                 Goal::HostedRelease(check) => hosted_reached(&survey, *check).await,
                 Goal::HostedConfig(check) => config_reached(&survey, *check).await,
             }
@@ -100,9 +99,7 @@ impl Planner {
         // No journal means no earlier run. Damage is reported when it is opened for writing.
         let journal = self.learns_from.as_ref().and_then(|it| it.view().ok());
         let left = journal.map(|journal| left_behind(&journal, self.cluster.id()));
-        left.iter()
-            .flatten()
-            .any(|run| run.held.contains_key(UNFINISHED_KEY))
+        left.iter().flatten().any(|run| run.held.contains_key(UNFINISHED_KEY))
     }
 }
 

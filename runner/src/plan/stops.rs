@@ -12,10 +12,7 @@ impl Planner {
     /// They are warnings, which no digest covers: a run obeys the stops that it finds when it acts.
     pub(super) async fn add_stops(&self, prepared: &mut PreparedRun) {
         if let Some(calendar) = &prepared.plan.calendar {
-            prepared
-                .plan
-                .warnings
-                .extend(calendar.past_blackouts(self.blackout_time()));
+            prepared.plan.warnings.extend(calendar.past_blackouts(self.blackout_time()));
         }
         let is_live = self.dump.is_none() && !self.cluster.is_none();
         let Some(runner) = self.learns_from.as_ref().filter(|_| is_live) else {
@@ -44,9 +41,7 @@ impl Planner {
             } else if pauses_goal(&stop, &goal) {
                 warnings.push(format!("stop: {}", describe_lasting(&stop)));
             } else if stop.kind == StopKind::Pause && stop.goal.is_none() {
-                warnings.push(format!(
-                    "stop: {what}; it names no goal, so it holds only that run"
-                ));
+                warnings.push(format!("stop: {what}; it names no goal, so it holds only that run"));
             }
         }
     }

@@ -100,9 +100,7 @@ impl StateRecorder {
                     });
                 }
             }
-            self.file
-                .save_when_due(&self.dir, &self.saved, &clock)
-                .await;
+            self.file.save_when_due(&self.dir, &self.saved, &clock).await;
         }
         self.save().await;
     }
@@ -141,10 +139,7 @@ impl AttachedReplica {
         let recorder = StateRecorder {
             dir: setup.dir.to_owned(),
             // Each save reads those again, and a copy for each cluster adds up.
-            saved: SavedReplica {
-                elsewhere: BTreeMap::new(),
-                ..saved
-            },
+            saved: SavedReplica { elsewhere: BTreeMap::new(), ..saved },
             watch: follower.watch(),
             file: file.clone(),
         };
@@ -158,11 +153,7 @@ impl AttachedReplica {
     }
 
     pub(super) fn lag(&self, tail: LogTail) -> ReplicaLag {
-        ReplicaLag {
-            watch: self.recorder.watch.clone(),
-            tail,
-            clock: self.clock.clone(),
-        }
+        ReplicaLag { watch: self.recorder.watch.clone(), tail, clock: self.clock.clone() }
     }
 
     pub(super) fn barrier(&self) -> Option<Barrier> {
@@ -194,9 +185,7 @@ impl AttachedReplica {
         }
         let state = self.recorder.watch.state();
         let target = &self.recorder.saved.target;
-        let why = state
-            .error
-            .unwrap_or_else(|| "it does not answer".to_owned());
+        let why = state.error.unwrap_or_else(|| "it does not answer".to_owned());
         let message = format!("replica {target}: {why}");
         let is_default = self.recorder.saved.is_default;
         if state.refused {

@@ -28,11 +28,7 @@ impl ReplicaSetup<'_> {
         if target == IN_CLUSTER {
             return Box::new(ClusterReplica::new(self.cluster, self.id));
         }
-        Box::new(Directory::new(
-            Path::new(target),
-            self.id,
-            self.clock.clone(),
-        ))
+        Box::new(Directory::new(Path::new(target), self.id, self.clock.clone()))
     }
 
     /// Saves the effective settings before they are used.
@@ -42,9 +38,8 @@ impl ReplicaSetup<'_> {
     ) -> Result<Option<SavedReplica>, Failure> {
         let known = SavedReplica::read(self.dir)?;
         let named = options.target.as_deref().map(absolute).transpose()?;
-        let Some(target) = named
-            .clone()
-            .or_else(|| known.as_ref().map(|known| known.target.clone()))
+        let Some(target) =
+            named.clone().or_else(|| known.as_ref().map(|known| known.target.clone()))
         else {
             return if options.required {
                 Err(nothing_to_require())
@@ -60,9 +55,8 @@ impl ReplicaSetup<'_> {
         let (was_required, same, elsewhere) = match known {
             Some(known) => {
                 let was_required = known.target == target && known.required;
-                let (same, elsewhere) = self
-                    .switch_to(known, &target, options.lost.is_some())
-                    .await?;
+                let (same, elsewhere) =
+                    self.switch_to(known, &target, options.lost.is_some()).await?;
                 (was_required, same, elsewhere)
             }
             None => Default::default(),
@@ -70,9 +64,7 @@ impl ReplicaSetup<'_> {
         let required = options.required || (named.is_none() && was_required);
         let vouches = required || same.as_ref().is_some_and(|last_known| last_known.vouches);
         // A replica specified again may start over; a saved one must still have its records.
-        let state = same
-            .filter(|_| named.is_none())
-            .map_or_default(|last_known| last_known.state);
+        let state = same.filter(|_| named.is_none()).map_or_default(|last_known| last_known.state);
         let cluster = (target == IN_CLUSTER).then(|| self.cluster.id().to_string());
         let now = SavedReplica {
             target,
@@ -117,14 +109,7 @@ impl ReplicaSetup<'_> {
         target: &str,
         is_lost: bool,
     ) -> Result<(Option<LastKnownReplica>, BTreeMap<String, LastKnownReplica>), Failure> {
-        let SavedReplica {
-            target: was,
-            vouches,
-            state,
-            cluster,
-            mut elsewhere,
-            ..
-        } = known;
+        let SavedReplica { target: was, vouches, state, cluster, mut elsewhere, .. } = known;
         let last_known = LastKnownReplica { vouches, state };
         let here = self.cluster.id().as_str();
         let mut same = None;

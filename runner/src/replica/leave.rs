@@ -38,10 +38,7 @@ impl ReplicaSetup<'_> {
             let is_forbidden = is_permission_missing(&cause);
             // A role that never allowed the replica has left nothing.
             if !is_forbidden || last_known.state.held_to > 0 {
-                runner.report(RunnerEvent::DefaultReplicaKept {
-                    journal: self.id,
-                    cause: &cause,
-                });
+                runner.report(RunnerEvent::DefaultReplicaKept { journal: self.id, cause: &cause });
             }
             if !is_forbidden {
                 return Ok(());

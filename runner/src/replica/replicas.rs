@@ -76,12 +76,8 @@ impl Replicas {
             return attached;
         }
         self.runner.refuse_stale_runs(positions)?;
-        let setup = ReplicaSetup {
-            dir: self.runner.journal_dir()?,
-            id: &self.journal,
-            cluster,
-            clock,
-        };
+        let setup =
+            ReplicaSetup { dir: self.runner.journal_dir()?, id: &self.journal, cluster, clock };
         if !self.runner.was_restored()? || setup.delete_open_runs().await.is_err() {
             return attached;
         }
@@ -102,12 +98,8 @@ impl Replicas {
         if cluster.is_none() && needs_lease(self.runner.journal_dir()?, &self.options)? {
             return Ok(ClusterReplication::default());
         }
-        let setup = ReplicaSetup {
-            dir: self.runner.journal_dir()?,
-            id: &self.journal,
-            cluster,
-            clock,
-        };
+        let setup =
+            ReplicaSetup { dir: self.runner.journal_dir()?, id: &self.journal, cluster, clock };
         let replication = self.attach_chosen(&setup, tail, has_lease).await?;
         // Only now, so that a replica that is refused does not cost the one that there is.
         if has_lease {
@@ -128,11 +120,7 @@ impl Replicas {
         let id = setup.cluster.id().to_string();
         let is_configured = directory.is_some() || self.configured.lock().await.contains(&id);
         let options = &ReplicaOptions {
-            target: self
-                .options
-                .named(setup.dir)
-                .filter(|_| !is_configured)
-                .map(str::to_owned),
+            target: self.options.named(setup.dir).filter(|_| !is_configured).map(str::to_owned),
             required: self.options.required && !is_configured,
             lost: self.options.lost.clone(),
             defaults_to_cluster: self.options.defaults_to_cluster && has_lease,

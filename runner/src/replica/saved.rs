@@ -58,10 +58,7 @@ impl SavedReplica {
 
     pub(super) fn read_default(dir: &Path) -> Result<Option<Self>, Failure> {
         let saved = Documents::in_directory(dir).read(&DEFAULT)?;
-        Ok(saved.map(|saved| Self {
-            is_default: true,
-            ..saved
-        }))
+        Ok(saved.map(|saved| Self { is_default: true, ..saved }))
     }
 
     /// The journal's active replica.
@@ -84,13 +81,8 @@ impl SavedReplica {
         let other = cluster.filter(|cluster| {
             self.target == IN_CLUSTER && self.cluster.as_deref() != Some(cluster)
         });
-        let here = || LastKnownReplica {
-            vouches: self.vouches,
-            state: self.state.clone(),
-        };
-        other.map_or_else(here, |other| {
-            self.elsewhere.get(other).cloned().unwrap_or_default()
-        })
+        let here = || LastKnownReplica { vouches: self.vouches, state: self.state.clone() };
+        other.map_or_else(here, |other| self.elsewhere.get(other).cloned().unwrap_or_default())
     }
 
     pub(super) fn is_in_cluster(&self) -> bool {
@@ -102,11 +94,7 @@ impl SavedReplica {
         let Some((first, _)) = states.first() else {
             return Ok(());
         };
-        let saved = if first.is_default {
-            Self::read_default(dir)?
-        } else {
-            Self::read(dir)?
-        };
+        let saved = if first.is_default { Self::read_default(dir)? } else { Self::read(dir)? };
         let mut saved = saved.unwrap_or_else(|| first.clone());
         for (replica, last_known) in states {
             if let Some(cluster) = replica.cluster
@@ -126,10 +114,7 @@ impl SavedReplica {
         if self.cluster.take_if(|here| here == cluster).is_none() {
             return self.elsewhere.remove(cluster);
         }
-        Some(LastKnownReplica {
-            vouches: self.vouches,
-            state: std::mem::take(&mut self.state),
-        })
+        Some(LastKnownReplica { vouches: self.vouches, state: std::mem::take(&mut self.state) })
     }
 
     /// Saves durably. Of `none`, only that it was chosen remains, and which clusters still have the

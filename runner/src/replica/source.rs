@@ -37,10 +37,9 @@ impl ReplicaSource {
     /// A name independent of the working directory.
     pub(crate) fn name(&self) -> String {
         match self {
-            Self::Directory(path) => std::path::absolute(path)
-                .unwrap_or_else(|_| path.clone())
-                .display()
-                .to_string(),
+            Self::Directory(path) => {
+                std::path::absolute(path).unwrap_or_else(|_| path.clone()).display().to_string()
+            }
             Self::Cluster(_) => IN_CLUSTER.to_owned(),
         }
     }
@@ -57,9 +56,7 @@ impl ReplicaSource {
         };
         let replicas = replicas.map_err(|error| self.unusable(&error))?;
         let place = |copy: &ReplicaCopy| (copy.journal.clone(), self.name());
-        let in_directory = replicas
-            .iter()
-            .filter(|_| matches!(self, Self::Directory(_)));
+        let in_directory = replicas.iter().filter(|_| matches!(self, Self::Directory(_)));
         Ok(ClusterCopies {
             directories: in_directory.map(place).collect(),
             replicas,
@@ -181,11 +178,7 @@ impl ReplicaSource {
 fn ended_in(replicas: &Path, wanted: Vec<(String, RunId)>) -> Result<Vec<KeptHistory>, Failure> {
     let read = |(journal, run): (String, RunId)| {
         let is_single = replicas.join("log").is_dir();
-        let place = if is_single {
-            replicas
-        } else {
-            &replicas.join(&journal)
-        };
+        let place = if is_single { replicas } else { &replicas.join(&journal) };
         let records = JournalView::open(place)?.records_of(run);
         let records = records.collect::<Result<_, _>>()?;
         Ok(KeptHistory { journal, records })

@@ -33,8 +33,7 @@ impl StateFile {
 
     /// Has the next save include this replica.
     pub(super) fn note_change(&self, replica: &SavedReplica, watch: &ReplicaWatch) {
-        self.unsaved()
-            .insert(replica.cluster.clone(), (replica.clone(), watch.clone()));
+        self.unsaved().insert(replica.cluster.clone(), (replica.clone(), watch.clone()));
     }
 
     /// For a replica that is detached: its settings may change now.

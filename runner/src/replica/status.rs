@@ -14,10 +14,7 @@ use crate::journal::JournalView;
 
 /// Whether a cluster's own replica holds the run that begins with this event.
 fn is_copied_to(replica: Option<&str>, first: &Event) -> bool {
-    let Event::RunStarted {
-        workflow, cluster, ..
-    } = first
-    else {
+    let Event::RunStarted { workflow, cluster, .. } = first else {
         return true;
     };
     RunKind::of_workflow(workflow) == RunKind::Cluster
@@ -55,10 +52,8 @@ pub fn replica_statuses(
         // A runner refuses such settings, since it can't tell where the replica is.
         Err(failure) => return Ok(clusters.iter().map(|_| Some(unknown(&failure))).collect()),
     };
-    let mut each: Vec<Option<ReplicaStatus>> = clusters
-        .iter()
-        .map(|cluster| last_known(saved.as_ref()?, *cluster))
-        .collect();
+    let mut each: Vec<Option<ReplicaStatus>> =
+        clusters.iter().map(|cluster| last_known(saved.as_ref()?, *cluster)).collect();
     let least = each.iter().flatten().map(|it| it.state.held_to).min();
     if least.is_none_or(|least| least >= journal.record_count()) {
         return Ok(each);

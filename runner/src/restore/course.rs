@@ -16,10 +16,7 @@ use windlass_workflows::DESPITE_GATE;
 
 /// As it is stored on a lease. The time comes first, so that older ones sort first.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "they are fields on the lease"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "they are fields on the lease")]
 pub(super) struct RunPosition {
     #[serde(flatten)]
     event: EventMark,
@@ -115,10 +112,8 @@ impl RunPosition {
     /// Whether it shows what a person did, which no write to the cluster may follow.
     pub(super) fn is_decision(&self) -> bool {
         use RunMilestone::{Cancelled, Overridden, Rejected, Rescheduled, Withdrawn};
-        matches!(
-            self.what,
-            Overridden | Rescheduled | Withdrawn | Rejected | Cancelled
-        ) || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
+        matches!(self.what, Overridden | Rescheduled | Withdrawn | Rejected | Cancelled)
+            || self.pause.is_some_and(|pause| pause.seq > self.event.seq)
     }
 
     /// Whether a person has paused the run, or said no to it or to a part of it.
@@ -170,10 +165,7 @@ impl RunPosition {
         let has_ended = history.last().is_some_and(|last| last.event.ends_run());
         // In a later era the run is another journal's.
         let ours = witness.filter(|it| has_ended && it.era == course.position.era)?;
-        Some(Self {
-            abandoned: true,
-            ..ours
-        })
+        Some(Self { abandoned: true, ..ours })
     }
 
     /// Of the positions that several leases have, the one of which the history lacks most.
@@ -205,9 +197,7 @@ pub(crate) fn lacked_position(
     }
     let unsaid = (course.missing_calendar).filter(|mark| *mark != witness.event);
     let calendar = unsaid.map(|mark| format!("had its calendar changed {mark}, and "));
-    let unsaid = course
-        .missing_withdrawal
-        .filter(|mark| *mark != witness.event);
+    let unsaid = course.missing_withdrawal.filter(|mark| *mark != witness.event);
     let withdrawal = unsaid.map(|mark| format!("had an approval withdrawn {mark}, and "));
     let earlier: String = calendar.into_iter().chain(withdrawal).collect();
     Some(format!("{earlier}{witness}"))
@@ -296,10 +286,7 @@ impl fmt::Display for EventMark {
 
 /// `at event 12 (2026-03-02 06:00 UTC)`
 pub(super) fn last_event(run: &OpenRun) -> impl fmt::Display {
-    EventMark {
-        at: run.last_at,
-        seq: run.next_seq - 1,
-    }
+    EventMark { at: run.last_at, seq: run.next_seq - 1 }
 }
 
 impl RunCourse {
@@ -343,11 +330,7 @@ impl RunCourse {
             Event::RunPaused { by, reason } => {
                 self.position.era += u32::from(is_repair(by));
                 self.position.pause = Some(mark);
-                self.pause = Some(Pause {
-                    by: by.clone(),
-                    reason: reason.clone(),
-                    since: at,
-                });
+                self.pause = Some(Pause { by: by.clone(), reason: reason.clone(), since: at });
             }
             Event::RunUnpaused { .. } | Event::CancelRequested { .. } => self.pause = None,
             Event::ActivityScheduled { command, class, .. } => {
@@ -422,8 +405,7 @@ impl RunCourse {
     pub(super) fn is_stale(&self) -> bool {
         let pauses = self.position.pause.zip(self.missing_pause);
         let is_paused_again = pauses.is_some_and(|(last, missing)| last.at >= missing.at);
-        self.lost()
-            .is_some_and(|lost| lost == LostEvents::Progress || !is_paused_again)
+        self.lost().is_some_and(|lost| lost == LostEvents::Progress || !is_paused_again)
     }
 
     /// Whether the restore that lost these events is known already.
@@ -593,10 +575,8 @@ mod tests {
 
     #[test]
     fn the_lease_that_knows_most_counts() {
-        for (leases, furthest) in [
-            (["sp", "spnc", "spnp"], "spnc"),
-            (["s", "spnp", "sp"], "spnp"),
-        ] {
+        for (leases, furthest) in [(["sp", "spnc", "spnp"], "spnc"), (["s", "spnp", "sp"], "spnp")]
+        {
             let found = RunPosition::furthest(&history("spn"), leases.into_iter().map(position));
             assert_eq!(found, Some(position(furthest)));
         }
@@ -608,10 +588,7 @@ mod tests {
         let stored = r#"{"at":2,"seq":2,"what":"wrote","era":0,"pause":{"at":3,"seq":3}}"#;
         assert_eq!(position.text(), stored);
         let rejected = r#"{"at":2,"seq":2,"what":"rejected","era":0,"stopped":true}"#;
-        assert_eq!(
-            RunCourse::of(&history("sd"), None).position.text(),
-            rejected
-        );
+        assert_eq!(RunCourse::of(&history("sd"), None).position.text(), rejected);
         let newer = RunPosition::parse(r#"{"at":2,"seq":2,"what":"new","more":1}"#);
         assert_eq!(newer.map(|it| it.event), Some(position.event));
     }

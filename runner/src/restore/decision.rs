@@ -53,9 +53,7 @@ impl Runner {
             }
             // A worker that waits for the cluster does not write to its lease either.
             let is_driven = sent.delivery == Delivery::Worker
-                && undriven
-                    .as_ref()
-                    .is_some_and(|it| !it.contains_key(&sent.run));
+                && undriven.as_ref().is_some_and(|it| !it.contains_key(&sent.run));
             let runner = self.clone();
             confirming.push(async move { runner.confirm(sent, is_driven).await });
         }
@@ -71,10 +69,7 @@ impl Runner {
                 outcome => (outcome, "only this journal is known to have"),
             }
         } else {
-            (
-                self.try_to_publish(run, sent.is_stop).await,
-                "only this journal has",
-            )
+            (self.try_to_publish(run, sent.is_stop).await, "only this journal has")
         };
         if let Err(Failure { message, .. }) = outcome {
             self.report(RunnerEvent::JournalWarning(&format!(
@@ -98,11 +93,7 @@ impl Runner {
                 && !has_ended
                 && let Some(id) = runner.known_witnesses(&start)?.pop()
                 && let cluster = runner.look_at(&id).await?
-                && within(
-                    WORKER_LIMIT,
-                    runner.await_worker(&start, &cluster, decision),
-                )
-                .await?
+                && within(WORKER_LIMIT, runner.await_worker(&start, &cluster, decision)).await?
             {
                 return Ok(());
             }
@@ -173,11 +164,7 @@ impl Runner {
                     let has_ended = history.last().is_some_and(|last| last.event.ends_run());
                     if !standing.is_current() && !has_ended {
                         let message = "its lease knows more of the run; see `windlass recover`";
-                        return Err(Failure::new(
-                            FailureClass::Busy,
-                            message,
-                            "windlass recover",
-                        ));
+                        return Err(Failure::new(FailureClass::Busy, message, "windlass recover"));
                     }
                     let choose = |found: Option<&str>| {
                         RunPosition::to_publish(&history, found).map(|it| it.text())

@@ -36,9 +36,7 @@ impl Runner {
                     return sent.map(drop);
                 }
                 if let Err(mut failure) = runner.start_vms_of(&state).await {
-                    failure
-                        .message
-                        .insert_str(0, "a lost step may have left a VM off: ");
+                    failure.message.insert_str(0, "a lost step may have left a VM off: ");
                     runner.report(RunnerEvent::RunSkipped(&failure));
                 }
             }
@@ -48,11 +46,7 @@ impl Runner {
 
     /// No worker looks after a held run.
     async fn start_vms_of(&self, run: &OpenRun) -> Result<(), Failure> {
-        if let Some(id) = run
-            .cluster
-            .as_deref()
-            .filter(|_| run.workflow == VSPHERE_HARDWARE)
-        {
+        if let Some(id) = run.cluster.as_deref().filter(|_| run.workflow == VSPHERE_HARDWARE) {
             let cluster = answered(self.connect_to(id)).await?;
             if self.read_lease(&cluster).await?.driver.is_none() {
                 let make_safe = MakeSafe::on(self, &cluster);
@@ -68,9 +62,7 @@ impl Runner {
     /// the restore. A worker would find that when it claims the cluster.
     pub fn check_leases(&self) -> RunnerFuture<'static, ()> {
         self.aside(|runner| async move {
-            runner
-                .update_from_replica(&ReplicaOptions::default())
-                .await?;
+            runner.update_from_replica(&ReplicaOptions::default()).await?;
             runner.hold_restored().await?;
             let mut open = runner.view()?.open_runs().runs;
             open.retain(|run| !run.awaits_recovery());

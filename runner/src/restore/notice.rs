@@ -40,11 +40,7 @@ impl RestoreNotice {
         };
         Self {
             sign: sign.to_owned(),
-            runs: open
-                .iter()
-                .filter(|run| !is_watch(run))
-                .filter_map(entry)
-                .collect(),
+            runs: open.iter().filter(|run| !is_watch(run)).filter_map(entry).collect(),
         }
     }
 }

@@ -114,13 +114,10 @@ impl RunReview {
     /// What the journal, the lease and the cluster show.
     pub fn lines(&self) -> Vec<String> {
         let cluster = self.cluster.as_ref();
-        [
-            recorded::journal_line(&self.journal),
-            format!("lease: {}", self.lease),
-        ]
-        .into_iter()
-        .chain(cluster.map(|state| format!("cluster: {state}")))
-        .collect()
+        [recorded::journal_line(&self.journal), format!("lease: {}", self.lease)]
+            .into_iter()
+            .chain(cluster.map(|state| format!("cluster: {state}")))
+            .collect()
     }
 
     /// The request that carries the verdict out.
@@ -149,10 +146,7 @@ impl RunReview {
             let message = format!("the decision can't be recorded: {error}");
             Failure::new(FailureClass::Failed, message, "retry")
         })?;
-        Ok(Action::Signal {
-            signal: RECOVERY_SIGNAL.to_owned(),
-            payload,
-        })
+        Ok(Action::Signal { signal: RECOVERY_SIGNAL.to_owned(), payload })
     }
 
     /// The reason of the pause that holds the run.
@@ -172,9 +166,7 @@ impl Runner {
         self.aside(|runner| async move {
             let mut wanted: BTreeSet<RunId> = runs.iter().copied().collect();
             for run in runs {
-                wanted.extend(open_children(
-                    &runner.sound_history(run)?.unwrap_or_default(),
-                ));
+                wanted.extend(open_children(&runner.sound_history(run)?.unwrap_or_default()));
             }
             let mut held = runner.view()?.open_runs().runs;
             held.retain(|run| wanted.contains(&run.run) && run.awaits_recovery());
@@ -197,14 +189,11 @@ impl Runner {
         let fleets = reviews.iter().filter(|review| {
             ending(review) || review.children.iter().any(|run| ended.contains(run))
         });
-        let ended: BTreeSet<RunId> = fleets
-            .flat_map(|review| review.children.iter().copied().chain([review.run]))
-            .collect();
+        let ended: BTreeSet<RunId> =
+            fleets.flat_map(|review| review.children.iter().copied().chain([review.run])).collect();
         for review in reviews.iter_mut().filter(|it| ended.contains(&it.run)) {
             if std::mem::replace(&mut review.verdict, RunFate::End) != RunFate::End {
-                review
-                    .lease
-                    .push_str("; another run of the fleet is behind");
+                review.lease.push_str("; another run of the fleet is behind");
             }
         }
         Ok(reviews)
@@ -241,10 +230,8 @@ impl Runner {
             }
             _ if !behind.is_empty() => {
                 let clusters = format::count(behind.len(), "cluster");
-                let text = format!(
-                    "the journal lacks progress on {clusters}: {}",
-                    behind.join(", ")
-                );
+                let text =
+                    format!("the journal lacks progress on {clusters}: {}", behind.join(", "));
                 (true, format::one_line(&text, LINE))
             }
             _ if is_unwitnessed => {
@@ -323,9 +310,7 @@ impl Runner {
                 };
                 let history = self.sound_history(child)?;
                 let is_lost = |history: Vec<Record>| {
-                    let is_over = history
-                        .last()
-                        .is_some_and(|it| ends_without_recovery(&it.event));
+                    let is_over = history.last().is_some_and(|it| ends_without_recovery(&it.event));
                     let lost = RunCourse::of(&history, Some(witness)).lost();
                     lost == Some(LostEvents::Progress) && !is_over
                 };
@@ -395,10 +380,7 @@ fn open_children(history: &[Record]) -> Vec<RunId> {
     let Some(mut fleet) = history.first().and_then(FleetHistory::begin) else {
         return Vec::new();
     };
-    history
-        .iter()
-        .skip(1)
-        .for_each(|record| fleet.apply(record));
+    history.iter().skip(1).for_each(|record| fleet.apply(record));
     let members = fleet.progress.members.iter();
     members.filter_map(MemberProgress::open_run).collect()
 }
@@ -429,15 +411,9 @@ async fn describe(cluster: &Cluster) -> Result<String, Failure> {
         let updated = pool.status.updated_machine_count;
         let all = pool.status.machine_count;
         if pool.spec.paused || updated < all {
-            let paused = if pool.spec.paused {
-                "is paused and "
-            } else {
-                ""
-            };
+            let paused = if pool.spec.paused { "is paused and " } else { "" };
             let name = pool.name();
-            parts.push(format!(
-                "pool {name} {paused}has {updated} of {all} nodes updated"
-            ));
+            parts.push(format!("pool {name} {paused}has {updated} of {all} nodes updated"));
         }
     }
     for marked in marked_changes(cluster).await.unwrap_or_default() {

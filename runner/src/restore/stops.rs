@@ -33,10 +33,7 @@ impl LeaseStop {
             })?;
             let last = positions.into_iter().max_by_key(|(_, it)| it.at());
             let stop = last.filter(|(_, position)| position.is_stop());
-            Ok(stop.map(|(run, position)| Self {
-                run,
-                position: position.to_string(),
-            }))
+            Ok(stop.map(|(run, position)| Self { run, position: position.to_string() }))
         })
     }
 }

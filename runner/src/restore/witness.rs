@@ -164,11 +164,8 @@ impl Journal for WitnessedJournal {
         }
         if self.runner.refuse_stale(run, &course, witness).is_err() {
             // To the engine, a run that has gone on without this journal is another writer's.
-            let owner = LockOwner {
-                pid: std::process::id(),
-                host: hostname(),
-                since: SystemClock.now(),
-            };
+            let owner =
+                LockOwner { pid: std::process::id(), host: hostname(), since: SystemClock.now() };
             return Err(JournalError::Locked { owner });
         }
         self.note_position(run, &course.position);
@@ -259,14 +256,10 @@ impl Runner {
         // The start reports a lease that can't be read.
         let positions = read_positions(cluster).await.unwrap_or_default();
         // Any other kind would count as the cluster's failure.
-        let unavailable = |failure| Failure {
-            kind: FailureClass::Unavailable,
-            ..failure
-        };
+        let unavailable = |failure| Failure { kind: FailureClass::Unavailable, ..failure };
         if let Some(witness) = positions.get(&fleet).copied() {
             let course = RunCourse::of(&self.history_to_compare(fleet)?, Some(witness));
-            self.refuse_stale(fleet, &course, Some(witness))
-                .map_err(unavailable)?;
+            self.refuse_stale(fleet, &course, Some(witness)).map_err(unavailable)?;
         }
         let Some(witness) = positions.get(&child) else {
             return Ok(());

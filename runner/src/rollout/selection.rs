@@ -17,9 +17,9 @@ impl NamePattern {
         };
         let (middle, last) = others.rsplit_once('*').unwrap_or(("", others));
         let rest = name.strip_prefix(first);
-        let rest = middle.split('*').fold(rest, |rest, part| {
-            rest?.split_once(part).map(|(_, after)| after)
-        });
+        let rest = middle
+            .split('*')
+            .fold(rest, |rest, part| rest?.split_once(part).map(|(_, after)| after));
         rest.is_some_and(|rest| rest.ends_with(last))
     }
 }
@@ -63,9 +63,7 @@ impl FromStr for LabelQuery {
             is_inside = c == '(' || (is_inside && c != ')');
             c == ',' && !is_inside
         });
-        let terms: Option<Vec<_>> = parts
-            .map(|part| LabelCondition::parse(part.trim()))
-            .collect();
+        let terms: Option<Vec<_>> = parts.map(|part| LabelCondition::parse(part.trim())).collect();
         Ok(Self {
             text: text.to_owned(),
             terms: terms.ok_or_else(|| format!("{text:?} is not a label selector"))?,

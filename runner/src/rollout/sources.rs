@@ -80,12 +80,7 @@ impl Runner {
                 found.clusters = contexts(kubeconfig.as_deref(), names)?;
             }
             SourceKind::Folder(folder) => found.clusters = files(folder)?,
-            SourceKind::Hub {
-                hub,
-                inventory,
-                namespace,
-                selector,
-            } => {
+            SourceKind::Hub { hub, inventory, namespace, selector } => {
                 let access = access(ClusterEndpoint::Kubeconfig(hub.clone()));
                 let cluster = self.connect(&access).await?;
                 let query = Query {
@@ -136,10 +131,7 @@ fn contexts(
                 0 => format!("the kubeconfig{file} can't be read, or has no contexts"),
                 _ => format!("the kubeconfig{file} has no context {}", pattern.0),
             };
-            return Err(Failure::usage(
-                message,
-                "`oc config get-contexts` lists them",
-            ));
+            return Err(Failure::usage(message, "`oc config get-contexts` lists them"));
         }
         for name in all.iter().filter(|name| pattern.matches(name)) {
             if seen.insert(name) {
@@ -165,10 +157,7 @@ fn files(folder: &Path) -> Result<Vec<DiscoveredCluster>, Failure> {
         let endings = [".yaml", ".yml", ".json", ".conf", ".config", ".kubeconfig"];
         let stem = endings.iter().find_map(|ending| name.strip_suffix(ending));
         let login = file.display().to_string();
-        let connection = Connection {
-            kubeconfig: Some(file),
-            context: None,
-        };
+        let connection = Connection { kubeconfig: Some(file), context: None };
         clusters.push(direct(stem.unwrap_or(&name).to_owned(), connection, login));
     }
     if clusters.is_empty() {

@@ -47,9 +47,7 @@ pub fn assign_waves(rules: &[WaveRule], clusters: &[WaveCandidate]) -> Vec<(Wave
     for rule in rules {
         let is_selected = |at: &usize| {
             let WaveCandidate { names, labels, .. } = &clusters[*at];
-            names
-                .iter()
-                .any(|name| rule.selection.matches(name, labels))
+            names.iter().any(|name| rule.selection.matches(name, labels))
         };
         let selected = all.iter().copied().filter(is_selected).count();
         let most = (selected * rule.percentage.unwrap_or(100) as usize).div_ceil(100);
@@ -60,10 +58,7 @@ pub fn assign_waves(rules: &[WaveRule], clusters: &[WaveCandidate]) -> Vec<(Wave
         left.retain(|at| !taken.contains(at));
         waves.push((rule.clone(), taken));
     }
-    let named = |name: String| WaveRule {
-        name,
-        ..WaveRule::default()
-    };
+    let named = |name: String| WaveRule { name, ..WaveRule::default() };
     if !left.is_empty() {
         waves.push((named(LAST_WAVE.to_owned()), left));
     }

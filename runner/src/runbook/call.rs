@@ -18,11 +18,7 @@ impl<'a> ActivityUse<'a> {
         let DryRunStep::Activity { asked, result } = &timed.what else {
             return None;
         };
-        Some(Self {
-            asked,
-            output: result.as_ref().ok(),
-            ends: timed.ends,
-        })
+        Some(Self { asked, output: result.as_ref().ok(), ends: timed.ends })
     }
 
     pub(super) fn is<A: ClusterActivity>(&self) -> bool {
@@ -68,9 +64,7 @@ pub(super) fn oc_for(request: &str) -> Option<String> {
         _ => return None,
     };
     if write.is_deletion() {
-        return Some(format!(
-            "oc delete {object} --ignore-not-found --wait=false"
-        ));
+        return Some(format!("oc delete {object} --ignore-not-found --wait=false"));
     }
     let (kind, body) = write.patch()?;
     Some(format!("oc patch {object} ") + &sh!("--type {} -p {}", kind, body))

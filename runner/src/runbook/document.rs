@@ -71,10 +71,7 @@ pub(super) enum WayBack {
 
 impl RunbookStep {
     pub(super) fn run(commands: impl IntoIterator<Item = String>) -> Self {
-        Self {
-            commands: commands.into_iter().collect(),
-            ..Self::default()
-        }
+        Self { commands: commands.into_iter().collect(), ..Self::default() }
     }
 
     pub(super) fn wait(line: String) -> Self {
@@ -214,11 +211,7 @@ impl Runbook {
             parts.push("**These steps can't be printed. The script stops at each.**".to_owned());
             parts.push(list(&gaps));
         }
-        parts.extend([
-            "## Overview".to_owned(),
-            self.overview(),
-            "## Usage".to_owned(),
-        ]);
+        parts.extend(["## Overview".to_owned(), self.overview(), "## Usage".to_owned()]);
         // The runbook of the whole plan may be in the same directory.
         let is_rest = self.libraries.contains(&ShellLibrary::TakeOver);
         parts.push(usage(if is_rest { "rest" } else { "runbook" }));
@@ -244,10 +237,7 @@ impl Runbook {
                 WayBack::Command(..) => "yes",
             };
             let what = cell(&without_digest(&step.title));
-            rows.push(format!(
-                "| {number} | {what} | {} | {back} |",
-                cell(&step.when)
-            ));
+            rows.push(format!("| {number} | {what} | {} | {back} |", cell(&step.when)));
         }
         rows.join("\n")
     }
@@ -256,19 +246,13 @@ impl Runbook {
         let mut variables = vec![sh!("set -Eeuo pipefail"), sh!("umask 077")];
         variables.push(sh!("STEPS={}", self.steps.len()));
         variables.extend_from_slice(&self.variables);
-        let mut functions = vec![
-            include_str!("shell/common.sh"),
-            include_str!("shell/stops.sh"),
-        ];
+        let mut functions = vec![include_str!("shell/common.sh"), include_str!("shell/stops.sh")];
         functions.extend(self.libraries.iter().map(|library| library.text()));
         let mut checks = vec![self.cluster_check.clone()];
         checks.extend(self.blockers.first().map(|why| sh!("stop {}", shown(why))));
         if let Some(first) = self.unprinted().first() {
             let question = format!("The script will stop at step {first}. Begin all the same?");
-            checks.push(sh!(
-                "((FIRST_STEP > 1)) || STEP=1 gate incomplete {}",
-                question
-            ));
+            checks.push(sh!("((FIRST_STEP > 1)) || STEP=1 gate incomplete {}", question));
         }
         [
             "## Setup".to_owned(),

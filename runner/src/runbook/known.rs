@@ -85,9 +85,7 @@ impl<'a> KnownSoFar<'a> {
     pub(super) fn learn(&mut self, call: &ActivityUse<'_>) {
         if let Some(find) = call.input::<FindWindow>() {
             self.needs = Duration::from_secs(find.need_seconds);
-            self.placed_at = call
-                .output::<FindWindow>()
-                .map_or(call.ends, |it| it.begin_at);
+            self.placed_at = call.output::<FindWindow>().map_or(call.ends, |it| it.begin_at);
         } else if let Some(path) = call.output::<ResolvePath>() {
             self.release = Some(path.from);
         } else if let Some(target) = call.output::<ResolveTarget>() {

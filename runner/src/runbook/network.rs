@@ -53,15 +53,11 @@ fn preparation(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Runbook
         ]));
     }
     if let Some(prepare) = call.input::<PrepareMigration>() {
-        let checks = [
-            sh!("require plugin_requested OpenShiftSDN"),
-            sh!("require migration_requested ''"),
-        ];
+        let checks =
+            [sh!("require plugin_requested OpenShiftSDN"), sh!("require migration_requested ''")];
         let mut commands = known.before_disruption("await_clearance", known.needs, checks);
         commands.push(oc(&prepare)?);
-        let back = oc(&EndMigration {
-            applied: OpenShiftSdn,
-        })?;
+        let back = oc(&EndMigration { applied: OpenShiftSdn })?;
         let step = RunbookStep::ensure("migration_requested OVNKubernetes", commands);
         return Some(step.back(
             "only before the switch; it reboots the nodes again, and can lose egress IPs",
@@ -83,8 +79,7 @@ fn preparation(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Runbook
             update::keep_target(&pool, &[]),
         ]));
     }
-    call.is::<CheckPrepared>()
-        .then(|| RunbookStep::wait(sh!("await nodes_prepared")))
+    call.is::<CheckPrepared>().then(|| RunbookStep::wait(sh!("await nodes_prepared")))
 }
 
 fn await_operator(wait: &AwaitNetworkOperator) -> String {
@@ -145,10 +140,7 @@ fn outage(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep>
     if call.is::<ReadBoots>() {
         let mut commands = Vec::new();
         if !known.prepared_boots.is_empty() {
-            commands.push(sh!(
-                "keep prepared.json echo {}",
-                json!(known.prepared_boots)
-            ));
+            commands.push(sh!("keep prepared.json echo {}", json!(known.prepared_boots)));
         }
         commands.push(sh!("keep boots.json boots_before_switch"));
         return Some(RunbookStep::run(commands));
@@ -156,14 +148,7 @@ fn outage(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep>
     if call.is::<AwaitReboots>() {
         return Some(RunbookStep::wait(sh!("await all_rebooted")));
     }
-    let ArmReboot {
-        boot,
-        at,
-        unit,
-        way: HostAccess::Daemon,
-        ..
-    } = call.input()?
-    else {
+    let ArmReboot { boot, at, unit, way: HostAccess::Daemon, .. } = call.input()? else {
         return None;
     };
     let step = RunbookStep::run([sh!(
@@ -180,19 +165,13 @@ fn outage(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep>
 
 /// By these, a runbook knows the nodes that the run has rebooted already.
 pub(super) fn recorded_boots(boots: &Boots) -> RunbookStep {
-    let ids: BTreeMap<_, _> = boots
-        .all()
-        .map(|it| (it.node.as_str(), &it.boot_id))
-        .collect();
+    let ids: BTreeMap<_, _> = boots.all().map(|it| (it.node.as_str(), &it.boot_id)).collect();
     RunbookStep::run([sh!("keep boots.json echo {}", json!(ids))])
         .titled("note the boot IDs from before the reboots")
 }
 
 fn clean_up(call: &ActivityUse<'_>) -> Option<RunbookStep> {
-    if let Some(AwaitEgress {
-        expected, minutes, ..
-    }) = call.input()
-    {
+    if let Some(AwaitEgress { expected, minutes, .. }) = call.input() {
         let question = "Finish without these? The operator then deletes the old objects.";
         let wait = sh!(
             "within {} egress_has {} || gate egress-differs {}",
@@ -205,17 +184,9 @@ fn clean_up(call: &ActivityUse<'_>) -> Option<RunbookStep> {
                 .note("This checks that each exists. Compare the firewalls' rules yourself."),
         );
     }
-    if let Some(
-        end @ EndMigration {
-            applied: OvnKubernetes,
-        },
-    ) = call.input()
-    {
-        let commands = [
-            sh!("await_thaw"),
-            sh!("require network_is OVNKubernetes OVNKubernetes"),
-            oc(&end)?,
-        ];
+    if let Some(end @ EndMigration { applied: OvnKubernetes }) = call.input() {
+        let commands =
+            [sh!("await_thaw"), sh!("require network_is OVNKubernetes OVNKubernetes"), oc(&end)?];
         return Some(
             RunbookStep::ensure("migration_requested ''", commands).no_way_back(MIGRATE_BACK),
         );
@@ -230,9 +201,5 @@ fn clean_up(call: &ActivityUse<'_>) -> Option<RunbookStep> {
         return Some(RunbookStep::unless(&gone, commands).no_way_back(MIGRATE_BACK));
     }
     let AwaitNamespaceGone { name, uid } = call.input()?;
-    Some(RunbookStep::wait(sh!(
-        "await namespace_gone {} {}",
-        name,
-        uid
-    )))
+    Some(RunbookStep::wait(sh!("await namespace_gone {} {}", name, uid)))
 }

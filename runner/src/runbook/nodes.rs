@@ -60,10 +60,7 @@ pub(super) fn step(call: &ActivityUse<'_>) -> Option<RunbookStep> {
 }
 
 fn machine_check(name: &HealthCheckName) -> Option<[String; 2]> {
-    let pause = oc(&PauseHealthCheck {
-        name: name.clone(),
-        left_by: None,
-    })?;
+    let pause = oc(&PauseHealthCheck { name: name.clone(), left_by: None })?;
     let resume = oc(&ResumeHealthCheck { name: name.clone() })?;
     Some([pause.replace("windlass/RUN", OWNER), resume])
 }

@@ -33,10 +33,7 @@ const GO_ON: &str = "finish the change, and then change the members again";
 pub(super) fn variables(report: &CentralReport) -> Vec<String> {
     let mut lines = vec![sh!("NAMESPACE={}", report.namespace())];
     for raft in &report.central.databases {
-        lines.extend(
-            raft.cluster
-                .map(|id| sh!("CLUSTER_{}={}", short(raft.database), id)),
-        );
+        lines.extend(raft.cluster.map(|id| sh!("CLUSTER_{}={}", short(raft.database), id)));
     }
     lines
 }
@@ -54,11 +51,8 @@ pub(super) fn step(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Run
     let mut staying = found.clone();
     staying.retain(|address| report.all_leaving().all(|it| it.address != *address));
     if call.is::<CheckCentral>() {
-        let step = RunbookStep::run([sh!(
-            "require variable_is {} NODE_IPS {}",
-            CENTRAL,
-            list(found)
-        )]);
+        let step =
+            RunbookStep::run([sh!("require variable_is {} NODE_IPS {}", CENTRAL, list(found))]);
         return Some(step.done(sh!("await both_agree {} any", list(&staying))));
     }
     if let Some(BackUpDatabase { database, .. }) = call.input() {
@@ -109,46 +103,29 @@ fn membership(
         let mut commands = before_write(known, !label.central && known.removals == 1, Vec::new());
         commands.push(oc(&label)?);
         let step = RunbookStep::run(commands);
-        let back = oc(&LabelNode {
-            central: !label.central,
-            ..label
-        })?;
+        let back = oc(&LabelNode { central: !label.central, ..label })?;
         return Some(step.back("before the next step", back));
     }
     if let Some(RemoveCentralPod { address, .. }) = call.input() {
-        let commands = [
-            sh!("await both_agree {}", members),
-            sh!("pods_at {} | delete_pods", address),
-        ];
+        let commands =
+            [sh!("await both_agree {}", members), sh!("pods_at {} | delete_pods", address)];
         return Some(RunbookStep::run(commands).no_way_back(GO_ON));
     }
     if let Some(set) = call.input::<SetCentralMembers>() {
         let wanted = list(&set.node_ips);
         let checks = vec![
-            sh!(
-                "require variable_is {} NODE_IPS {}",
-                CENTRAL,
-                list(&set.was)
-            ),
+            sh!("require variable_is {} NODE_IPS {}", CENTRAL, list(&set.was)),
             sh!("await both_agree {}", members),
         ];
         // After a removal, the members that are left need the new one at once.
-        let checks = before_write(
-            known,
-            known.members.is_none() && known.removals == 0,
-            checks,
-        );
+        let checks = before_write(known, known.members.is_none() && known.removals == 0, checks);
         let mut step =
             RunbookStep::unless(&sh!("variable_is {} NODE_IPS {}", CENTRAL, wanted), checks);
         step.commands.push(patch(CENTRAL, &set)?);
         return Some(step.no_way_back(GO_ON));
     }
     let AwaitCentralRollout { node_ips, .. } = call.input()?;
-    Some(RunbookStep::wait(sh!(
-        "await rolled_out {} NODE_IPS {}",
-        CENTRAL,
-        list(&node_ips)
-    )))
+    Some(RunbookStep::wait(sh!("await rolled_out {} NODE_IPS {}", CENTRAL, list(&node_ips))))
 }
 
 fn kick(server: &KickServer, known: &KnownSoFar<'_>) -> RunbookStep {
@@ -159,12 +136,7 @@ fn kick(server: &KickServer, known: &KnownSoFar<'_>) -> RunbookStep {
     let id = server.id.map_or_default(|id| id.to_string());
     let checks = vec![
         sh!("within 120 both_agree {} any", staying),
-        sh!(
-            "within 120 members_agree {} {} {}",
-            database,
-            staying,
-            list(&server.voters)
-        ),
+        sh!("within 120 members_agree {} {} {}", database, staying, list(&server.voters)),
     ];
     let mut commands = before_write(known, known.removals == 1, checks);
     commands.push(sh!("kick {} {} {} {}", database, staying, server.short, id));
@@ -189,16 +161,9 @@ fn workload(client: &OvnClient) -> String {
 }
 
 pub(super) fn restart_pods(client: &OvnClient, members: &[IpAddr]) -> RunbookStep {
-    RunbookStep::run([sh!(
-        "restart_stale_pods {} OVN_DB_IPS {}",
-        workload(client),
-        list(members)
-    )])
-    .titled(format!(
-        "restart the pods of {}, one at a time",
-        client.name
-    ))
-    .no_way_back(GO_ON)
+    RunbookStep::run([sh!("restart_stale_pods {} OVN_DB_IPS {}", workload(client), list(members))])
+        .titled(format!("restart the pods of {}, one at a time", client.name))
+        .no_way_back(GO_ON)
 }
 
 fn clients(call: &ActivityUse<'_>, members: &str) -> Option<RunbookStep> {
@@ -235,18 +200,9 @@ fn clients(call: &ActivityUse<'_>, members: &str) -> Option<RunbookStep> {
 fn disks(call: &ActivityUse<'_>, members: &str) -> Option<RunbookStep> {
     if let Some(look) = call.input::<LookAtDirectory>() {
         let directory = look.directory.unwrap_or_default();
-        let mut commands = vec![open_disk(
-            &look.node,
-            look.address,
-            &look.access,
-            &look.namespace,
-            &directory,
-        )?];
-        commands.extend(
-            look.peers
-                .iter()
-                .map(|it| sh!("reaches {} {}", it.ip(), it.port())),
-        );
+        let mut commands =
+            vec![open_disk(&look.node, look.address, &look.access, &look.namespace, &directory)?];
+        commands.extend(look.peers.iter().map(|it| sh!("reaches {} {}", it.ip(), it.port())));
         // A node that replaces itself gives up its files when it leaves.
         if members.split(',').all(|it| it.parse() != Ok(look.address)) {
             commands.push(sh!("require no_databases {}", directory.name()));
@@ -260,13 +216,7 @@ fn disks(call: &ActivityUse<'_>, members: &str) -> Option<RunbookStep> {
         let step = RunbookStep::run([
             sh!("await both_agree {}", members),
             sh!("await pods_at {}", aside.address),
-            open_disk(
-                &aside.node,
-                aside.address,
-                &aside.access,
-                &aside.namespace,
-                &directory,
-            )?,
+            open_disk(&aside.node, aside.address, &aside.access, &aside.namespace, &directory)?,
             sh!("if ! holds no_directory {}; then", name),
             sh!("  require only_ovn_files {}", name),
             sh!(
@@ -275,9 +225,7 @@ fn disks(call: &ActivityUse<'_>, members: &str) -> Option<RunbookStep> {
             ),
             sh!("fi"),
         ]);
-        let step = step
-            .done(sh!("require no_directory {}", name))
-            .done(sh!("close_disk"));
+        let step = step.done(sh!("require no_directory {}", name)).done(sh!("close_disk"));
         return Some(
             step.no_way_back("the files are kept, but a server that starts with them can't join"),
         );

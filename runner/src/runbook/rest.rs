@@ -47,13 +47,7 @@ impl Runner {
             let state = OpenRun::fold(&history).unwrap_or(first);
             let past = completed(&history);
             let draft = draft_rest(cluster, &reached.access.settings.clock, &state, history).await;
-            let mut runbook = rest(
-                &state,
-                &past,
-                &draft.map_err(draft_failure)?,
-                &lease,
-                cluster,
-            );
+            let mut runbook = rest(&state, &past, &draft.map_err(draft_failure)?, &lease, cluster);
             let options = options_of(&state.workflow, &state.input);
             if options.is_some_and(|it| it.is_side_by_side()) {
                 runbook.add_fact(super::ONE_POOL.to_owned());
@@ -68,9 +62,7 @@ impl Runner {
 
     /// Fails if this journal's history of the run is not the newest.
     async fn lease_of(&self, cluster: &Cluster, run: RunId) -> Result<Lease, Failure> {
-        let read = cluster
-            .must_get::<Lease>(Some(lease::NAMESPACE), lease::NAME)
-            .await;
+        let read = cluster.must_get::<Lease>(Some(lease::NAMESPACE), lease::NAME).await;
         let lease = read.map_err(|error| {
             Failure::new(
                 FailureClass::Unavailable,
@@ -78,9 +70,7 @@ impl Runner {
                 format!("retry; if it was deleted, `windlass resume {run:#}` creates it"),
             )
         })?;
-        let reading = self
-            .reading_of(cluster, Some(LeaseRecord::of(&lease)))
-            .await?;
+        let reading = self.reading_of(cluster, Some(LeaseRecord::of(&lease))).await?;
         match standing_of(run, &self.readable(run), &reading, None).owner_name() {
             Some(who) => Err(Failure::new(
                 FailureClass::Busy,
@@ -115,13 +105,7 @@ fn completed(history: &[Record]) -> Vec<TimedStep> {
     let mut steps = Vec::new();
     for Record { event, at, .. } in history {
         if let Event::ActivityScheduled {
-            command,
-            activity,
-            class,
-            input,
-            summary,
-            approval,
-            ..
+            command, activity, class, input, summary, approval, ..
         } = event
         {
             let asked = ActivityRequest {
@@ -132,15 +116,9 @@ fn completed(history: &[Record]) -> Vec<TimedStep> {
                 approval: approval.clone(),
             };
             open.insert(command, (asked, *at));
-        } else if let Event::ActivityCompleted {
-            command, output, ..
-        }
-        | Event::StepMarkedDone {
-            command, output, ..
-        }
-        | Event::StepSkipped {
-            command, output, ..
-        } = event
+        } else if let Event::ActivityCompleted { command, output, .. }
+        | Event::StepMarkedDone { command, output, .. }
+        | Event::StepSkipped { command, output, .. } = event
             && let Some((asked, begins)) = open.remove(command)
         {
             let result = Ok(output.clone());
@@ -166,16 +144,10 @@ fn rest(
     let mut calendar = options_of(workflow, &state.input).and_then(|it| it.windows);
     for call in past.iter().filter_map(ActivityUse::of) {
         known.learn(&call);
-        calendar = call
-            .input::<FindWindow>()
-            .map(|it| it.calendar)
-            .or(calendar);
+        calendar = call.input::<FindWindow>().map(|it| it.calendar).or(calendar);
     }
     let record = LeaseRecord::of(lease);
-    let mut first = vec![
-        gate("take-over", &question(state)),
-        take_over(state, &record),
-    ];
+    let mut first = vec![gate("take-over", &question(state)), take_over(state, &record)];
     if calendar != draft.options.windows {
         first.push(gate(
             "calendar",
@@ -183,12 +155,7 @@ fn rest(
         ));
     }
     first.extend(lift_policies(state));
-    first.extend(
-        known
-            .boots
-            .first()
-            .map(|(boots, _)| network::recorded_boots(boots)),
-    );
+    first.extend(known.boots.first().map(|(boots, _)| network::recorded_boots(boots)));
     let mut runbook = assemble(first, known, cluster, &offline_registry());
     runbook.title = format!("the rest of {workflow}");
     runbook.cluster_name = labels::cluster(state).map(str::to_owned);
@@ -198,14 +165,10 @@ fn rest(
     earlier.retain(|stop| stop.holds_goal(&goal) && stop.run != Some(*run));
     for stop in &earlier {
         let what = describe(stop);
-        runbook.facts.push(format!(
-            "warning: stop: {what}; the script goes on all the same"
-        ));
+        runbook.facts.push(format!("warning: stop: {what}; the script goes on all the same"));
     }
     runbook.obey(&goal, Some(*run), &earlier);
-    runbook
-        .variables
-        .push(sh!("PRINTED_LEASE={}", traces_of_work(lease, *run)));
+    runbook.variables.push(sh!("PRINTED_LEASE={}", traces_of_work(lease, *run)));
     // The run may not have passed its checks yet. Another login may run the script.
     for check in draft.preflight.blockers().filter(|it| it.id != "access") {
         runbook.blockers.push(check.line());
@@ -216,22 +179,15 @@ fn rest(
     );
     let last = match &draft.dry_run.end {
         Ok(_) | Err(WorkflowError::Cancelled) => sh!("echo {}", end),
-        Err(error) => sh!(
-            "stop {}",
-            shown(&format!("the run would fail here: {error}"))
-        ),
+        Err(error) => sh!("stop {}", shown(&format!("the run would fail here: {error}"))),
     };
-    runbook
-        .steps
-        .push(RunbookStep::run([last]).titled("end the run"));
+    runbook.steps.push(RunbookStep::run([last]).titled("end the run"));
     runbook
 }
 
 fn question(state: &OpenRun) -> String {
-    let mut lines = vec![format!(
-        "Finish run {:#} by hand? windlass will not drive it again.",
-        state.run
-    )];
+    let mut lines =
+        vec![format!("Finish run {:#} by hand? windlass will not drive it again.", state.run)];
     if let Some(pause) = &state.paused {
         lines.push(format!("{} has paused it: {}", pause.by, pause.reason));
     }
@@ -243,20 +199,13 @@ fn question(state: &OpenRun) -> String {
     }
     if !state.approved.is_empty() {
         let gates: Vec<&str> = state.approved.iter().map(String::as_str).collect();
-        lines.push(format!(
-            "These approvals still count: {}.",
-            gates.join(", ")
-        ));
+        lines.push(format!("These approvals still count: {}.", gates.join(", ")));
     }
     lines.join("\n")
 }
 
 fn held_pools(state: &OpenRun) -> impl Iterator<Item = PoolName> {
-    state
-        .held
-        .keys()
-        .filter_map(|key| paused_pool(key))
-        .map(PoolName::new)
+    state.held.keys().filter_map(|key| paused_pool(key)).map(PoolName::new)
 }
 
 /// What a runner, or a command for this run, changes on the lease. A new stop changes none of it.
@@ -276,9 +225,7 @@ fn traces_of_work(lease: &Lease, run: RunId) -> Value {
 /// A dead runner may have left a pool open, and its last write may still open one.
 fn take_over(state: &OpenRun, lease: &LeaseRecord) -> RunbookStep {
     let unchanged = sh!("require lease_unchanged");
-    let pauses: Vec<String> = held_pools(state)
-        .filter_map(|pool| update::pause(&pool))
-        .collect();
+    let pauses: Vec<String> = held_pools(state).filter_map(|pool| update::pause(&pool)).collect();
     let mut commands = vec![unchanged.clone()];
     if !lease.is_free() {
         commands.extend_from_slice(&pauses);
@@ -287,8 +234,7 @@ fn take_over(state: &OpenRun, lease: &LeaseRecord) -> RunbookStep {
     commands.extend(pauses);
     commands.push(sh!("take_lease {}", lease.given_to_runbook(state.run)));
     let mut step = RunbookStep::run(commands);
-    step.done
-        .extend(held_pools(state).map(|pool| sh!("await pool_paused {}", pool)));
+    step.done.extend(held_pools(state).map(|pool| sh!("await pool_paused {}", pool)));
     step.titled("take the run from windlass")
         .note("The mark on the lease makes `windlass resume` and `serve` leave the run alone.")
         .no_way_back("the journal will not know what you do")
@@ -308,12 +254,7 @@ fn lift_policies(state: &OpenRun) -> Option<RunbookStep> {
     }
     let mut commands = vec![sh!("require pools_closed")];
     commands.extend(requests.iter().filter_map(|request| oc_for(request)));
-    commands.push(sh!(
-        "oc annotate machineconfigpools --all {}- {}- {}-",
-        HELD,
-        GUARDED,
-        HELD_BY
-    ));
+    commands.push(sh!("oc annotate machineconfigpools --all {}- {}- {}-", HELD, GUARDED, HELD_BY));
     let step = RunbookStep::run(commands)
         .titled("delete the run's admission policies, with their tickets");
     Some(step.no_way_back("from here on, the pause alone holds a pool"))

@@ -31,14 +31,10 @@ pub(crate) fn of_plan(
         .titled("check that windlass is not working on the cluster");
     let mut runbook = assemble(vec![first], KnownSoFar::at_start(draft), cluster, registry);
     runbook.title.clone_from(&plan.workflow);
-    runbook
-        .cluster_name
-        .clone_from(&prepared.outline.cluster_name);
+    runbook.cluster_name.clone_from(&prepared.outline.cluster_name);
     runbook.facts.push(format!("plan {}", plan.digest));
     runbook.facts.extend_from_slice(&plan.facts);
-    runbook
-        .facts
-        .extend(warnings(plan).iter().map(|it| format!("warning: {it}")));
+    runbook.facts.extend(warnings(plan).iter().map(|it| format!("warning: {it}")));
     runbook.blockers.clone_from(&plan.blockers);
     let goal = goal_of(&plan.workflow, &prepared.input);
     runbook.obey(&goal, None, &prepared.overrules);
@@ -72,10 +68,7 @@ pub(super) fn assemble(
     let files = format!("windlass-runbook-{}", printed_at.as_micros());
     let mut runbook = Runbook {
         facts: vec![format!("cluster {id}")],
-        variables: vec![sh!(
-            "FILES={}  # for backups, and for what a later step needs",
-            files
-        )],
+        variables: vec![sh!("FILES={}  # for backups, and for what a later step needs", files)],
         cluster_check: sh!("on_cluster namespaces/kube-system .metadata.uid {}", id),
         steps,
         ..Runbook::default()
@@ -86,14 +79,9 @@ pub(super) fn assemble(
     }
     runbook.variables.extend(nights(&known));
     runbook.variables.extend(accepted(&known));
-    runbook
-        .variables
-        .extend(known.central.iter().flat_map(ovn::variables));
+    runbook.variables.extend(known.central.iter().flat_map(ovn::variables));
     for (library, is_used) in [
-        (
-            ShellLibrary::Update,
-            known.release.is_some() || known.has_rounds,
-        ),
+        (ShellLibrary::Update, known.release.is_some() || known.has_rounds),
         (ShellLibrary::Rounds, known.has_rounds),
         (ShellLibrary::Network, known.leaves_sdn),
         (ShellLibrary::Ovn, known.central.is_some()),
@@ -107,9 +95,7 @@ pub(super) fn assemble(
 
 fn accepted(known: &KnownSoFar<'_>) -> Option<String> {
     let keys = known.accepted.iter().filter(|key| !key.object.is_empty());
-    let findings: Vec<_> = keys
-        .map(|key| format!("{} {}", key.object, key.symptom))
-        .collect();
+    let findings: Vec<_> = keys.map(|key| format!("{} {}", key.object, key.symptom)).collect();
     (!findings.is_empty()).then(|| sh!("ACCEPTED={}", serde_json::json!(findings)))
 }
 
@@ -117,16 +103,12 @@ fn nights(known: &KnownSoFar<'_>) -> Vec<String> {
     let Some(calendar) = &known.draft.options.windows else {
         return vec![sh!("NIGHTS=()  # any time")];
     };
-    let mut lines = vec![sh!(
-        "NIGHTS=(  # in seconds since 1970; the last ones are spare"
-    )];
+    let mut lines = vec![sh!("NIGHTS=(  # in seconds since 1970; the last ones are spare")];
     for (number, night) in (1_usize..).zip(&known.nights) {
         let times = [night.begins, night.ends];
         let [opens, closes] = times.map(|at: Timestamp| at.to_datetime().timestamp());
         let [from, until] = times.map(|at| shown(&calendar.local_text(at)));
-        lines.push(format!(
-            "  '{opens} {closes}'  # night {number}: {from} to {until}"
-        ));
+        lines.push(format!("  '{opens} {closes}'  # night {number}: {from} to {until}"));
     }
     if known.nights.is_empty() {
         lines.push(sh!("  '0 0'  # the calendar has no window left"));
@@ -138,9 +120,7 @@ fn nights(known: &KnownSoFar<'_>) -> Vec<String> {
 pub(super) fn gate(name: &str, text: &str) -> RunbookStep {
     let mut words = vec![sh!("gate {}", name)];
     words.extend(text.lines().map(|line| word(shown(line))));
-    words.push(word(
-        "Here, any answer but yes stops the script, and reverts nothing.",
-    ));
+    words.push(word("Here, any answer but yes stops the script, and reverts nothing."));
     let command = words.join(" \\\n  ");
     RunbookStep::run(command.lines().map(str::to_owned)).titled(format!("gate {name}"))
 }
@@ -181,13 +161,7 @@ fn by_hand(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Vec<Runbook
         return Some(vec![step.titled(window_step(&find.step))]);
     }
     // In a dry run, this wait stands for all rounds, and follows the first.
-    if let Some(AwaitRound {
-        seen,
-        beside,
-        goal: RoundGoal::Room,
-        ..
-    }) = call.input()
-    {
+    if let Some(AwaitRound { seen, beside, goal: RoundGoal::Room, .. }) = call.input() {
         if let Some(beside) = beside {
             let title = format!("update the nodes of pool {}", beside.pool);
             let mut steps = update::rounds(&beside, known);

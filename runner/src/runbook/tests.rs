@@ -36,18 +36,12 @@ fn run(setup: String, steps: Vec<RunbookStep>) -> (bool, String) {
     let script: String = blocks.filter_map(|it| it.split("\n```").next()).collect();
     let script = format!("oc() {{ :; }}; exec 2>&1{script}");
     let output = Command::new("bash").args(["-c", &script]).output().unwrap();
-    (
-        output.status.success(),
-        String::from_utf8(output.stdout).unwrap(),
-    )
+    (output.status.success(), String::from_utf8(output.stdout).unwrap())
 }
 
 /// The last line, apart from the advice that follows each stop.
 fn last_word(output: &str) -> &str {
-    output
-        .lines()
-        .rfind(|it| !it.starts_with("To continue"))
-        .unwrap()
+    output.lines().rfind(|it| !it.starts_with("To continue")).unwrap()
 }
 
 fn line(text: &str) -> RunbookStep {
@@ -56,10 +50,7 @@ fn line(text: &str) -> RunbookStep {
 
 #[test]
 fn nothing_follows_a_refused_gate_a_failure_or_a_step_that_is_not_printed() {
-    let unprinted = || RunbookStep {
-        unprinted: Some(Vec::new()),
-        ..RunbookStep::default()
-    };
+    let unprinted = || RunbookStep { unprinted: Some(Vec::new()), ..RunbookStep::default() };
     for (setup, first, goes_on) in [
         ("exec <<<yes", gate("a", "Go?\n```\n$(exit 1)"), true),
         ("exec <<<no", gate("a", "Go?"), false),
@@ -70,11 +61,7 @@ fn nothing_follows_a_refused_gate_a_failure_or_a_step_that_is_not_printed() {
         ("FIRST_STEP=2", unprinted(), true),
     ] {
         let (succeeds, output) = run(setup.to_owned(), vec![first, line("echo REBOOT")]);
-        assert_eq!(
-            (succeeds, output.contains("REBOOT")),
-            (goes_on, goes_on),
-            "{setup}: {output}"
-        );
+        assert_eq!((succeeds, output.contains("REBOOT")), (goes_on, goes_on), "{setup}: {output}");
     }
 }
 
@@ -93,10 +80,7 @@ fn a_step_starts_neither_before_its_night_nor_too_late_in_one() {
             "NIGHTS=('100 200' '300 400'); date() {{ echo {now}; }}; get() {{ :; }}
              cluster_time() {{ echo {theirs}; }}; pause() {{ exit; }}"
         );
-        let (_, output) = run(
-            setup,
-            vec![line(&format!("await_window {night} 50; echo REBOOT"))],
-        );
+        let (_, output) = run(setup, vec![line(&format!("await_window {night} 50; echo REBOOT"))]);
         assert!(last_word(&output).contains(expect), "{now}: {output}");
     }
 }
@@ -106,9 +90,7 @@ const NOON: &str = "oc() { echo '\tDate: Mon, 02 Mar 2026 12:00:00 GMT' >&2; }";
 
 /// Shell code after which each `get` returns a lease with this stop.
 fn lease_with(uid: &str, id: &str, stop: &Value) -> String {
-    let text = stop
-        .as_str()
-        .map_or_else(|| stop.to_string(), str::to_owned);
+    let text = stop.as_str().map_or_else(|| stop.to_string(), str::to_owned);
     let annotations = json!({format!("windlass.dev/stop-{id}"): text, "other": "x"});
     let lease = json!({"metadata": {"uid": uid, "annotations": annotations}});
     sh!("get() {{ echo {}; }}", lease)
@@ -136,40 +118,20 @@ fn a_step_waits_during_a_freeze_or_a_pause_and_ends_after_a_cancel() {
              it: oc annotate leases/windlass -n windlass windlass.dev/stop-x-",
         ),
         ("x", json!({"until": at("12:00:00Z")}), "REBOOT"),
-        (
-            "x",
-            json!({"since": at("12:59:00Z")}),
-            "the step would run into freeze x",
-        ),
+        ("x", json!({"since": at("12:59:00Z")}), "the step would run into freeze x"),
         ("x", json!({"since": at("13:01:00Z")}), "REBOOT"),
         ("x", json!("INC-2041"), frozen),
         ("x", json!(""), frozen),
         ("x", json!({"kind": "thaw"}), frozen),
         ("x", json!({"until": "2026-02-30T00:00:00Z"}), frozen),
-        (
-            "x",
-            json!({"since": at("11:00:00Z"), "until": at("10:00:00Z")}),
-            frozen,
-        ),
+        ("x", json!({"since": at("11:00:00Z"), "until": at("10:00:00Z")}), frozen),
         ("x", of("cancel", "d65de63b", "ovn"), frozen),
         ("x", of("pause", RUN, ""), "waiting for the end of pause x"),
         ("x", of("pause", OTHER_RUN, "ovn"), "REBOOT"),
-        (
-            "x",
-            of("pause", OTHER_RUN, "update"),
-            "waiting for the end of pause x",
-        ),
-        (
-            "old",
-            of("reject", RUN, "update"),
-            "STOP: called off: reject old",
-        ),
+        ("x", of("pause", OTHER_RUN, "update"), "waiting for the end of pause x"),
+        ("old", of("reject", RUN, "update"), "STOP: called off: reject old"),
         ("x", overruled(RUN), "STOP: called off: cancel x"),
-        (
-            "x",
-            of("rollback", OTHER_RUN, "update"),
-            "STOP: called off: rollback x",
-        ),
+        ("x", of("rollback", OTHER_RUN, "update"), "STOP: called off: rollback x"),
         ("x", of("cancel", OTHER_RUN, "ovn"), "REBOOT"),
         ("old", of("cancel", OTHER_RUN, "update"), "REBOOT"),
         ("x", overruled(OTHER_RUN), "REBOOT"),
@@ -212,25 +174,17 @@ fn a_stop_ends_when_it_is_lifted_and_not_with_its_lease() {
 fn a_take_over_minds_a_runner_but_no_new_stop() {
     let position = format!("windlass.dev/position-{RUN}");
     let printed = json!({"uid": "a", "epoch": 3, "renewed": "then", "marks": {&position: "7"}});
-    for (renewed, reached, is_taken) in [
-        ("then", "7", true),
-        ("now", "7", false),
-        ("then", "8", false),
-    ] {
+    for (renewed, reached, is_taken) in
+        [("then", "7", true), ("now", "7", false), ("then", "8", false)]
+    {
         let annotations = json!({&position: reached, format!("windlass.dev/stop-{RUN}"): "new"});
         let lease = json!({
             "metadata": {"uid": "a", "resourceVersion": "12", "annotations": annotations},
             "spec": {"leaseTransitions": 3, "renewTime": renewed},
         });
-        let setup = sh!(
-            "PRINTED_LEASE={}; get() {{ echo {}; }}; oc() {{ echo \"$*\"; }}",
-            printed,
-            lease
-        );
-        let take = sh!(
-            "take_lease {}",
-            json!({"metadata": {"resourceVersion": "11"}})
-        );
+        let setup =
+            sh!("PRINTED_LEASE={}; get() {{ echo {}; }}; oc() {{ echo \"$*\"; }}", printed, lease);
+        let take = sh!("take_lease {}", json!({"metadata": {"resourceVersion": "11"}}));
         let (succeeds, output) = run(setup, vec![line(&take)]);
         let is_patched = output.contains(r#""resourceVersion": "12""#);
         assert_eq!((succeeds, is_patched), (is_taken, is_taken), "{output}");
@@ -260,10 +214,7 @@ fn green_pool_with_node_at(config: &str) -> Value {
 #[test]
 fn a_pool_is_done_only_if_its_nodes_are() {
     for (config, is_done) in [("old", false), ("new", true)] {
-        let setup = sh!(
-            "POLL_SECONDS=0; get() {{ echo {}; }}",
-            green_pool_with_node_at(config)
-        );
+        let setup = sh!("POLL_SECONDS=0; get() {{ echo {}; }}", green_pool_with_node_at(config));
         let (succeeds, output) = run(setup, vec![line("require pool_updated worker")]);
         assert_eq!(succeeds, is_done, "{output}");
     }
@@ -290,22 +241,11 @@ fn health_is_judged_by_the_next_step() {
         (dead.clone(), "", [false; 3]),
         (dead, "node a not-ready", [false, false, true]),
         (with_operator("Progressing"), "", [false, false, true]),
-        (
-            with_operator("Degraded"),
-            "operator etcd degraded",
-            [false; 3],
-        ),
-        (
-            with_operator("Degraded"),
-            "operator dns degraded",
-            [true; 3],
-        ),
+        (with_operator("Degraded"), "operator etcd degraded", [false; 3]),
+        (with_operator("Degraded"), "operator dns degraded", [true; 3]),
     ] {
-        let setup = sh!(
-            "POLL_SECONDS=0; ACCEPTED={}; get() {{ echo {}; }}",
-            json!([accepted]),
-            cluster
-        );
+        let setup =
+            sh!("POLL_SECONDS=0; ACCEPTED={}; get() {{ echo {}; }}", json!([accepted]), cluster);
         let passes = |next| run(setup.clone(), vec![line(&sh!("require healthy {}", next))]).0;
         assert_eq!(["all", "hop", "rest"].map(passes), expect, "{cluster}");
     }
@@ -332,10 +272,7 @@ fn a_runbook_begins_with_its_cluster_and_a_table_of_steps() {
     let markdown = runbook.markdown();
     let (head, _) = markdown.split_once("## Usage").unwrap();
     assert!(head.starts_with("# Runbook: eus-update on cluster east\n"));
-    assert!(
-        head.contains("| 1 | reboot `a¦b` |  | **none** |"),
-        "{head}"
-    );
+    assert!(head.contains("| 1 | reboot `a¦b` |  | **none** |"), "{head}");
 }
 
 #[test]
@@ -346,21 +283,15 @@ fn each_dead_end_names_its_object_and_the_step_to_continue_from() {
         ("await pool_updated worker", "node a is not back", 2),
         ("require pool_has_room worker", "oc adm uncordon a", 2),
         ("oc() { false; }; end_round worker", "worker may be OPEN", 2),
-        (
-            "get() { false; }; await_window 1 1",
-            "stops can't be read",
-            2,
-        ),
+        ("get() { false; }; await_window 1 1", "stops can't be read", 2),
         ("MISSING=; stays_paused worker", "pool worker has more", 1),
     ] {
         let setup = sh!(
             "FIRST_STEP=2; pause() {{ SECONDS=$((SECONDS + 9000)); }}; get() {{ echo {}; }}",
             cordoned
         );
-        let (succeeds, output) = run(
-            setup,
-            vec![gate("release-pool-worker", "Go?"), line(command)],
-        );
+        let (succeeds, output) =
+            run(setup, vec![gate("release-pool-worker", "Go?"), line(command)]);
         let (_, end) = output.split_once("STOP: ").expect(&output);
         assert!(!succeeds && end.contains(object), "{output}");
         assert!(end.ends_with(&format!("FIRST_STEP={step}\n")), "{output}");

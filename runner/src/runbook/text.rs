@@ -51,19 +51,10 @@ mod tests {
 
     #[test]
     fn a_name_stays_one_word_on_one_line() {
-        for name in [
-            "",
-            "a b",
-            "$(echo x)",
-            "'; echo '",
-            "a\n```\n`echo x`\\",
-            "\u{1b}é'\"",
-        ] {
+        for name in ["", "a b", "$(echo x)", "'; echo '", "a\n```\n`echo x`\\", "\u{1b}é'\""] {
             let line = sh!("printf '<%s>' {}", name);
             assert_eq!(visible(&line), line);
-            let bash = std::process::Command::new("bash")
-                .args(["-c", &line])
-                .output();
+            let bash = std::process::Command::new("bash").args(["-c", &line]).output();
             assert_eq!(bash.unwrap().stdout, format!("<{name}>").as_bytes());
         }
     }

@@ -43,18 +43,15 @@ pub(super) fn step(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Run
     let release = known.release.as_ref()?;
     if call.is::<ResolvePath>() || call.is::<ResolveTarget>() {
         let step = RunbookStep::run([require_release(release), sh!("require no_policy")]);
-        return Some(step.titled(format!(
-            "check that the cluster is still at {}",
-            release.title()
-        )));
+        return Some(
+            step.titled(format!("check that the cluster is still at {}", release.title())),
+        );
     }
     if is_of_guard(call) {
         let note = "Nothing to do: only a run has admission policies. By hand, the pause alone holds a pool.";
         return Some(RunbookStep::default().note(note));
     }
-    before_hop(call, known)
-        .or_else(|| hop(call, known))
-        .or_else(|| pool(call, known))
+    before_hop(call, known).or_else(|| hop(call, known)).or_else(|| pool(call, known))
 }
 
 fn is_of_guard(call: &ActivityUse<'_>) -> bool {
@@ -89,10 +86,7 @@ fn before_hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookS
     if let Some(set) = call.input::<SetUpstream>() {
         // An address with a password does not belong in a ticket.
         let command = oc(&set).filter(|line| scrub(line) == line.as_str())?;
-        let back = oc(&SetUpstream {
-            url: Some("URL".to_owned()),
-            seen: None,
-        })?;
+        let back = oc(&SetUpstream { url: Some("URL".to_owned()), seen: None })?;
         return Some(
             RunbookStep::run([sh!("show_before upstream"), command]).back(NOTED_VALUE, back),
         );
@@ -100,34 +94,21 @@ fn before_hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookS
     if let Some(wait) = call.input::<AwaitUpdatesRetrieved>() {
         let check = match &wait.offers {
             Some(release) => offered(release, &wait.accepted_risks),
-            None => sh!(
-                "minor_offered {} {}",
-                wait.minor?,
-                wait.accepted_risks.join(",")
-            ),
+            None => sh!("minor_offered {} {}", wait.minor?, wait.accepted_risks.join(",")),
         };
         return Some(RunbookStep::wait(format!("await {check}")));
     }
     if let Some(pin) = call.input::<ResolveHop>() {
         let release = call.output::<ResolveHop>()?;
         return Some(RunbookStep::run([if release.is_pinned_later() {
-            sh!(
-                "keep release-{0} newest {0} {1}",
-                pin.minor,
-                pin.accept_risks.join(",")
-            )
+            sh!("keep release-{0} newest {0} {1}", pin.minor, pin.accept_risks.join(","))
         } else {
             format!("require {}", offered(&release, &pin.accept_risks))
         }]));
     }
     // Before its first wait for the offers, the script has not set the channel.
-    let recheck = call
-        .input::<FindUpdateObstacles>()
-        .filter(|_| known.has_offers);
-    if let Some(check) = call
-        .input::<CheckRisks>()
-        .or_else(|| recheck?.subject.risks())
-    {
+    let recheck = call.input::<FindUpdateObstacles>().filter(|_| known.has_offers);
+    if let Some(check) = call.input::<CheckRisks>().or_else(|| recheck?.subject.risks()) {
         let command = format!("require {}", offered(&check.release, &check.accepted));
         return Some(RunbookStep::run([command]).titled(check.summary()));
     }
@@ -152,11 +133,7 @@ fn hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
         let step = RunbookStep::wait(format!("await_accepted {}", image(&release)));
         return Some(step.done(format!("await control_plane_at {}", image(&release))));
     }
-    let FinalVerification {
-        release,
-        allows_paused,
-        ..
-    } = call.input()?;
+    let FinalVerification { release, allows_paused, .. } = call.input()?;
     let kubelet = if release.is_named() {
         format!("v1.{}.", Minor::of(&release.version).kubernetes())
     } else {
@@ -166,20 +143,14 @@ fn hop(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     if !allows_paused {
         step = step.done(sh!("require pools_open"));
     }
-    Some(
-        step.done(sh!("await all_updated {}", kubelet))
-            .done(sh!("await_healthy rest")),
-    )
+    Some(step.done(sh!("await all_updated {}", kubelet)).done(sh!("await_healthy rest")))
 }
 
 fn request_update(request: &RequestUpdate, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
     let release = &request.release;
     let mut checks = vec![require_release(known.release.as_ref()?)];
     if known.has_offers {
-        checks.push(format!(
-            "require {}",
-            offered(release, &request.accepted_risks)
-        ));
+        checks.push(format!("require {}", offered(release, &request.accepted_risks)));
     }
     checks.push(sh!("require pools_paused"));
     let mut commands =
@@ -206,19 +177,12 @@ fn require_release(release: &Release) -> String {
 }
 
 pub(super) fn pause(pool: &PoolName) -> Option<String> {
-    oc(&PausePool {
-        pool: pool.clone(),
-        even_required: false,
-    })
-    .map(|command| format!("{command} {BY_HAND}"))
+    oc(&PausePool { pool: pool.clone(), even_required: false })
+        .map(|command| format!("{command} {BY_HAND}"))
 }
 
 fn unpause(pool: &PoolName) -> Option<String> {
-    oc(&ReturnPool {
-        pool: pool.clone(),
-        is_guarded: false,
-        own: None,
-    })
+    oc(&ReturnPool { pool: pool.clone(), is_guarded: false, own: None })
 }
 
 pub(super) fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<RunbookStep> {
@@ -231,10 +195,9 @@ pub(super) fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Run
         }
         commands.push(pause(&pool)?);
         let step = RunbookStep::run(commands).done(sh!("await pool_paused {}", pool));
-        return Some(step.back(
-            "which reboots its nodes once an update is requested",
-            unpause(&pool)?,
-        ));
+        return Some(
+            step.back("which reboots its nodes once an update is requested", unpause(&pool)?),
+        );
     }
     if let Some(CheckDrains { deletion, .. }) = call.input() {
         let note = if deletion.is_some() {
@@ -247,10 +210,8 @@ pub(super) fn pool(call: &ActivityUse<'_>, known: &KnownSoFar<'_>) -> Option<Run
     }
     if let Some(ReleasePool { pool, .. }) = call.input() {
         let needs = known.needs.max(rollout_time(&pool, known));
-        let checks = [
-            require_release(known.release.as_ref()?),
-            sh!("require pool_has_room {}", pool),
-        ];
+        let checks =
+            [require_release(known.release.as_ref()?), sh!("require pool_has_room {}", pool)];
         let mut commands = vec![sh!("await rendered {}", pool)];
         commands.extend(known.before_disruption("NEXT=rest await_clearance", needs, checks));
         commands.extend([unpause(&pool)?, sh!("forget_pause {}", pool)]);

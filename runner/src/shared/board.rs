@@ -96,9 +96,7 @@ impl JournalBoard {
         match self.open.get_mut(&run) {
             _ if record.event.ends_run() => drop(self.open.remove(&run)),
             Some(state) => state.apply(record),
-            None => self
-                .open
-                .extend(OpenRun::begin(record).map(|state| (run, state))),
+            None => self.open.extend(OpenRun::begin(record).map(|state| (run, state))),
         }
         true
     }

@@ -30,9 +30,7 @@ impl SharedContexts {
         store: impl FnOnce() -> Option<EtcdStore>,
     ) -> Option<KnownContext> {
         let cached = lock(&self.known).get(document.key()).cloned();
-        let is_fresh = cached
-            .as_ref()
-            .is_some_and(|it| it.0.elapsed() < LONGEST_AGE);
+        let is_fresh = cached.as_ref().is_some_and(|it| it.0.elapsed() < LONGEST_AGE);
         let cached = cached.and_then(|(_, known)| known);
         if is_fresh || self.is_followed.load(Ordering::Relaxed) {
             return cached;

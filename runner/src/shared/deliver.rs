@@ -183,9 +183,8 @@ async fn exclusion(
         return Ok(Some(Refusal::RunExists { run: request.run }));
     }
     let open = runs.into_iter().filter(|stored| !stored.head.ended);
-    let other = open
-        .filter_map(|stored| stored.state)
-        .find(|state| (rules.excludes)(state, request));
+    let other =
+        open.filter_map(|stored| stored.state).find(|state| (rules.excludes)(state, request));
     Ok(other.map(|other| Refusal::RunExists { run: other.run }))
 }
 

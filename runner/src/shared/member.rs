@@ -50,11 +50,7 @@ impl JournalMember {
         Ok(Self(Arc::new(JournalMembership {
             health: Mutex::new(JournalHealth::new(session.server().clone())),
             session,
-            owner: LockOwner {
-                pid: std::process::id(),
-                host,
-                since: SystemClock.now(),
-            },
+            owner: LockOwner { pid: std::process::id(), host, since: SystemClock.now() },
             held: Mutex::default(),
             claimed: Notify::new(),
             board: watch::Sender::default(),

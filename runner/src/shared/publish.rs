@@ -78,8 +78,7 @@ impl WorkerNotice {
             let state = board.open.get(run);
             state.is_some_and(|state| self.units.contains(&unit_of(state)))
         };
-        self.undriven
-            .retain(|run, obstacle| obstacle.is_some() || is_ours(run));
+        self.undriven.retain(|run, obstacle| obstacle.is_some() || is_ours(run));
         let damage = damage_obstacles(member.store());
         let damage = damage.into_iter().map(|(run, why)| (run, Some(why)));
         self.undriven.extend(damage);

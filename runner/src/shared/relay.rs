@@ -254,11 +254,7 @@ impl JournalRelay {
                 drop(tokio::time::timeout(ECHO_LIMIT, echo).await);
             }
             drop(reply.send(answer));
-            Ok(if is_new {
-                RelayNews::Started(run)
-            } else {
-                RelayNews::None
-            })
+            Ok(if is_new { RelayNews::Started(run) } else { RelayNews::None })
         });
     }
 
@@ -324,8 +320,7 @@ impl JournalRelay {
         match update {
             Update::Recorded(record) => self.announce(record),
             Update::Status { run, ref text } => {
-                self.status
-                    .send_modify(|status| drop(status.insert(run, text.clone())));
+                self.status.send_modify(|status| drop(status.insert(run, text.clone())));
                 self.calls.announce(update);
             }
             Update::Progress(_) => self.calls.announce(update),
@@ -334,13 +329,10 @@ impl JournalRelay {
 
     fn on_claim(&self, unit: String, holder: Option<LockOwner>) {
         if let Some(holder) = holder {
-            return self
-                .board
-                .send_modify(|board| drop(board.claims.insert(unit, holder)));
+            return self.board.send_modify(|board| drop(board.claims.insert(unit, holder)));
         }
         let mut last = None;
-        self.board
-            .send_modify(|board| last = board.claims.remove(&unit));
+        self.board.send_modify(|board| last = board.claims.remove(&unit));
         let Some(group) = &self.group else { return };
         // A worker in the foreground releases a cluster when it is done with it.
         let was_own = last.is_some_and(|holder| group.member.is_own(&holder));
@@ -357,8 +349,7 @@ impl JournalRelay {
 
     fn on_notice(&self, key: &str, text: Option<&str>) {
         let mut before = None;
-        self.board
-            .send_modify(|board| before = board.set_notice(key.to_owned(), text));
+        self.board.send_modify(|board| before = board.set_notice(key.to_owned(), text));
         let is_own = |group: &RelayedGroup| key.starts_with(&group.member.notice_key());
         let board = self.board.borrow();
         let notice = board.notices.get(key);

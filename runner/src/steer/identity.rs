@@ -116,10 +116,7 @@ impl Runner {
     /// The name that a cluster has for the person's own login. The kubeconfig that the journal has
     /// on record is not asked, since it may be that of the colleague who started the run.
     pub(crate) async fn username_on(&self, id: &str) -> Option<String> {
-        let own = self
-            .own_kubeconfig
-            .as_ref()
-            .filter(|_| id != Cluster::NONE)?;
+        let own = self.own_kubeconfig.as_ref().filter(|_| id != Cluster::NONE)?;
         let mut ways = self.candidates(id);
         ways.retain(|way| connection(way).is_some_and(|it| it.kubeconfig == own.kubeconfig));
         ways.sort_by_key(|way| connection(way) != Some(own));

@@ -28,21 +28,14 @@ impl<'a> UnansweredRequest<'a> {
             let mut records = JournalReader::open(dir)?.records_of(request.run);
             records.try_fold(0, |_, record| record.map(|record| record.seq))
         };
-        Self {
-            dir,
-            request,
-            after_seq: if is_unique { Ok(0) } else { last_seq() },
-        }
+        Self { dir, request, after_seq: if is_unique { Ok(0) } else { last_seq() } }
     }
 
     /// Whether an event is exactly what the request gives at that place in the history. Ask only
     /// after the journal was opened for writing again, which cuts a torn tail and syncs the rest.
     pub(crate) fn look_up(self) -> Result<bool, JournalError> {
         let after_seq = self.after_seq?;
-        let context = DecisionContext {
-            registry: &offline_registry(),
-            under_way: &|_| false,
-        };
+        let context = DecisionContext { registry: &offline_registry(), under_way: &|_| false };
         let mut state: Option<OpenRun> = None;
         for record in JournalReader::open(self.dir)?.records_of(self.request.run) {
             let record = record?;

@@ -18,20 +18,13 @@ use crate::runner::{Runner, RunnerFuture};
 
 impl Runner {
     pub(crate) fn note_unreplicated(&self, run: RunId) {
-        self.unreplicated
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(run);
+        self.unreplicated.lock().unwrap_or_else(PoisonError::into_inner).insert(run);
     }
 
     /// Warns if this fails. The next runner then closes the gap.
     pub async fn replicate_requests(&self) {
-        let runs = std::mem::take(
-            &mut *self
-                .unreplicated
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner),
-        );
+        let runs =
+            std::mem::take(&mut *self.unreplicated.lock().unwrap_or_else(PoisonError::into_inner));
         let quiet = self.reporting_to(|_| {});
         let mut causes = Vec::new();
         for run in runs {
@@ -62,12 +55,8 @@ impl Runner {
             return Ok(None);
         };
         // The run's start has warned that it has none.
-        let is_denied = replica.is_default
-            && replica
-                .state
-                .error
-                .as_deref()
-                .is_some_and(is_permission_missing);
+        let is_denied =
+            replica.is_default && replica.state.error.as_deref().is_some_and(is_permission_missing);
         let is_followed = self.worker().await.is_some()
             && (replica.target != IN_CLUSTER || !self.undriven().await.contains_key(&run));
         Ok((!is_denied && !is_followed).then_some(replica))
@@ -96,19 +85,12 @@ impl Runner {
                 let message = "the cluster's lease is not this journal's";
                 return Err(Failure::new(FailureClass::Busy, message, "windlass status"));
             }
-            let options = ReplicaOptions {
-                defaults_to_cluster: true,
-                ..ReplicaOptions::default()
-            };
+            let options = ReplicaOptions { defaults_to_cluster: true, ..ReplicaOptions::default() };
             let clock = self.clock_of_run(&state);
             let session = Session::open(self, &clock, None, &options)?;
             let replicas = session.replicas.clone();
             let flushed = async {
-                replicas
-                    .attach(&cluster, &clock, true)
-                    .await?
-                    .finish(self)
-                    .await;
+                replicas.attach(&cluster, &clock, true).await?.finish(self).await;
                 Ok(())
             }
             .await;

@@ -59,10 +59,8 @@ pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Req
     if let Action::Note { text } | Action::MarkDone { evidence: text, .. } = &mut what {
         *text = scrub(text).into_owned();
     }
-    if let Action::Signal { payload: json, .. }
-    | Action::MarkDone {
-        output: Some(json), ..
-    } = &mut what
+    if let Action::Signal { payload: json, .. } | Action::MarkDone { output: Some(json), .. } =
+        &mut what
     {
         *json = scrub_json(json.clone());
     }
@@ -70,22 +68,12 @@ pub fn user_request(run: RunId, reason: Option<String>, mut what: Action) -> Req
     if matches!(what, Action::Pause | Action::Cancel) {
         reason = reason.as_deref().map(persons_reason);
     }
-    Request {
-        run,
-        by: current_user(),
-        reason,
-        what,
-    }
+    Request { run, by: current_user(), reason, what }
 }
 
 /// The signals that a restore of the journal must not lose.
-const DECISIONS: [&str; 5] = [
-    CALENDAR_SIGNAL,
-    CALENDARS_SIGNAL,
-    CLUSTER_SIGNAL,
-    RECOVERY_SIGNAL,
-    WITHDRAWAL_SIGNAL,
-];
+const DECISIONS: [&str; 5] =
+    [CALENDAR_SIGNAL, CALENDARS_SIGNAL, CLUSTER_SIGNAL, RECOVERY_SIGNAL, WITHDRAWAL_SIGNAL];
 
 /// Retries for a worker that holds the lock but is not listening yet.
 const CONNECT_ATTEMPTS: u32 = 20;
@@ -411,9 +399,5 @@ fn in_doubt(mut failure: Failure) -> Failure {
 }
 
 fn no_answer() -> Failure {
-    Failure::new(
-        FailureClass::Busy,
-        "the runner on this journal has just stopped",
-        "retry",
-    )
+    Failure::new(FailureClass::Busy, "the runner on this journal has just stopped", "retry")
 }

@@ -106,10 +106,7 @@ pub(super) async fn add_stop(cluster: &Cluster, stop: &Stop) -> Result<StopList,
         if let Some(old) = stops.iter_mut().find(|old| old.id == stop.id) {
             old.until = stop.until;
         } else if stops.len() < MAX_STOPS {
-            stops.push(Stop {
-                since: stop.since.or(Some(Stop::date(now))),
-                ..stop.clone()
-            });
+            stops.push(Stop { since: stop.since.or(Some(Stop::date(now))), ..stop.clone() });
         } else {
             is_full.get_or_init(|| ());
         }
@@ -132,8 +129,7 @@ pub async fn list_stops(cluster: &Cluster) -> Result<StopList, Failure> {
     let list = lease::read_stops(cluster).await;
     let mut list = list.map_err(|error| unreached("the stops are unknown", &error))?;
     let now = cluster.time();
-    list.stops
-        .retain(|stop| !stop.has_expired(now) && !stop.overruled);
+    list.stops.retain(|stop| !stop.has_expired(now) && !stop.overruled);
     Ok(list)
 }
 

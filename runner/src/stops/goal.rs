@@ -15,10 +15,7 @@ pub fn goal_of(workflow: &str, input: &Json) -> String {
         CLUSTER_UPDATE | EUS_UPDATE => UPDATE.to_owned(),
         SDN_TO_OVN | KURYR_TO_OVN => OVN.to_owned(),
         OVN_TO_SDN => "sdn".to_owned(),
-        _ => match workflow
-            .starts_with("hosted-")
-            .then(|| hosted_cluster(input))
-        {
+        _ => match workflow.starts_with("hosted-").then(|| hosted_cluster(input)) {
             Some(Some(hosted)) => format!("{workflow} {hosted}"),
             Some(None) | None => workflow.to_owned(),
         },

@@ -32,17 +32,12 @@ pub(crate) struct StopKeeper {
 
 impl StopKeeper {
     pub(crate) fn new(cluster: &Arc<Cluster>, list: watch::Sender<StopList>) -> Self {
-        Self {
-            cluster: cluster.clone(),
-            list,
-            runs: watch::Sender::default(),
-        }
+        Self { cluster: cluster.clone(), list, runs: watch::Sender::default() }
     }
 
     /// For a run that the worker has read.
     pub(crate) fn add(&self, run: RunId, word: RunWord) {
-        self.runs
-            .send_modify(|runs| _ = runs.insert(run, Box::new(word)));
+        self.runs.send_modify(|runs| _ = runs.insert(run, Box::new(word)));
     }
 
     /// See [`RunWord::listed_pause`].
@@ -52,8 +47,7 @@ impl StopKeeper {
 
     /// For an event that is durable.
     pub(crate) fn note(&self, run: RunId, at: Timestamp, event: &Event) {
-        self.runs
-            .send_if_modified(|runs| runs.get_mut(&run).is_some_and(|it| it.apply(at, event)));
+        self.runs.send_if_modified(|runs| runs.get_mut(&run).is_some_and(|it| it.apply(at, event)));
     }
 
     /// Runs until the worker is gone.
@@ -87,9 +81,8 @@ impl StopKeeper {
         let list = self.list.borrow().clone();
         let now = self.cluster.time();
         let next = |word: &RunWord| word.next_request(&list, now);
-        let requests: Vec<_> = (self.runs.borrow().values())
-            .filter_map(|word| next(word))
-            .collect();
+        let requests: Vec<_> =
+            (self.runs.borrow().values()).filter_map(|word| next(word)).collect();
         for request in requests {
             let run = request.run;
             match worker.send(request).await {
@@ -204,15 +197,8 @@ mod tests {
     fn a_new_freeze_holds_deletions_and_disruptions_and_a_pause_every_write_of_its_run() {
         let [ours, other] = ["a", "b"].map(|key| RunId::of_key("test", key));
         let answers = |kind, run| {
-            let stop = Stop {
-                kind,
-                run,
-                ..Stop::default()
-            };
-            let list = StopList {
-                stops: vec![stop],
-                ..StopList::default()
-            };
+            let stop = Stop { kind, run, ..Stop::default() };
+            let list = StopList { stops: vec![stop], ..StopList::default() };
             [WriteKind::Free, WriteKind::Deletes, WriteKind::Disrupts].map(|write| {
                 let word = RunWord::new(ours);
                 let answer = permission(&word, &list, write, Timestamp::default());

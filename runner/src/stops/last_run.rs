@@ -29,20 +29,14 @@ impl Runner {
         let now = cluster.time();
         let mut stops = list.stops.clone();
         let earlier = self.last_word_on(cluster.id().as_str());
-        for stop in earlier
-            .into_iter()
-            .flat_map(|(_, word)| word.amended(&list, now))
-        {
+        for stop in earlier.into_iter().flat_map(|(_, word)| word.amended(&list, now)) {
             match stop.kind {
                 _ if list.get(&stop.id).is_some() => {}
                 StopKind::Freeze | StopKind::Pause if !list.lease.is_empty() => {}
                 StopKind::Freeze => stops.push(stop),
                 // The history has no time by the cluster's clock.
                 StopKind::Pause | StopKind::Cancel | StopKind::Reject | StopKind::Rollback => {
-                    stops.push(Stop {
-                        since: None,
-                        ..stop
-                    });
+                    stops.push(Stop { since: None, ..stop });
                 }
             }
         }

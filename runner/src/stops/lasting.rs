@@ -33,9 +33,7 @@ impl Runner {
 
     fn clusters_of(&self, runs: &[RunId]) -> Result<Vec<String>, Failure> {
         let journal = self.view()?;
-        let starts = journal
-            .records_of_each(runs)
-            .filter_map(|it| OpenRun::begin(&it));
+        let starts = journal.records_of_each(runs).filter_map(|it| OpenRun::begin(&it));
         let listed = starts.filter(|start| self.has_list(start));
         Ok(listed.filter_map(|start| start.cluster).collect())
     }

@@ -25,10 +25,8 @@ impl Runner {
                 waits && !run.awaits_recovery() && self.has_list(run)
             };
             let waiting: Arc<[OpenRun]> = runs.iter().filter(is_waiting).cloned().collect();
-            let clusters: BTreeSet<String> = waiting
-                .iter()
-                .filter_map(|run| run.cluster.clone())
-                .collect();
+            let clusters: BTreeSet<String> =
+                waiting.iter().filter_map(|run| run.cluster.clone()).collect();
             let runner = self.clone();
             let read = move |cluster: Arc<Cluster>| async move {
                 runner.listed_cancels(&cluster, &waiting).await

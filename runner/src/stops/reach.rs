@@ -69,9 +69,7 @@ pub fn unstopped(run: &OpenRun, is_driven: bool) -> Vec<String> {
     let starting = open_step::<OpenRound>(run).filter(|(it, _)| it.keeps_paused);
     for seen in awaited.chain(starting.as_ref().map(|(it, _)| &it.seen)) {
         let pool = &seen.pool;
-        lines.push(format!(
-            "nodes of pool {pool} that have started will finish"
-        ));
+        lines.push(format!("nodes of pool {pool} that have started will finish"));
     }
     if is_driven {
         lines.extend(pool_in_doubt(run).map(|pool| {
@@ -218,10 +216,7 @@ mod tests {
         let driven = lines("eus-update", true);
         assert!(driven.contains("lost its login") && driven.contains("oc patch mcp/worker"));
         assert!(lines("eus-update", false).contains("oc patch mcp/worker"));
-        assert_eq!(
-            lines("sdn-to-ovn", true),
-            "can't be stopped: wait for worker"
-        );
+        assert_eq!(lines("sdn-to-ovn", true), "can't be stopped: wait for worker");
     }
 
     #[test]

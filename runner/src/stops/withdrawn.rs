@@ -50,9 +50,7 @@ impl Runner {
         }
         let run = last.run;
         let lines = withdrawals_in(&self.history(run)?).into_iter();
-        Ok(lines
-            .map(|line| format!("in run {run:#}, {line}"))
-            .collect())
+        Ok(lines.map(|line| format!("in run {run:#}, {line}")).collect())
     }
 }
 
@@ -79,9 +77,6 @@ mod tests {
             event: serde_json::from_str(&event.to_string()).unwrap(),
         };
         let history = [approve("a"), withdraw("a"), withdraw("b"), approve("b")].map(record);
-        assert_eq!(
-            withdrawals_in(&history),
-            ["the approval of gate a was withdrawn by ben: sale"]
-        );
+        assert_eq!(withdrawals_in(&history), ["the approval of gate a was withdrawn by ben: sale"]);
     }
 }

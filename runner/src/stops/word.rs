@@ -73,12 +73,7 @@ impl RunWord {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others do not")]
     pub(crate) fn apply(&mut self, at: Timestamp, event: &Event) -> bool {
         match event {
-            Event::RunStarted {
-                workflow,
-                input,
-                by,
-                ..
-            } => {
+            Event::RunStarted { workflow, input, by, .. } => {
                 self.goal = goal_of(workflow, input);
                 if let Some(undone) = undone_by(workflow) {
                     let id = format!("rollback-{:#}", self.run);
@@ -179,10 +174,7 @@ impl RunWord {
         let run = self.run;
         let hash = blake3::hash(format!("{run} {} {by} {reason}", at.as_micros()).as_bytes());
         let id = format!("pause-{}", &hash.to_hex()[..8]);
-        Stop {
-            goal: Some(self.goal.clone()),
-            ..entry(id, StopKind::Pause, run, by, reason)
-        }
+        Stop { goal: Some(self.goal.clone()), ..entry(id, StopKind::Pause, run, by, reason) }
     }
 
     /// A run has at most one, wherever it was given.
@@ -218,10 +210,7 @@ impl RunWord {
         let since = Some(Stop::date(now));
         let mut own = self.own.clone();
         // If the list has the run's end, it had these pauses too, and anyone may have lifted them.
-        if own
-            .iter()
-            .any(|it| it.ends(self.run) && list.get(&it.id).is_none())
-        {
+        if own.iter().any(|it| it.ends(self.run) && list.get(&it.id).is_none()) {
             own.extend_from_slice(&self.left);
         }
         let own = own.into_iter().map(|stop| Stop { since, ..stop });
@@ -278,12 +267,7 @@ impl RunWord {
                 && !self.obeyed.contains(&stop.id)
         };
         let is_open = !self.is_ending && !self.has_ended;
-        stops
-            .iter()
-            .filter(holds)
-            .filter(|_| is_open)
-            .cloned()
-            .collect()
+        stops.iter().filter(holds).filter(|_| is_open).cloned().collect()
     }
 
     /// The pause that its runner would take from the list next. A history that has lost its pause
@@ -291,11 +275,7 @@ impl RunWord {
     pub(crate) fn listed_pause(&self, stops: &[Stop], now: Timestamp) -> Option<Pause> {
         let mut unheard = self.unheard_pauses(stops, now).into_iter();
         let stop = unheard.find(|stop| stop.pauses(self.run))?;
-        Some(Pause {
-            reason: obeying(&stop.reason, &stop.id),
-            by: stop.by,
-            since: now,
-        })
+        Some(Pause { reason: obeying(&stop.reason, &stop.id), by: stop.by, since: now })
     }
 
     /// Those that hold the run, or will. It is told of no others.
@@ -322,12 +302,8 @@ impl RunWord {
     /// The next request that brings the history up to the list.
     pub(crate) fn next_request(&self, list: &StopList, now: Timestamp) -> Option<Request> {
         let stops = self.amended(list, now);
-        let request = |by: &str, reason, what| Request {
-            run: self.run,
-            by: by.to_owned(),
-            reason,
-            what,
-        };
+        let request =
+            |by: &str, reason, what| Request { run: self.run, by: by.to_owned(), reason, what };
         if let Some(cancel) = self.cancel_request(&stops) {
             return Some(cancel);
         }
@@ -357,10 +333,7 @@ impl RunWord {
             list.get(id).is_none() && self.told.stops().any(|stop| stop.id == id)
         };
         let told = Told {
-            freezes: Freezes {
-                lease: list.lease.clone(),
-                freezes: self.freezes(&stops, now),
-            },
+            freezes: Freezes { lease: list.lease.clone(), freezes: self.freezes(&stops, now) },
             queued,
             lifted: list.last_lift.clone().filter(names_ours),
         };
@@ -384,10 +357,7 @@ fn freezes(stops: &[Stop], now: Timestamp) -> Vec<Stop> {
 /// Its end may have moved. One that is lifted and given again has the same id, but a later start.
 fn is_same_freeze(one: &Stop, other: &Stop) -> bool {
     let until = other.until;
-    Stop {
-        until,
-        ..one.clone()
-    } == *other
+    Stop { until, ..one.clone() } == *other
 }
 
 /// Whether both are the same person's pause of one run, for the same reason.
@@ -397,14 +367,7 @@ pub(super) fn repeats(stop: &Stop, other: &Stop) -> bool {
 }
 
 fn entry(id: String, kind: StopKind, run: RunId, by: &str, reason: &str) -> Stop {
-    Stop {
-        id,
-        kind,
-        by: by.to_owned(),
-        reason: cut(reason),
-        run: Some(run),
-        ..Stop::default()
-    }
+    Stop { id, kind, by: by.to_owned(), reason: cut(reason), run: Some(run), ..Stop::default() }
 }
 
 pub(super) fn cut(reason: &str) -> String {

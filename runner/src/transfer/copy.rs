@@ -72,11 +72,7 @@ impl Runner {
             let outcome = copy.decide(run, &target)?;
             if let (CopyOutcome::Stays(why), [_, ..]) = (&outcome, named) {
                 let message = format!("run {:#} can't be copied: {why}", run.run);
-                return Err(Failure::with_advice(
-                    FailureClass::Usage,
-                    &message,
-                    "omit it",
-                ));
+                return Err(Failure::with_advice(FailureClass::Usage, &message, "omit it"));
             }
             steps.push((target.awaits(run.run)?, run, outcome));
         }
@@ -126,10 +122,7 @@ impl JournalCopy<'_> {
         let ours = self.history(run)?;
         let there = self.present.iter().find(|there| there.run == run.run);
         let theirs: Vec<Record> = match there {
-            Some(_) => self
-                .destination
-                .records_of(run.run)
-                .collect::<Result<_, _>>()?,
+            Some(_) => self.destination.records_of(run.run).collect::<Result<_, _>>()?,
             None => Vec::new(),
         };
         let same =
@@ -141,9 +134,7 @@ impl JournalCopy<'_> {
         }
         if shared < theirs.len() {
             return match there.and_then(moved_to) {
-                Some(_) => Ok(stays(
-                    "it was moved away from there; copy it to a new journal",
-                )),
+                Some(_) => Ok(stays("it was moved away from there; copy it to a new journal")),
                 None => Err(diverges(run.run, shared + 1)),
             };
         }
@@ -219,10 +210,7 @@ impl JournalCopy<'_> {
         let from = self.from.journal_location()?.to_string();
         let to = self.to.journal_location()?.to_string();
         let mut records = self.history(run)?;
-        let context = run
-            .cluster
-            .as_ref()
-            .and_then(|id| self.from.known_context(id));
+        let context = run.cluster.as_ref().and_then(|id| self.from.known_context(id));
         if let Some(known) = context.filter(|known| self.to.known_context(&known.cluster).is_none())
         {
             self.to.remember_context(&known)?;

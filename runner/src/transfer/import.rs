@@ -51,16 +51,11 @@ impl Runner {
 fn refused(file: &Path, run: RunId, error: &ImportError) -> Failure {
     let message = format!("{}: {error}", file.display());
     match error {
-        ImportError::Differs { .. } => Failure::usage(
-            message,
-            format!("compare it with `windlass history {run:#}`"),
-        ),
+        ImportError::Differs { .. } => {
+            Failure::usage(message, format!("compare it with `windlass history {run:#}`"))
+        }
         ImportError::Empty | ImportError::NoHistory { .. } | ImportError::Journal(_) => {
-            Failure::new(
-                FailureClass::Damaged,
-                message,
-                "export it again from its journal",
-            )
+            Failure::new(FailureClass::Damaged, message, "export it again from its journal")
         }
     }
 }

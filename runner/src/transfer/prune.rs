@@ -50,10 +50,7 @@ impl Runner {
         };
         let is_holding =
             |run: &OpenRun| moved_to(run).is_none() && holders_of(run).contains(&run.run);
-        for left in runs
-            .iter()
-            .filter(|run| run.ended.is_some() && is_holding(run))
-        {
+        for left in runs.iter().filter(|run| run.ended.is_some() && is_holding(run)) {
             // Without the run that took a change over, it would count as left behind again.
             let takers = holders_of(left);
             let has_taken = |run: &&OpenRun| run.run != left.run && takers.contains(&run.run);
@@ -75,20 +72,10 @@ impl Runner {
                 );
             }
         }
-        let mut plan = PrunePlan {
-            removed: Vec::new(),
-            kept: Vec::new(),
-            cutoff,
-        };
-        for run in runs
-            .iter()
-            .filter(|run| run.ended.is_some() && run.last_at < ended_before)
-        {
+        let mut plan = PrunePlan { removed: Vec::new(), kept: Vec::new(), cutoff };
+        for run in runs.iter().filter(|run| run.ended.is_some() && run.last_at < ended_before) {
             if is_holding(run) {
-                plan.kept.push((
-                    run.run,
-                    "it ended with temporary changes in place".to_owned(),
-                ));
+                plan.kept.push((run.run, "it ended with temporary changes in place".to_owned()));
             } else if run.last_at >= cutoff {
                 plan.kept.push((run.run, why.clone()));
             } else {
@@ -158,10 +145,7 @@ fn fleet_spans(journal: &JournalView, runs: &[OpenRun]) -> Vec<(Timestamp, Times
         let records = journal.records_of(fleet.run).map_while(Result::ok);
         let clusters = runs_of_fleet(&records.collect::<Vec<_>>());
         let all = || clusters.iter().filter_map(|it| ends.get(&it.run).copied());
-        let (last, first) = (
-            all().fold(end(fleet), Ord::max),
-            all().fold(end(fleet), Ord::min),
-        );
+        let (last, first) = (all().fold(end(fleet), Ord::max), all().fold(end(fleet), Ord::min));
         (last, first, fleet.run)
     };
     let fleets = runs.iter().filter(|run| RunKind::of(run) == RunKind::Fleet);

@@ -33,11 +33,7 @@ impl Runner {
             ));
         };
         let path = export(&damaged)?;
-        let why = format!(
-            "its damaged keys are in {} on {}",
-            path.display(),
-            hostname()
-        );
+        let why = format!("its damaged keys are in {} on {}", path.display(), hostname());
         store.set_aside(&damaged, &current_user(), &why)?;
         Ok(path)
     }

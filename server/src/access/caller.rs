@@ -50,10 +50,7 @@ impl fmt::Display for Role {
 impl Caller {
     /// Has every role on all clusters.
     pub(crate) fn unlimited(name: String) -> Self {
-        let everywhere = |role| RoleGrant {
-            role,
-            clusters: NamePattern("*".to_owned()),
-        };
+        let everywhere = |role| RoleGrant { role, clusters: NamePattern("*".to_owned()) };
         Self {
             name,
             is_verified: false,

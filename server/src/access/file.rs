@@ -57,19 +57,13 @@ impl RolesFile {
             Grantee::Group(pattern) => groups.iter().any(|group| pattern.matches(group)),
         });
         let grants = own.map(|(_, grant)| grant.clone()).collect();
-        Caller {
-            name,
-            is_verified: false,
-            grants,
-            rules: self.rules.clone(),
-        }
+        Caller { name, is_verified: false, grants, rules: self.rules.clone() }
     }
 
     fn parse(text: &str) -> Result<Self, String> {
         let mut file = Self::default();
         for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
-            file.add(line.trim())
-                .map_err(|fault| format!("line {number}: {fault}"))?;
+            file.add(line.trim()).map_err(|fault| format!("line {number}: {fault}"))?;
         }
         if file.grants.is_empty() {
             return Err("gives no one a role".to_owned());
@@ -86,9 +80,7 @@ impl RolesFile {
             Some(quoted) => quoted.split_once('"').ok_or("a quote is not closed")?,
             None => line.split_once(char::is_whitespace).unwrap_or((line, "")),
         };
-        let mut words = rest
-            .split_whitespace()
-            .take_while(|word| !word.starts_with('#'));
+        let mut words = rest.split_whitespace().take_while(|word| !word.starts_with('#'));
         let what = words.next().unwrap_or_default();
         let clusters = words.flat_map(|word| word.split_terminator(','));
         let clusters: Vec<String> = clusters.map(str::to_owned).collect();
@@ -144,10 +136,7 @@ fn check_patterns(clusters: &[String]) -> Result<(), &'static str> {
         Err("clusters are names without quotes, in which only * has a meaning")
     } else if clusters.iter().any(|it| role_named(it).is_some()) {
         Err("a role stands among the clusters; join roles by commas without spaces")
-    } else if clusters
-        .iter()
-        .any(|it| it == "not-starter" || it == "two-approvers")
-    {
+    } else if clusters.iter().any(|it| it == "not-starter" || it == "two-approvers") {
         Err("a rule stands among the clusters; give each rule a line")
     } else {
         Ok(())
@@ -187,9 +176,7 @@ require two-approvers prod-*
 
     #[test]
     fn a_fleet_needs_the_role_on_all_its_clusters() {
-        let ana = RolesFile::parse(FILE)
-            .unwrap()
-            .caller("ana".to_owned(), &[]);
+        let ana = RolesFile::parse(FILE).unwrap().caller("ana".to_owned(), &[]);
         assert_eq!(ana.require(Role::Operator, ["prod-1", "prod-2"]), Ok(()));
         let refusal = ana.require(Role::Operator, ["prod-1", "a", "b", "c"]);
         let expected = "ana lacks the role operator on cluster a and 2 more";

@@ -22,13 +22,7 @@ impl<'a> RunRights<'a> {
     pub(crate) fn of(tracker: &'a Tracker, run: &'a TrackedRun) -> Self {
         let clusters = tracker.runner().cluster_names(run.state());
         let ruled = tracker.runner().ruled_names(run.state());
-        Self {
-            tracker,
-            run,
-            rule: tracker.caller().rules.rule_for(&ruled),
-            ruled,
-            clusters,
-        }
+        Self { tracker, run, rule: tracker.caller().rules.rule_for(&ruled), ruled, clusters }
     }
 
     pub(crate) fn require(&self, role: Role) -> Result<(), Failure> {
@@ -36,8 +30,7 @@ impl<'a> RunRights<'a> {
     }
 
     pub(crate) fn note(&self) -> Result<(), Failure> {
-        self.require(Role::Approver)
-            .or_else(|_| self.require(Role::Operator))
+        self.require(Role::Approver).or_else(|_| self.require(Role::Operator))
     }
 
     pub(crate) fn unpause(&self) -> Result<(), Failure> {

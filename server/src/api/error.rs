@@ -15,11 +15,7 @@ pub(crate) struct HttpError {
 
 impl HttpError {
     pub(crate) fn new(status: StatusCode, message: &str, next: &str) -> Self {
-        Self {
-            status,
-            message: scrub(message).into_owned(),
-            next: scrub(next).into_owned(),
-        }
+        Self { status, message: scrub(message).into_owned(), next: scrub(next).into_owned() }
     }
 
     pub(crate) fn json(&self) -> HttpReply {

@@ -81,9 +81,7 @@ fn object(tracker: &Tracker, view: &FileView) -> Value {
     object["planned_at"] = json!(planned.map(|(last, _)| format::rfc3339(last.at)));
     // What `windlass plan -f FILE -o json` prints. A restart of the server forgets it.
     object["plan"] = json!(view.plan().map(|plan| &plan.json));
-    let counts = view
-        .plan()
-        .map(|plan| plan.void_approvals(tracker.caller()));
+    let counts = view.plan().map(|plan| plan.void_approvals(tracker.caller()));
     // `true` if the file's `approve` would take effect when you start it.
     object["approvals_count"] = json!(counts.map(|why| why.is_none()));
     object

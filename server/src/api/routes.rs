@@ -59,10 +59,7 @@ const ACTIONS: [(&str, &[&str]); 12] = [
     // It requires `text`.
     ("note", &["text"]),
     // It requires `reason`, and `window`, `blackout` or `lift_blackout`, each a text or a list.
-    (
-        RESCHEDULE,
-        &["window", "blackout", "lift_blackout", "digest", "reason"],
-    ),
+    (RESCHEDULE, &["window", "blackout", "lift_blackout", "digest", "reason"]),
 ];
 
 const RESCHEDULE: &str = "reschedule";
@@ -143,9 +140,7 @@ fn list(tracker: &Tracker, query: &Params) -> ApiResult {
     runs.retain(|run| query.get("cluster").is_none_or(|name| is_named(run, name)));
     runs.sort_by_key(|run| (run.started_at, run.run));
     let damaged: BTreeMap<RunId, String> = tracker.damaged().into_iter().collect();
-    let items = runs
-        .iter()
-        .map(|run| tracker.item(run, damaged.get(&run.run).map(String::as_str)));
+    let items = runs.iter().map(|run| tracker.item(run, damaged.get(&run.run).map(String::as_str)));
     json(&items.collect::<Vec<_>>())
 }
 
@@ -194,11 +189,7 @@ fn recorded_plan(tracker: &Tracker, run: RunId) -> ApiResult {
     if let Some(fleet) = records.first().and_then(FleetHistory::begin) {
         return json(&fleet_plan::object(&fleet.progress.input));
     }
-    match records
-        .iter()
-        .rev()
-        .find_map(|record| plan_in(&record.event))
-    {
+    match records.iter().rev().find_map(|record| plan_in(&record.event)) {
         Some(found) => {
             let mut object = plan::object(&found).map_err(|error| unwritable(&error))?;
             object["approved_digest"] = PlanConsent::of(&records).digest.into();
@@ -239,11 +230,9 @@ async fn act(
     match sent {
         Ok(()) => status(tracker, run),
         // The request is well-formed, so the run's state is what refuses it.
-        Err(failure) if failure.kind == FailureClass::Usage => Err(HttpError::new(
-            StatusCode::CONFLICT,
-            &failure.message,
-            &failure.next,
-        )),
+        Err(failure) if failure.kind == FailureClass::Usage => {
+            Err(HttpError::new(StatusCode::CONFLICT, &failure.message, &failure.next))
+        }
         Err(failure) => Err(failure.into()),
     }
 }
@@ -255,9 +244,8 @@ pub(super) fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
         _ => format!("send a JSON object with the fields {}", known.join(", ")),
     };
     let body = if body.is_empty() { b"{}" } else { body };
-    let object: BTreeMap<String, Value> = decode(body.to_vec())
-        .and_then(|text| REQUEST.json(&text))
-        .map_err(|error| {
+    let object: BTreeMap<String, Value> =
+        decode(body.to_vec()).and_then(|text| REQUEST.json(&text)).map_err(|error| {
             Failure::usage(format!("the body is not a JSON object: {error}"), &next)
         })?;
     let field = |(name, value): (String, Value)| match value {
@@ -284,10 +272,7 @@ pub(super) fn fields(body: &[u8], known: &[&str]) -> Result<Params, Failure> {
         }
         Value::String(text) => Ok((name, text)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) | Value::Object(_) => {
-            Err(Failure::usage(
-                format!("the field {name} is not a string"),
-                &next,
-            ))
+            Err(Failure::usage(format!("the field {name} is not a string"), &next))
         }
     };
     object.into_iter().map(field).collect()
@@ -309,20 +294,14 @@ pub(super) fn json(value: &impl Serialize) -> ApiResult {
 
 fn unwritable(error: &serde_json::Error) -> Failure {
     let message = format!("the answer can't be written as JSON: {error}");
-    Failure::new(
-        FailureClass::Failed,
-        message,
-        "this is a bug in windlass, please report it",
-    )
+    Failure::new(FailureClass::Failed, message, "this is a bug in windlass, please report it")
 }
 
 pub(super) fn only(method: &'static str) -> HttpReply {
     let message = format!("this route takes only {method}");
     // Status 405 means that the route takes another method.
     let mut reply = HttpError::new(StatusCode::METHOD_NOT_ALLOWED, &message, SEE_DOCS).json();
-    reply
-        .headers_mut()
-        .insert(ALLOW, HeaderValue::from_static(method));
+    reply.headers_mut().insert(ALLOW, HeaderValue::from_static(method));
     reply
 }
 

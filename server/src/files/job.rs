@@ -52,10 +52,7 @@ impl PlanConsent {
     pub(crate) fn read(fields: &Params, file: &MaintenanceFile) -> Result<Self, Failure> {
         let summary = file.summary.as_ref().map_err(Failure::clone)?;
         let digest = fields.get("digest").ok_or_else(|| {
-            Failure::usage(
-                "a start needs the digest of its plan",
-                "plan the file first",
-            )
+            Failure::usage("a start needs the digest of its plan", "plan the file first")
         })?;
         let reason = fields.get("reason").map(str::to_owned);
         if reason.is_none() && summary.reason.is_none() {
@@ -137,10 +134,7 @@ fn begin(
     // A task, so that it outlives the request.
     tokio::spawn(async move {
         let outcome = Arc::new(run(&tracker, &served, &file, consent).await);
-        let done = FileWork {
-            job: None,
-            last: Some(outcome.clone()),
-        };
+        let done = FileWork { job: None, last: Some(outcome.clone()) };
         served.work().insert(file.id, done);
         report.send_replace(Some(outcome));
     });

@@ -43,10 +43,7 @@ pub(super) fn served(tracker: &Tracker) -> Result<&Arc<ServedFiles>, Failure> {
 pub(crate) async fn find(tracker: &Tracker, id: &str) -> Result<FileView, Failure> {
     let mut files = list(tracker).await?.into_iter();
     files.find(|view| view.file.id == id).ok_or_else(|| {
-        Failure::not_found(
-            format!("there is no file {id}"),
-            "take a name from the list of files",
-        )
+        Failure::not_found(format!("there is no file {id}"), "take a name from the list of files")
     })
 }
 
@@ -64,19 +61,13 @@ pub(crate) async fn list(tracker: &Tracker) -> Result<Vec<FileView>, Failure> {
         for file in &mut files {
             file.summary = file.summary.clone().map_err(as_refusal);
         }
-        let after = if is_limited {
-            look_up(&source, &files, before).await
-        } else {
-            before
-        };
+        let after = if is_limited { look_up(&source, &files, before).await } else { before };
         (files, after)
     });
     let (files, after) = reading?.await;
     *known = after;
     let is_listed = |id: &String| files.iter().any(|file| file.id == *id);
-    served
-        .work()
-        .retain(|id, work| work.job.is_some() || is_listed(id));
+    served.work().retain(|id, work| work.job.is_some() || is_listed(id));
     let runs = latest_runs(tracker);
     let sees = |names: &[String]| names.iter().all(|name| caller.sees(name));
     let view = |file: &MaintenanceFile| {
@@ -112,8 +103,7 @@ pub(super) fn latest_runs(tracker: &Tracker) -> BTreeMap<String, OpenRun> {
     let open = all.open();
     let open = open.iter().map(|run| run.state().clone());
     let runs = all.ended().into_iter().chain(open);
-    runs.filter_map(|run| Some((labels::file(&run)?, run)))
-        .collect()
+    runs.filter_map(|run| Some((labels::file(&run)?, run))).collect()
 }
 
 /// While a hub is away, its last answer stands.

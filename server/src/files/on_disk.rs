@@ -29,10 +29,7 @@ impl FilesOnDisk {
             let full_path = path.metadata().and_then(|_| std::path::absolute(path));
             full_path.map_err(|error| Failure::io("reading the maintenance files in", path, &error))
         };
-        Ok(Self {
-            context,
-            paths: paths.iter().map(found).collect::<Result<_, _>>()?,
-        })
+        Ok(Self { context, paths: paths.iter().map(found).collect::<Result<_, _>>()? })
     }
 
     /// Reads the files as they are now.
@@ -105,9 +102,7 @@ impl FilesOnDisk {
         if file.is_for_one_cluster() {
             let planner = context.runner.planner(&context.connections.own()).await?;
             let name = planner.cluster_name().await;
-            return Ok(vec![
-                name.unwrap_or_else(|| planner.cluster().id().to_string()),
-            ]);
+            return Ok(vec![name.unwrap_or_else(|| planner.cluster().id().to_string())]);
         }
         let (clusters, _) = discover(context, file).await?;
         Ok(clusters.into_iter().map(|one| one.name).collect())
@@ -137,13 +132,9 @@ impl FilesOnDisk {
                 plan.clusters.extend(context.runner.cluster_names(run));
             }
             Application::Changed(change) => {
-                plan.action = if change.reschedules() {
-                    FileAction::Reschedule
-                } else {
-                    FileAction::Replace
-                };
-                plan.clusters
-                    .extend(context.runner.cluster_names(&change.run));
+                plan.action =
+                    if change.reschedules() { FileAction::Reschedule } else { FileAction::Replace };
+                plan.clusters.extend(context.runner.cluster_names(&change.run));
                 plan.obstacle = change.refuse_under_way().err();
             }
             Application::Start(proposal) => {
@@ -209,10 +200,7 @@ impl FilesOnDisk {
                     let clock = context.runner.clock_of_run(&change.run);
                     context.runner.send(note, &clock).await?;
                 }
-                change
-                    .apply(context, &settings.by, None, drive)
-                    .await
-                    .map(|()| None)
+                change.apply(context, &settings.by, None, drive).await.map(|()| None)
             }
             Application::Start(mut proposal) => {
                 if !settings.with_approvals {

@@ -33,12 +33,7 @@ impl FileOutcome {
     /// Without a plan, nothing says which clusters or runs a refusal names.
     pub(super) fn seen_by(self: Arc<Self>, caller: &Caller) -> Arc<Self> {
         let is_limited = self.plan.is_none() && !caller.sees_all();
-        let Some(kind) = self
-            .failure
-            .as_ref()
-            .filter(|_| is_limited)
-            .map(|it| it.kind)
-        else {
+        let Some(kind) = self.failure.as_ref().filter(|_| is_limited).map(|it| it.kind) else {
             return self;
         };
         let message = if kind == FailureClass::Forbidden {
@@ -51,11 +46,7 @@ impl FileOutcome {
         Arc::new(Self {
             by: self.by.clone(),
             plan: None,
-            failure: Some(Failure::new(
-                kind,
-                message,
-                "ask a viewer of all clusters which",
-            )),
+            failure: Some(Failure::new(kind, message, "ask a viewer of all clusters which")),
             basis: self.basis.clone(),
             ..*self
         })

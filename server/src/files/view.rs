@@ -87,19 +87,14 @@ impl FilePlan {
         if self.skips.is_empty() || caller.rule_on(&self.clusters).applies() {
             return Ok(());
         }
-        caller
-            .require(Role::Approver, &self.clusters)
-            .map_err(|lacking| {
-                let skips = self.skips.join("; ");
-                Failure::new(
-                    FailureClass::Forbidden,
-                    format!(
-                        "this start would undo a skip ({skips}), and {}",
-                        lacking.message
-                    ),
-                    "ask an operator who is also an approver, or take that cluster out of the file",
-                )
-            })
+        caller.require(Role::Approver, &self.clusters).map_err(|lacking| {
+            let skips = self.skips.join("; ");
+            Failure::new(
+                FailureClass::Forbidden,
+                format!("this start would undo a skip ({skips}), and {}", lacking.message),
+                "ask an operator who is also an approver, or take that cluster out of the file",
+            )
+        })
     }
 
     /// Why its approvals in advance would not count if this caller started it.

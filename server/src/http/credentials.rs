@@ -92,11 +92,7 @@ impl Credentials {
             None => Caller::unlimited(name),
         };
         caller.is_verified = visitor.is_verified;
-        if visitor.may_steer {
-            caller
-        } else {
-            caller.into_viewer()
-        }
+        if visitor.may_steer { caller } else { caller.into_viewer() }
     }
 }
 

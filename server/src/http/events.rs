@@ -32,11 +32,7 @@ pub(super) type EventBody = StreamBody<LocalBoxStream<'static, Result<Frame<Byte
 pub(super) fn respond(site: &Site, tracker: Tracker) -> Result<Response<EventBody>, HttpError> {
     let permit = site.streams.clone().try_acquire_owned().map_err(|_| {
         let message = format!("{MOST_STREAMS} event streams are open already");
-        HttpError::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            &message,
-            "close some, then retry",
-        )
+        HttpError::new(StatusCode::SERVICE_UNAVAILABLE, &message, "close some, then retry")
     })?;
     let state = (tracker.subscribe(), tracker, permit);
     let changes = stream::unfold(state, |(mut changes, tracker, permit)| async {
@@ -71,10 +67,7 @@ async fn next_message(changes: &mut Receiver<RunChange>, tracker: &Tracker) -> S
     };
     tokio::time::sleep(COALESCE).await;
     let mut has_lagged = first.is_none();
-    let mut latest: BTreeMap<_, _> = first
-        .iter()
-        .map(|change| (change.run, change.seq))
-        .collect();
+    let mut latest: BTreeMap<_, _> = first.iter().map(|change| (change.run, change.seq)).collect();
     loop {
         match changes.try_recv() {
             Ok(change) => latest.extend([(change.run, change.seq)]),

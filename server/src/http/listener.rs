@@ -44,10 +44,7 @@ impl BoundListener {
     pub(crate) fn main(options: &HttpOptions) -> Result<(Self, SocketAddr), Failure> {
         if options.tls.is_none() && !options.listen.ip().to_canonical().is_loopback() {
             return Err(Failure::usage(
-                format!(
-                    "{} can be reached from other machines, so it needs TLS",
-                    options.listen
-                ),
+                format!("{} can be reached from other machines, so it needs TLS", options.listen),
                 "add --tls-cert FILE --tls-key FILE, or listen on 127.0.0.1",
             ));
         }
@@ -82,12 +79,7 @@ impl BoundListener {
                 ));
             }
         };
-        Ok(Self {
-            socket,
-            is_encrypted: false,
-            user_header: Some(header),
-            groups_header,
-        })
+        Ok(Self { socket, is_encrypted: false, user_header: Some(header), groups_header })
     }
 
     pub(crate) fn address(&self) -> String {
@@ -154,9 +146,7 @@ fn bind_tcp(address: SocketAddr, option: &str) -> Result<(BoundSocket, SocketAdd
 }
 
 fn bind_unix(path: &Path) -> io::Result<BoundSocket> {
-    let is_socket = path
-        .symlink_metadata()
-        .is_ok_and(|found| found.file_type().is_socket());
+    let is_socket = path.symlink_metadata().is_ok_and(|found| found.file_type().is_socket());
     let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
     if is_socket && std::os::unix::net::UnixStream::connect(path).is_err_and(is_refused) {
         std::fs::remove_file(path)?;

@@ -55,10 +55,7 @@ impl Visitor {
         Some(Self {
             name: name.to_owned(),
             is_verified: true,
-            groups: groups
-                .filter(|group| !group.is_empty())
-                .map(str::to_owned)
-                .collect(),
+            groups: groups.filter(|group| !group.is_empty()).map(str::to_owned).collect(),
             may_steer: true,
             is_ambient: true,
         })
@@ -66,9 +63,8 @@ impl Visitor {
 
     pub(super) fn of_bearer(headers: &HeaderMap, tokens: &AccessTokens) -> Option<Self> {
         let (scheme, offered) = single(headers, AUTHORIZATION.as_str())?.split_once(' ')?;
-        let token = tokens
-            .find(offered.trim())
-            .filter(|_| scheme.eq_ignore_ascii_case("bearer"))?;
+        let token =
+            tokens.find(offered.trim()).filter(|_| scheme.eq_ignore_ascii_case("bearer"))?;
         Some(Self::of_token(token, "", false))
     }
 
@@ -124,11 +120,7 @@ impl<'a> TokenLogin<'a> {
 
     fn from_now(token: &'a AccessToken, name: String) -> Self {
         let expiry = unix_seconds() + SESSION.as_secs();
-        Self {
-            token,
-            name,
-            expiry,
-        }
+        Self { token, name, expiry }
     }
 
     fn signed(&self, purpose: &str, expiry: u64) -> String {
@@ -143,11 +135,7 @@ impl<'a> TokenLogin<'a> {
         let (name, expiry) = claim.split_once('.')?;
         let name = String::from_utf8(BASE64.decode(name).ok()?).ok()?;
         let expiry = expiry.parse().ok()?;
-        (unix_seconds() < expiry).then_some(Self {
-            token,
-            name,
-            expiry,
-        })
+        (unix_seconds() < expiry).then_some(Self { token, name, expiry })
     }
 }
 
@@ -165,11 +153,7 @@ impl SessionCookie {
         Self {
             name: format!("windlass-{}", host.port_u16().unwrap_or(usual)),
             is_secure,
-            same_site: if is_private_host(host.host()) {
-                "Lax"
-            } else {
-                "Strict"
-            },
+            same_site: if is_private_host(host.host()) { "Lax" } else { "Strict" },
         }
     }
 
@@ -209,8 +193,5 @@ impl SessionCookie {
 }
 
 fn unix_seconds() -> u64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default()
-        .as_secs()
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }

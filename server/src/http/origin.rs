@@ -42,10 +42,7 @@ impl PublicUrl {
             };
             let shown = authority.as_str();
             Some(Self {
-                origin: format!(
-                    "{scheme}://{}",
-                    shown.strip_suffix(usual_port).unwrap_or(shown)
-                ),
+                origin: format!("{scheme}://{}", shown.strip_suffix(usual_port).unwrap_or(shown)),
                 host: authority.host().to_owned(),
             })
         });
@@ -64,10 +61,7 @@ impl PublicUrl {
             IpAddr::V4(ip) => ip.to_string(),
             IpAddr::V6(ip) => format!("[{ip}]"),
         };
-        Self {
-            origin: format!("{scheme}://{host}:{}", address.port()),
-            host,
-        }
+        Self { origin: format!("{scheme}://{host}:{}", address.port()), host }
     }
 
     pub(crate) fn as_str(&self) -> &str {
@@ -82,11 +76,7 @@ impl PublicUrl {
 
     /// The host of this machine that links are most likely to name.
     pub(super) fn shared_host(&self) -> &str {
-        if is_shared_host(&self.host) {
-            &self.host
-        } else {
-            "localhost"
-        }
+        if is_shared_host(&self.host) { &self.host } else { "localhost" }
     }
 
     /// Whether a form was sent from this address, through a proxy that has replaced the host.
@@ -108,10 +98,7 @@ impl PublicUrl {
             || is_shared_host(name)
             || is_private_host(name)
             || address.is_ok_and(|ip| ip.is_loopback() || Some(ip) == local);
-        let is_consistent = request
-            .uri
-            .authority()
-            .is_none_or(|named| *named == authority);
+        let is_consistent = request.uri.authority().is_none_or(|named| *named == authority);
         (is_ours && is_consistent && !authority.as_str().contains('@')).then_some(authority)
     }
 
@@ -121,18 +108,11 @@ impl PublicUrl {
             site == "same-origin" || site == "none"
         } else if let Some(origin) = headers.get(ORIGIN) {
             let origin = origin.to_str().unwrap_or_default();
-            origin == self.origin
-                || origin
-                    .split_once("://")
-                    .is_some_and(|(_, rest)| host == rest)
+            origin == self.origin || origin.split_once("://").is_some_and(|(_, rest)| host == rest)
         } else {
             return Initiator::Unknown;
         };
-        if is_ours {
-            Initiator::Ours
-        } else {
-            Initiator::Foreign
-        }
+        if is_ours { Initiator::Ours } else { Initiator::Foreign }
     }
 }
 
@@ -144,9 +124,7 @@ pub(super) fn is_shared_host(name: &str) -> bool {
 
 /// A browser resolves such a name to loopback by itself, so no one can point it elsewhere.
 pub(super) fn is_private_host(name: &str) -> bool {
-    let key = name
-        .strip_prefix("windlass-")
-        .and_then(|it| it.strip_suffix(".localhost"));
+    let key = name.strip_prefix("windlass-").and_then(|it| it.strip_suffix(".localhost"));
     key.is_some_and(|key| key.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 

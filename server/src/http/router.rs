@@ -65,11 +65,7 @@ pub(super) async fn respond(
         Err(error) => Err(error),
     };
     let mut response = answer.unwrap_or_else(|error| {
-        whole(if head.uri.path().starts_with("/api/") {
-            error.json()
-        } else {
-            error.text()
-        })
+        whole(if head.uri.path().starts_with("/api/") { error.json() } else { error.text() })
     });
     let status = response.status();
     let headers = response.headers_mut();
@@ -78,19 +74,11 @@ pub(super) async fn respond(
         let challenge = HeaderValue::from_static("Bearer realm=\"windlass\"");
         headers.insert(WWW_AUTHENTICATE, challenge);
     } else if status == StatusCode::METHOD_NOT_ALLOWED {
-        let allowed = if head.method == Method::POST {
-            "GET"
-        } else {
-            "GET, POST"
-        };
-        headers
-            .entry(ALLOW)
-            .or_insert(HeaderValue::from_static(allowed));
+        let allowed = if head.method == Method::POST { "GET" } else { "GET, POST" };
+        headers.entry(ALLOW).or_insert(HeaderValue::from_static(allowed));
     }
     for (name, value) in HEADERS {
-        headers
-            .entry(name)
-            .or_insert(HeaderValue::from_static(value));
+        headers.entry(name).or_insert(HeaderValue::from_static(value));
     }
     response
 }
@@ -126,11 +114,7 @@ impl<'a> Visit<'a> {
             Method::POST => Method::POST,
             _ => return Err(wrong_method("GET or POST")),
         };
-        let segments = head
-            .uri
-            .path()
-            .split('/')
-            .filter(|segment| !segment.is_empty());
+        let segments = head.uri.path().split('/').filter(|segment| !segment.is_empty());
         let call = HttpCall {
             method,
             path: segments.map(decode).collect(),
@@ -253,16 +237,10 @@ impl<'a> Visit<'a> {
         let is_script = self.listener.user_header.is_some()
             && media.is_some_and(|media| media.split(';').next() == Some(JSON));
         if visitor.is_ambient && self.initiator == Initiator::Unknown && !is_script {
-            return Err(forbidden(
-                "this request does not say which site it comes from",
-                OWN_PAGE,
-            ));
+            return Err(forbidden("this request does not say which site it comes from", OWN_PAGE));
         }
         if !visitor.may_steer {
-            return Err(forbidden(
-                "this login is read-only",
-                "use a token that may change runs",
-            ));
+            return Err(forbidden("this login is read-only", "use a token that may change runs"));
         }
         Ok(())
     }
@@ -284,10 +262,7 @@ impl<'a> Visit<'a> {
         };
         let port = self.host.port().map_or_default(|port| format!(":{port}"));
         let separator = if next.contains('?') { '&' } else { '?' };
-        let address = format!(
-            "http://{host}{port}{next}{separator}ticket={}",
-            login.ticket()
-        );
+        let address = format!("http://{host}{port}{next}{separator}ticket={}", login.ticket());
         // The page's policy lets no form end in a redirect to another host.
         let mut page = onward(&address);
         let refresh = HeaderValue::try_from(format!("0; url={address}"));
@@ -340,10 +315,7 @@ impl<'a> Visit<'a> {
     }
 
     fn is_for_programs(&self) -> bool {
-        matches!(
-            self.call.segments().as_slice(),
-            ["api", ..] | ["events" | "metrics"]
-        )
+        matches!(self.call.segments().as_slice(), ["api", ..] | ["events" | "metrics"])
     }
 
     fn ask_for_login(&self) -> Result<HttpReply, HttpError> {
@@ -401,11 +373,7 @@ fn forbidden(message: &str, next: &str) -> HttpError {
 
 fn wrong_method(allowed: &str) -> HttpError {
     let next = format!("use {allowed}");
-    HttpError::new(
-        StatusCode::METHOD_NOT_ALLOWED,
-        "this method is not allowed",
-        &next,
-    )
+    HttpError::new(StatusCode::METHOD_NOT_ALLOWED, "this method is not allowed", &next)
 }
 
 fn whole(reply: HttpReply) -> Response<ResponseBody> {
@@ -417,9 +385,7 @@ fn own_page(target: Option<&str>) -> &str {
     let is_local = |target: &&str| {
         target.starts_with('/')
             && !target.starts_with("//")
-            && target
-                .bytes()
-                .all(|byte| byte.is_ascii_graphic() && byte != b'\\')
+            && target.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\')
     };
     target.filter(is_local).unwrap_or("/")
 }
@@ -436,9 +402,7 @@ fn redirect(target: Option<&str>, cookie: Option<HeaderValue>) -> HttpReply {
 fn without_token(uri: &Uri) -> String {
     let fields = form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes());
     let kept = fields.filter(|(name, _)| !["token", "ticket", "name"].contains(&name.as_ref()));
-    let query = form_urlencoded::Serializer::new(String::new())
-        .extend_pairs(kept)
-        .finish();
+    let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(kept).finish();
     let separator = if query.is_empty() { "" } else { "?" };
     format!("{}{separator}{query}", uri.path())
 }
@@ -446,9 +410,7 @@ fn without_token(uri: &Uri) -> String {
 /// Percent-decodes a path segment, in which the separators of a form are ordinary characters.
 fn decode(segment: &str) -> String {
     let field = format!("={}", segment.replace('+', "%2B").replace('&', "%26"));
-    form_urlencoded::parse(field.as_bytes())
-        .map(|(_, value)| value)
-        .collect()
+    form_urlencoded::parse(field.as_bytes()).map(|(_, value)| value).collect()
 }
 
 async fn read_body(body: &mut Incoming) -> Result<Bytes, HttpError> {
@@ -467,9 +429,5 @@ async fn read_body(body: &mut Incoming) -> Result<Bytes, HttpError> {
             format!("took more than {BODY_LIMIT:?}"),
         ),
     };
-    Err(HttpError::new(
-        status,
-        &format!("the request's body {fault}"),
-        "send a shorter one",
-    ))
+    Err(HttpError::new(status, &format!("the request's body {fault}"), "send a shorter one"))
 }

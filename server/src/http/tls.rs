@@ -18,17 +18,11 @@ pub(super) fn acceptor(TlsFiles { certificate, key }: &TlsFiles) -> Result<TlsAc
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
         chain.ok().filter(|chain| !chain.is_empty())
     })?;
-    let private_key = read("private key", key, |pem| {
-        PrivateKeyDer::from_pem_slice(pem).ok()
-    })?;
+    let private_key = read("private key", key, |pem| PrivateKeyDer::from_pem_slice(pem).ok())?;
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .and_then(|config| {
-            config
-                .with_no_client_auth()
-                .with_single_cert(chain, private_key)
-        })
+        .and_then(|config| config.with_no_client_auth().with_single_cert(chain, private_key))
         .map_err(|error| {
             Failure::usage(
                 format!(

@@ -69,11 +69,7 @@ impl AccessTokens {
         };
         let parsed = Self::parse(&path, &text)?;
         let shared = lines(&text).next().filter(|(_, words)| words.len() == 1);
-        Ok(Self {
-            shared: shared.map(|(_, words)| words[0].into()),
-            is_saved,
-            ..parsed
-        })
+        Ok(Self { shared: shared.map(|(_, words)| words[0].into()), is_saved, ..parsed })
     }
 
     /// Call it with the journal's lock held.
@@ -113,9 +109,7 @@ impl AccessTokens {
 
     /// The token that made a [signature](AccessToken::sign).
     pub(super) fn signer(&self, text: &str, signature: blake3::Hash) -> Option<&AccessToken> {
-        self.tokens
-            .iter()
-            .find(|token| token.sign(text) == signature)
+        self.tokens.iter().find(|token| token.sign(text) == signature)
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self, Failure> {
@@ -132,21 +126,14 @@ impl AccessTokens {
             let token = AccessToken::parse(&words, is_alone)
                 .map_err(|fault| refuse(&format!(" line {number}: {fault}")))?;
             if tokens.iter().any(|known| known.hash == token.hash) {
-                return Err(refuse(&format!(
-                    " line {number}: an earlier line has the same token"
-                )));
+                return Err(refuse(&format!(" line {number}: an earlier line has the same token")));
             }
             tokens.push(token);
         }
         if tokens.is_empty() {
             return Err(refuse(" has no token"));
         }
-        Ok(Self {
-            path: path.to_owned(),
-            tokens,
-            shared: None,
-            is_saved: true,
-        })
+        Ok(Self { path: path.to_owned(), tokens, shared: None, is_saved: true })
     }
 }
 
@@ -170,9 +157,7 @@ impl AccessToken {
             _ => return Err(format!("only `{READ_ONLY}` may follow the token")),
         };
         if token.len() < SHORTEST_TOKEN || !token.is_ascii() {
-            return Err(format!(
-                "a token needs at least {SHORTEST_TOKEN} characters, all ASCII"
-            ));
+            return Err(format!("a token needs at least {SHORTEST_TOKEN} characters, all ASCII"));
         }
         if name.is_some_and(|name| !is_user_name(name)) {
             return Err(name_rule());
@@ -199,9 +184,7 @@ pub(super) fn name_rule() -> String {
 fn lines(text: &str) -> impl Iterator<Item = (usize, Vec<&str>)> {
     let lines = text.lines();
     let words = lines.map(|line| line.split_whitespace().collect::<Vec<_>>());
-    (1..)
-        .zip(words)
-        .filter(|(_, words)| words.first().is_some_and(|word| !word.starts_with('#')))
+    (1..).zip(words).filter(|(_, words)| words.first().is_some_and(|word| !word.starts_with('#')))
 }
 
 fn text_of(mut file: File) -> io::Result<String> {

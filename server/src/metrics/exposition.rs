@@ -38,17 +38,9 @@ impl Exposition {
 
     pub(super) fn buckets(&mut self, labels: &MetricLabels<'_>, histogram: &DurationHistogram) {
         for (bound, count) in &histogram.buckets {
-            self.line(
-                "_bucket",
-                &[labels, &[("le", &bound.to_string())]].concat(),
-                count,
-            );
+            self.line("_bucket", &[labels, &[("le", &bound.to_string())]].concat(), count);
         }
-        self.line(
-            "_bucket",
-            &[labels, &[("le", "+Inf")]].concat(),
-            histogram.count,
-        );
+        self.line("_bucket", &[labels, &[("le", "+Inf")]].concat(), histogram.count);
         self.line("_sum", labels, histogram.sum.as_secs_f64());
         self.line("_count", labels, histogram.count);
     }
@@ -68,11 +60,7 @@ impl Exposition {
         let pair = |(name, value): &(&str, &str)| format!("{name}=\"{}\"", label_value(value));
         let mut series = format!("{}{suffix}", self.family);
         if !labels.is_empty() {
-            series.extend([
-                "{",
-                &labels.iter().map(pair).collect::<Vec<_>>().join(","),
-                "}",
-            ]);
+            series.extend(["{", &labels.iter().map(pair).collect::<Vec<_>>().join(","), "}"]);
         }
         if !self.series.contains(&series) {
             self.text.line(format!("{series} {value}"));
@@ -82,10 +70,7 @@ impl Exposition {
 }
 
 fn label_value(text: &str) -> String {
-    scrub(text)
-        .replace('\\', "\\\\")
-        .replace('"', "\\\"")
-        .replace('\n', "\\n")
+    scrub(text).replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
 #[derive(Clone)]

@@ -24,14 +24,8 @@ const WAITING_FOR_PERSON: &str = "waiting_for_person";
 const BLOCKED: &str = "blocked";
 const PARKED: &str = "parked";
 const PAUSED: &str = "paused";
-const STATES: [&str; 6] = [
-    WORKING,
-    WAITING_FOR_WINDOW,
-    WAITING_FOR_PERSON,
-    BLOCKED,
-    PARKED,
-    PAUSED,
-];
+const STATES: [&str; 6] =
+    [WORKING, WAITING_FOR_WINDOW, WAITING_FOR_PERSON, BLOCKED, PARKED, PAUSED];
 
 struct MeasuredRun<'a> {
     tracked: &'a TrackedRun,
@@ -42,18 +36,10 @@ struct MeasuredRun<'a> {
 
 pub(super) fn write(out: &mut Exposition, tracker: &Tracker) {
     let open = tracker.open();
-    gauges(out, &open, &tracker.left(), |run| {
-        tracker.drivers.is_own(run)
-    });
-    out.gauge(
-        "windlass_mirror_behind_events",
-        "Events that the replica does not have yet.",
-    );
+    gauges(out, &open, &tracker.left(), |run| tracker.drivers.is_own(run));
+    out.gauge("windlass_mirror_behind_events", "Events that the replica does not have yet.");
     if let Err(failure) = replicas(out, tracker, &open) {
-        tracing::warn!(
-            cause = failure.message,
-            "could not measure the replica's lag"
-        );
+        tracing::warn!(cause = failure.message, "could not measure the replica's lag");
     }
 }
 
@@ -123,26 +109,13 @@ impl<'a> MeasuredRun<'a> {
     }
 
     fn labels<'b>(&'b self, more: &[(&'b str, &'b str)]) -> Vec<(&'b str, &'b str)> {
-        [
-            &[
-                ("run", self.id.as_str()),
-                ("cluster", &self.tracked.cluster),
-            ],
-            more,
-        ]
-        .concat()
+        [&[("run", self.id.as_str()), ("cluster", &self.tracked.cluster)], more].concat()
     }
 
     /// The oldest step of each activity in progress. Steps of a run that is not working don't run.
     fn activities(&self) -> BTreeMap<&'a str, &'a StepView> {
         let mut oldest = BTreeMap::new();
-        for step in self
-            .tracked
-            .watched
-            .view
-            .current()
-            .filter(|_| self.state == WORKING)
-        {
+        for step in self.tracked.watched.view.current().filter(|_| self.state == WORKING) {
             if let StepKind::Activity { name, .. } = &step.kind {
                 oldest.entry(name.as_str()).or_insert(step);
             }
@@ -153,29 +126,18 @@ impl<'a> MeasuredRun<'a> {
 
 fn states(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
     out.gauge("windlass_runs", "Open runs.");
-    let workflows: BTreeSet<_> = runs
-        .iter()
-        .map(|run| &run.tracked.state().workflow)
-        .collect();
+    let workflows: BTreeSet<_> = runs.iter().map(|run| &run.tracked.state().workflow).collect();
     for workflow in workflows {
-        let its = runs
-            .iter()
-            .filter(|run| run.tracked.state().workflow == *workflow);
+        let its = runs.iter().filter(|run| run.tracked.state().workflow == *workflow);
         for state in STATES {
             let count = its.clone().filter(|run| run.state == state).count();
             out.sample(&[("workflow", workflow), ("state", state)], count);
         }
     }
-    out.gauge(
-        "windlass_run_info",
-        "1 for each open run; the labels have its state.",
-    );
+    out.gauge("windlass_run_info", "1 for each open run; the labels have its state.");
     for run in runs {
         let workflow = &run.tracked.state().workflow;
-        out.sample(
-            &run.labels(&[("workflow", workflow), ("state", run.state)]),
-            1,
-        );
+        out.sample(&run.labels(&[("workflow", workflow), ("state", run.state)]), 1);
     }
 }
 
@@ -204,22 +166,13 @@ fn needs(out: &mut Exposition, runs: &[&MeasuredRun<'_>]) {
 }
 
 fn steps(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
-    out.gauge(
-        "windlass_step_started_timestamp_seconds",
-        "When a step in progress started.",
-    );
+    out.gauge("windlass_step_started_timestamp_seconds", "When a step in progress started.");
     for run in runs {
         for (activity, step) in run.activities() {
-            out.sample(
-                &run.labels(&[("activity", activity)]),
-                unix_seconds(step.started_at),
-            );
+            out.sample(&run.labels(&[("activity", activity)]), unix_seconds(step.started_at));
         }
     }
-    out.gauge(
-        "windlass_step_expected_seconds",
-        "The plan's P90 for a long step in progress.",
-    );
+    out.gauge("windlass_step_expected_seconds", "The plan's P90 for a long step in progress.");
     for run in runs {
         let situation = run.tracked.watched.at(run.tracked.now());
         for (activity, step) in run.activities() {
@@ -231,26 +184,17 @@ fn steps(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
 }
 
 fn times(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
-    out.gauge(
-        "windlass_gate_opened_timestamp_seconds",
-        "When an unanswered gate opened.",
-    );
+    out.gauge("windlass_gate_opened_timestamp_seconds", "When an unanswered gate opened.");
     for run in runs {
         for gate in run.tracked.watched.view.open_gates() {
             let opened = unix_seconds(gate.opened_at.unwrap_or_default());
             out.sample(&run.labels(&[("gate", &gate.name)]), opened);
         }
     }
-    out.gauge(
-        "windlass_window_end_timestamp_seconds",
-        "When the open maintenance window ends.",
-    );
+    out.gauge("windlass_window_end_timestamp_seconds", "When the open maintenance window ends.");
     for run in runs {
         let now = run.tracked.now();
-        let window = run
-            .schedule
-            .calendar()
-            .and_then(|calendar| calendar.windows_from(now).next());
+        let window = run.schedule.calendar().and_then(|calendar| calendar.windows_from(now).next());
         if let Some(window) = window.filter(|window| window.begins <= now) {
             out.sample(&run.labels(&[]), unix_seconds(window.ends));
         }
@@ -258,17 +202,11 @@ fn times(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
 }
 
 fn changes(out: &mut Exposition, runs: &[&MeasuredRun<'_>]) {
-    out.gauge(
-        "windlass_held_changes",
-        "Temporary changes that have not been reverted.",
-    );
+    out.gauge("windlass_held_changes", "Temporary changes that have not been reverted.");
     for run in runs {
         out.sample(&run.labels(&[]), run.tracked.state().held.len());
     }
-    out.gauge(
-        "windlass_deadline_timestamp_seconds",
-        "The cluster's nearest deadline.",
-    );
+    out.gauge("windlass_deadline_timestamp_seconds", "The cluster's nearest deadline.");
     for run in runs {
         // A person may have unpaused the pools of an ended run, so its alert must end by itself.
         let is_open = run.tracked.state().ended.is_none();
@@ -282,29 +220,18 @@ fn changes(out: &mut Exposition, runs: &[&MeasuredRun<'_>]) {
 }
 
 fn watches(out: &mut Exposition, runs: &[MeasuredRun<'_>]) {
-    let watches: Vec<_> = runs
-        .iter()
-        .filter_map(|run| Some((run.labels(&[]), run.watch()?)))
-        .collect();
-    out.gauge(
-        "windlass_watch_sees_cluster",
-        "1 if a watch can read its cluster now.",
-    );
+    let watches: Vec<_> =
+        runs.iter().filter_map(|run| Some((run.labels(&[]), run.watch()?))).collect();
+    out.gauge("windlass_watch_sees_cluster", "1 if a watch can read its cluster now.");
     for (labels, watch) in &watches {
         out.sample(labels, u8::from(watch.sees_cluster()));
     }
-    out.gauge(
-        "windlass_watch_stuck",
-        "1 if a lasting problem holds a watched update.",
-    );
+    out.gauge("windlass_watch_stuck", "1 if a lasting problem holds a watched update.");
     for (labels, watch) in &watches {
         let is_stuck = watch.sees_cluster() && watch.situation.trouble().is_some();
         out.sample(labels, u8::from(is_stuck));
     }
-    out.gauge(
-        "windlass_watch_warnings",
-        "A watch's warnings that are in force.",
-    );
+    out.gauge("windlass_watch_warnings", "A watch's warnings that are in force.");
     for (labels, watch) in &watches {
         out.sample(labels, watch.log.warnings.len());
     }

@@ -9,10 +9,7 @@ pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8"
 
 pub(crate) fn render(tracker: &Tracker, worker: &WorkerMetrics) -> String {
     let mut out = Exposition::default();
-    out.gauge(
-        "windlass_build_info",
-        "Always 1; the label has the version.",
-    );
+    out.gauge("windlass_build_info", "Always 1; the label has the version.");
     out.sample(&[("version", env!("CARGO_PKG_VERSION"))], 1);
     runs::write(&mut out, tracker);
     // The other series count the work on all clusters.

@@ -72,25 +72,16 @@ impl WorkerMetrics {
     pub fn observe(&self, metric: Metric<'_>) {
         let mut counts = self.lock();
         let (step, outcome) = match metric {
-            Metric::StepEnded {
-                step, ok, duration, ..
-            } => {
+            Metric::StepEnded { step, ok, duration, .. } => {
                 let histogram = counts.steps.entry(step.to_owned());
-                histogram
-                    .or_insert_with(|| DurationHistogram::new(&STEP_BOUNDS))
-                    .observe(duration);
+                histogram.or_insert_with(|| DurationHistogram::new(&STEP_BOUNDS)).observe(duration);
                 (step, if ok { "completed" } else { "failed" })
             }
             Metric::StepRetried { step, .. } => (step, "retried"),
             Metric::StepInDoubt { step, .. } => (step, "in_doubt"),
             Metric::Committed { duration, .. } => return counts.appends.observe(duration),
-            Metric::RunEnded {
-                workflow, status, ..
-            } => {
-                *counts
-                    .ended
-                    .entry((workflow.to_owned(), status.as_str()))
-                    .or_default() += 1;
+            Metric::RunEnded { workflow, status, .. } => {
+                *counts.ended.entry((workflow.to_owned(), status.as_str())).or_default() += 1;
                 return;
             }
             Metric::RunStarted { .. }
@@ -100,10 +91,7 @@ impl WorkerMetrics {
                 return;
             }
         };
-        *counts
-            .attempts
-            .entry((step.to_owned(), outcome))
-            .or_default() += 1;
+        *counts.attempts.entry((step.to_owned(), outcome)).or_default() += 1;
     }
 
     pub(crate) fn count_sent(&self, target: &str, outcome: SendOutcome, messages: usize) {
@@ -122,24 +110,15 @@ impl WorkerMetrics {
     pub(super) fn write(&self, out: &mut Exposition) {
         // The worker waits for this lock, so it is held for a copy only.
         let counts = self.lock().clone();
-        out.counter(
-            "windlass_runs_ended_total",
-            "Runs that this process has ended.",
-        );
+        out.counter("windlass_runs_ended_total", "Runs that this process has ended.");
         for ((workflow, status), count) in &counts.ended {
             out.sample(&[("workflow", workflow), ("status", status)], count);
         }
-        out.counter(
-            "windlass_attempts_total",
-            "Attempts of activities, by outcome.",
-        );
+        out.counter("windlass_attempts_total", "Attempts of activities, by outcome.");
         for ((activity, outcome), count) in &counts.attempts {
             out.sample(&[("activity", activity), ("outcome", outcome)], count);
         }
-        out.histogram(
-            "windlass_step_duration_seconds",
-            "Time of a step, with all its retries.",
-        );
+        out.histogram("windlass_step_duration_seconds", "Time of a step, with all its retries.");
         for (activity, histogram) in &counts.steps {
             out.buckets(&[("activity", activity)], histogram);
         }
@@ -148,27 +127,18 @@ impl WorkerMetrics {
             "Time to write and sync a commit.",
         );
         out.buckets(&[], &counts.appends);
-        out.counter(
-            "windlass_notifications_total",
-            "Attempts to notify, by outcome.",
-        );
+        out.counter("windlass_notifications_total", "Attempts to notify, by outcome.");
         for (name, target) in &counts.targets {
             for (outcome, word) in OUTCOMES {
                 let count = target.outcomes.get(&outcome).unwrap_or(&0);
                 out.sample(&[("target", name), ("outcome", word)], count);
             }
         }
-        out.gauge(
-            "windlass_notifications_pending",
-            "Messages that are not delivered yet.",
-        );
+        out.gauge("windlass_notifications_pending", "Messages that are not delivered yet.");
         for (name, target) in &counts.targets {
             out.sample(&[("target", name)], target.pending);
         }
-        out.gauge(
-            "windlass_notification_target_disabled",
-            "1 after a target has answered 410.",
-        );
+        out.gauge("windlass_notification_target_disabled", "1 after a target has answered 410.");
         for (name, target) in &counts.targets {
             out.sample(&[("target", name)], u8::from(target.is_disabled));
         }

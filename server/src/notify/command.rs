@@ -35,14 +35,9 @@ pub(super) async fn run(
         shell.env(format!("WINDLASS_{name}"), value);
     }
     // In its own process group it survives Ctrl-C and can be killed with its children.
-    shell
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .process_group(0);
-    let mut child = shell
-        .spawn()
-        .map_err(|error| aborted(format!("could not be started: {error}")))?;
+    shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped()).process_group(0);
+    let mut child =
+        shell.spawn().map_err(|error| aborted(format!("could not be started: {error}")))?;
     let group = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
     let waited = tokio::time::timeout(limit, ended(&mut child, &text)).await;
     let ended = waited.unwrap_or_else(|_| {
@@ -64,9 +59,7 @@ pub(super) async fn run(
         Some(126 | 127) if last.starts_with(&format!(": {SHELL}:")) => {
             Err(aborted(format!("could not be started{last}")))
         }
-        Some(_) => Err(SendError::Failed(format!(
-            "{subject} failed ({status}){last}"
-        ))),
+        Some(_) => Err(SendError::Failed(format!("{subject} failed ({status}){last}"))),
         None => Err(aborted(format!("was killed ({status}){last}"))),
     }
 }
@@ -80,10 +73,7 @@ async fn ended(child: &mut Child, text: &[u8]) -> Result<(ExitStatus, String), S
     let mut printed = Vec::new();
     if let Some(mut stderr) = child.stderr.take() {
         // Keep only enough for the message; drain the rest so the command can exit.
-        let _ = (&mut stderr)
-            .take(LONGEST_COMPLAINT)
-            .read_to_end(&mut printed)
-            .await;
+        let _ = (&mut stderr).take(LONGEST_COMPLAINT).read_to_end(&mut printed).await;
         let _ = tokio::io::copy(&mut stderr, &mut tokio::io::sink()).await;
     }
     let status = child.wait().await.map_err(|error| error.to_string())?;

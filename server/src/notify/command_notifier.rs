@@ -133,10 +133,8 @@ impl CommandNotifier {
             self.notified.retain(|key| !key.starts_with(&id));
             self.is_unsaved |= self.notified.len() < before;
         }
-        let sent = messages
-            .iter()
-            .map(|(it, _)| (it.notice.event, it.notice.text.clone()))
-            .collect();
+        let sent =
+            messages.iter().map(|(it, _)| (it.notice.event, it.notice.text.clone())).collect();
         self.call(messages);
         self.save();
         sent
@@ -192,12 +190,7 @@ impl CommandNotifier {
     fn retry(&mut self) {
         if self.commands.is_empty() {
             self.is_unsaved |= self.outbox.withdraw(|it| self.conditions.holds(it)) > 0;
-            let due = self
-                .outbox
-                .due(SystemClock.now())
-                .take(1)
-                .cloned()
-                .collect();
+            let due = self.outbox.due(SystemClock.now()).take(1).cloned().collect();
             self.start(due);
         }
     }

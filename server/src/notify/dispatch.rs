@@ -79,9 +79,7 @@ pub(crate) async fn run(
         has_turn: Arc::default(),
         is_stop_requested,
     };
-    let of_runs = tracker
-        .drivers
-        .aside("notifier", report_runs(sender.clone(), stop))?;
+    let of_runs = tracker.drivers.aside("notifier", report_runs(sender.clone(), stop))?;
     tokio::select! {
         () = of_runs => {}
         () = outage::report(sender) => {}
@@ -191,8 +189,7 @@ impl NotifyDispatcher {
     async fn dispatch(mut self, mut stop: Pin<&mut impl Future<Output = ()>>) -> ControlFlow<()> {
         if let Err(failure) = self.load() {
             let cause = failure.message;
-            self.tracker
-                .log(&format!("notifications may be late: {cause}"));
+            self.tracker.log(&format!("notifications may be late: {cause}"));
             return ControlFlow::Continue(());
         }
         let mut ticks = tokio::time::interval(TICK);
@@ -229,9 +226,7 @@ impl NotifyDispatcher {
             if outbox.is_none() {
                 self.newcomers.insert(name.to_owned());
             }
-            self.ledger
-                .outboxes
-                .insert(name.to_owned(), outbox.unwrap_or_default());
+            self.ledger.outboxes.insert(name.to_owned(), outbox.unwrap_or_default());
         }
         Ok(())
     }
@@ -244,13 +239,9 @@ impl NotifyDispatcher {
         let read = self.queue_events();
         self.queue_conditions();
         // Saving while behind would pass the journal's past off as news for the newcomers.
-        let problem = read
-            .and_then(|()| self.save())
-            .err()
-            .map(|failure| failure.message);
+        let problem = read.and_then(|()| self.save()).err().map(|failure| failure.message);
         if let Some(problem) = problem.as_ref().filter(|_| problem != self.last_problem) {
-            self.tracker
-                .log(&format!("notifications may be late or repeated: {problem}"));
+            self.tracker.log(&format!("notifications may be late or repeated: {problem}"));
         }
         self.last_problem = problem;
         if !self.store.is_lost() {
@@ -259,8 +250,7 @@ impl NotifyDispatcher {
         let outcomes = self.command.as_mut().map(CommandNotifier::outcomes);
         self.count_commands(outcomes.unwrap_or_default());
         for (name, outbox) in &self.ledger.outboxes {
-            self.metrics
-                .set_outbox(name, outbox.pending(), outbox.is_disabled());
+            self.metrics.set_outbox(name, outbox.pending(), outbox.is_disabled());
         }
     }
 
@@ -281,9 +271,7 @@ impl NotifyDispatcher {
     fn queue_events(&mut self) -> Result<(), Failure> {
         loop {
             self.is_behind |= match self.changes.try_recv() {
-                Ok(change) => change
-                    .record
-                    .is_some_and(|record| is_announced(&record.event)),
+                Ok(change) => change.record.is_some_and(|record| is_announced(&record.event)),
                 Err(TryRecvError::Lagged(_)) => true,
                 Err(TryRecvError::Empty | TryRecvError::Closed) => break,
             };
@@ -444,8 +432,7 @@ impl NotifyDispatcher {
         for (name, outbox) in &mut self.ledger.outboxes {
             let withdrawn = outbox.withdraw(|it| conditions.holds(it));
             if withdrawn > 0 {
-                self.metrics
-                    .count_sent(name, SendOutcome::Withdrawn, withdrawn);
+                self.metrics.count_sent(name, SendOutcome::Withdrawn, withdrawn);
                 self.is_unsaved = true;
             }
         }
@@ -495,12 +482,7 @@ impl NotifyDispatcher {
         };
         self.is_unsaved = true;
         if let Some(oldest) = outbox.push(message.clone(), condition, SystemClock.now()) {
-            self.report(
-                name,
-                &oldest,
-                SendOutcome::Dropped,
-                "too many messages are waiting",
-            );
+            self.report(name, &oldest, SendOutcome::Dropped, "too many messages are waiting");
         }
     }
 
@@ -519,11 +501,7 @@ impl NotifyDispatcher {
             let Some(outbox) = outbox.filter(|_| !self.busy.contains(&target.name)) else {
                 continue;
             };
-            let most = if self.is_stopping {
-                target.last_batch()
-            } else {
-                1
-            };
+            let most = if self.is_stopping { target.last_batch() } else { 1 };
             let messages: Vec<_> = outbox.due(now).take(most).cloned().collect();
             if messages.is_empty() {
                 continue;
@@ -536,24 +514,15 @@ impl NotifyDispatcher {
                     tokio::time::sleep_until(ready_at).await;
                 }
                 let result = target.send(&messages).await;
-                SendAttempt {
-                    target,
-                    messages,
-                    result,
-                }
+                SendAttempt { target, messages, result }
             }));
         }
     }
 
     fn settle(&mut self, attempt: SendAttempt) {
-        let SendAttempt {
-            target,
-            messages,
-            result,
-        } = attempt;
+        let SendAttempt { target, messages, result } = attempt;
         self.busy.remove(&target.name);
-        self.ready_at
-            .insert(target.name.clone(), Instant::now() + target.pace());
+        self.ready_at.insert(target.name.clone(), Instant::now() + target.pace());
         self.is_unsaved = true;
         for message in &messages {
             let Some(outbox) = self.ledger.outboxes.get_mut(&target.name) else {
@@ -562,8 +531,7 @@ impl NotifyDispatcher {
             match result.clone() {
                 Ok(()) => {
                     outbox.on_delivered(&message.id);
-                    self.metrics
-                        .count_sent(&target.name, SendOutcome::Delivered, 1);
+                    self.metrics.count_sent(&target.name, SendOutcome::Delivered, 1);
                 }
                 Err(error) => {
                     let (outcome, cause) = outbox.on_error(&message.id, error, SystemClock.now());
@@ -577,9 +545,7 @@ impl NotifyDispatcher {
         self.metrics.count_sent(target, outcome, 1);
         let event = message.notice.event.as_str();
         let run = message.notice.short_run();
-        self.tracker.log(&format!(
-            "can't notify {target} ({event}, run {run}): {cause}"
-        ));
+        self.tracker.log(&format!("can't notify {target} ({event}, run {run}): {cause}"));
     }
 
     fn count_commands(&self, outcomes: Vec<Result<(), CommandFailure>>) {

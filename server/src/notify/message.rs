@@ -52,21 +52,14 @@ impl Notification {
             status: Some(RunStatus::of(run.state())),
             explanation: safe_line(&explain(&tracker.details(run), None).headline),
             link: format!("{}/runs/{}", public_url.trim_end_matches('/'), notice.run),
-            notice: Notice {
-                cluster: safe_line(&run.cluster),
-                ..notice
-            },
+            notice: Notice { cluster: safe_line(&run.cluster), ..notice },
             time: format::rfc3339(run.now()),
         }
     }
 
     pub(super) fn of_journal(notice: Notice, now: Timestamp, public_url: &str) -> Self {
         let id = message_id(&format!("{}/{}", notice.text, now.as_micros()));
-        Self {
-            link: public_url.to_owned(),
-            time: format::rfc3339(now),
-            ..Self::bare(id, notice)
-        }
+        Self { link: public_url.to_owned(), time: format::rfc3339(now), ..Self::bare(id, notice) }
     }
 
     /// A message without the fields that only a server knows.
@@ -119,20 +112,12 @@ pub(super) fn announcement(run: &TrackedRun, record: &Record) -> Option<Announce
     let text = format!("{by} took the run over on {host}, from {from}");
     Some(Announcement {
         key: format!("{}/taken-over/{}", record.run, record.seq),
-        notice: Notice::new(
-            NotifyEvent::TakenOver,
-            &run.watched,
-            &text,
-            &explain_command(state),
-        ),
+        notice: Notice::new(NotifyEvent::TakenOver, &run.watched, &text, &explain_command(state)),
     })
 }
 
 fn child_start(event: &Event) -> Option<StartChild> {
-    let Event::ActivityScheduled {
-        activity, input, ..
-    } = event
-    else {
+    let Event::ActivityScheduled { activity, input, .. } = event else {
         return None;
     };
     (activity == StartChild::NAME.as_str()).then(|| input.to().ok())?
@@ -155,25 +140,14 @@ fn wave_start(run: &TrackedRun, start: &StartChild) -> Option<Announcement> {
 
 /// The positions of a fleet's waves that have started.
 pub(super) fn started_waves(run: &TrackedRun) -> BTreeSet<usize> {
-    let members = run
-        .watched
-        .fleet
-        .iter()
-        .flat_map(|fleet| &fleet.progress.members);
+    let members = run.watched.fleet.iter().flat_map(|fleet| &fleet.progress.members);
     let started = members.filter(|member| member.turns > 0);
     started.map(|member| member.wave).collect()
 }
 
 pub(super) fn wave_notice(run: &TrackedRun, position: usize) -> Option<Announcement> {
     let state = run.state();
-    let wave = run
-        .watched
-        .fleet
-        .as_ref()?
-        .progress
-        .input
-        .waves
-        .get(position)?;
+    let wave = run.watched.fleet.as_ref()?.progress.input.waves.get(position)?;
     let clusters = format::count(wave.clusters.len(), "cluster");
     let text = format!("wave {} has started, with {clusters}", wave.name);
     let next = Adviser::of(&run.watched).next(Suggestion::Status);

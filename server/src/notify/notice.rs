@@ -96,9 +96,7 @@ impl Notice {
         for other in others.iter().take(MOST_OTHERS) {
             let text = safe_line(&local_time::local_times(&other.text));
             notice.text.push_str(" | also: ");
-            notice
-                .text
-                .push_str(&format::one_line(&text, LONGEST_OTHER));
+            notice.text.push_str(&format::one_line(&text, LONGEST_OTHER));
         }
         if others.len() > MOST_OTHERS {
             notice.text = format!("{} | and {} more", notice.text, others.len() - MOST_OTHERS);
@@ -191,16 +189,11 @@ pub(super) fn ended(watched: &RunModel) -> Option<Announcement> {
             after_cancelled(error).replacen('\n', ".\n", 1),
             Adviser::of(watched).next(Suggestion::History),
         ),
-        RunEnd::Failed(error) => (
-            format!(": {error}"),
-            Adviser::of(watched).next(Suggestion::History),
-        ),
+        RunEnd::Failed(error) => {
+            (format!(": {error}"), Adviser::of(watched).next(Suggestion::History))
+        }
     };
-    let text = format!(
-        "{} {} after {took}{why}",
-        state.workflow,
-        RunStatus::of(state)
-    );
+    let text = format!("{} {} after {took}{why}", state.workflow, RunStatus::of(state));
     let has_failed = matches!(end, RunEnd::Failed(_));
     Some(Announcement {
         key: format!("{}/ended", state.run),

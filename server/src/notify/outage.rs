@@ -92,11 +92,7 @@ impl OutageWatch {
         };
         self.reported = Some(since);
         let text = format!("{host}: {}", outage.message);
-        Some(Notice::of_journal(
-            NotifyEvent::JournalAway,
-            &text,
-            &outage.next,
-        ))
+        Some(Notice::of_journal(NotifyEvent::JournalAway, &text, &outage.next))
     }
 }
 

@@ -17,16 +17,8 @@ const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 
 /// Seconds before each retry, as Standard Webhooks suggests. The last one repeats.
-const RETRY_DELAYS: [u64; 8] = [
-    5,
-    5 * MINUTE,
-    30 * MINUTE,
-    2 * HOUR,
-    5 * HOUR,
-    10 * HOUR,
-    14 * HOUR,
-    20 * HOUR,
-];
+const RETRY_DELAYS: [u64; 8] =
+    [5, 5 * MINUTE, 30 * MINUTE, 2 * HOUR, 5 * HOUR, 10 * HOUR, 14 * HOUR, 20 * HOUR];
 
 /// The longest delay of an urgent message. For a command that was killed it doubles each time,
 /// because that command may have woken someone before it hung.
@@ -116,10 +108,7 @@ impl Outbox {
         let is_quiet = (self.quiet_since..self.quiet_until).contains(&now)
             && self.quiet_until.since(now) <= LONGEST_THROTTLE;
         let is_open = !self.is_disabled && !is_quiet;
-        let due = self
-            .queue
-            .iter()
-            .filter(move |queued| is_open && !queued.waits.contains(&now));
+        let due = self.queue.iter().filter(move |queued| is_open && !queued.waits.contains(&now));
         due.map(|queued| &queued.message)
     }
 
@@ -148,20 +137,14 @@ impl Outbox {
             }
             SendError::Gone => {
                 // Conditions that still hold after a restart are sent then.
-                *self = Self {
-                    is_disabled: true,
-                    ..Self::default()
-                };
+                *self = Self { is_disabled: true, ..Self::default() };
                 let text = "it answered 410 Gone, so the target is disabled; correct its url, \
                             then restart `windlass serve`";
                 return (SendOutcome::Dropped, text.to_owned());
             }
         };
         let Some(queued) = self.queue.iter_mut().find(|queued| queued.message.id == id) else {
-            return (
-                SendOutcome::Failed,
-                format!("{cause}; the message is no longer needed"),
-            );
+            return (SendOutcome::Failed, format!("{cause}; the message is no longer needed"));
         };
         if now.since(queued.queued_at) >= OLDEST {
             self.queue.retain(|queued| queued.message.id != id);
@@ -178,10 +161,7 @@ impl Outbox {
         let delay = throttle.unwrap_or(Duration::from_secs(scheduled));
         queued.failures += usize::from(throttle.is_none());
         queued.waits = now..now.plus(delay);
-        (
-            SendOutcome::Failed,
-            format!("{cause}; next attempt in {}", format::duration(delay)),
-        )
+        (SendOutcome::Failed, format!("{cause}; next attempt in {}", format::duration(delay)))
     }
 }
 
@@ -199,10 +179,7 @@ mod tests {
     }
 
     fn push(outbox: &mut Outbox, id: &str, urgent: bool) {
-        let notice = Notice {
-            urgent,
-            ..Notice::of_journal(NotifyEvent::JournalAway, "", "")
-        };
+        let notice = Notice { urgent, ..Notice::of_journal(NotifyEvent::JournalAway, "", "") };
         outbox.push(Notification::bare(id.to_owned(), notice), None, at(0));
     }
 

@@ -18,10 +18,7 @@ pub struct CallPolicy {
 
 impl Default for CallPolicy {
     fn default() -> Self {
-        Self {
-            is_grouped: true,
-            quiet: QuietHours::default(),
-        }
+        Self { is_grouped: true, quiet: QuietHours::default() }
     }
 }
 
@@ -36,11 +33,7 @@ pub struct QuietHours {
 
 impl Default for QuietHours {
     fn default() -> Self {
-        Self {
-            from: 21 * HOUR,
-            until: 8 * HOUR,
-            zone: None,
-        }
+        Self { from: 21 * HOUR, until: 8 * HOUR, zone: None }
     }
 }
 
@@ -52,10 +45,7 @@ impl QuietHours {
         }
         if text == "none" {
             let usual = Self::default();
-            return Some(Self {
-                from: usual.until,
-                ..usual
-            });
+            return Some(Self { from: usual.until, ..usual });
         }
         let (hours, zone) = match text.split_once(' ') {
             Some((hours, zone)) => (hours, Some(zone_meant(zone.trim()).ok()?)),
@@ -72,10 +62,7 @@ impl QuietHours {
 
     /// Gives them a run's zone, unless they have their own.
     pub(super) fn or_in(self, zone: Option<Zone>) -> Self {
-        Self {
-            zone: self.zone.or(zone),
-            ..self
-        }
+        Self { zone: self.zone.or(zone), ..self }
     }
 
     pub(super) fn contains(self, at: Timestamp) -> bool {
@@ -129,10 +116,7 @@ mod tests {
         // Berlin's clocks go forward on the 29th, at 01:00 UTC.
         let quiet = QuietHours::default().or_in(Zone::named("Europe/Berlin"));
         let times = ["28T19:59", "28T20:00", "29T05:59", "29T06:00"];
-        assert_eq!(
-            times.map(|it| quiet.contains(at(it))),
-            [false, true, true, false]
-        );
+        assert_eq!(times.map(|it| quiet.contains(at(it))), [false, true, true, false]);
         assert_eq!(quiet.last_start(at("29T04:00")), at("28T20:00"));
         assert_eq!(quiet.last_end(at("29T04:00")), at("28T07:00"));
         assert_eq!(quiet.last_end(at("29T12:00")), at("29T06:00"));
@@ -151,11 +135,7 @@ mod tests {
             (&format!("22:00-07:00 {:>100}", "UTC"), None),
         ] {
             let quiet = QuietHours::parse(text).map(|it| it.or_in(Zone::named("UTC")));
-            assert_eq!(
-                quiet.map(|it| it.contains(at("02T23:30"))),
-                is_quiet,
-                "{text}"
-            );
+            assert_eq!(quiet.map(|it| it.contains(at("02T23:30"))), is_quiet, "{text}");
         }
     }
 }

@@ -59,12 +59,8 @@ impl WebhookAddress {
         })?;
         let query = url.query().map_or_default(|query| format!("?{query}"));
         Ok(Self {
-            server: format!("{scheme}://{authority}")
-                .parse()
-                .map_err(|_| invalid())?,
-            path: format!("{}{query}", url.path())
-                .parse()
-                .map_err(|_| invalid())?,
+            server: format!("{scheme}://{authority}").parse().map_err(|_| invalid())?,
+            path: format!("{}{query}", url.path()).parse().map_err(|_| invalid())?,
             proxy: proxy_for(&url)?,
         })
     }
@@ -76,9 +72,8 @@ impl WebhookAddress {
         body: String,
         limit: Duration,
     ) -> Result<(), SendError> {
-        let mut request = Request::post(self.path.as_str())
-            .header(CONTENT_TYPE, media)
-            .header(USER_AGENT, AGENT);
+        let mut request =
+            Request::post(self.path.as_str()).header(CONTENT_TYPE, media).header(USER_AGENT, AGENT);
         for (name, value) in headers {
             request = request.header(name, value);
         }
@@ -100,18 +95,15 @@ impl WebhookAddress {
                 .await
                 .map_err(|error| self.failure(&error))?
                 .map_err(|error| self.failure(&error))?;
-        let answer = client
-            .send(request)
-            .await
-            .map_err(|error| self.failure(&error))?;
+        let answer = client.send(request).await.map_err(|error| self.failure(&error))?;
         let status = answer.status();
         let wait = answer.headers().get(RETRY_AFTER);
         let wait = wait.and_then(|value| retry_after(value.to_str().ok()?));
         Err(match (status, wait) {
             _ if status.is_success() => return Ok(()),
-            _ if status.is_redirection() => SendError::Failed(format!(
-                "it answered {status}, and redirects are not followed"
-            )),
+            _ if status.is_redirection() => {
+                SendError::Failed(format!("it answered {status}, and redirects are not followed"))
+            }
             (StatusCode::GONE, _) => SendError::Gone,
             (_, Some(wait)) => SendError::Throttled(status, wait),
             (StatusCode::TOO_MANY_REQUESTS, None) => SendError::Throttled(status, DEFAULT_THROTTLE),

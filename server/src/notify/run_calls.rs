@@ -28,12 +28,7 @@ impl RunNeeds {
 
     /// What a runner knows that exits, and leaves the run without one.
     pub(super) fn without_runner(run: &RunModel, now: Timestamp) -> Self {
-        Self::with(
-            run,
-            run.needs_without_runner(now),
-            RunnerPresence::Leaves,
-            now,
-        )
+        Self::with(run, run.needs_without_runner(now), RunnerPresence::Leaves, now)
     }
 
     /// What a server knows that exits. A stop that was asked for may be a restart, which is news only
@@ -99,14 +94,7 @@ impl RunNeeds {
             let mut openings = calendar.windows_from(now).map(|window| window.begins);
             next_window = openings.find(|begins| *begins > now);
         }
-        Self {
-            run: state.run,
-            needs,
-            next_window,
-            zone,
-            presence,
-            now,
-        }
+        Self { run: state.run, needs, next_window, zone, presence, now }
     }
 }
 
@@ -122,11 +110,7 @@ impl CallConditions {
             return;
         }
         let mut holding: BTreeSet<_> = run.needs.iter().map(|it| it.occurrence.clone()).collect();
-        if run
-            .needs
-            .iter()
-            .all(|it| it.manner.is_news() || it.is_pending(run.now))
-        {
+        if run.needs.iter().all(|it| it.manner.is_news() || it.is_pending(run.now)) {
             holding.insert(RESOLVED.to_owned());
         }
         self.0.insert(run.run.to_string(), holding);
@@ -134,9 +118,7 @@ impl CallConditions {
 
     pub(super) fn holds(&self, condition: &str) -> bool {
         let (run, rest) = condition.split_once('/').unwrap_or_default();
-        self.0
-            .get(run)
-            .map_or(rest == RESOLVED, |holding| holding.contains(rest))
+        self.0.get(run).map_or(rest == RESOLVED, |holding| holding.contains(rest))
     }
 }
 

@@ -17,18 +17,14 @@ impl WebhookKeys {
     pub fn parse(text: &str) -> Result<Self, String> {
         let key = |word: &str| {
             let bytes = BASE64.decode(word.strip_prefix("whsec_")?).ok()?;
-            LENGTHS
-                .contains(&bytes.len())
-                .then(|| hmac::Key::new(hmac::HMAC_SHA256, &bytes))
+            LENGTHS.contains(&bytes.len()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &bytes))
         };
         let keys: Option<Vec<_>> = text.split_whitespace().map(key).collect();
-        keys.filter(|keys| !keys.is_empty())
-            .map(Self)
-            .ok_or_else(|| {
-                "the key is not `whsec_` and 24 to 64 bytes in base64; make one with \
+        keys.filter(|keys| !keys.is_empty()).map(Self).ok_or_else(|| {
+            "the key is not `whsec_` and 24 to 64 bytes in base64; make one with \
              `echo whsec_$(openssl rand -base64 32)`"
-                    .to_owned()
-            })
+                .to_owned()
+        })
     }
 
     /// The value of the `webhook-signature` header.

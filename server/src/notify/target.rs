@@ -45,10 +45,7 @@ pub enum Destination {
     /// A CloudEvents 1.0 body with the fields in `data`. Its `source` is `/windlass/runs/ID` or
     /// `/windlass/journal`. With a key, it has the headers `webhook-id`, `webhook-timestamp` and
     /// `webhook-signature`, with HMAC-SHA256. Two keys with a space between them both sign.
-    Webhook {
-        address: WebhookAddress,
-        keys: Option<WebhookKeys>,
-    },
+    Webhook { address: WebhookAddress, keys: Option<WebhookKeys> },
     /// `{"text": "…"}`.
     Slack(WebhookAddress),
     /// The variables, and the fields on stdin. The command line is for the shell.
@@ -58,11 +55,7 @@ pub enum Destination {
 impl NotifyTarget {
     /// A cluster's context counts too, where a fleet has given it another name.
     pub(super) fn wants(&self, tracker: &Tracker, run: &TrackedRun, event: NotifyEvent) -> bool {
-        let context = || {
-            tracker
-                .runner()
-                .cluster_label(run.state().cluster.as_deref())
-        };
+        let context = || tracker.runner().cluster_label(run.state().cluster.as_deref());
         let is_its = |name: &String| is_named(run.state(), name) || *name == context();
         self.events.contains(&event)
             && (self.clusters.is_empty() || self.clusters.iter().any(is_its))
@@ -106,9 +99,7 @@ impl NotifyTarget {
             Destination::Slack(address) => {
                 let texts: Vec<String> = messages.iter().map(chat_text).collect();
                 let body = json!({ "text": texts.join("\n\n") }).to_string();
-                address
-                    .post("application/json", Vec::new(), body, self.timeout)
-                    .await?;
+                address.post("application/json", Vec::new(), body, self.timeout).await?;
             }
             Destination::Command(line) => {
                 for message in messages {
@@ -168,33 +159,19 @@ fn chat_text(message: &Notification) -> String {
     let code = |text: &str| chat_escaped(&text.replace('`', "'"));
     let notice = &message.notice;
     let (_, title) = type_and_title(notice.event);
-    let subject = format!(
-        "{} {} {} {}",
-        notice.cluster,
-        notice.workflow,
-        notice.short_run(),
-        notice.reason
-    );
+    let subject =
+        format!("{} {} {} {}", notice.cluster, notice.workflow, notice.short_run(), notice.reason);
     let lines = [&message.explanation, &notice.text, &notice.next];
-    let lines: Vec<_> = lines
-        .iter()
-        .filter(|line| !line.is_empty())
-        .map(|line| code(line))
-        .collect();
+    let lines: Vec<_> =
+        lines.iter().filter(|line| !line.is_empty()).map(|line| code(line)).collect();
     format!(
         "*{title}*: `{}`\n```\n{}\n```\n{}",
-        code(
-            Some(subject.trim())
-                .filter(|it| !it.is_empty())
-                .unwrap_or("all runs")
-        ),
+        code(Some(subject.trim()).filter(|it| !it.is_empty()).unwrap_or("all runs")),
         lines.join("\n"),
         chat_escaped(&message.link)
     )
 }
 
 fn chat_escaped(text: &str) -> String {
-    text.replace('&', "&amp;")
-        .replace('<', "&lt;")
-        .replace('>', "&gt;")
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

@@ -52,9 +52,7 @@ fn row(forms: &RunForms<'_>, gate: &GateAhead, expected: &[ExpectedStep<'_>]) ->
         .hidden("gate", name)
         .hidden("ahead", true)
         .guarded("The plan", "digest", digest.unwrap_or_default());
-    let withdrawal = forms
-        .form(FormKind::Withdraw, "withdraw", name)
-        .hidden("gate", name);
+    let withdrawal = forms.form(FormKind::Withdraw, "withdraw", name).hidden("gate", name);
     let title = html! {
         b { (text::shown(name)) }
         @if let Some(at) = at.filter(|_| gate.is_undecided) { ", expected " (moment(at)) }

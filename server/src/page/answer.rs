@@ -77,47 +77,29 @@ pub(super) async fn confirmation(
     let approval = |is_it: &dyn Fn(&ApprovalSubject) -> bool| {
         let mut given = after.watched.first_approvals.iter().rev();
         let first = given.find(|first| is_it(&first.subject))?;
-        Some(format!(
-            "Your approval is recorded. It is {}, so nothing begins yet.",
-            first.tally()
-        ))
+        Some(format!("Your approval is recorded. It is {}, so nothing begins yet.", first.tally()))
     };
     let of_gate = |gate: &str, text: &str| {
-        if is_about_findings(gate) {
-            text.to_owned()
-        } else {
-            format!("Gate {gate}: {text}")
-        }
+        if is_about_findings(gate) { text.to_owned() } else { format!("Gate {gate}: {text}") }
     };
     match steering {
         Steering::Approve { gate, .. } | Steering::ApproveAhead { gate, .. } => {
             let whole = || format!("Your approval is recorded.{}", what_holds(after));
-            of_gate(
-                gate,
-                &approval(&|it| it.is_of_gate(gate)).unwrap_or_else(whole),
-            )
+            of_gate(gate, &approval(&|it| it.is_of_gate(gate)).unwrap_or_else(whole))
         }
         Steering::Reject { gate, .. } => of_gate(gate, "Your rejection is recorded."),
         Steering::Unpause => match approval(&|it| matches!(it, ApprovalSubject::Pause { .. })) {
             Some(first) => first,
             None => unpause(tracker, before, after).await,
         },
-        Steering::Cluster {
-            cluster,
-            action: ClusterAction::Skip,
-            ..
-        } => {
+        Steering::Cluster { cluster, action: ClusterAction::Skip, .. } => {
             let rows = tracker.fleet_table(after).into_iter();
-            let row = rows
-                .flat_map(|it| it.clusters)
-                .find(|it| it.cluster == *cluster);
+            let row = rows.flat_map(|it| it.clusters).find(|it| it.cluster == *cluster);
             let how = row.map_or_default(|row| format!(" {}", row.reason));
             format!("Cluster {cluster} is skipped{how}.")
         }
         Steering::Cluster { cluster, .. } => {
-            let subject = ApprovalSubject::Retry {
-                cluster: cluster.clone(),
-            };
+            let subject = ApprovalSubject::Retry { cluster: cluster.clone() };
             match approval(&|it| *it == subject) {
                 Some(first) => format!("Retry of cluster {cluster}: {first}"),
                 None => format!("Cluster {cluster} is tried again.{}", what_holds(after)),
@@ -198,10 +180,7 @@ fn not_added(person: &str, run: &TrackedRun) -> Vec<String> {
         return vec![format!("You have paused the run already, so {noted}.")];
     }
     let (what, then) = if run.watched.fleet.is_some() {
-        (
-            "fleet itself",
-            "starts further clusters, unless you freeze them",
-        )
+        ("fleet itself", "starts further clusters, unless you freeze them")
     } else {
         ("run", "goes on, unless you freeze its cluster")
     };
@@ -218,12 +197,7 @@ async fn unpause(tracker: &Tracker, before: &TrackedRun, after: &TrackedRun) -> 
         return format!("Your approval is recorded.{}", what_holds(after));
     };
     let done = format!("The pause of {} is lifted.", lifted.by);
-    match tracker
-        .runner()
-        .listed_pauses(&[before.state().run])
-        .await
-        .pop()
-    {
+    match tracker.runner().listed_pauses(&[before.state().run]).await.pop() {
         Some(Ok(pauses)) => match pauses.iter().find(|it| !is_pause_of(lifted, &it.by)) {
             Some(other) => format!("{done} The pause of {} remains.", other.by),
             None => format!("{done}{}", what_holds(after)),
@@ -272,15 +246,8 @@ pub(super) fn news(tracker: &Tracker, run: &TrackedRun, form: &Params) -> Vec<St
     let mut logbook = Logbook::plain();
     let lines = records.iter().filter_map(|record| logbook.line(record));
     let is_news = |Record { seq, event, .. }: &Record| {
-        *seq >= shown
-            && !matches!(
-                event,
-                Event::SignalAwaited { .. } | Event::TimerStarted { .. }
-            )
+        *seq >= shown && !matches!(event, Event::SignalAwaited { .. } | Event::TimerStarted { .. })
     };
-    let mut lines: Vec<String> = lines
-        .filter(|it| is_news(it.record))
-        .map(|it| it.text)
-        .collect();
+    let mut lines: Vec<String> = lines.filter(|it| is_news(it.record)).map(|it| it.text).collect();
     lines.split_off(lines.len().saturating_sub(NEWS))
 }

@@ -65,11 +65,7 @@ pub(super) fn card(tracker: &Tracker, run: &TrackedRun) -> Html {
 
 fn trouble(tracker: &Tracker, forms: &RunForms<'_>, explanation: &Explanation) -> Html {
     let run = forms.run;
-    let options = explanation
-        .options
-        .iter()
-        .filter(|option| is_first_aid(option))
-        .take(COMMANDS);
+    let options = explanation.options.iter().filter(|option| is_first_aid(option)).take(COMMANDS);
     let is_proposal = PauseCause::of_run(run.state()) == Some(PauseCause::PlanUnapproved);
     html! {
         @if is_proposal {

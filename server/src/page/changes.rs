@@ -145,10 +145,8 @@ fn with_children(tracker: &Tracker, run: &TrackedRun, stop: Stop, only: Option<&
             (all.warnings).extend(warnings.iter().map(|it| format!("{name}: {it}")));
             if stop == Stop::End && !notes.is_empty() {
                 let goes_on = what_goes_on(&child.watched);
-                (all.notes).push(format!(
-                    "{name} would stay half done: {goes_on}; {}",
-                    notes.join("; ")
-                ));
+                (all.notes)
+                    .push(format!("{name} would stay half done: {goes_on}; {}", notes.join("; ")));
             }
         }
     }

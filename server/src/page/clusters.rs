@@ -23,21 +23,15 @@ const TEXT_WIDTH: usize = 160;
 const FILTERS: [&str; 3] = ["q", "state", "version"];
 const UNKNOWN: &str = "unknown";
 
-const STATES: [(&str, &str); 3] = [
-    ("needs-person", "needs a person"),
-    ("open", "has an open run"),
-    ("idle", "has no open run"),
-];
+const STATES: [(&str, &str); 3] =
+    [("needs-person", "needs a person"), ("open", "has an open run"), ("idle", "has no open run")];
 
 pub(super) fn content(tracker: &Tracker, query: &Params) -> Result<PageContent, Failure> {
     let state = widgets::choice(query, "state", &STATES)?;
     let mut all = clusters::all(tracker);
     all.sort_by_cached_key(|one| (Reverse(order(one.release())), version(one).to_owned()));
     let waiting = all.iter().filter(|one| one.needs_person()).count();
-    let found: Vec<&KnownCluster> = all
-        .iter()
-        .filter(|one| matches(one, state, query))
-        .collect();
+    let found: Vec<&KnownCluster> = all.iter().filter(|one| matches(one, state, query)).collect();
     let pages = found.len().div_ceil(PER_PAGE).max(1);
     let page = widgets::number(query, "page")?.unwrap_or(1).clamp(1, pages);
     let shown = found.chunks(PER_PAGE).nth(page - 1).unwrap_or_default();
@@ -78,34 +72,22 @@ fn version(cluster: &KnownCluster) -> &str {
 
 /// Puts 4.9 before 4.10.
 fn order(release: Option<&str>) -> Option<Vec<u64>> {
-    let numbers = release?
-        .split(['.', '-'])
-        .map_while(|part| part.parse().ok());
+    let numbers = release?.split(['.', '-']).map_while(|part| part.parse().ok());
     Some(numbers.collect())
 }
 
 fn matches(cluster: &KnownCluster, state: Option<&str>, query: &Params) -> bool {
     let has_words = |words: &str| {
-        let all = [
-            cluster.title(),
-            cluster.name(),
-            &cluster.id,
-            version(cluster),
-        ];
+        let all = [cluster.title(), cluster.name(), &cluster.id, version(cluster)];
         let all = all.join(" ").to_lowercase();
-        words
-            .to_lowercase()
-            .split_whitespace()
-            .all(|word| all.contains(word))
+        words.to_lowercase().split_whitespace().all(|word| all.contains(word))
     };
     let is_in = |state| match state {
         "needs-person" => cluster.needs_person(),
         _ => cluster.open.is_some() == (state == "open"),
     };
     state.is_none_or(is_in)
-        && query
-            .get("version")
-            .is_none_or(|wanted| wanted == version(cluster))
+        && query.get("version").is_none_or(|wanted| wanted == version(cluster))
         && query.get("q").is_none_or(has_words)
 }
 
@@ -113,10 +95,7 @@ fn filters(all: &[KnownCluster], query: &Params) -> Html {
     let chosen = query.get("version");
     let address = |version: &str| {
         let mut address = form_urlencoded::Serializer::new(String::new());
-        format!(
-            "/clusters?{}",
-            address.append_pair("version", version).finish()
-        )
+        format!("/clusters?{}", address.append_pair("version", version).finish())
     };
     html! {
         nav #versions.versions aria-label="Versions" {
@@ -182,10 +161,7 @@ fn row(tracker: &Tracker, cluster: &KnownCluster) -> Html {
 
 /// The run to look at, its state, and what it is about.
 fn activity(tracker: &Tracker, cluster: &KnownCluster) -> (Option<RunId>, Html, String) {
-    let to = cluster
-        .target
-        .as_ref()
-        .map(|target| format!(" to {target}"));
+    let to = cluster.target.as_ref().map(|target| format!(" to {target}"));
     let to = to.unwrap_or_default();
     match (&cluster.open, &cluster.fleet, &cluster.last) {
         (Some(open), ..) => {

@@ -165,11 +165,7 @@ impl<'a> RunForms<'a> {
         let form = PostForm::new(kind, format!("/runs/{}/{action}", self.id()), object)
             .refilled(self.refused)
             .hidden("shown", self.run.state().next_seq);
-        if self.from_tonight {
-            form.hidden("back", "tonight")
-        } else {
-            form
-        }
+        if self.from_tonight { form.hidden("back", "tonight") } else { form }
     }
 
     pub(super) fn reason(&self, form: &PostForm<'_>, required: bool) -> Html {
@@ -196,9 +192,7 @@ impl<'a> RunForms<'a> {
         if !is_about_findings(&gate.name) {
             return self.gate_form(gate);
         }
-        let is_refused = self
-            .form(FormKind::Gate, "approve", &gate.name)
-            .is_refused();
+        let is_refused = self.form(FormKind::Gate, "approve", &gate.name).is_refused();
         html! {
             details.ahead id={ "accept-" (self.id()) } open[is_refused] {
                 summary { "Or accept it, and go on anyway" }
@@ -214,10 +208,8 @@ impl<'a> RunForms<'a> {
             .hidden("gate", &gate.name)
             .guarded("This gate", "digest", &digest);
         let hints = &self.run.watched.hints;
-        let command = Adviser::of(&self.run.watched).next(Suggestion::Approve {
-            gate: &gate.name,
-            digest: Some(&digest),
-        });
+        let command = Adviser::of(&self.run.watched)
+            .next(Suggestion::Approve { gate: &gate.name, digest: Some(&digest) });
         let subject = ApprovalSubject::gate(self.run.state(), &gate.name);
         let approval = self.rights.approve(subject.as_ref());
         let body = html! {
@@ -372,11 +364,7 @@ impl<'a> RunForms<'a> {
         let may = |name: &str| action == ClusterAction::Skip || self.rights.retry(name).is_ok();
         let choice = |row: &FleetRow| FormChoice {
             name: row.cluster.clone(),
-            value: format!(
-                "{} {}",
-                cluster_digest(self.rights.tracker, row, action),
-                row.cluster
-            ),
+            value: format!("{} {}", cluster_digest(self.rights.tracker, row, action), row.cluster),
             label: format!("{} ({})", row.label, row.state.as_str()),
         };
         let rows = fleet.clusters.iter();
@@ -404,17 +392,9 @@ impl<'a> RunForms<'a> {
     fn control(&self, spec: &ControlSpec, step: Option<(CommandId, String)>) -> Html {
         let watched = &self.run.watched;
         let is_final = spec.kind == FormKind::Cancel;
-        let field = if spec.kind == FormKind::Note {
-            "text"
-        } else {
-            "reason"
-        };
+        let field = if spec.kind == FormKind::Note { "text" } else { "reason" };
         let (number, effect) = step.map(|(command, effect)| (command.0, effect)).unzip();
-        let mut form = self.form(
-            spec.kind,
-            spec.action,
-            &number.unwrap_or_default().to_string(),
-        );
+        let mut form = self.form(spec.kind, spec.action, &number.unwrap_or_default().to_string());
         if let Some(number) = number {
             form = form.hidden("step", number);
         }

@@ -49,12 +49,8 @@ fn html_with_notes(
     let lasts = clusters.iter().filter_map(|it| it.records.last());
     let time = ClusterTime::at(lasts.map(|last| last.at).fold(state.last_at, Ord::max));
     let name = (state.cluster.as_deref() != Some(cluster)).then(|| format!("{cluster}: "));
-    let title = text::shown(&format!(
-        "{}{} {:#}",
-        name.unwrap_or_default(),
-        subject(state),
-        state.run
-    ));
+    let title =
+        text::shown(&format!("{}{} {:#}", name.unwrap_or_default(), subject(state), state.run));
     let document = html! {
         (DOCTYPE)
         html lang="en" {
@@ -99,17 +95,11 @@ fn html_with_notes(
 pub(super) fn download(tracker: &Tracker, run: RunId) -> Result<HttpReply, Failure> {
     let records = tracker.records(run)?;
     let missing = || no_such_run(&format!("{run:#}"));
-    let name = tracker
-        .runner()
-        .run_label(&labels::begin(&records).ok_or_else(missing)?);
+    let name = tracker.runner().run_label(&labels::begin(&records).ok_or_else(missing)?);
     let clusters = tracker.fleet_runs(&records)?;
     let notes = logbook::notes_after_end(tracker, run);
     let page = html_with_notes(&name, &records, &clusters, &notes).ok_or_else(missing)?;
-    Ok(attachment(
-        HTML,
-        page.into(),
-        &format!("{name}-{run:#}.html"),
-    ))
+    Ok(attachment(HTML, page.into(), &format!("{name}-{run:#}.html")))
 }
 
 /// What `windlass export` writes. The tracker shows a fleet only to those who may view all its

@@ -67,12 +67,7 @@ async fn submit(
     if view.failure() != Some(&failure) {
         shown.notice = answer::refusal(&failure, &form, &[]);
     }
-    Ok(layout::page(
-        tracker,
-        call,
-        layout::status_of(&failure),
-        &shown,
-    ))
+    Ok(layout::page(tracker, call, layout::status_of(&failure), &shown))
 }
 
 /// The value of the field `latest`.
@@ -250,11 +245,7 @@ fn printed(plan: &str) -> Html {
 }
 
 fn run_line(tracker: &Tracker, run: &OpenRun) -> Html {
-    match tracker
-        .open()
-        .iter()
-        .find(|open| open.state().run == run.run)
-    {
+    match tracker.open().iter().find(|open| open.state().run == run.run) {
         Some(open) => widgets::open_line(tracker, open),
         None => widgets::ended_line(tracker, run),
     }

@@ -138,9 +138,7 @@ impl<'a> PostForm<'a> {
     /// A list whose first line sends nothing. `chosen` is the field that has the name of a refused
     /// choice. That stays chosen also if it is gone, since the first line may mean all.
     pub(super) fn options(&self, first: &str, choices: &[FormChoice], chosen: &str) -> Html {
-        let gone = self
-            .sent(chosen)
-            .filter(|sent| choices.iter().all(|it| it.name != *sent));
+        let gone = self.sent(chosen).filter(|sent| choices.iter().all(|it| it.name != *sent));
         html! {
             option value="" { (first) }
             @if let Some(name) = gone {

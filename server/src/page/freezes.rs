@@ -111,10 +111,7 @@ pub(super) async fn respond(
         (Err(failure), lifted) => {
             let what = lifted.map_or("frozen", |_| "lifted");
             let message = format!("nothing was {what}: {}", failure.message);
-            Some(Err(Failure {
-                message,
-                ..failure.clone()
-            }))
+            Some(Err(Failure { message, ..failure.clone() }))
         }
     };
     let refusal = answer.as_ref().and_then(|it| it.as_ref().err());

@@ -36,10 +36,7 @@ impl StateLabel {
         let own = Self::of_model(details.run, details.now);
         match details.label() {
             label if label == own.label => own,
-            label => Self {
-                label,
-                colour: "amber",
-            },
+            label => Self { label, colour: "amber" },
         }
     }
 
@@ -49,10 +46,7 @@ impl StateLabel {
         }
         // A run that has just started is not followed yet.
         let state = RunState::of_ended(run).unwrap_or(RunState::Working);
-        Self {
-            label: state.label(),
-            colour: colour(run, state),
-        }
+        Self { label: state.label(), colour: colour(run, state) }
     }
 }
 

@@ -33,12 +33,7 @@ pub(super) struct PageContent {
 
 impl PageContent {
     pub(super) fn new(title: impl Into<String>, body: Html) -> Self {
-        Self {
-            title: title.into(),
-            run: None,
-            notice: Html::default(),
-            body,
-        }
+        Self { title: title.into(), run: None, notice: Html::default(), body }
     }
 }
 

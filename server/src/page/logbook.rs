@@ -102,9 +102,7 @@ pub(super) fn notes_after_end(tracker: &Tracker, run: RunId) -> Html {
 }
 
 fn logbook_for(records: &[Record]) -> Logbook {
-    Logbook::plain()
-        .with_files(is_file_missing)
-        .on_cluster(labels::cluster_in(records))
+    Logbook::plain().with_files(is_file_missing).on_cluster(labels::cluster_in(records))
 }
 
 /// The stylesheet's class for a tone.
@@ -183,11 +181,7 @@ fn node_lines(records: &[Record]) -> Vec<HistoryLine<'_>> {
             text: step + &node.line(),
         })
     };
-    traced_history(records)
-        .nodes
-        .iter()
-        .filter_map(line)
-        .collect()
+    traced_history(records).nodes.iter().filter_map(line).collect()
 }
 
 fn is_of_kind(line: &HistoryLine<'_>, kind: &str) -> bool {
@@ -197,13 +191,7 @@ fn is_of_kind(line: &HistoryLine<'_>, kind: &str) -> bool {
         "all" => true,
         "problems" => LogFilter::Failures.keeps(line),
         "people" => LogFilter::People.keeps(line) || matches!(event, Event::GateOpened { .. }),
-        _ => {
-            writes
-                || matches!(
-                    event,
-                    Event::ChangeHeld { .. } | Event::ChangeGivenBack { .. }
-                )
-        }
+        _ => writes || matches!(event, Event::ChangeHeld { .. } | Event::ChangeGivenBack { .. }),
     }
 }
 

@@ -31,19 +31,11 @@ struct NextRow {
 pub(super) fn section(run: &TrackedRun, progress: &ClusterProgress) -> Html {
     let situation = run.watched.at(run.now());
     let has_times = situation.freeze().is_none_or(|it| it.until.is_some());
-    let forecast = if has_times {
-        Forecast::of(situation)
-    } else {
-        Forecast::if_lifted_now(situation)
-    };
+    let forecast =
+        if has_times { Forecast::of(situation) } else { Forecast::if_lifted_now(situation) };
     let mut reboots = forecast.reboots(&run.watched, progress);
     let later = reboots.split_off(reboots.len().min(REBOOTS));
-    let rows = rows(
-        run,
-        &forecast.steps(),
-        &reboots,
-        later.first().map(|it| it.at),
-    );
+    let rows = rows(run, &forecast.steps(), &reboots, later.first().map(|it| it.at));
     let later_nodes = later.iter().filter_map(|it| Some(it.nodes.as_ref()?.1));
     html! {
         @if !rows.is_empty() {

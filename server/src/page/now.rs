@@ -136,11 +136,7 @@ fn evidence(
     lines.extend(cause.filter(|cause| !explanation.why.contains(cause)));
     lines.extend(situation.whole_cause(None));
     lines.extend(details.with_work(situation.others(), cluster, usize::MAX, is_news));
-    let lines: Vec<String> = lines
-        .iter()
-        .take(LISTED)
-        .map(|line| text::shown(line))
-        .collect();
+    let lines: Vec<String> = lines.iter().take(LISTED).map(|line| text::shown(line)).collect();
     html! { @if !lines.is_empty() { pre.evidence { (lines.join("\n")) } } }
 }
 

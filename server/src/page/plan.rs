@@ -28,11 +28,7 @@ pub(super) fn tab(
     if let Some(fleet) = &run.fleet {
         return Ok(super::fleet::plan(&fleet.progress.input));
     }
-    let Some(plan) = records
-        .iter()
-        .rev()
-        .find_map(|record| plan_in(&record.event))
-    else {
+    let Some(plan) = records.iter().rev().find_map(|record| plan_in(&record.event)) else {
         return Ok(html! {
             section.card.empty {
                 h2 { "This run has no plan" }
@@ -46,10 +42,7 @@ pub(super) fn tab(
     let page = widgets::number(query, "page")?.unwrap_or(1).clamp(1, pages);
     let links = [
         ("Earlier", (page > 1).then(|| format!("?page={}", page - 1))),
-        (
-            "Later",
-            (page < pages).then(|| format!("?page={}", page + 1)),
-        ),
+        ("Later", (page < pages).then(|| format!("?page={}", page + 1))),
     ];
     let steps = (1..).zip(&plan.steps).skip((page - 1) * PER_PAGE);
     Ok(html! {
@@ -106,13 +99,11 @@ fn step(number: usize, step: &PlannedStep, is_current: bool) -> Html {
 
 fn notes(plan: &Plan, approved_digest: Option<&str>) -> Html {
     let windows = plan.calendar.iter();
-    let windows: Vec<String> = windows
-        .map(|calendar| format!("{} ({})", calendar.summary(), calendar.zone))
-        .collect();
+    let windows: Vec<String> =
+        windows.map(|calendar| format!("{} ({})", calendar.summary(), calendar.zone)).collect();
     let pools = plan.nodes.iter();
-    let nodes: Vec<String> = pools
-        .map(|(pool, nodes)| format!("{pool}: {}", nodes.join(", ")))
-        .collect();
+    let nodes: Vec<String> =
+        pools.map(|(pool, nodes)| format!("{pool}: {}", nodes.join(", "))).collect();
     let operators: Vec<String> = plan.operators.iter().map(ToString::to_string).collect();
     let sections = [
         ("Warnings", &warnings(plan)),

@@ -26,10 +26,7 @@ pub(super) fn tab(
     let end = records.len().min(first + PER_PAGE);
     let link = |index: usize| format!("?from={}#events", index + 1);
     let links = [
-        (
-            "Earlier",
-            (first > 0).then(|| link(first.saturating_sub(PER_PAGE))),
-        ),
+        ("Earlier", (first > 0).then(|| link(first.saturating_sub(PER_PAGE)))),
         ("Later", (end < records.len()).then(|| link(end))),
     ];
     let summary = format!("events {} to {end} of {}", first + 1, records.len());
@@ -63,8 +60,5 @@ fn objects(view: &RunView, earlier: &[Record], shown: &[Record]) -> Vec<Value> {
             }
         }
     }
-    shown
-        .iter()
-        .map(|record| flattener.object(record))
-        .collect()
+    shown.iter().map(|record| flattener.object(record)).collect()
 }

@@ -89,9 +89,7 @@ pub(super) fn content(
         RunTab::Json => raw::tab(&details, &tracker.records(id)?, query)?,
     };
     let has_plan = !is_watch(run.state());
-    let tabs = TABS
-        .into_iter()
-        .filter(|(tab, ..)| has_plan || *tab != RunTab::Plan);
+    let tabs = TABS.into_iter().filter(|(tab, ..)| has_plan || *tab != RunTab::Plan);
     let body = html! {
         (heading(&forms, &explanation.options, &details))
         div #alarms { (changes::alarms(&details)) (freezes::after_end(tracker, run)) }

@@ -149,9 +149,7 @@ impl<'a> RunsQuery<'a> {
             words.split_whitespace().all(|word| all.contains(word))
         };
         self.state.is_none_or(|wanted| run.is_in(tracker, wanted))
-            && self
-                .cluster
-                .is_none_or(|cluster| cluster == run.cluster || is_named(state, cluster))
+            && self.cluster.is_none_or(|cluster| cluster == run.cluster || is_named(state, cluster))
             && self.workflow.is_none_or(|name| name == state.workflow)
             && self.since.is_none_or(is_recent)
             && self.words.as_ref().is_none_or(has_words)

@@ -23,9 +23,7 @@ pub(super) struct TimeScale {
 impl TimeScale {
     /// Each gap gets `gap_width`, or less if there are many.
     pub(super) fn with_gaps((first, last): TimeSpan, gaps: Vec<TimeSpan>, gap_width: f64) -> Self {
-        let to_scale = last
-            .since(first)
-            .saturating_sub(gaps.iter().map(length).sum());
+        let to_scale = last.since(first).saturating_sub(gaps.iter().map(length).sum());
         let to_scale = to_scale.as_secs_f64().max(1.0);
         let count = f64::from(u32::try_from(gaps.len()).unwrap_or(u32::MAX));
         let gap_width = gap_width.min(GAPS_WIDTH / count.max(1.0));
@@ -37,23 +35,13 @@ impl TimeScale {
             previous = (*until, x + gap_width);
             points.extend([(*from, x), previous]);
         }
-        points.push((
-            last,
-            previous.1 + last.since(previous.0).as_secs_f64() * per_second,
-        ));
-        Self {
-            points,
-            gaps,
-            to_scale,
-        }
+        points.push((last, previous.1 + last.since(previous.0).as_secs_f64() * per_second));
+        Self { points, gaps, to_scale }
     }
 
     pub(super) fn x(&self, at: Timestamp) -> f64 {
         let after = self.points.partition_point(|(time, _)| *time <= at);
-        match (
-            after.checked_sub(1).map(|index| self.points[index]),
-            self.points.get(after),
-        ) {
+        match (after.checked_sub(1).map(|index| self.points[index]), self.points.get(after)) {
             (Some((from, left)), Some((until, right))) => {
                 left + (right - left) * at.since(from).div_duration_f64(until.since(from))
             }

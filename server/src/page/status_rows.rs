@@ -14,16 +14,10 @@ pub(super) struct RowRoom {
 }
 
 /// On the run's own page.
-pub(super) const WHOLE: RowRoom = RowRoom {
-    lines: 100,
-    width: usize::MAX,
-};
+pub(super) const WHOLE: RowRoom = RowRoom { lines: 100, width: usize::MAX };
 
 /// On a page with many runs.
-pub(super) const BRIEF: RowRoom = RowRoom {
-    lines: 4,
-    width: 400,
-};
+pub(super) const BRIEF: RowRoom = RowRoom { lines: 4, width: 400 };
 
 /// Leaves out the lines that the `headline` above them has.
 pub(super) fn list(mut rows: Vec<StatusRow>, headline: &str, room: RowRoom) -> Html {

@@ -52,18 +52,11 @@ fn address_in(word: &str) -> Option<(&str, &str, &str)> {
     let place = (address.strip_prefix("https://")).or_else(|| address.strip_prefix("http://"))?;
     let host = place.split(['/', '?', '#']).next()?;
     let has_only = |text: &str, marks: &str| {
-        text.chars()
-            .all(|c| c.is_ascii_alphanumeric() || marks.contains(c))
+        text.chars().all(|c| c.is_ascii_alphanumeric() || marks.contains(c))
     };
     let is_plain =
         !host.is_empty() && has_only(host, ".-:") && has_only(place, "-._~:/?#@!$&()*+,;=%");
-    is_plain.then(|| {
-        (
-            &word[..word.len() - rest.len()],
-            address,
-            &rest[address.len()..],
-        )
-    })
+    is_plain.then(|| (&word[..word.len() - rest.len()], address, &rest[address.len()..]))
 }
 
 pub(super) fn shorten(text: &str, limit: usize) -> String {

@@ -122,11 +122,7 @@ fn empty_state(has_files: bool) -> Html {
 }
 
 fn clusters(tracker: &Tracker, runs: &[Arc<TrackedRun>]) -> Html {
-    let row = if runs.len() <= ROOMY {
-        cluster
-    } else {
-        widgets::open_line
-    };
+    let row = if runs.len() <= ROOMY { cluster } else { widgets::open_line };
     html! {
         ul.card.rows { @for run in runs.iter().take(LINES) { (row(tracker, run)) } }
         @if runs.len() > LINES {

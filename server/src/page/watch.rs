@@ -22,11 +22,7 @@ pub(super) fn situation(watch: &WatchStatus<'_>) -> Html {
 /// The control plane and the pools, then the nodes that are being updated.
 pub(super) fn progress(watch: &WatchStatus<'_>) -> Html {
     let parts = watch.parts();
-    let nodes: Vec<String> = watch
-        .node_tables(None)
-        .iter()
-        .map(|line| text::shown(line))
-        .collect();
+    let nodes: Vec<String> = watch.node_tables(None).iter().map(|line| text::shown(line)).collect();
     html! {
         @if !parts.is_empty() {
             section #progress {

@@ -54,9 +54,7 @@ pub(super) fn main_step(run: &TrackedRun) -> Option<&StepView> {
         StepKind::Timer { .. } | StepKind::Signal { .. } => 2,
     };
     let steps = run.watched.at(run.now()).steps().into_iter();
-    steps
-        .filter(|step| !is_background_timer(step))
-        .min_by_key(rank)
+    steps.filter(|step| !is_background_timer(step)).min_by_key(rank)
 }
 
 /// An open run on one line.
@@ -138,10 +136,7 @@ fn work_left(run: &TrackedRun, forecast: &Forecast<'_>) -> Html {
 
 /// Countdowns to the window's start, the latest safe start and the window's end.
 pub(super) fn countdowns(time: &ClusterTime, outlook: &WindowOutlook) -> Html {
-    let WindowOutlook {
-        window,
-        latest_start,
-    } = outlook;
+    let WindowOutlook { window, latest_start } = outlook;
     let countdown = |name: &str, at: Timestamp, purpose: &str| {
         let left = at.since(time.now);
         let when = progress::when(at, time.now);
@@ -194,11 +189,7 @@ pub(crate) fn gate_question(run: &TrackedRun, gate: &GateView) -> Html {
 
 /// How far the cluster is with the current step: its rollouts, or else what it reports.
 pub(super) fn observations(run: &TrackedRun, limit: usize) -> Html {
-    if run
-        .watched
-        .watch_status(run.now())
-        .is_some_and(|watch| !watch.sees_cluster())
-    {
+    if run.watched.watch_status(run.now()).is_some_and(|watch| !watch.sees_cluster()) {
         return Html::default();
     }
     let situation = run.watched.at(run.now());
@@ -206,11 +197,9 @@ pub(super) fn observations(run: &TrackedRun, limit: usize) -> Html {
     // The outlook counts those.
     let cluster = ClusterProgress::of(&run.watched, situation.now);
     rollouts.retain(|it| cluster.pool(&it.pool).is_none());
-    let titles = rollouts.iter().flat_map(|pool| {
-        rollout::table(pool, situation.now, None, 0)
-            .into_iter()
-            .take(1)
-    });
+    let titles = rollouts
+        .iter()
+        .flat_map(|pool| rollout::table(pool, situation.now, None, 0).into_iter().take(1));
     let lines: Vec<String> = titles.chain(situation.others()).take(limit).collect();
     html! { ul.evidence { @for line in lines { li { (text::line(&line, 2 * LINE_WIDTH)) } } } }
 }
@@ -303,10 +292,7 @@ pub(super) fn address_with(query: &Params, kept: &[&str], name: &str, value: usi
     let kept = kept.iter().filter_map(|key| Some((key, query.get(key)?)));
     let mut address = form_urlencoded::Serializer::new(String::new());
     address.extend_pairs(kept);
-    format!(
-        "?{}",
-        address.append_pair(name, &value.to_string()).finish()
-    )
+    format!("?{}", address.append_pair(name, &value.to_string()).finish())
 }
 
 /// Links to the neighbouring pages of a list.

@@ -146,16 +146,11 @@ impl WaveGate {
             }
             for (gate, one) in gates {
                 let cluster = (planned.label().to_owned(), one);
-                match all
-                    .iter_mut()
-                    .find(|it| it.wave == wave.name && it.gate == gate)
-                {
+                match all.iter_mut().find(|it| it.wave == wave.name && it.gate == gate) {
                     Some(known) => known.clusters.push(cluster),
-                    None => all.push(Self {
-                        wave: wave.name.clone(),
-                        gate,
-                        clusters: vec![cluster],
-                    }),
+                    None => {
+                        all.push(Self { wave: wave.name.clone(), gate, clusters: vec![cluster] })
+                    }
                 }
             }
         }
@@ -165,21 +160,14 @@ impl WaveGate {
     /// The clusters whose gate this person can approve ahead, or else withdraw.
     pub(crate) fn targets(&self, person: &str, approves: bool) -> Vec<&(String, GateAhead)> {
         let is_meant = |(_, gate): &&(String, GateAhead)| {
-            if approves {
-                gate.awaits(person)
-            } else {
-                gate.can_be_withdrawn()
-            }
+            if approves { gate.awaits(person) } else { gate.can_be_withdrawn() }
         };
         self.clusters.iter().filter(is_meant).collect()
     }
 
     /// Identifies such a list. It stays the same when one of its clusters starts.
     pub(crate) fn digest(targets: &[&(String, GateAhead)]) -> String {
-        let seen: Vec<_> = targets
-            .iter()
-            .map(|(name, it)| (name, &it.withdrawal))
-            .collect();
+        let seen: Vec<_> = targets.iter().map(|(name, it)| (name, &it.withdrawal)).collect();
         text_digest(&serde_json::json!(seen).to_string())
     }
 }
@@ -216,9 +204,7 @@ impl<'a> GateRequest<'a> {
         let gate = self.gate;
         let Some(wave) = self.wave else {
             withdraw(tracker, run, gate, self.reason).await?;
-            return Ok(format!(
-                "Gate {gate}: The answer is withdrawn, so the gate asks."
-            ));
+            return Ok(format!("Gate {gate}: The answer is withdrawn, so the gate asks."));
         };
         let fleet = tracker.run(run)?;
         let rights = RunRights::of(tracker, &fleet);
@@ -233,16 +219,9 @@ impl<'a> GateRequest<'a> {
         } else {
             FleetClusters::of_wave(&tracker.runner().view()?, run, wave)?
         };
-        let sender = CallerSender {
-            tracker,
-            reason: self.reason,
-        };
+        let sender = CallerSender { tracker, reason: self.reason };
         let gates = [gate.to_owned()];
-        let request = ClustersRequest {
-            gates: &gates,
-            withdraws: self.plan.is_none(),
-            sender,
-        };
+        let request = ClustersRequest { gates: &gates, withdraws: self.plan.is_none(), sender };
         let answer = Box::pin(clusters.send(tracker.runner(), &request)).await;
         let what = self.plan.map_or("withdrawal", |_| "approval");
         let done: Vec<&str> = answer.recorded.iter().map(|it| it.label.as_str()).collect();
@@ -256,10 +235,7 @@ impl<'a> GateRequest<'a> {
         } else {
             format!("the {recorded}, and not for {refused}: {}", first.message)
         };
-        Err(Failure {
-            message,
-            ..first.clone()
-        })
+        Err(Failure { message, ..first.clone() })
     }
 
     /// The names of the clusters that a page has listed, or of the one that was chosen there.
@@ -334,9 +310,7 @@ async fn withdraw(
         let runner = tracker.runner();
         let clock = runner.clock_of_run(current.state());
         let by = tracker.caller().name.clone();
-        runner
-            .withdraw_approval_as(by, run, gate, reason, &clock)
-            .await?;
+        runner.withdraw_approval_as(by, run, gate, reason, &clock).await?;
         vouch_for_caller(tracker, run, 1).await;
         tracker.refresh().await;
         Ok(())

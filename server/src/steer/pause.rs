@@ -70,11 +70,7 @@ impl<'a> PauseRequest<'a> {
                 (self.of_run(tracker, &before).await?, Vec::new())
             };
             tracker.refresh().await;
-            Ok(PauseAnswer {
-                before,
-                fate,
-                clusters,
-            })
+            Ok(PauseAnswer { before, fate, clusters })
         };
         within_limit(tracker, deliver).await
     }

@@ -15,10 +15,7 @@ pub(super) async fn recover(
 ) -> Result<(), Failure> {
     let id = run.state().run;
     let mut reviews = tracker.runner().review(vec![id]).await?;
-    if let Some(stale) = reviews
-        .iter()
-        .rfind(|it| it.verdict == RunFate::End && !ends)
-    {
+    if let Some(stale) = reviews.iter().rfind(|it| it.verdict == RunFate::End && !ends) {
         let message = format!("run {:#} can't continue; lease: {}", stale.run, stale.lease);
         let next = "end it, then start or apply it again";
         return Err(Failure::usage(message, next));

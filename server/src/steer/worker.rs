@@ -10,20 +10,11 @@ use crate::tracker::Tracker;
 /// Records that the server has verified the name in the caller's latest `events`, if it has.
 pub(crate) async fn vouch_for_caller(tracker: &Tracker, run: RunId, events: usize) {
     let caller = tracker.caller();
-    let identity = Identity {
-        username: None,
-        by_server: caller.is_verified,
-        events,
-    };
+    let identity = Identity { username: None, by_server: caller.is_verified, events };
     let Some(what) = identity.signal() else {
         return;
     };
-    let request = Request {
-        run,
-        by: caller.name.clone(),
-        reason: None,
-        what,
-    };
+    let request = Request { run, by: caller.name.clone(), reason: None, what };
     // The decision counts without it. A run that the decision has ended at once refuses it.
     let answer = hand_to_worker(tracker, request).await;
     if !matches!(answer, Ok(Ok(()))) {

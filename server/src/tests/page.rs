@@ -88,10 +88,7 @@ fn withdrawn_in_fleet(events: &[Value]) -> RunModel {
         let payload = json!({"gate": gate, "seq": 0, "reason": reason});
         json!({"SignalReceived": {"signal": WITHDRAWAL_SIGNAL, "by": "bo", "payload": payload}})
     };
-    let fleet = blocked_fleet(&[
-        withdrawal("go@east", "audit"),
-        withdrawal("go@west", "sale"),
-    ]);
+    let fleet = blocked_fleet(&[withdrawal("go@east", "audit"), withdrawal("go@west", "sale")]);
     let mut run = scenes::working(events);
     run.view.by = requester(fleet.view.state.run);
     run.view.state.run = RunId::from_bytes([2; 16]);
@@ -129,33 +126,17 @@ fn all() -> Vec<Scene> {
         ("frozen gate", frozen_gate, None),
         ("frozen for now", frozen_for_now(), None),
         ("frozen before a window", before_window, None),
-        (
-            "stuck, paused",
-            stuck(&[scenes::pause("ana", "lunch")]),
-            None,
-        ),
+        ("stuck, paused", stuck(&[scenes::pause("ana", "lunch")]), None),
         ("stuck, no runner", scenes::undriven(stuck(&[])), None),
         ("stuck beside a gate", stuck(&[scenes::gate(1)]), None),
         ("withdrawn", withdrawn_in_fleet(&[scenes::gate(1)]), None),
         ("cancelled with an alert", cancelled_with_alert(), None),
         ("cancelled in a reboot", cancelled_in_reboot(), None),
-        (
-            "one approver",
-            scenes::working(std::slice::from_ref(&first)),
-            None,
-        ),
+        ("one approver", scenes::working(std::slice::from_ref(&first)), None),
         ("two approvers", scenes::working(&[first, second]), None),
-        (
-            "blocked fleet",
-            blocked_fleet(&[]),
-            Some(scenes::working(&[])),
-        ),
+        ("blocked fleet", blocked_fleet(&[]), Some(scenes::working(&[]))),
         ("blocked fleet, gate", blocked_fleet(&[]), Some(at_gate())),
-        (
-            "skipped fleet",
-            skipped_fleet(),
-            Some(cancelled_in_reboot()),
-        ),
+        ("skipped fleet", skipped_fleet(), Some(cancelled_in_reboot())),
     ]);
     all
 }
@@ -170,10 +151,7 @@ fn views((_, run, child): &Scene) -> (String, String) {
         let table = table.with_outlook(run, |_| child.as_ref());
         table.with_leftovers(state_of)
     });
-    let details = RunDetails {
-        fleet: table,
-        ..RunDetails::new(run, &registry, now())
-    };
+    let details = RunDetails { fleet: table, ..RunDetails::new(run, &registry, now()) };
     let explanation = explain(&details, None);
     let page = maud::html! {
         (StateLabel::of_details(&details))
@@ -202,22 +180,15 @@ fn as_on_page(section: &str, line: &str) -> String {
     let step = line.strip_prefix("  #").filter(|_| section == "now");
     if let Some((_, step)) = step.and_then(|it| it.split_once(' ')) {
         let summary = step.split_once(", since 19").map_or(step, |it| it.0);
-        return summary
-            .split_once(", until 19")
-            .map_or(summary, |it| it.0)
-            .to_owned();
+        return summary.split_once(", until 19").map_or(summary, |it| it.0).to_owned();
     }
-    let gate = line
-        .split_once(": open since")
-        .filter(|_| section == "gates");
+    let gate = line.split_once(": open since").filter(|_| section == "gates");
     if let Some((gate, since)) = gate {
         let (_, age) = since.split_once('(').expect("an age");
         return format!("gate {gate}, open for {}", age.replace(" ago", ""));
     }
     // The page lists the changes, and has their times as tooltips.
-    line.split_once(", since 19")
-        .map_or(line, |it| it.0)
-        .to_owned()
+    line.split_once(", since 19").map_or(line, |it| it.0).to_owned()
 }
 
 #[test]
@@ -271,12 +242,7 @@ fn no_view_offers_to_skip_the_timer_of_the_deadline_check() {
 #[test]
 fn a_blocked_cluster_needs_a_person_on_the_list_of_clusters() {
     let run = blocked_fleet(&[]);
-    let table = FleetTable::of(
-        &run.view.state,
-        run.fleet.as_ref().unwrap(),
-        |_| None,
-        now(),
-    );
+    let table = FleetTable::of(&run.view.state, run.fleet.as_ref().unwrap(), |_| None, now());
     assert!(table.clusters[0].need().unwrap().starts_with("a route"));
     assert_eq!(table.clusters[1].need(), None);
 }
@@ -287,10 +253,7 @@ fn both_views_name_what_a_person_must_know() {
     for (name, phrase) in [
         ("frozen gate", "frozen by ben until it is lifted: INC-7"),
         ("frozen for now", "ends about 1970-01-01 07:00"),
-        (
-            "frozen for now",
-            "after freeze about 1970-01-01 06:00 UTC: the control plane updates",
-        ),
+        ("frozen for now", "after freeze about 1970-01-01 06:00 UTC: the control plane updates"),
         ("frozen before a window", "ends about 1970-01-02 23:00"),
         ("stuck, paused", "node a does not drain"),
         ("withdrawn", "withdrawn by bo: sale"),
@@ -298,20 +261,11 @@ fn both_views_name_what_a_person_must_know() {
         ("cancelled in a reboot", "cancelled by ana: INC-9"),
         ("blocked fleet", "needs a person"),
         ("blocked fleet", "needs you before"),
-        (
-            "blocked fleet",
-            "north, by ana at the start: its console is degraded",
-        ),
-        (
-            "blocked fleet, gate",
-            "needs you now, to answer its gate (cluster west)",
-        ),
+        ("blocked fleet", "north, by ana at the start: its console is degraded"),
+        ("blocked fleet, gate", "needs you now, to answer its gate (cluster west)"),
         ("blocked fleet, gate", "east is blocked, and fails at"),
         ("skipped fleet", "0 of 2 clusters done; 1 left out"),
-        (
-            "skipped fleet",
-            "by bo: not tonight; it was blocked: a route",
-        ),
+        ("skipped fleet", "by bo: not tonight; it was blocked: a route"),
         (
             "skipped fleet",
             "left half done: machine health check a is paused, pool worker is paused",
@@ -319,17 +273,11 @@ fn both_views_name_what_a_person_must_know() {
     ] {
         let (status, page) = views(all.iter().find(|it| it.0 == name).unwrap());
         for text in [status, page] {
-            assert!(
-                words(&text).contains(&words(phrase)),
-                "{name}: {phrase}: {text}"
-            );
+            assert!(words(&text).contains(&words(phrase)), "{name}: {phrase}: {text}");
         }
     }
     for (name, phrase) in [
-        (
-            "blocked fleet, gate",
-            "west needs a person: approval at gate go",
-        ),
+        ("blocked fleet, gate", "west needs a person: approval at gate go"),
         ("two approvers", "go: approved in advance by bo and cy"),
     ] {
         let (_, page) = views(all.iter().find(|it| it.0 == name).unwrap());
@@ -364,11 +312,7 @@ fn each_view_gives_a_reason_once() {
 #[test]
 fn a_second_freeze_leaves_no_forecast() {
     let mut run = frozen_for_now();
-    let endless = Stop {
-        since: run.stops[0].until,
-        until: None,
-        ..run.stops[0].clone()
-    };
+    let endless = Stop { since: run.stops[0].until, until: None, ..run.stops[0].clone() };
     run.stops.push(endless);
     let (status, _) = views(&("frozen twice", run, None));
     assert!(!status.contains("about 1970"), "{status}");
@@ -379,10 +323,6 @@ fn status_has_a_fleets_withdrawal_until_the_gate_is_approved() {
     let approval = json!({"GateApproved": {"gate": "go", "by": "cy"}});
     for (events, is_shown) in [(vec![], true), (vec![approval], false)] {
         let (status, _) = views(&("withdrawn", withdrawn_in_fleet(&events), None));
-        assert_eq!(
-            status.contains("withdrawn by bo: sale"),
-            is_shown,
-            "{status}"
-        );
+        assert_eq!(status.contains("withdrawn by bo: sale"), is_shown, "{status}");
     }
 }

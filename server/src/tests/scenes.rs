@@ -156,10 +156,7 @@ pub(super) fn vm_off() -> RunModel {
 /// The calendar, and the events of a search for its next window.
 fn window_search() -> (Calendar, [Value; 2]) {
     let window = ["daily 22:00-23:00 UTC".to_owned()];
-    let calendar = Calendar::from_flags(&window, &[], "UTC")
-        .ok()
-        .flatten()
-        .expect("a calendar");
+    let calendar = Calendar::from_flags(&window, &[], "UTC").ok().flatten().expect("a calendar");
     let placed = calendar.place(now(), Duration::from_secs(60));
     let asked = json!({"calendar": calendar, "step": "reboot", "need_seconds": 60});
     let found = done(0, &json!(placed.expect("it fits")));
@@ -265,10 +262,7 @@ pub(super) fn all() -> Vec<(&'static str, RunModel)> {
         ("stuck", reporting(working(&[]), "!! node a does not drain")),
         (
             "overdue",
-            planning(
-                reporting(working(&[]), "the pool is moving"),
-                &[("wait", None, 600)],
-            ),
+            planning(reporting(working(&[]), "the pool is moving"), &[("wait", None, 600)]),
         ),
         ("cluster away", behind(working(&[]), "no answer")),
         ("damaged", behind(working(&[]), damage)),
@@ -287,14 +281,8 @@ pub(super) fn all() -> Vec<(&'static str, RunModel)> {
         ("outage, parked", outage(&[parked()])),
         ("outage, no runner", undriven(outage(&[]))),
         ("outage, cancelled", cancelled_outage()),
-        (
-            "outage, overtaken",
-            outage(&[pause("windlass cluster check", over)]),
-        ),
-        (
-            "outage, said over",
-            outage(&[done(3, &Value::Null), pause("ana", over)]),
-        ),
+        ("outage, overtaken", outage(&[pause("windlass cluster check", over)])),
+        ("outage, said over", outage(&[done(3, &Value::Null), pause("ana", over)])),
         ("outage, over", outage_over),
         ("outage, moved", outage(&[cancelled(moved)])),
         ("quorum, cancelled", run(&[half_changed, cancelled("no")])),

@@ -77,11 +77,7 @@ fn rows() -> Vec<Vec<&'static str>> {
 /// The events and texts that are due, also from a worker that has just stopped.
 fn notices(run: &RunModel, now: Timestamp) -> Vec<(NotifyEvent, String)> {
     let mut notifier = CommandNotifier::new(None, CallPolicy::default(), None);
-    if run.is_driven {
-        notifier.poll(run, now)
-    } else {
-        notifier.poll_stopped(run, now)
-    }
+    if run.is_driven { notifier.poll(run, now) } else { notifier.poll_stopped(run, now) }
 }
 
 struct StoppedClock;
@@ -101,12 +97,7 @@ pub(super) fn tracked(run: &RunModel) -> Arc<TrackedRun> {
 }
 
 fn entry(run: &RunModel) -> ListEntry<'_> {
-    ListEntry {
-        run: &run.view.state,
-        model: Some(run),
-        obstacle: run.obstacle(),
-        now: now(),
-    }
+    ListEntry { run: &run.view.state, model: Some(run), obstacle: run.obstacle(), now: now() }
 }
 
 fn status(run: &RunModel) -> String {
@@ -116,14 +107,9 @@ fn status(run: &RunModel) -> String {
 }
 
 fn full_status(run: &RunModel) -> String {
-    let style = TextStyle {
-        verbose: true,
-        ..TextStyle::default()
-    };
+    let style = TextStyle { verbose: true, ..TextStyle::default() };
     let registry = Registry::default();
-    RunDetails::new(run, &registry, now())
-        .text(style)
-        .to_string()
+    RunDetails::new(run, &registry, now()).text(style).to_string()
 }
 
 fn scrape(run: &RunModel) -> String {
@@ -139,8 +125,7 @@ fn scrape(run: &RunModel) -> String {
 fn label<'a>(scrape: &'a str, metric: &str, name: &str) -> &'a str {
     let line = scrape.lines().find(|line| line.starts_with(metric));
     let rest = line.and_then(|line| line.split_once(&format!("{name}=\"")));
-    rest.and_then(|(_, rest)| rest.split('"').next())
-        .unwrap_or("-")
+    rest.and_then(|(_, rest)| rest.split('"').next()).unwrap_or("-")
 }
 
 #[test]
@@ -153,10 +138,7 @@ fn every_view_has_its_word_for_every_state() {
         let details = RunDetails::new(&run, &registry, now());
         let page = StateLabel::of_details(&details).to_html().into_string();
         let scrape = scrape(&run);
-        let events: Vec<_> = notices(&run, now())
-            .iter()
-            .map(|it| it.0.as_str())
-            .collect();
+        let events: Vec<_> = notices(&run, now()).iter().map(|it| it.0.as_str()).collect();
         let cells = [
             name,
             listed.unwrap(),
@@ -165,11 +147,7 @@ fn every_view_has_its_word_for_every_state() {
             run.need_at(now()).map_or("-", Need::as_str),
             &events.join(" "),
         ];
-        seen.push(
-            cells
-                .map(|it| if it.is_empty() { "-" } else { it })
-                .join(" | "),
-        );
+        seen.push(cells.map(|it| if it.is_empty() { "-" } else { it }).join(" | "));
     }
     let expected: Vec<String> = rows().iter().map(|row| row[..6].join(" | ")).collect();
     let differing: Vec<_> = seen.iter().filter(|row| !expected.contains(row)).collect();
@@ -193,17 +171,10 @@ fn all_views_agree_on_whether_a_person_is_needed() {
         let is_call = |(event, text): &(NotifyEvent, String)| {
             *event != NotifyEvent::Ended || !text.starts_with(&run.view.state.workflow)
         };
-        let when = if name == "window, no runner" {
-            "before"
-        } else {
-            "now,"
-        };
+        let when = if name == "window, no runner" { "before" } else { "now," };
         for (view, says) in [
             ("list", !list::needs(&[entry(&run)]).is_empty()),
-            (
-                "status",
-                status(&run).contains(&format!("\nneeds you    {when} ")),
-            ),
+            ("status", status(&run).contains(&format!("\nneeds you    {when} "))),
             ("page", tracked(&run).need().is_some()),
             ("notification", notices(&run, now()).iter().any(is_call)),
         ] {
@@ -256,10 +227,7 @@ fn promtool_sees_an_alert_exactly_where_a_person_is_needed() {
             }],
         }));
     }
-    let rules = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../packaging/monitoring/alerts.yaml"
-    );
+    let rules = concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/monitoring/alerts.yaml");
     let mut file = tempfile::NamedTempFile::new().unwrap();
     write!(file, "{}", json!({"rule_files": [rules], "tests": tests})).unwrap();
     let mut promtool = Command::new("promtool");
@@ -302,10 +270,9 @@ fn an_outage_leads_every_view_after_the_run_has_ended() {
 fn a_live_view_has_no_alarm_for_an_outage_that_people_have_ended() {
     let hold = json!({"by": "windlass cluster check", "reason": "the network outage is over"});
     let mut run = scenes::outage(&[json!({"RunPaused": hold})]);
-    for event in [
-        r#"{"CancelRequested": {"by": "ana"}}"#,
-        r#"{"RunCancelled": {"error": "cancelled"}}"#,
-    ] {
+    for event in
+        [r#"{"CancelRequested": {"by": "ana"}}"#, r#"{"RunCancelled": {"error": "cancelled"}}"#]
+    {
         run.apply_live(&Record {
             global: 0,
             run: run.view.state.run,
@@ -334,15 +301,10 @@ fn the_command_of_an_alarm_is_the_one_that_gets_on() {
         "windlass resume 01010101; windlass adopt-procedure sdn-to-ovn"
     );
     assert_eq!(
-        next(&alone(
-            json!({"RunPaused": {"by": "ana", "reason": "lunch"}})
-        )),
+        next(&alone(json!({"RunPaused": {"by": "ana", "reason": "lunch"}}))),
         "windlass unpause 01010101 && windlass resume 01010101"
     );
-    assert_eq!(
-        next(&scenes::outage_at_gate()),
-        "windlass approve 01010101 go --reason '…'"
-    );
+    assert_eq!(next(&scenes::outage_at_gate()), "windlass approve 01010101 go --reason '…'");
 }
 
 #[test]
@@ -351,19 +313,13 @@ fn no_view_has_an_end_for_an_endless_freeze() {
     let registry = Registry::default();
     let details = RunDetails::new(&run, &registry, now());
     let explanation = explain(&details, None);
-    assert_eq!(
-        explanation.headline,
-        "Frozen until someone lifts it: INC-7 (by ben)"
-    );
+    assert_eq!(explanation.headline, "Frozen until someone lifts it: INC-7 (by ben)");
     let item = json!(entry(&run).item(None)).to_string();
     let table = list::table(&[entry(&run)], None);
     for text in [status(&run), explanation.text(None), table, item] {
         assert!(text.contains("INC-7"), "{text}");
         // The timer is due then.
-        assert!(
-            !text.contains("1970-01-02") && !text.contains("21 h"),
-            "{text}"
-        );
+        assert!(!text.contains("1970-01-02") && !text.contains("21 h"), "{text}");
     }
     assert!(person::gates_to_come(&run, now()).is_empty());
     assert_eq!(json!(details.object())["frozen"]["id"], "freeze-1");
@@ -405,10 +361,7 @@ fn a_full_replica_is_a_notification() {
 fn status_has_only_the_latest_note() {
     let note = |text| json!({"NoteAdded": {"by": "ben", "text": text}});
     let status = status(&scenes::working(&[note("old"), note("call\nstorage")]));
-    assert!(
-        status.contains("\nnote         call storage (ben, "),
-        "{status}"
-    );
+    assert!(status.contains("\nnote         call storage (ben, "), "{status}");
     assert!(!status.contains("old"), "{status}");
 }
 
@@ -428,10 +381,7 @@ fn the_notes_of_a_cancel_are_no_error() {
 
 #[test]
 fn a_problem_is_no_all_clear_before_it_calls_a_person() {
-    let (_, run) = scenes::all()
-        .into_iter()
-        .find(|it| it.0 == "stuck")
-        .unwrap();
+    let (_, run) = scenes::all().into_iter().find(|it| it.0 == "stuck").unwrap();
     let needed = person::next_needed(&run, run.progress[0].at);
     assert_eq!(needed.unwrap(), "soon, if it stays stuck");
 }
@@ -440,13 +390,8 @@ fn a_problem_is_no_all_clear_before_it_calls_a_person() {
 fn a_wrapped_row_of_status_keeps_its_column() {
     let failed = json!({"RunFailed": {"error": "word ".repeat(30)}});
     let run = scenes::working(&[failed]);
-    let style = TextStyle {
-        width: Some(60),
-        ..TextStyle::default()
-    };
-    let text = RunDetails::new(&run, &Registry::default(), now())
-        .text(style)
-        .to_string();
+    let style = TextStyle { width: Some(60), ..TextStyle::default() };
+    let text = RunDetails::new(&run, &Registry::default(), now()).text(style).to_string();
     assert!(text.contains("\nerror        word"), "{text}");
 }
 
@@ -498,10 +443,7 @@ fn status_names_the_next_gate_that_has_no_approval() {
     let (hours, text) = next(&[]);
     assert!(hours == Some(1) && text.contains("at gate first"), "{text}");
     let (hours, text) = next(&[approve("first")]);
-    assert!(
-        hours == Some(2) && text.contains("at gate second"),
-        "{text}"
-    );
+    assert!(hours == Some(2) && text.contains("at gate second"), "{text}");
     let (hours, text) = next(&[approve("first"), approve("second")]);
     assert!(hours.is_none() && text.starts_with("only if"), "{text}");
 }

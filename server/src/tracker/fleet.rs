@@ -24,9 +24,8 @@ impl Tracker {
     pub(super) fn fleet_outlook(&self, run: &TrackedRun) -> Option<FleetTable> {
         let table = self.fleet_table(run)?;
         let open = table.open_runs().into_iter();
-        let children: BTreeMap<_, _> = open
-            .filter_map(|id| Some((id, self.followed(id)?)))
-            .collect();
+        let children: BTreeMap<_, _> =
+            open.filter_map(|id| Some((id, self.followed(id)?))).collect();
         let table = table.with_outlook(&run.watched, |id| Some(&children.get(&id)?.watched));
         let table = table.with_leftovers(|id| self.lock().ended.get(&id).cloned());
         Some(table.completed(&run.watched.hints))

@@ -119,9 +119,7 @@ impl Tracker {
         let runner = self.runner.clone();
         let look = async move {
             let journal = runner.view()?;
-            runner
-                .look_at_unfinished(&journal, runs.iter_mut().collect())
-                .await;
+            runner.look_at_unfinished(&journal, runs.iter_mut().collect()).await;
             Ok(())
         };
         self.drivers.aside("unfinished", look)?.await

@@ -64,11 +64,9 @@ impl Tracker {
     /// A worker that had the run before the damage still takes requests for it.
     pub(crate) fn refuse_damaged(&self, run: &TrackedRun) -> Result<(), Failure> {
         match &run.watched.obstacle {
-            Some(Obstacle {
-                kind: ObstacleKind::Damage,
-                text,
-                ..
-            }) if !self.drivers.is_own(run.state()) => {
+            Some(Obstacle { kind: ObstacleKind::Damage, text, .. })
+                if !self.drivers.is_own(run.state()) =>
+            {
                 let kind = FailureClass::NeedsPerson;
                 Err(Failure::with_advice(kind, text, "windlass verify"))
             }

@@ -12,10 +12,7 @@ use crate::access::Caller;
 impl Tracker {
     /// The same runs, without those on other clusters. They appear not to exist.
     pub(crate) fn seen_by(&self, caller: Arc<Caller>) -> Self {
-        Self {
-            shared: self.shared.clone(),
-            caller,
-        }
+        Self { shared: self.shared.clone(), caller }
     }
 
     pub(crate) fn caller(&self) -> &Caller {
@@ -72,14 +69,10 @@ impl Tracker {
             let planned = progress.input.members();
             let adopted = planned.filter_map(|(_, one)| Some(one.adopts.as_ref()?.run));
             let mut runs = adopted.chain(progress.members.iter().filter_map(|one| one.run));
-            runs.any(|one| one == run)
-                .then(|| fleet.watched.view.by.clone())
+            runs.any(|one| one == run).then(|| fleet.watched.view.by.clone())
         };
         let runs = self.lock();
-        runs.open
-            .values()
-            .filter_map(|it| starter(&it.tracked))
-            .collect()
+        runs.open.values().filter_map(|it| starter(&it.tracked)).collect()
     }
 
     /// Who started a run, or its fleet. The caller need not see that fleet.

@@ -50,10 +50,7 @@ impl Addresses {
         for (node, port) in (1..=NODES).flat_map(|node| PORTS.map(move |port| (node, port))) {
             TcpListener::bind((of(network, node), port))?;
         }
-        Ok(Self {
-            network,
-            _claim: claim,
-        })
+        Ok(Self { network, _claim: claim })
     }
 
     /// The `number`th address, from 1.

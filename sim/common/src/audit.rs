@@ -55,10 +55,7 @@ pub struct AuditedAccess {
 
 /// A pod that a client deleted, as it was just before.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "they are independent of each other"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct DeletedPod {
     pub at: DateTime<Utc>,
     pub created: DateTime<Utc>,
@@ -130,19 +127,11 @@ impl Audit {
 
     /// The same for the API under a path prefix, such as `/hosted/clusters/shop`.
     pub fn accesses_under(&self, prefix: &str) -> BTreeSet<AuditedAccess> {
-        self.lock()
-            .accesses
-            .get(prefix)
-            .cloned()
-            .unwrap_or_default()
+        self.lock().accesses.get(prefix).cloned().unwrap_or_default()
     }
 
     pub(crate) fn accessed(&self, prefix: &str, access: AuditedAccess) {
-        self.lock()
-            .accesses
-            .entry(prefix.to_owned())
-            .or_default()
-            .insert(access);
+        self.lock().accesses.entry(prefix.to_owned()).or_default().insert(access);
     }
 
     /// Read counts by key.
@@ -195,11 +184,7 @@ impl Audit {
 
     /// Also appends future records to a file, as JSON lines.
     pub fn append_to(&self, path: &Path) -> io::Result<()> {
-        let file = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .mode(0o600)
-            .open(path)?;
+        let file = OpenOptions::new().create(true).append(true).mode(0o600).open(path)?;
         self.lock().file = Some(file);
         Ok(())
     }
@@ -207,9 +192,8 @@ impl Audit {
     pub(crate) fn wrote(&self, record: AuditRecord) {
         let mut inner = self.lock();
         if let Some(file) = &mut inner.file {
-            let written = serde_json::to_vec(&record)
-                .map_err(io::Error::other)
-                .and_then(|mut line| {
+            let written =
+                serde_json::to_vec(&record).map_err(io::Error::other).and_then(|mut line| {
                     line.push(b'\n');
                     file.write_all(&line)
                 });

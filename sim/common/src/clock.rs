@@ -31,17 +31,8 @@ const MIN_SPEED: f64 = 1e-3;
 impl SimClock {
     /// Starts at `epoch` and runs `speed` virtual seconds per real second.
     pub fn new(epoch: DateTime<Utc>, speed: f64) -> Self {
-        let speed = if speed.is_finite() {
-            speed.max(MIN_SPEED)
-        } else {
-            1.0
-        };
-        Self {
-            epoch,
-            start: Instant::now(),
-            speed,
-            jumped: Arc::default(),
-        }
+        let speed = if speed.is_finite() { speed.max(MIN_SPEED) } else { 1.0 };
+        Self { epoch, start: Instant::now(), speed, jumped: Arc::default() }
     }
 
     pub fn now(&self) -> DateTime<Utc> {
@@ -62,8 +53,7 @@ impl SimClock {
 
     /// Sleeps for `d` of virtual time.
     pub async fn sleep(&self, d: Duration) {
-        self.sleep_until(self.now() + TimeDelta::from_std(d).unwrap_or(TimeDelta::MAX))
-            .await;
+        self.sleep_until(self.now() + TimeDelta::from_std(d).unwrap_or(TimeDelta::MAX)).await;
     }
 
     /// Sleeps until virtual time `at`; returns immediately if it has passed.
@@ -105,10 +95,8 @@ pub fn rfc3339(at: DateTime<Utc>) -> String {
 /// Converts minutes to a duration.
 pub fn minutes(minutes: f64) -> TimeDelta {
     // Cap at a century, so that an absurd scripted value cannot overflow the date.
-    TimeDelta::from_std(Duration::from_secs_f64(
-        minutes.clamp(0.0, 52_596_000.0) * 60.0,
-    ))
-    .unwrap_or(TimeDelta::zero())
+    TimeDelta::from_std(Duration::from_secs_f64(minutes.clamp(0.0, 52_596_000.0) * 60.0))
+        .unwrap_or(TimeDelta::zero())
 }
 
 #[cfg(test)]
@@ -126,10 +114,7 @@ mod tests {
             let real = Instant::now();
             clock.sleep(Duration::from_secs(3600)).await;
             let seen = (clock.now() - epoch()).as_seconds_f64();
-            assert!(
-                (3600.0..3600.0 + 0.002 * speed).contains(&seen),
-                "speed {speed}: {seen}"
-            );
+            assert!((3600.0..3600.0 + 0.002 * speed).contains(&seen), "speed {speed}: {seen}");
             assert!((real.elapsed().as_secs_f64() * speed - 3600.0).abs() < 0.002 * speed);
         }
     }

@@ -75,18 +75,11 @@ pub struct Output {
 impl Output {
     /// A successful command with this output.
     pub fn success(text: impl Into<Vec<u8>>) -> Self {
-        Self {
-            stdout: text.into(),
-            ..Self::default()
-        }
+        Self { stdout: text.into(), ..Self::default() }
     }
 
     /// A command that failed with this text.
     pub fn failed(code: i32, text: impl Into<Vec<u8>>) -> Self {
-        Self {
-            stderr: text.into(),
-            code,
-            ..Self::default()
-        }
+        Self { stderr: text.into(), code, ..Self::default() }
     }
 }

@@ -136,25 +136,15 @@ struct InjectorState {
 impl FaultInjector {
     /// An interpreter of `script`, whose spans count from the clock's epoch.
     pub fn new(clock: SimClock, script: FaultScript, seed: u64) -> Self {
-        let state = InjectorState {
-            faults: Vec::new(),
-            rng: Rng::new(seed).fork("faults"),
-        };
-        let faults = Self {
-            clock,
-            state: Arc::new(Mutex::new(state)),
-            denied: Arc::default(),
-        };
+        let state = InjectorState { faults: Vec::new(), rng: Rng::new(seed).fork("faults") };
+        let faults = Self { clock, state: Arc::new(Mutex::new(state)), denied: Arc::default() };
         faults.add(script);
         faults
     }
 
     /// The same script and counters for another server, which has its own rights.
     pub(crate) fn for_other_server(&self) -> Self {
-        Self {
-            denied: Arc::default(),
-            ..self.clone()
-        }
+        Self { denied: Arc::default(), ..self.clone() }
     }
 
     /// Takes rights away on this server alone.
@@ -174,9 +164,7 @@ impl FaultInjector {
 
     /// Appends another script's faults.
     pub fn add(&self, script: FaultScript) {
-        self.lock()
-            .faults
-            .extend(script.api.into_iter().map(|f| (f, 0)));
+        self.lock().faults.extend(script.api.into_iter().map(|f| (f, 0)));
     }
 
     /// Ends all faults.
@@ -188,10 +176,7 @@ impl FaultInjector {
     pub(crate) fn evaluate(&self, subject: &Subject<'_>) -> FaultDecision {
         let mut state = self.lock();
         let state = &mut *state;
-        let mut verdict = FaultDecision {
-            delay: Duration::ZERO,
-            effect: self.denial(subject),
-        };
+        let mut verdict = FaultDecision { delay: Duration::ZERO, effect: self.denial(subject) };
         if state.faults.is_empty() {
             return verdict;
         }
@@ -225,9 +210,7 @@ impl FaultInjector {
         });
         FaultDecision {
             delay: Duration::ZERO,
-            effect: self
-                .denial(subject)
-                .or(hit.map(|fault| fault.effect.clone())),
+            effect: self.denial(subject).or(hit.map(|fault| fault.effect.clone())),
         }
     }
 
@@ -244,11 +227,7 @@ impl FaultInjector {
     pub(crate) fn forbids_any(&self) -> bool {
         let has_denials = !self.denied().is_empty();
         has_denials
-            || self
-                .lock()
-                .faults
-                .iter()
-                .any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
+            || self.lock().faults.iter().any(|(fault, _)| fault.effect == FaultEffect::Forbidden)
     }
 
     /// The start of the next outage, which breaks every open connection.
@@ -266,9 +245,8 @@ impl FaultInjector {
             .filter_map(|(f, _)| f.when.from_seconds)
             .filter(|from| *from > now)
             .min_by(f64::total_cmp)?;
-        let after = Duration::try_from_secs_f64(next)
-            .ok()
-            .and_then(|d| TimeDelta::from_std(d).ok())?;
+        let after =
+            Duration::try_from_secs_f64(next).ok().and_then(|d| TimeDelta::from_std(d).ok())?;
         Some(self.clock.epoch() + after)
     }
 
@@ -287,10 +265,7 @@ impl Match {
             && matches(self.resource.as_deref(), subject.resource)
             && matches(self.namespace.as_deref(), subject.namespace)
             && matches(self.name.as_deref(), subject.name)
-            && self
-                .agent
-                .as_deref()
-                .is_none_or(|agent| subject.agent.starts_with(agent))
+            && self.agent.as_deref().is_none_or(|agent| subject.agent.starts_with(agent))
     }
 }
 
@@ -324,13 +299,7 @@ mod tests {
     }
 
     fn subject<'a>(verb: Verb, resource: &'a str, name: &'a str) -> Subject<'a> {
-        Subject {
-            verb,
-            resource,
-            namespace: "",
-            name,
-            agent: "windlass/0.1",
-        }
+        Subject { verb, resource, namespace: "", name, agent: "windlass/0.1" }
     }
 
     #[tokio::test(start_paused = true)]
@@ -356,32 +325,19 @@ api:
             ),
             1,
         );
-        let cv = subject(
-            Verb::Patch,
-            "clusterversions.config.openshift.io",
-            "version",
-        );
+        let cv = subject(Verb::Patch, "clusterversions.config.openshift.io", "version");
         let nodes = subject(Verb::List, "nodes", "");
         assert_eq!(
             faults.evaluate(&cv),
-            FaultDecision {
-                delay: Duration::from_millis(2500),
-                effect: None
-            }
+            FaultDecision { delay: Duration::from_millis(2500), effect: None }
         );
         assert_eq!(faults.evaluate(&nodes), FaultDecision::default());
         assert_eq!(faults.evaluate(&cv).effect, Some(FaultEffect::ResetAfter));
         assert_eq!(faults.evaluate(&cv), FaultDecision::default());
-        assert_eq!(
-            faults.next_outage(),
-            Some(clock.epoch() + TimeDelta::seconds(500))
-        );
+        assert_eq!(faults.next_outage(), Some(clock.epoch() + TimeDelta::seconds(500)));
         clock.sleep(Duration::from_secs(60)).await;
-        let status = FaultEffect::Status {
-            code: 503,
-            retry_after_seconds: Some(5),
-            applied: false,
-        };
+        let status =
+            FaultEffect::Status { code: 503, retry_after_seconds: Some(5), applied: false };
         assert_eq!(faults.evaluate(&nodes).effect, Some(status));
         clock.sleep(Duration::from_secs(60)).await;
         assert_eq!(faults.evaluate(&nodes).effect, None);
@@ -396,10 +352,7 @@ api:
             "{api: [{on: {resource: pods/eviction}, when: {probability: 0.5}, effect: forbidden}]}",
         );
         let json = serde_json::to_string(&fault).expect("serialises");
-        assert_eq!(
-            serde_json::from_str::<FaultScript>(&json).expect("reads back"),
-            fault
-        );
+        assert_eq!(serde_json::from_str::<FaultScript>(&json).expect("reads back"), fault);
         assert!(serde_saphyr::from_str::<FaultScript>("{api: [{efect: outage}]}").is_err());
     }
 }

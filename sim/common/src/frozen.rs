@@ -58,10 +58,7 @@ pub struct FrozenError {
 
 impl FrozenError {
     fn new(path: &Path, error: impl Into<InputError>) -> Self {
-        Self {
-            path: path.into(),
-            error: error.into(),
-        }
+        Self { path: path.into(), error: error.into() }
     }
 
     /// The suggested fix.
@@ -92,15 +89,13 @@ impl FrozenCluster {
     /// The objects of a resource.
     pub fn of<'a>(&'a self, wanted: &'a ResourceType) -> impl Iterator<Item = &'a Value> {
         let all = self.objects.iter();
-        all.filter(move |(resource, _)| resource.same(wanted))
-            .map(|(_, object)| object)
+        all.filter(move |(resource, _)| resource.same(wanted)).map(|(_, object)| object)
     }
 
     /// Replaces the objects of a resource, without a change to what the dump [covers](Self::covers).
     pub fn replace(&mut self, resource: &'static ResourceType, objects: Vec<Value>) {
         self.objects.retain(|(other, _)| !other.same(resource));
-        self.objects
-            .extend(objects.into_iter().map(|object| (resource, object)));
+        self.objects.extend(objects.into_iter().map(|object| (resource, object)));
     }
 
     /// When the dump says that it was taken, or else the latest time in its objects, or else now.
@@ -164,24 +159,19 @@ impl FrozenCluster {
 
     /// The release of Kubernetes that the control plane runs.
     fn kubernetes(&self) -> Option<String> {
-        let operator = self
-            .of(&CLUSTEROPERATORS)
-            .find(|object| name(object) == "kube-apiserver");
+        let operator = self.of(&CLUSTEROPERATORS).find(|object| name(object) == "kube-apiserver");
         let versions = operator
             .and_then(|object| object["status"]["versions"].as_array())
             .into_iter()
             .flatten();
-        let operand = versions
-            .filter(|v| v["name"] == "kube-apiserver")
-            .find_map(|v| v["version"].as_str());
+        let operand =
+            versions.filter(|v| v["name"] == "kube-apiserver").find_map(|v| v["version"].as_str());
         let kubelet = || {
             self.of(&NODES)
                 .map(|node| text(node, "/status/nodeInfo/kubeletVersion"))
                 .find(|version| !version.is_empty())
         };
-        operand
-            .map(|version| format!("v{version}"))
-            .or_else(|| kubelet().map(str::to_owned))
+        operand.map(|version| format!("v{version}")).or_else(|| kubelet().map(str::to_owned))
     }
 
     /// Assigns missing uids and updates owner references; snapshots have no uids.
@@ -201,21 +191,11 @@ impl FrozenCluster {
         }
         for (_, object) in &mut self.objects {
             let ns = namespace(object).to_owned();
-            let owners = object
-                .pointer_mut("/metadata/ownerReferences")
-                .and_then(Value::as_array_mut);
-            for owner in owners
-                .into_iter()
-                .flatten()
-                .filter(|owner| owner["uid"].is_null())
-            {
-                let key = |ns: &str| {
-                    (
-                        text(owner, "/kind").to_owned(),
-                        ns.to_owned(),
-                        name_of(owner),
-                    )
-                };
+            let owners =
+                object.pointer_mut("/metadata/ownerReferences").and_then(Value::as_array_mut);
+            for owner in owners.into_iter().flatten().filter(|owner| owner["uid"].is_null()) {
+                let key =
+                    |ns: &str| (text(owner, "/kind").to_owned(), ns.to_owned(), name_of(owner));
                 if let Some(uid) = uids.get(&key(&ns)).or_else(|| uids.get(&key(""))) {
                     owner["uid"] = uid.clone();
                 }
@@ -231,11 +211,7 @@ fn name_of(owner: &Value) -> String {
 /// Nodes report every five minutes, so the latest of these times is close to that of the dump.
 fn latest_time(object: &Value) -> Option<DateTime<Utc>> {
     let mut latest = time(object, "/metadata/creationTimestamp");
-    for condition in object["status"]["conditions"]
-        .as_array()
-        .into_iter()
-        .flatten()
-    {
+    for condition in object["status"]["conditions"].as_array().into_iter().flatten() {
         for field in ["/lastHeartbeatTime", "/lastTransitionTime"] {
             latest = latest.max(time(condition, field));
         }

@@ -37,21 +37,13 @@ impl Ingress {
     pub fn new() -> io::Result<Self> {
         let authority_key = KeyPair::generate().map_err(io::Error::other)?;
         let mut params = CertificateParams::new(vec![]).map_err(io::Error::other)?;
-        params
-            .distinguished_name
-            .push(DnType::CommonName, "ingress-operator@1762156800");
+        params.distinguished_name.push(DnType::CommonName, "ingress-operator@1762156800");
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![
-            KeyUsagePurpose::KeyCertSign,
-            KeyUsagePurpose::DigitalSignature,
-        ];
-        let authority = params
-            .self_signed(&authority_key)
-            .map_err(io::Error::other)?;
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::DigitalSignature];
+        let authority = params.self_signed(&authority_key).map_err(io::Error::other)?;
         let key = KeyPair::generate().map_err(io::Error::other)?;
         let mut own = CertificateParams::new(loopback_names()).map_err(io::Error::other)?;
-        own.distinguished_name
-            .push(DnType::CommonName, "*.apps.harbour.example.com");
+        own.distinguished_name.push(DnType::CommonName, "*.apps.harbour.example.com");
         let own = own
             .signed_by(&key, &Issuer::from_params(&params, &authority_key))
             .map_err(io::Error::other)?;

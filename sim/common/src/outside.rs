@@ -73,11 +73,7 @@ impl OutsideWorld {
         let program = program.ok_or_else(|| format!("the simulator does not play {name} here"))?;
         let end = ProgramExit::default();
         let mut players = self.players();
-        if players
-            .started
-            .get(log)
-            .is_some_and(|it| it.get().is_none())
-        {
+        if players.started.get(log).is_some_and(|it| it.get().is_none()) {
             return Err(format!("{log}: an earlier program still writes to it"));
         }
         players.started.insert(log.to_owned(), Arc::clone(&end));

@@ -17,9 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(2);
 pub fn find(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let places = std::env::split_paths(&path).chain(MORE_PLACES.iter().map(PathBuf::from));
-    places
-        .map(|place| place.join(name))
-        .find(|file| file.is_file())
+    places.map(|place| place.join(name)).find(|file| file.is_file())
 }
 
 /// Why this system can't run real servers, whatever is installed; `None` on Linux.
@@ -36,10 +34,7 @@ pub fn tethered(program: &str) -> io::Result<Command> {
         })
     };
     let mut command = Command::new(find("setpriv")?);
-    command
-        .args(["--pdeathsig", "KILL", "--"])
-        .arg(find(program)?)
-        .stdin(Stdio::null());
+    command.args(["--pdeathsig", "KILL", "--"]).arg(find(program)?).stdin(Stdio::null());
     Ok(command)
 }
 
@@ -48,10 +43,7 @@ pub fn tethered(program: &str) -> io::Result<Command> {
 /// # Errors
 /// If it can't be started or was killed.
 pub fn run(mut command: Command, limit: Duration) -> io::Result<Output> {
-    let mut child = command
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     let stdout = reader(child.stdout.take());
     let stderr = reader(child.stderr.take());
     let status = wait(&mut child, limit);

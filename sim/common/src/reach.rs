@@ -38,10 +38,7 @@ impl NodeReach {
         kubelets: BTreeMap<String, Unreachable>,
         without_pod_network: BTreeSet<String>,
     ) {
-        *self.lock() = Outages {
-            kubelets,
-            without_pod_network,
-        };
+        *self.lock() = Outages { kubelets, without_pod_network };
     }
 
     /// `None` if the node's kubelet answers.

@@ -12,9 +12,7 @@ impl Rng {
     /// A generator that depends on `seed` alone.
     pub fn new(seed: u64) -> Self {
         let mut mix = seed;
-        Self {
-            state: std::array::from_fn(|_| splitmix64(&mut mix)),
-        }
+        Self { state: std::array::from_fn(|_| splitmix64(&mut mix)) }
     }
 
     /// Forks a generator for one purpose. It neither affects this one nor depends on draws for
@@ -49,10 +47,7 @@ impl Rng {
     }
 
     /// A number in 0.0..1.0.
-    #[expect(
-        clippy::cast_precision_loss,
-        reason = "the top 53 bits are exactly what an f64 holds"
-    )]
+    #[expect(clippy::cast_precision_loss, reason = "the top 53 bits are exactly what an f64 holds")]
     pub fn uniform(&mut self) -> f64 {
         (self.next_u64() >> 11) as f64 / (1_u64 << 53) as f64
     }
@@ -131,9 +126,7 @@ mod tests {
         assert_eq!(rng.range(4..4), 4);
         let hits = (0..10_000).filter(|_| rng.chance(0.25)).count();
         assert!((2_300..2_700).contains(&hits), "{hits}");
-        let below = (0..10_000)
-            .filter(|_| rng.lognormal(300.0, 0.5) < 300.0)
-            .count();
+        let below = (0..10_000).filter(|_| rng.lognormal(300.0, 0.5) < 300.0).count();
         assert!((4_800..5_200).contains(&below), "{below}");
     }
 }

@@ -26,8 +26,7 @@ pub(crate) fn is_unnamed(object: &Value) -> bool {
 
 /// The present address of an API that has no name.
 pub(crate) fn bare_address(cx: &HostedContext<'_>, key: &ClusterKey) -> Option<String> {
-    cx.get(&HOSTEDCLUSTERS, &key.namespace, &key.name)
-        .filter(|cluster| is_unnamed(cluster))?;
+    cx.get(&HOSTEDCLUSTERS, &key.namespace, &key.name).filter(|cluster| is_unnamed(cluster))?;
     let service = cx.get(&SERVICES, &key.control_plane(), KUBE_APISERVER);
     Some(text(&service.unwrap_or_default(), ADDRESS).to_owned())
 }
@@ -55,11 +54,8 @@ pub(crate) fn assign(cx: &HostedContext<'_>, key: &ClusterKey) {
         return;
     };
     let present = text(&service, ADDRESS);
-    let choices = [
-        annotation(&service, WANTED_ADDRESS),
-        text(&service, "/spec/loadBalancerIP"),
-        present,
-    ];
+    let choices =
+        [annotation(&service, WANTED_ADDRESS), text(&service, "/spec/loadBalancerIP"), present];
     let chosen = choices.into_iter().find(|address| !address.is_empty());
     let address = chosen.map_or_else(|| cx.state.new_address(), str::to_owned);
     if address != present {

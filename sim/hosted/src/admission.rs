@@ -9,11 +9,7 @@ const IMMUTABLE: [(&ResourceType, &str, &str); 7] = [
     (&HOSTEDCLUSTERS, "/spec/infraID", "infraID"),
     (&HOSTEDCLUSTERS, "/spec/clusterID", "clusterID"),
     (&HOSTEDCLUSTERS, "/spec/services", "Services"),
-    (
-        &HOSTEDCLUSTERS,
-        "/spec/controllerAvailabilityPolicy",
-        "ControllerAvailabilityPolicy",
-    ),
+    (&HOSTEDCLUSTERS, "/spec/controllerAvailabilityPolicy", "ControllerAvailabilityPolicy"),
     (&NODEPOOLS, "/spec/clusterName", "ClusterName"),
     (&NODEPOOLS, "/spec/arch", "Arch"),
     (&NODEPOOLS, "/spec/management/upgradeType", "UpgradeType"),
@@ -32,17 +28,10 @@ pub(crate) fn older(
     for (_, at, field) in IMMUTABLE.iter().filter(|(of, ..)| *of == r) {
         let was = old.and_then(|old| old.pointer(at));
         if was.is_some() && was != new.pointer(at) {
-            causes.push(invalid(
-                &at[1..].replace('/', "."),
-                &format!("{field} is immutable"),
-            ));
+            causes.push(invalid(&at[1..].replace('/', "."), &format!("{field} is immutable")));
         }
     }
-    if causes.is_empty() {
-        Ok(())
-    } else {
-        Err(ApiError::invalid(r, name(new), &causes))
-    }
+    if causes.is_empty() { Ok(()) } else { Err(ApiError::invalid(r, name(new), &causes)) }
 }
 
 pub(crate) fn newer(
@@ -53,20 +42,13 @@ pub(crate) fn newer(
     let is_pausable = [HOSTEDCLUSTERS, HOSTEDCONTROLPLANES, NODEPOOLS].contains(r);
     let is_valid = || {
         new["spec"]["pausedUntil"].is_null()
-            || matches!(
-                text(new, "/spec/pausedUntil"),
-                "true" | "True" | "false" | "False"
-            )
+            || matches!(text(new, "/spec/pausedUntil"), "true" | "True" | "false" | "False")
             || time(new, "/spec/pausedUntil").is_some()
     };
     if is_pausable && !is_valid() {
         let rule =
             "PausedUntil must be a date in RFC3339 format or 'True', 'true', 'False' or 'false'";
-        return Err(ApiError::invalid(
-            r,
-            name(new),
-            &[invalid("spec.pausedUntil", rule)],
-        ));
+        return Err(ApiError::invalid(r, name(new), &[invalid("spec.pausedUntil", rule)]));
     }
     older(r, old, new)
 }
@@ -81,11 +63,7 @@ fn node_pool(pool: &mut Value) -> Vec<StatusCause> {
     ];
     let missing = required.iter().filter(|at| text(pool, at).is_empty());
     let missing = missing.map(|at| {
-        StatusCause::new(
-            "FieldValueRequired",
-            at[1..].replace('/', "."),
-            "Required value",
-        )
+        StatusCause::new("FieldValueRequired", at[1..].replace('/', "."), "Required value")
     });
     let mut causes: Vec<StatusCause> = missing.collect();
     if !causes.is_empty() {
@@ -101,15 +79,10 @@ fn node_pool(pool: &mut Value) -> Vec<StatusCause> {
     let spec = &pool["spec"];
     let management = &spec["management"];
     if !spec["replicas"].is_null() && !spec["autoScaling"].is_null() {
-        causes.push(invalid(
-            "spec",
-            "Both replicas or autoScaling should not be set",
-        ));
+        causes.push(invalid("spec", "Both replicas or autoScaling should not be set"));
     }
     let platform = &spec["platform"];
-    let has_arm = ["aws", "azure", "agent"]
-        .iter()
-        .any(|field| !platform[field].is_null());
+    let has_arm = ["aws", "azure", "agent"].iter().any(|field| !platform[field].is_null());
     if spec["arch"] == "arm64" && !has_arm && platform["type"] != "None" {
         let rule = "Setting Arch to arm64 is only supported for AWS, Azure, Agent and None";
         causes.push(invalid("spec", rule));

@@ -52,18 +52,13 @@ fn launch(cx: &HostedContext<'_>, machine: &Value) {
             },
         })
     });
-    cx.ensure(
-        &PODS,
-        ns,
-        &format!("virt-launcher-{}", name(machine)),
-        || {
-            let image = "registry.example.com/kubevirt/virt-launcher:latest";
-            let launcher = deployment(ns, "virt-launcher", 1, image);
-            let mut pod = pod_of(&launcher["spec"]["template"], ns, "");
-            pod["metadata"]["ownerReferences"] = owned_by(machine);
-            pod["spec"]["volumes"] =
-                json!([{ "name": "rhcos", "persistentVolumeClaim": { "claimName": claim } }]);
-            pod
-        },
-    );
+    cx.ensure(&PODS, ns, &format!("virt-launcher-{}", name(machine)), || {
+        let image = "registry.example.com/kubevirt/virt-launcher:latest";
+        let launcher = deployment(ns, "virt-launcher", 1, image);
+        let mut pod = pod_of(&launcher["spec"]["template"], ns, "");
+        pod["metadata"]["ownerReferences"] = owned_by(machine);
+        pod["spec"]["volumes"] =
+            json!([{ "name": "rhcos", "persistentVolumeClaim": { "claimName": claim } }]);
+        pod
+    });
 }

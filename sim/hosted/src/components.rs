@@ -49,11 +49,7 @@ const fn component(
     is_critical: bool,
     after: &'static [&'static str],
 ) -> Component {
-    Component {
-        name,
-        is_critical,
-        after,
-    }
+    Component { name, is_critical, after }
 }
 
 /// The components that the hypershift operator manages.
@@ -69,25 +65,13 @@ pub(crate) const OPERANDS: [Component; 6] = [
     component(KUBE_APISERVER, true, &[ETCD]),
     component(CONFIG_OPERATOR, false, &[KUBE_APISERVER]),
     component(OPENSHIFT_APISERVER, true, &[KUBE_APISERVER]),
-    component(
-        "openshift-oauth-apiserver",
-        true,
-        &[KUBE_APISERVER, OPENSHIFT_APISERVER],
-    ),
-    component(
-        VERSION_OPERATOR,
-        false,
-        &[KUBE_APISERVER, OPENSHIFT_APISERVER],
-    ),
+    component("openshift-oauth-apiserver", true, &[KUBE_APISERVER, OPENSHIFT_APISERVER]),
+    component(VERSION_OPERATOR, false, &[KUBE_APISERVER, OPENSHIFT_APISERVER]),
 ];
 
 impl Component {
     pub(crate) fn resource(&self) -> &'static ResourceType {
-        if self.name == ETCD {
-            &STATEFULSETS
-        } else {
-            &DEPLOYMENTS
-        }
+        if self.name == ETCD { &STATEFULSETS } else { &DEPLOYMENTS }
     }
 
     fn is_operator(&self) -> bool {
@@ -108,11 +92,7 @@ pub(crate) fn roll_out(cx: &HostedContext<'_>, plane: &Value, components: &[Comp
     };
     let mut complete = BTreeSet::new();
     for component in components {
-        let missing = component
-            .after
-            .iter()
-            .copied()
-            .filter(|other| !complete.contains(other));
+        let missing = component.after.iter().copied().filter(|other| !complete.contains(other));
         let missing: Vec<&str> = missing.collect();
         if missing.is_empty() || cx.warm {
             apply(cx, plane, release, component);
@@ -198,12 +178,8 @@ fn report(
     conditions: &[(&str, ConditionValue); 2],
 ) {
     let fields = || json!({ "spec": {} });
-    let Some(object) = cx.ensure(
-        &CONTROLPLANECOMPONENTS,
-        namespace(plane),
-        component.name,
-        fields,
-    ) else {
+    let Some(object) = cx.ensure(&CONTROLPLANECOMPONENTS, namespace(plane), component.name, fields)
+    else {
         return;
     };
     let generation = if release.ordinal() >= REPORTS_GENERATION_SINCE {
@@ -224,11 +200,7 @@ fn report(
         if condition_is(object, "RolloutComplete", "True") {
             object["status"]["version"] = json!(release.version);
         }
-        put(
-            &mut object["status"],
-            "observedGeneration",
-            generation.clone(),
-        );
+        put(&mut object["status"], "observedGeneration", generation.clone());
     });
 }
 
@@ -237,9 +209,8 @@ fn apply(cx: &HostedContext<'_>, plane: &Value, release: &Release, component: &C
     let ns = namespace(plane);
     let r = component.resource();
     let wanted = || workload(cx, plane, release, component);
-    let Some(stored) = cx
-        .ensure(r, ns, component.name, wanted)
-        .filter(|stored| !is_deleting(stored))
+    let Some(stored) =
+        cx.ensure(r, ns, component.name, wanted).filter(|stored| !is_deleting(stored))
     else {
         return;
     };
@@ -286,11 +257,7 @@ fn workload(
     component: &Component,
 ) -> Value {
     let app = component.name;
-    let replicas = if component.is_critical && !is_single(plane) {
-        3
-    } else {
-        1
-    };
+    let replicas = if component.is_critical && !is_single(plane) { 3 } else { 1 };
     let image = format!("quay.io/openshift-release-dev/{app}:{}", release.version);
     let mut object = deployment(namespace(plane), app, replicas, &image);
     object["metadata"]["ownerReferences"] = owned_by(plane);
@@ -318,11 +285,8 @@ fn workload(
         let payload = json!({ "name": "RELEASE_IMAGE", "value": plane["spec"]["releaseImage"] });
         template["spec"]["containers"][0]["env"] = json!([payload]);
     }
-    let is_crowded = app == ETCD
-        && cx
-            .state
-            .cluster_shape(name(plane))
-            .is_some_and(|shape| shape.crowded_etcd);
+    let is_crowded =
+        app == ETCD && cx.state.cluster_shape(name(plane)).is_some_and(|shape| shape.crowded_etcd);
     if replicas > 1 && !is_crowded {
         template["spec"]["affinity"] = anti_affinity(plane, release, app);
     }

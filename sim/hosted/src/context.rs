@@ -51,11 +51,8 @@ impl HostedChanges {
     }
 
     pub(crate) fn in_guest(&self, key: &ClusterKey, r: &ResourceType) -> bool {
-        let mut own = self
-            .inside
-            .iter()
-            .filter(|(of, _)| of == key)
-            .flat_map(|(_, changes)| changes);
+        let mut own =
+            self.inside.iter().filter(|(of, _)| of == key).flat_map(|(_, changes)| changes);
         self.all || own.any(|change| change.resource == *r)
     }
 
@@ -83,10 +80,7 @@ pub(crate) struct HostedContext<'a> {
 impl<'a> HostedContext<'a> {
     /// The same context on a hosted cluster's own objects.
     pub(crate) fn inside(&self, guest: &'a Guest) -> Self {
-        Self {
-            store: guest.api.store(),
-            ..*self
-        }
+        Self { store: guest.api.store(), ..*self }
     }
 
     /// An empty `ns` is the cluster scope.
@@ -142,10 +136,7 @@ impl<'a> HostedContext<'a> {
     }
 
     pub(crate) fn delete(&self, r: &ResourceType, ns: &str, name: &str) {
-        logged(
-            self.store
-                .delete(r, Some(ns), name, &Preconditions::default()),
-        );
+        logged(self.store.delete(r, Some(ns), name, &Preconditions::default()));
     }
 
     /// Removes one finalizer of an object.
@@ -159,11 +150,7 @@ impl<'a> HostedContext<'a> {
 
     /// The time after so many seconds; now while the clusters are being built.
     pub(crate) fn after(&self, seconds: f64) -> DateTime<Utc> {
-        if self.warm {
-            self.now
-        } else {
-            self.now + minutes(seconds / 60.0)
-        }
+        if self.warm { self.now } else { self.now + minutes(seconds / 60.0) }
     }
 
     /// A usual duration at the shape's pace.
@@ -181,11 +168,7 @@ impl<'a> HostedContext<'a> {
 
     /// Whether so many seconds have passed since the first call with this key.
     pub(crate) fn elapsed(&self, key: String, seconds: f64) -> bool {
-        let at = *self
-            .state
-            .seen()
-            .entry(key)
-            .or_insert_with(|| self.after(seconds));
+        let at = *self.state.seen().entry(key).or_insert_with(|| self.after(seconds));
         self.reached(at)
     }
 
@@ -196,11 +179,7 @@ impl<'a> HostedContext<'a> {
 
     /// Whether an operator has got round to an object's present spec.
     pub(crate) fn has_noticed(&self, object: &Value) -> bool {
-        let lag = if self.prompt {
-            0.0
-        } else {
-            self.paced(OPERATOR_LAG_SECONDS)
-        };
+        let lag = if self.prompt { 0.0 } else { self.paced(OPERATOR_LAG_SECONDS) };
         self.elapsed(format!("noticed {}", spec_id(object)), lag)
     }
 
@@ -213,14 +192,12 @@ impl<'a> HostedContext<'a> {
     /// The HostedClusters on this management cluster.
     pub(crate) fn clusters(&self) -> Vec<(ClusterKey, Arc<Value>)> {
         let all = self.store.list(&HOSTEDCLUSTERS).into_iter();
-        all.map(|cluster| (ClusterKey::of(&cluster), cluster))
-            .collect()
+        all.map(|cluster| (ClusterKey::of(&cluster), cluster)).collect()
     }
 
     /// Whether a Deployment has a ready pod.
     pub(crate) fn runs(&self, ns: &str, deployment: &str) -> bool {
-        self.get(&DEPLOYMENTS, ns, deployment)
-            .is_some_and(|deployment| has_ready_pod(&deployment))
+        self.get(&DEPLOYMENTS, ns, deployment).is_some_and(|deployment| has_ready_pod(&deployment))
     }
 
     pub(crate) fn operator_runs(&self) -> bool {
@@ -232,18 +209,12 @@ impl<'a> HostedContext<'a> {
 const OPERATOR_LAG_SECONDS: f64 = 3.0;
 
 fn logged<T>(result: Result<T, ApiError>) -> Option<T> {
-    result
-        .inspect_err(|error| tracing::debug!(%error, "a hosted controller's write failed"))
-        .ok()
+    result.inspect_err(|error| tracing::debug!(%error, "a hosted controller's write failed")).ok()
 }
 
 /// Identifies an object together with its present spec.
 pub(crate) fn spec_id(object: &Value) -> String {
-    format!(
-        "{}/{}",
-        text(object, "/metadata/uid"),
-        object["metadata"]["generation"]
-    )
+    format!("{}/{}", text(object, "/metadata/uid"), object["metadata"]["generation"])
 }
 
 pub(crate) fn has_ready_pod(workload: &Value) -> bool {
@@ -253,10 +224,7 @@ pub(crate) fn has_ready_pod(workload: &Value) -> bool {
 /// The number at a pointer; 0 when there is none.
 pub(crate) fn count(object: &Value, at: &str) -> usize {
     let found = at.split('/').skip(1).fold(object, |value, key| &value[key]);
-    found
-        .as_u64()
-        .and_then(|n| usize::try_from(n).ok())
-        .unwrap_or(0)
+    found.as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0)
 }
 
 pub(crate) fn is_deleting(object: &Value) -> bool {
@@ -292,10 +260,7 @@ pub(crate) fn reconciliation_active(
         } else {
             " field removed".to_owned()
         };
-        no(
-            "ReconciliationPaused",
-            format!("Reconciliation paused until{until}"),
-        )
+        no("ReconciliationPaused", format!("Reconciliation paused until{until}"))
     } else if given.is_string() && !is_date && pause_flag(object).is_none() {
         ConditionValue::new(
             "True",
@@ -323,21 +288,14 @@ pub(crate) fn content(condition: &Value) -> ConditionValue {
         "False" => "False",
         _ => "Unknown",
     };
-    ConditionValue::new(
-        status,
-        text(condition, "/reason"),
-        text(condition, "/message"),
-    )
+    ConditionValue::new(status, text(condition, "/reason"), text(condition, "/message"))
 }
 
 /// Sets a condition with the object's present generation, however old its content is.
 pub(crate) fn stamp(object: &mut Value, kind: &str, value: &ConditionValue, now: DateTime<Utc>) {
     set_condition(object, kind, value, now);
     let generation = object["metadata"]["generation"].clone();
-    let mut all = object["status"]["conditions"]
-        .as_array_mut()
-        .into_iter()
-        .flatten();
+    let mut all = object["status"]["conditions"].as_array_mut().into_iter().flatten();
     if let Some(condition) = all.find(|condition| condition["type"] == kind) {
         condition["observedGeneration"] = generation;
         // The CRDs require a message, if only an empty one.

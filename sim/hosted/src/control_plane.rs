@@ -44,18 +44,9 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         return;
     }
     if !cx.waits_for_pause(&plane) {
-        let kubeconfig = || {
-            secret(
-                "",
-                "",
-                "kubeconfig",
-                &cx.state.guests[key].lock().kubeconfig,
-            )
-        };
+        let kubeconfig = || secret("", "", "kubeconfig", &cx.state.guests[key].lock().kubeconfig);
         cx.ensure(&SECRETS, &ns, ADMIN_KUBECONFIG, kubeconfig);
-        cx.ensure(&SECRETS, &ns, "kas-server-crt", || {
-            serving_certificate(cx, key)
-        });
+        cx.ensure(&SECRETS, &ns, "kas-server-crt", || serving_certificate(cx, key));
         addresses::publish(cx, &plane);
         core_config::reconcile(cx, &plane);
         components::roll_out(cx, &plane, &OPERANDS);
@@ -75,20 +66,14 @@ fn report(cx: &HostedContext<'_>, key: &ClusterKey, plane: &Value) {
     let ns = &key.control_plane();
     let components = OPERATORS.iter().chain(&OPERANDS);
     let workloads: Vec<(&str, Arc<Value>)> = components
-        .map(|one| {
-            (
-                one.name,
-                cx.get(one.resource(), ns, one.name).unwrap_or_default(),
-            )
-        })
+        .map(|one| (one.name, cx.get(one.resource(), ns, one.name).unwrap_or_default()))
         .collect();
     let conditions = conditions(cx, plane, &workloads);
     let has_release = |workload: &Value| {
         annotation(&workload["spec"]["template"], RELEASE_IMAGE) == image_of(plane)
     };
-    let is_complete = workloads
-        .iter()
-        .all(|(_, workload)| is_rolled_out(workload) && has_release(workload));
+    let is_complete =
+        workloads.iter().all(|(_, workload)| is_rolled_out(workload) && has_release(workload));
     let release = cx.state.release(image_of(plane));
     let versioned = release.filter(|release| release.ordinal() >= REPORTS_OWN_VERSION_SINCE);
     let is_shown = |(kind, value): &(&str, ConditionValue)| {
@@ -138,26 +123,17 @@ fn conditions(
         ConditionValue::new("True", "QuorumAvailable", "")
     };
     let api = if away.contains(&KUBE_APISERVER) {
-        no(
-            "WaitingForAvailable",
-            "Waiting for Kube APIServer deployment to become available",
-        )
+        no("WaitingForAvailable", "Waiting for Kube APIServer deployment to become available")
     } else {
         yes("Kube APIServer deployment is available")
     };
     // The other components count only until the control plane is available for the first time.
-    let available = match [&etcd, &api]
-        .into_iter()
-        .find(|part| part.status == "False")
-    {
+    let available = match [&etcd, &api].into_iter().find(|part| part.status == "False") {
         Some(failed) => failed.clone(),
         None if away.is_empty() || condition_is(plane, "Available", "True") => yes(""),
         None => no(
             "ComponentsNotAvailable",
-            format!(
-                "Waiting for components to be available: {}",
-                away.join(", ")
-            ),
+            format!("Waiting for components to be available: {}", away.join(", ")),
         ),
     };
     // This is also true in every ordinary rollout.
@@ -168,38 +144,26 @@ fn conditions(
     let degraded = match short.collect::<Vec<_>>().as_slice() {
         [] => no("AsExpected", ""),
         [one] => ConditionValue::new("True", "UnavailableReplicas", one),
-        several => ConditionValue::new(
-            "True",
-            "UnavailableReplicas",
-            format!("[{}]", several.join(", ")),
-        ),
+        several => {
+            ConditionValue::new("True", "UnavailableReplicas", format!("[{}]", several.join(", ")))
+        }
     };
     [
-        (
-            "ValidHostedControlPlaneConfiguration",
-            yes("Configuration passes validation"),
-        ),
+        ("ValidHostedControlPlaneConfiguration", yes("Configuration passes validation")),
         ("EtcdAvailable", etcd),
         ("KubeAPIServerAvailable", api),
         ("Degraded", degraded),
         ("InfrastructureReady", yes("All is well")),
         ("Available", available),
-        (
-            "ReconciliationActive",
-            reconciliation_active(plane, "AsExpected", cx.now),
-        ),
+        ("ReconciliationActive", reconciliation_active(plane, "AsExpected", cx.now)),
     ]
 }
 
 fn report_version(plane: &mut Value, release: &Release, is_complete: bool, now: DateTime<Utc>) {
     let desired = json!({ "version": release.version, "image": image_of(plane) });
-    let mut history = plane["status"]["controlPlaneVersion"]["history"]
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
-    let is_new = history
-        .first()
-        .is_none_or(|last| last["image"] != desired["image"]);
+    let mut history =
+        plane["status"]["controlPlaneVersion"]["history"].as_array().cloned().unwrap_or_default();
+    let is_new = history.first().is_none_or(|last| last["image"] != desired["image"]);
     if let Some(last) = history
         .first_mut()
         .filter(|last| (is_new || is_complete) && last["completionTime"].is_null())
@@ -224,15 +188,9 @@ fn report_version(plane: &mut Value, release: &Release, is_complete: bool, now: 
 
 /// The API server's certificate, valid for a year.
 fn serving_certificate(cx: &HostedContext<'_>, key: &ClusterKey) -> Value {
-    let is_stale = cx
-        .state
-        .cluster_shape(&key.name)
-        .is_some_and(|shape| shape.stale_certificate);
-    let issued = if is_stale {
-        cx.state.started - TimeDelta::days(1)
-    } else {
-        cx.now - TimeDelta::days(1)
-    };
+    let is_stale = cx.state.cluster_shape(&key.name).is_some_and(|shape| shape.stale_certificate);
+    let issued =
+        if is_stale { cx.state.started - TimeDelta::days(1) } else { cx.now - TimeDelta::days(1) };
     let date = |at: DateTime<Utc>| {
         let small = |number: u32| u8::try_from(number).unwrap_or(1);
         rcgen::date_time_ymd(at.year(), small(at.month()), small(at.day()))

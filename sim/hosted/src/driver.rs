@@ -66,9 +66,7 @@ impl HostedDriver {
             all.extend(pool_controllers());
             all.extend(etcd.controllers(site));
             all.extend(backups.controllers(site));
-            all.into_iter()
-                .map(|controller| (controller, None))
-                .collect()
+            all.into_iter().map(|controller| (controller, None)).collect()
         };
         Self {
             state: Arc::clone(state),
@@ -114,11 +112,7 @@ impl HostedDriver {
         for _ in 0..MAX_PASSES {
             let now = clock.now();
             let changes = self.catch_up(stage);
-            let next = self
-                .sites
-                .iter()
-                .flatten()
-                .fold(None, |next, (_, due)| earlier(next, *due));
+            let next = self.sites.iter().flatten().fold(None, |next, (_, due)| earlier(next, *due));
             if changes.iter().all(HostedChanges::is_empty) && next.is_none_or(|at| at > now) {
                 return next;
             }
@@ -154,21 +148,15 @@ impl HostedDriver {
         self.state.follow_engine();
         let mut lists = vec![];
         for (store, revision) in stores(&self.state).zip(&mut self.revisions) {
-            let list = store
-                .changes_since(*revision, usize::MAX)
-                .unwrap_or_else(|_| {
-                    all = true;
-                    *revision = store.revision();
-                    vec![]
-                });
+            let list = store.changes_since(*revision, usize::MAX).unwrap_or_else(|_| {
+                all = true;
+                *revision = store.revision();
+                vec![]
+            });
             *revision = list.last().map_or(*revision, |last| last.revision);
             lists.push(list);
         }
-        let inside = self
-            .state
-            .guests
-            .keys()
-            .zip(lists.split_off(self.sites.len()));
+        let inside = self.state.guests.keys().zip(lists.split_off(self.sites.len()));
         let inside: Vec<_> = inside
             .filter(|(_, list)| !list.is_empty())
             .map(|(key, list)| (key.clone(), list))
@@ -189,11 +177,7 @@ impl HostedDriver {
 
 fn stores(state: &HostedState) -> impl Iterator<Item = &Store> {
     let guests = state.guests.values().map(|guest| &guest.api);
-    state
-        .sites
-        .iter()
-        .chain(guests)
-        .map(windlass_sim_common::api::ApiService::store)
+    state.sites.iter().chain(guests).map(windlass_sim_common::api::ApiService::store)
 }
 
 /// Whether a Deployment got its first ready pod or lost its last, or the operator's changed.
@@ -209,10 +193,8 @@ fn restarts_controller(change: &StoreChange) -> bool {
 fn note_request(state: &HostedState, change: &StoreChange) {
     let is_pool = change.resource == NODEPOOLS;
     let object = &change.object;
-    let Some(previous) = change
-        .previous
-        .as_ref()
-        .filter(|_| is_pool || change.resource == HOSTEDCLUSTERS)
+    let Some(previous) =
+        change.previous.as_ref().filter(|_| is_pool || change.resource == HOSTEDCLUSTERS)
     else {
         return;
     };
@@ -220,18 +202,11 @@ fn note_request(state: &HostedState, change: &StoreChange) {
     if image == text(previous, "/spec/release/image") {
         return;
     }
-    let cluster = if is_pool {
-        text(object, "/spec/clusterName")
-    } else {
-        name(object)
-    };
+    let cluster = if is_pool { text(object, "/spec/clusterName") } else { name(object) };
     state.ledger().requests.push(RecordedRelease {
         cluster: cluster.to_owned(),
         pool: is_pool.then(|| name(object).to_owned()),
-        version: state
-            .release(image)
-            .map_or(image, |release| &release.version)
-            .to_owned(),
+        version: state.release(image).map_or(image, |release| &release.version).to_owned(),
         at: state.sites[0].store().clock().now(),
     });
 }
@@ -253,12 +228,7 @@ fn per_cluster(
     inside: &'static [&'static ResourceType],
     reconcile: impl Fn(&HostedContext<'_>, &ClusterKey) + Send + 'static,
 ) -> Box<dyn HostedController> {
-    Box::new(PerCluster {
-        here,
-        inside,
-        reconcile: Box::new(reconcile),
-        due: BTreeMap::new(),
-    })
+    Box::new(PerCluster { here, inside, reconcile: Box::new(reconcile), due: BTreeMap::new() })
 }
 
 impl PerCluster {
@@ -314,27 +284,13 @@ fn control_plane_controllers(etcd: &EtcdClusters) -> Vec<Box<dyn HostedControlle
             &[],
             operator::reconcile,
         ),
+        per_cluster(&[&HOSTEDCLUSTERS, &DEPLOYMENTS], &[], operator::reconcile_components),
         per_cluster(
-            &[&HOSTEDCLUSTERS, &DEPLOYMENTS],
-            &[],
-            operator::reconcile_components,
-        ),
-        per_cluster(
-            &[
-                &HOSTEDCONTROLPLANES,
-                &DEPLOYMENTS,
-                &STATEFULSETS,
-                &SERVICES,
-                &SECRETS,
-            ],
+            &[&HOSTEDCONTROLPLANES, &DEPLOYMENTS, &STATEFULSETS, &SERVICES, &SECRETS],
             &[],
             control_plane::reconcile,
         ),
-        per_cluster(
-            &[&STATEFULSETS, &PODS, &PERSISTENTVOLUMECLAIMS],
-            &[],
-            stateful::reconcile,
-        ),
+        per_cluster(&[&STATEFULSETS, &PODS, &PERSISTENTVOLUMECLAIMS], &[], stateful::reconcile),
         per_cluster(&[&DEPLOYMENTS, &STATEFULSETS, &PODS], &[], follow_api),
         per_cluster(&[&DEPLOYMENTS], &[], version::take_release),
         per_cluster(
@@ -350,11 +306,7 @@ fn control_plane_controllers(etcd: &EtcdClusters) -> Vec<Box<dyn HostedControlle
 fn platform_controllers() -> Vec<Box<dyn HostedController>> {
     vec![
         per_cluster(&[&KUBEVIRTMACHINES, &PODS], &[], boot_disks::reconcile),
-        per_cluster(
-            &[&PERSISTENTVOLUMECLAIMS, &PODS, &STORAGECLASSES],
-            &[],
-            storage::reconcile,
-        ),
+        per_cluster(&[&PERSISTENTVOLUMECLAIMS, &PODS, &STORAGECLASSES], &[], storage::reconcile),
         per_cluster(&[&SERVICES], &[], addresses::assign),
         per_cluster(&[&NAMESPACES], &[], |cx, key| {
             roles::expire(cx.state, cx.site, key);
@@ -363,14 +315,8 @@ fn platform_controllers() -> Vec<Box<dyn HostedController>> {
 }
 
 fn pool_controllers() -> Vec<Box<dyn HostedController>> {
-    const MACHINES: &[&ResourceType] = &[
-        &CAPI_CLUSTERS,
-        &CAPI_MACHINES,
-        &AGENTMACHINES,
-        &AWSMACHINES,
-        &KUBEVIRTMACHINES,
-        &AGENTS,
-    ];
+    const MACHINES: &[&ResourceType] =
+        &[&CAPI_CLUSTERS, &CAPI_MACHINES, &AGENTMACHINES, &AWSMACHINES, &KUBEVIRTMACHINES, &AGENTS];
     vec![
         per_cluster(
             &[
@@ -387,12 +333,7 @@ fn pool_controllers() -> Vec<Box<dyn HostedController>> {
             pools::node_pool::reconcile,
         ),
         per_cluster(
-            &[
-                &CAPI_CLUSTERS,
-                &CAPI_MACHINEDEPLOYMENTS,
-                &CAPI_MACHINESETS,
-                &CAPI_MACHINES,
-            ],
+            &[&CAPI_CLUSTERS, &CAPI_MACHINEDEPLOYMENTS, &CAPI_MACHINESETS, &CAPI_MACHINES],
             &[],
             pools::sets::reconcile,
         ),
@@ -404,10 +345,6 @@ fn pool_controllers() -> Vec<Box<dyn HostedController>> {
             &[&NODES],
             pools::health::reconcile,
         ),
-        per_cluster(
-            &[&CAPI_MACHINESETS, &CAPI_MACHINES],
-            &[&NODES],
-            pools::in_place::reconcile,
-        ),
+        per_cluster(&[&CAPI_MACHINESETS, &CAPI_MACHINES], &[&NODES], pools::in_place::reconcile),
     ]
 }

@@ -9,11 +9,7 @@ use crate::context::HostedContext;
 use crate::state::ClusterKey;
 
 pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
-    let Some(shape) = cx
-        .state
-        .cluster_shape(&key.name)
-        .filter(|_| !cx.warm && cx.site == 0)
-    else {
+    let Some(shape) = cx.state.cluster_shape(&key.name).filter(|_| !cx.warm && cx.site == 0) else {
         return;
     };
     for (index, event) in shape.events.iter().enumerate() {
@@ -22,11 +18,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         if !is_due || !cx.once(format!("event {key} {index}")) {
             continue;
         }
-        let store = if event.inside {
-            cx.state.guests[key].api.store()
-        } else {
-            cx.store
-        };
+        let store = if event.inside { cx.state.guests[key].api.store() } else { cx.store };
         if let Err(error) = overlays::apply(store, &event.object) {
             tracing::error!(%error, "a scripted change of a hosted cluster failed");
         }

@@ -74,12 +74,7 @@ pub(crate) struct Instance {
 impl Guest {
     pub(crate) fn new(api: ApiService, name: &str, ledger: Arc<Mutex<HostedLedger>>) -> Self {
         api.set_reachable(false);
-        Self {
-            api,
-            name: name.to_owned(),
-            ledger,
-            inner: Mutex::default(),
-        }
+        Self { api, name: name.to_owned(), ledger, inner: Mutex::default() }
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, GuestState> {
@@ -89,9 +84,7 @@ impl Guest {
     /// Whether its API answers clients.
     pub(crate) fn is_up(&self) -> bool {
         let inner = self.lock();
-        inner
-            .leads_to
-            .map_or(!inner.sites.is_empty(), |site| inner.sites.contains(&site))
+        inner.leads_to.map_or(!inner.sites.is_empty(), |site| inner.sites.contains(&site))
     }
 
     /// Whether its control plane on this management cluster works.
@@ -101,11 +94,8 @@ impl Guest {
 
     /// Returns whether that is a change.
     pub(crate) fn set_up_on(&self, site: usize, up: bool) -> bool {
-        let changed = if up {
-            self.lock().sites.insert(site)
-        } else {
-            self.lock().sites.remove(&site)
-        };
+        let changed =
+            if up { self.lock().sites.insert(site) } else { self.lock().sites.remove(&site) };
         self.api.set_reachable(self.is_up());
         changed
     }
@@ -138,9 +128,7 @@ impl Guest {
 
     /// Records that a machine's deletion has begun, unless it never was a node.
     pub(crate) fn note_deletion(&self, provider_id: &str, cause: DestructionCause) {
-        let joined = self
-            .instance(provider_id)
-            .filter(|it| it.shown_ready.is_some());
+        let joined = self.instance(provider_id).filter(|it| it.shown_ready.is_some());
         let Some(Instance { node, pool, .. }) = &joined else {
             return;
         };

@@ -16,19 +16,15 @@ use crate::warm;
 const ABSENT_GROUPS: [&str; 2] = ["machine.openshift.io", "machineconfiguration.openshift.io"];
 
 /// Namespace and name of each workload. All have a disruption budget if they have two pods.
-const WORKLOADS: [(&str, &str); 2] = [
-    ("openshift-ingress", "router-default"),
-    ("store", "checkout"),
-];
+const WORKLOADS: [(&str, &str); 2] =
+    [("openshift-ingress", "router-default"), ("store", "checkout")];
 
 pub(crate) fn install(state: &HostedState, shape: &HostedClusterShape) -> Result<(), ApiError> {
     let key = ClusterKey::from(shape);
     let guest = &state.guests[&key];
     let store = guest.api.store();
     guest.lock().kubeconfig = kubeconfig(&key);
-    guest
-        .api
-        .set_version(&named_release(state, state.first_version(shape))?.kubelet());
+    guest.api.set_version(&named_release(state, state.first_version(shape))?.kubelet());
     let is_served = |r: &&ResourceType| {
         !ABSENT_GROUPS.contains(&r.group) && (**r != NODEHEALTHCHECKS || shape.node_health_check)
     };
@@ -38,15 +34,9 @@ pub(crate) fn install(state: &HostedState, shape: &HostedClusterShape) -> Result
     }
     for (ns, name) in [ADMIN_GATES, ADMIN_ACKS] {
         ensure_namespace(store, ns)?;
-        store.create(
-            &CONFIGMAPS,
-            json!({ "metadata": { "name": name, "namespace": ns } }),
-        )?;
+        store.create(&CONFIGMAPS, json!({ "metadata": { "name": name, "namespace": ns } }))?;
     }
-    store.create(
-        &CLUSTERVERSIONS,
-        json!({ "metadata": { "name": "version" }, "spec": {} }),
-    )?;
+    store.create(&CLUSTERVERSIONS, json!({ "metadata": { "name": "version" }, "spec": {} }))?;
     store.create(&INFRASTRUCTURES, infrastructure(shape))?;
     if shape.node_health_check {
         store.create(&NODEHEALTHCHECKS, node_health_check())?;

@@ -50,14 +50,7 @@ impl Hosted {
         let built = build(&state, &mut driver);
         age(POD_AGE);
         built?;
-        Ok(Some((
-            Self {
-                state,
-                etcd,
-                backups,
-            },
-            driver,
-        )))
+        Ok(Some((Self { state, etcd, backups }, driver)))
     }
 
     pub fn guests(&self) -> impl Iterator<Item = &ApiService> {
@@ -67,10 +60,7 @@ impl Hosted {
     pub fn disruptions(&self) -> impl Iterator<Item = Disruption> {
         self.state.guests.iter().flat_map(|(key, guest)| {
             let all = guest.api.store().disruptions.all().into_iter();
-            all.map(|disruption| Disruption {
-                hosted: Some(key.name.clone()),
-                ..disruption
-            })
+            all.map(|disruption| Disruption { hosted: Some(key.name.clone()), ..disruption })
         })
     }
 
@@ -208,8 +198,5 @@ fn build(state: &HostedState, driver: &mut HostedDriver) -> Result<(), ApiError>
     while warm::start_management_pods(state)? {
         driver.settle(HostedStage::Building);
     }
-    state
-        .guests
-        .values()
-        .try_for_each(|guest| guest_objects::start_workloads(guest.api.store()))
+    state.guests.values().try_for_each(|guest| guest_objects::start_workloads(guest.api.store()))
 }

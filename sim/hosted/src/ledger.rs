@@ -60,9 +60,6 @@ pub enum DestructionCause {
 impl DestructionCause {
     /// Whether the machine went without a request for that in its pool's spec.
     pub fn is_loss(self) -> bool {
-        matches!(
-            self,
-            Self::HealthCheck | Self::ClusterDeleted | Self::Client
-        )
+        matches!(self, Self::HealthCheck | Self::ClusterDeleted | Self::Client)
     }
 }

@@ -78,10 +78,7 @@ pub(crate) fn secret(ns: &str, name: &str, key: &str, value: &str) -> Value {
 /// Replaces the kubeconfig in a cluster's Secrets, where they exist.
 pub(crate) fn rewrite_kubeconfig(store: &Store, key: &ClusterKey, kubeconfig: &str) {
     let copy = format!("{}-{ADMIN_KUBECONFIG}", key.name);
-    for (ns, name) in [
-        (&key.control_plane(), ADMIN_KUBECONFIG),
-        (&key.namespace, &copy),
-    ] {
+    for (ns, name) in [(&key.control_plane(), ADMIN_KUBECONFIG), (&key.namespace, &copy)] {
         let written = store.modify(&SECRETS, Some(ns), name, |secret| {
             secret["data"]["kubeconfig"] = json!(BASE64.encode(kubeconfig));
         });
@@ -109,10 +106,8 @@ fn operator(state: &HostedState, site: usize) -> Result<(), ApiError> {
         ]);
     }
     store.create(&DEPLOYMENTS, operator)?;
-    let versions: Vec<String> = (OLDEST_SUPPORTED..=state.operator_release(site))
-        .rev()
-        .map(name_of)
-        .collect();
+    let versions: Vec<String> =
+        (OLDEST_SUPPORTED..=state.operator_release(site)).rev().map(name_of).collect();
     let supported = json!({
         "metadata": {
             "name": "supported-versions",
@@ -152,18 +147,10 @@ fn hosted_cluster(
     let auths = json!({ "auths": { "quay.io": { "auth": BASE64.encode("sim:pull") } } });
     store.create(
         &SECRETS,
-        secret(
-            ns,
-            &format!("{name}-pull-secret"),
-            ".dockerconfigjson",
-            &auths.to_string(),
-        ),
+        secret(ns, &format!("{name}-pull-secret"), ".dockerconfigjson", &auths.to_string()),
     )?;
     let key = rng.uuid().simple().to_string();
-    store.create(
-        &SECRETS,
-        secret(ns, &format!("{name}-etcd-encryption-key"), "key", &key),
-    )?;
+    store.create(&SECRETS, secret(ns, &format!("{name}-etcd-encryption-key"), "key", &key))?;
     let mut finalizers = vec![FINALIZER];
     finalizers.extend(
         (shape.platform == HostedPlatform::Aws).then_some("hypershift.io/aws-oidc-discovery"),
@@ -174,10 +161,7 @@ fn hosted_cluster(
         spec["imageContentSources"] =
             windlass_sim_common::releases::objects::digest_rules(&state.management);
     }
-    store.create(
-        &HOSTEDCLUSTERS,
-        json!({ "metadata": metadata, "spec": spec }),
-    )?;
+    store.create(&HOSTEDCLUSTERS, json!({ "metadata": metadata, "spec": spec }))?;
     for pool in &shape.pools {
         let release = named_release(state, pool.version.as_ref().unwrap_or(&release.version))?;
         store.create(&NODEPOOLS, node_pool(shape, pool, release))?;
@@ -187,11 +171,7 @@ fn hosted_cluster(
 
 fn cluster_spec(shape: &HostedClusterShape, release: &Release, rng: &mut Rng) -> Value {
     let name = &shape.name;
-    let policy = if shape.single_replica {
-        "SingleReplica"
-    } else {
-        "HighlyAvailable"
-    };
+    let policy = if shape.single_replica { "SingleReplica" } else { "HighlyAvailable" };
     let volume = json!({ "size": "8Gi", "storageClassName": storage::CLASS });
     let mut storage = json!({ "type": "PersistentVolume", "persistentVolume": volume });
     if let Some(url) = shape.etcd.restore_url() {
@@ -236,11 +216,7 @@ fn cluster_platform(shape: &HostedClusterShape) -> Value {
         }
         HostedPlatform::KubeVirt => json!({ "type": "KubeVirt", "kubevirt": {} }),
         HostedPlatform::Aws => {
-            let access = if shape.private {
-                "PublicAndPrivate"
-            } else {
-                "Public"
-            };
+            let access = if shape.private { "PublicAndPrivate" } else { "Public" };
             json!({
                 "type": "AWS",
                 "aws": { "region": REGION, "endpointAccess": access, "rolesRef": aws_roles(shape) },
@@ -337,10 +313,7 @@ fn agents(state: &HostedState, store: &Store) -> Result<(), ApiError> {
     if clusters.peek().is_none() {
         return Ok(());
     }
-    let nodes: usize = clusters
-        .flat_map(|cluster| &cluster.pools)
-        .map(|pool| pool.nodes)
-        .sum();
+    let nodes: usize = clusters.flat_map(|cluster| &cluster.pools).map(|pool| pool.nodes).sum();
     ensure_namespace(store, AGENT_NAMESPACE)?;
     let metadata = json!({ "name": "hosts", "namespace": AGENT_NAMESPACE });
     store.create(

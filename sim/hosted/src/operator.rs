@@ -130,10 +130,7 @@ fn give_up(cx: &HostedContext<'_>, key: &ClusterKey, seen: &Value, unreadable: &
     let plane = cx.get(&HOSTEDCONTROLPLANES, &key.control_plane(), &key.name);
     let reads_first = cx.state.operator_release(cx.site) >= READS_RELEASE_FIRST_SINCE;
     let why = if reads_first && unreadable.reason != "SecretNotFound" {
-        format!(
-            "failed to get controlPlaneOperatorImage: {}",
-            unreadable.message
-        )
+        format!("failed to get controlPlaneOperatorImage: {}", unreadable.message)
     } else {
         unreadable.message.clone()
     };
@@ -206,11 +203,7 @@ fn copy_status(cx: &HostedContext<'_>, cluster: &mut Value, plane: &Value) {
         });
     }
     for field in ["controlPlaneVersion", "controlPlaneEndpoint"] {
-        put(
-            &mut cluster["status"],
-            field,
-            plane["status"][field].clone(),
-        );
+        put(&mut cluster["status"], field, plane["status"][field].clone());
     }
     let unknown =
         || ConditionValue::new("Unknown", "StatusUnknown", "Condition not found in the HCP");
@@ -231,10 +224,7 @@ fn copy_status(cx: &HostedContext<'_>, cluster: &mut Value, plane: &Value) {
     let available = match below("Available") {
         Some(found) if found.status == "True" => yes("The hosted control plane is available"),
         Some(found) => found,
-        None => no(
-            "WaitingForAvailable",
-            "Waiting for hosted control plane to be healthy",
-        ),
+        None => no("WaitingForAvailable", "Waiting for hosted control plane to be healthy"),
     };
     stamp(cluster, "Available", &available, cx.now);
 }
@@ -249,18 +239,13 @@ fn judge(
     let valid = match release {
         Err(unreadable) => unreadable.clone(),
         Ok(release) => {
-            let current = cx
-                .state
-                .release(text(cluster, "/status/version/desired/image"));
+            let current = cx.state.release(text(cluster, "/status/version/desired/image"));
             let refusal = unsupported(
                 release,
                 current.map(|current| &*current.version),
                 &name_of(cx.state.operator_release(cx.site)),
             );
-            refusal.map_or_else(
-                || yes("Release image is valid"),
-                |why| no("InvalidImage", why),
-            )
+            refusal.map_or_else(|| yes("Release image is valid"), |why| no("InvalidImage", why))
         }
     };
     let succeeded = if valid.reason == "SecretNotFound" {
@@ -277,14 +262,8 @@ fn judge(
     };
     for (kind, value) in [
         ("ValidConfiguration", yes("Configuration passes validation")),
-        (
-            "IgnitionEndpointAvailable",
-            yes("Ignition server deployment is available"),
-        ),
-        (
-            "ReconciliationActive",
-            reconciliation_active(cluster, "AsExpected", cx.now),
-        ),
+        ("IgnitionEndpointAvailable", yes("Ignition server deployment is available")),
+        ("ReconciliationActive", reconciliation_active(cluster, "AsExpected", cx.now)),
         ("ValidReleaseImage", valid),
         ("ReconciliationSucceeded", succeeded),
     ] {
@@ -304,9 +283,7 @@ fn supported(cx: &HostedContext<'_>, cluster: &Value) -> ConditionValue {
     if matches!(text(aws, "/endpointAccess"), "" | "Public") {
         return fine;
     }
-    let operator = cx
-        .get(&DEPLOYMENTS, OPERATOR_NAMESPACE, "operator")
-        .unwrap_or_default();
+    let operator = cx.get(&DEPLOYMENTS, OPERATOR_NAMESPACE, "operator").unwrap_or_default();
     let variable = |wanted: &str| {
         let all = operator["spec"]["template"]["spec"]["containers"][0]["env"].as_array();
         let found = all.into_iter().flatten().find(|one| one["name"] == wanted);
@@ -325,16 +302,9 @@ fn supported(cx: &HostedContext<'_>, cluster: &Value) -> ConditionValue {
 /// True only until the hosted version operator begins the wanted release.
 fn progressing(cluster: &Value, release: &Release) -> ConditionValue {
     if let Some(why) = held_back(cluster, release) {
-        return no(
-            "Blocked",
-            format!("ClusterVersionUpgradeable condition is false: {why}"),
-        );
+        return no("Blocked", format!("ClusterVersionUpgradeable condition is false: {why}"));
     }
-    for kind in [
-        "SupportedHostedCluster",
-        "ReconciliationActive",
-        "ValidReleaseImage",
-    ] {
+    for kind in ["SupportedHostedCluster", "ReconciliationActive", "ValidReleaseImage"] {
         if let Some(failed) = condition(cluster, kind).filter(|found| found["status"] == "False") {
             return no(
                 "Blocked",
@@ -389,10 +359,7 @@ fn live_migratable(cx: &HostedContext<'_>, cluster: &Value) -> Option<ConditionV
         pool["spec"]["clusterName"] == name(cluster) && condition_is(pool, LIVE_MIGRATABLE, "False")
     });
     let fixed: Vec<&str> = fixed.map(|pool| name(pool)).collect();
-    let message = format!(
-        "Nodes that can't be live-migrated are in: {}",
-        fixed.join(", ")
-    );
+    let message = format!("Nodes that can't be live-migrated are in: {}", fixed.join(", "));
     Some(if fixed.is_empty() {
         yes("All is well")
     } else {
@@ -407,8 +374,7 @@ fn ensure_namespace(cx: &HostedContext<'_>, ns: &str) -> bool {
         "hypershift.openshift.io/hosted-control-plane": "true",
     });
     let fields = || json!({ "metadata": { "labels": labels }, "status": { "phase": "Active" } });
-    cx.ensure(&NAMESPACES, "", ns, fields)
-        .is_some_and(|ns| !is_deleting(&ns))
+    cx.ensure(&NAMESPACES, "", ns, fields).is_some_and(|ns| !is_deleting(&ns))
 }
 
 fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
@@ -417,12 +383,7 @@ fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value
         copy_spec(&cluster["spec"], &mut plane["spec"]);
         plane
     };
-    let plane = cx.ensure(
-        &HOSTEDCONTROLPLANES,
-        &key.control_plane(),
-        &key.name,
-        fields,
-    );
+    let plane = cx.ensure(&HOSTEDCONTROLPLANES, &key.control_plane(), &key.name, fields);
     let Some(plane) = plane.filter(|plane| !is_deleting(plane)) else {
         return;
     };
@@ -438,10 +399,7 @@ fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value
     let restart = annotation(cluster, RESTART_DATE);
     let restarts = !restart.is_empty() && restart != annotation(&plane, PREVIOUS_RESTART_DATE);
     if restarts {
-        cx.state
-            .ledger()
-            .restarts
-            .push((key.name.clone(), restart.to_owned()));
+        cx.state.ledger().restarts.push((key.name.clone(), restart.to_owned()));
     }
     cx.edit(&HOSTEDCONTROLPLANES, &plane, |plane| {
         annotate(plane, CLUSTER, &key.to_string());
@@ -451,11 +409,7 @@ fn apply_control_plane(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value
         }
         unannotate(plane, RESTORED_FROM_BACKUP);
         if has_annotation(cluster, RESTORED_FROM_BACKUP) {
-            annotate(
-                plane,
-                RESTORED_FROM_BACKUP,
-                annotation(cluster, RESTORED_FROM_BACKUP),
-            );
+            annotate(plane, RESTORED_FROM_BACKUP, annotation(cluster, RESTORED_FROM_BACKUP));
         }
         copy_spec(&cluster["spec"], &mut plane["spec"]);
     });
@@ -472,16 +426,10 @@ fn copy_spec(wanted: &Value, spec: &mut Value) {
         ("additionalTrustBundle", "user-ca-bundle"),
         ("sshKey", "ssh-key"),
     ] {
-        let reference = wanted[field]["name"]
-            .as_str()
-            .map(|_| json!({ "name": copy }));
+        let reference = wanted[field]["name"].as_str().map(|_| json!({ "name": copy }));
         put(spec, field, reference.unwrap_or_default());
     }
-    put(
-        spec,
-        "controlPlaneReleaseImage",
-        wanted["controlPlaneRelease"]["image"].clone(),
-    );
+    put(spec, "controlPlaneReleaseImage", wanted["controlPlaneRelease"]["image"].clone());
     if spec["sshKey"].is_null() {
         spec["sshKey"] = json!({});
     }
@@ -535,14 +483,8 @@ fn copy_secrets(cx: &HostedContext<'_>, key: &ClusterKey, cluster: &Value) {
     let encryption = text(cluster, "/spec/secretEncryption/aescbc/activeKey/name");
     let kubeconfig = format!("{}-{ADMIN_KUBECONFIG}", key.name);
     for (from, to) in [
-        (
-            (above, text(cluster, "/spec/pullSecret/name")),
-            (&below, "pull-secret"),
-        ),
-        (
-            (above, text(cluster, "/spec/sshKey/name")),
-            (&below, "ssh-key"),
-        ),
+        ((above, text(cluster, "/spec/pullSecret/name")), (&below, "pull-secret")),
+        ((above, text(cluster, "/spec/sshKey/name")), (&below, "ssh-key")),
         ((above, encryption), (&below, encryption)),
         ((&below, ADMIN_KUBECONFIG), (above, &*kubeconfig)),
     ] {

@@ -35,12 +35,8 @@ pub(crate) fn look_up<'a>(
                         .any(|pool| pool.version.as_ref() == Some(&release.version))
             })
     };
-    let missing = || {
-        no(
-            "InvalidImage",
-            format!("failed to lookup release image: {image}: manifest unknown"),
-        )
-    };
+    let missing =
+        || no("InvalidImage", format!("failed to lookup release image: {image}: manifest unknown"));
     state.release(image).filter(is_mirrored).ok_or_else(missing)
 }
 
@@ -48,9 +44,7 @@ pub(crate) fn look_up<'a>(
 pub(crate) fn unsupported(wanted: &Release, current: Option<&str>, newest: &str) -> Option<String> {
     let version = &wanted.version;
     if let Some(current) = current.filter(|current| ordinal(&parse(current)) > wanted.ordinal()) {
-        Some(format!(
-            "y-stream downgrade from \"{current}\" to \"{version}\" is not supported"
-        ))
+        Some(format!("y-stream downgrade from \"{current}\" to \"{version}\" is not supported"))
     } else if wanted.ordinal() > ordinal(&parse(&format!("{newest}.0"))) {
         Some(format!(
             "the latest version supported is: \"{newest}\". Attempting to use: \"{version}\""

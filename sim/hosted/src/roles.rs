@@ -31,8 +31,6 @@ pub(crate) fn expire(state: &HostedState, index: usize, key: &ClusterKey) {
 
 /// An empty `ns` stands for requests across all namespaces.
 fn forbid(site: &ApiService, ns: &str, rights: &[Match]) {
-    site.faults().deny(rights.iter().map(|right| Match {
-        namespace: Some(ns.to_owned()),
-        ..right.clone()
-    }));
+    site.faults()
+        .deny(rights.iter().map(|right| Match { namespace: Some(ns.to_owned()), ..right.clone() }));
 }

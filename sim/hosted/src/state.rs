@@ -28,10 +28,7 @@ pub struct ClusterKey {
 
 impl ClusterKey {
     pub fn of(cluster: &Value) -> Self {
-        Self {
-            namespace: namespace(cluster).to_owned(),
-            name: name(cluster).to_owned(),
-        }
+        Self { namespace: namespace(cluster).to_owned(), name: name(cluster).to_owned() }
     }
 
     /// The namespace of its control plane.
@@ -47,10 +44,7 @@ impl ClusterKey {
 
 impl From<&HostedClusterShape> for ClusterKey {
     fn from(shape: &HostedClusterShape) -> Self {
-        Self {
-            namespace: shape.namespace.clone(),
-            name: shape.name.clone(),
-        }
+        Self { namespace: shape.namespace.clone(), name: shape.name.clone() }
     }
 }
 
@@ -102,17 +96,10 @@ impl HostedState {
             let key = ClusterKey::from(cluster);
             let store = Store::new(clock.clone(), management.seed.wrapping_add(offset));
             let api = sites[0].mount(key.path(), store);
-            (
-                key,
-                Arc::new(Guest::new(api, &cluster.name, Arc::clone(&ledger))),
-            )
+            (key, Arc::new(Guest::new(api, &cluster.name, Arc::clone(&ledger))))
         };
         let guests = shape.clusters.iter().zip(100..).map(guest).collect();
-        let releases = graph
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .releases
-            .clone();
+        let releases = graph.lock().unwrap_or_else(PoisonError::into_inner).releases.clone();
         let by_digest = |release: Release| (digest(&release.image()).to_owned(), release);
         Self {
             shape: shape.clone(),
@@ -148,10 +135,7 @@ impl HostedState {
     }
 
     pub(crate) fn cluster_shape(&self, name: &str) -> Option<&HostedClusterShape> {
-        self.shape
-            .clusters
-            .iter()
-            .find(|cluster| cluster.name == name)
+        self.shape.clusters.iter().find(|cluster| cluster.name == name)
     }
 
     /// The release of an image, by digest or by a tag such as `4.17.11-x86_64`.
@@ -163,9 +147,7 @@ impl HostedState {
     }
 
     pub(crate) fn release_of(&self, version: &str) -> Option<&Release> {
-        self.releases
-            .values()
-            .find(|release| release.version == version)
+        self.releases.values().find(|release| release.version == version)
     }
 
     /// The release that a cluster has at the start.

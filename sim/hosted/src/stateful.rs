@@ -29,22 +29,11 @@ fn sync(cx: &HostedContext<'_>, set: &Value, pods: &[Arc<Value>]) {
     } else {
         format!("{}-{}", name(set), template_hash(&set["spec"]["template"]))
     };
-    let ordinal = |pod: &Value| {
-        name(pod)
-            .strip_prefix(name(set))?
-            .strip_prefix('-')?
-            .parse::<usize>()
-            .ok()
-    };
-    let own: Vec<(usize, &Value)> = pods
-        .iter()
-        .filter_map(|pod| Some((ordinal(pod)?, &**pod)))
-        .collect();
-    let at = |index: usize| {
-        own.iter()
-            .find(|(other, _)| *other == index)
-            .map(|(_, pod)| *pod)
-    };
+    let ordinal =
+        |pod: &Value| name(pod).strip_prefix(name(set))?.strip_prefix('-')?.parse::<usize>().ok();
+    let own: Vec<(usize, &Value)> =
+        pods.iter().filter_map(|pod| Some((ordinal(pod)?, &**pod))).collect();
+    let at = |index: usize| own.iter().find(|(other, _)| *other == index).map(|(_, pod)| *pod);
     for index in 0..wanted {
         match at(index) {
             None => start(cx, set, index, &revision),
@@ -52,10 +41,7 @@ fn sync(cx: &HostedContext<'_>, set: &Value, pods: &[Arc<Value>]) {
             Some(_) => {}
         }
     }
-    for (_, pod) in own
-        .iter()
-        .filter(|(index, pod)| *index >= wanted && !is_deleting(pod))
-    {
+    for (_, pod) in own.iter().filter(|(index, pod)| *index >= wanted && !is_deleting(pod)) {
         remove(cx, set, pod);
     }
     let is_updated =
@@ -66,17 +52,12 @@ fn sync(cx: &HostedContext<'_>, set: &Value, pods: &[Arc<Value>]) {
         .rev()
         .map(at)
         .find(|pod| !pod.is_some_and(|pod| is_updated(pod) && is_ready(pod)));
-    if let Some(pod) = next
-        .flatten()
-        .filter(|pod| !is_updated(pod) && !is_deleting(pod))
-    {
+    if let Some(pod) = next.flatten().filter(|pod| !is_updated(pod) && !is_deleting(pod)) {
         cx.delete(&PODS, ns, name(pod));
     }
     let ready = own.iter().filter(|(_, pod)| is_ready(pod)).count();
     let updated = own.iter().filter(|(_, pod)| is_updated(pod)).count();
-    let current = set["status"]["currentRevision"]
-        .as_str()
-        .filter(|_| next.is_some());
+    let current = set["status"]["currentRevision"].as_str().filter(|_| next.is_some());
     let status = json!({
         "observedGeneration": set["metadata"]["generation"],
         "replicas": own.len(),
@@ -97,20 +78,13 @@ fn remove(cx: &HostedContext<'_>, set: &Value, pod: &Value) {
     cx.delete(&PODS, ns, name(pod));
     if set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] == "Delete" {
         for template in templates(set) {
-            cx.delete(
-                &PERSISTENTVOLUMECLAIMS,
-                ns,
-                &format!("{}-{}", name(template), name(pod)),
-            );
+            cx.delete(&PERSISTENTVOLUMECLAIMS, ns, &format!("{}-{}", name(template), name(pod)));
         }
     }
 }
 
 fn templates(set: &Value) -> impl Iterator<Item = &Value> {
-    set["spec"]["volumeClaimTemplates"]
-        .as_array()
-        .into_iter()
-        .flatten()
+    set["spec"]["volumeClaimTemplates"].as_array().into_iter().flatten()
 }
 
 /// Creates a pod's missing claims and returns its volumes; `None` while a claim is being deleted.
@@ -134,13 +108,7 @@ fn start(cx: &HostedContext<'_>, set: &Value, index: usize, revision: &str) {
         return;
     };
     let mut pod = pod_of(&set["spec"]["template"], namespace(set), &pod_name);
-    volumes.extend(
-        pod["spec"]["volumes"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .cloned(),
-    );
+    volumes.extend(pod["spec"]["volumes"].as_array().into_iter().flatten().cloned());
     pod["spec"]["volumes"] = json!(volumes);
     pod["spec"]["hostname"] = json!(pod_name);
     pod["spec"]["subdomain"] = set["spec"]["serviceName"].clone();

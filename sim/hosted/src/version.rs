@@ -39,14 +39,8 @@ const OPERATOR_SECONDS: f64 = 150.0;
 const RETRIEVAL_SECONDS: f64 = 20.0;
 
 /// Conditions of the ClusterVersion that reach the HostedControlPlane.
-const RELAYED: [&str; 6] = [
-    "Failing",
-    "ReleaseAccepted",
-    "RetrievedUpdates",
-    "Progressing",
-    "Upgradeable",
-    "Available",
-];
+const RELAYED: [&str; 6] =
+    ["Failing", "ReleaseAccepted", "RetrievedUpdates", "Progressing", "Upgradeable", "Available"];
 
 /// The first minor release that relays `RetrievedUpdates`.
 const RELAYS_RETRIEVAL_SINCE: u64 = 18;
@@ -68,13 +62,9 @@ pub(crate) fn take_release(cx: &HostedContext<'_>, key: &ClusterKey) {
         return;
     };
     show_stale_certificate(cx, &inside, key);
-    let operator = cx
-        .get(&DEPLOYMENTS, &key.control_plane(), VERSION_OPERATOR)
-        .unwrap_or_default();
+    let operator = cx.get(&DEPLOYMENTS, &key.control_plane(), VERSION_OPERATOR).unwrap_or_default();
     let image = text(&operator, "/spec/template/spec/containers/0/env/0/value");
-    let version = inside
-        .get(&CLUSTERVERSIONS, "", "version")
-        .unwrap_or_default();
+    let version = inside.get(&CLUSTERVERSIONS, "", "version").unwrap_or_default();
     let Some(release) = cx.state.release(image).filter(|_| is_rolled_out(&operator)) else {
         return;
     };
@@ -86,14 +76,8 @@ pub(crate) fn take_release(cx: &HostedContext<'_>, key: &ClusterKey) {
     if image.contains('@') {
         desired["image"] = json!(image);
     }
-    let mut history = version["status"]["history"]
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
-    if let Some(last) = history
-        .first_mut()
-        .filter(|last| last["completionTime"].is_null())
-    {
+    let mut history = version["status"]["history"].as_array().cloned().unwrap_or_default();
+    if let Some(last) = history.first_mut().filter(|last| last["completionTime"].is_null()) {
         last["completionTime"] = json!(rfc3339(cx.now));
     }
     let entry = json!({
@@ -119,12 +103,7 @@ pub(crate) fn take_release(cx: &HostedContext<'_>, key: &ClusterKey) {
 
 /// Degrades an operator while an API server runs that started before its certificate was renewed.
 fn show_stale_certificate(cx: &HostedContext<'_>, inside: &HostedContext<'_>, key: &ClusterKey) {
-    if cx.warm
-        || !cx
-            .state
-            .cluster_shape(&key.name)
-            .is_some_and(|shape| shape.stale_certificate)
-    {
+    if cx.warm || !cx.state.cluster_shape(&key.name).is_some_and(|shape| shape.stale_certificate) {
         return;
     }
     let renewed = cx.state.started - chrono::TimeDelta::days(1);
@@ -132,12 +111,7 @@ fn show_stale_certificate(cx: &HostedContext<'_>, inside: &HostedContext<'_>, ke
         label(pod, "app") == Some(KUBE_APISERVER)
             && time(pod, "/metadata/creationTimestamp").is_some_and(|at| at < renewed)
     };
-    let degraded = if cx
-        .store
-        .list_in(&PODS, &key.control_plane())
-        .iter()
-        .any(is_stale)
-    {
+    let degraded = if cx.store.list_in(&PODS, &key.control_plane()).iter().any(is_stale) {
         let message =
             "tls: failed to verify certificate: x509: certificate has expired or is not yet valid";
         ConditionValue::new("True", "SyncError", message)
@@ -159,20 +133,13 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         return;
     };
     let operators = update_operators(cx, &version, release);
-    let done = operators
-        .iter()
-        .filter(|operator| has_version(operator, release))
-        .count();
+    let done = operators.iter().filter(|operator| has_version(operator, release)).count();
     let failing = failing(&operators);
     let upgradeable = upgradeable(cx, &operators);
     let asked = format!("retrieval {} {}", spec_id(&version), release.version);
     let retrieves = (cx.prompt || cx.elapsed(asked.clone(), cx.paced(RETRIEVAL_SECONDS)))
         && cx.once(format!("{asked} done"));
-    let graph = cx
-        .state
-        .graph
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let graph = cx.state.graph.lock().unwrap_or_else(PoisonError::into_inner);
     cx.edit(&CLUSTERVERSIONS, &version, |version| {
         version["status"]["observedGeneration"] = version["metadata"]["generation"].clone();
         if retrieves {
@@ -197,9 +164,8 @@ fn update_operators(cx: &HostedContext<'_>, version: &Value, release: &Release) 
     for (name, needs_nodes) in OPERATORS {
         let begun = due <= cx.now;
         due += minutes(cx.paced(OPERATOR_SECONDS) / 60.0);
-        let operator = cx
-            .ensure(&CLUSTEROPERATORS, "", name, || json!({ "spec": {} }))
-            .unwrap_or_default();
+        let operator =
+            cx.ensure(&CLUSTEROPERATORS, "", name, || json!({ "spec": {} })).unwrap_or_default();
         let runs = has_nodes || !needs_nodes;
         let is_updated = has_version(&operator, release) || (runs && (cx.warm || cx.reached(due)));
         let progressing = begun && !is_updated;
@@ -216,11 +182,8 @@ fn update_operators(cx: &HostedContext<'_>, version: &Value, release: &Release) 
                 operator["status"]["versions"] =
                     json!([{ "name": "operator", "version": release.version }]);
             }
-            let available = if runs {
-                yes("")
-            } else {
-                no("NoPods", "No pod is running on any node")
-            };
+            let available =
+                if runs { yes("") } else { no("NoPods", "No pod is running on any node") };
             set_condition(operator, "Available", &available, cx.now);
             set_condition(
                 operator,
@@ -241,24 +204,16 @@ fn failing(operators: &[Arc<Value>]) -> ConditionValue {
         ("Available", "False", "NotAvailable", "not available"),
         ("Degraded", "True", "Degraded", "degraded"),
     ] {
-        let hit = operators
-            .iter()
-            .filter(|operator| condition_is(operator, kind, status));
-        let (subject, message) = match hit
-            .map(|operator| name(operator))
-            .collect::<Vec<_>>()
-            .as_slice()
-        {
-            [] => continue,
-            [one] => (
-                "ClusterOperator",
-                format!("Cluster operator {one} is {state}"),
-            ),
-            several => (
-                "ClusterOperators",
-                format!("Cluster operators {} are {state}", several.join(", ")),
-            ),
-        };
+        let hit = operators.iter().filter(|operator| condition_is(operator, kind, status));
+        let (subject, message) =
+            match hit.map(|operator| name(operator)).collect::<Vec<_>>().as_slice() {
+                [] => continue,
+                [one] => ("ClusterOperator", format!("Cluster operator {one} is {state}")),
+                several => (
+                    "ClusterOperators",
+                    format!("Cluster operators {} are {state}", several.join(", ")),
+                ),
+            };
         return ConditionValue::new("True", format!("{subject}{reason}"), message);
     }
     ConditionValue::no()
@@ -266,20 +221,15 @@ fn failing(operators: &[Arc<Value>]) -> ConditionValue {
 
 /// What forbids a minor update, if anything.
 fn upgradeable(cx: &HostedContext<'_>, operators: &[Arc<Value>]) -> Option<ConditionValue> {
-    let gates = cx
-        .get(&CONFIGMAPS, ADMIN_GATES.0, ADMIN_GATES.1)
-        .unwrap_or_default();
-    let acks = cx
-        .get(&CONFIGMAPS, ADMIN_ACKS.0, ADMIN_ACKS.1)
-        .unwrap_or_default();
+    let gates = cx.get(&CONFIGMAPS, ADMIN_GATES.0, ADMIN_GATES.1).unwrap_or_default();
+    let acks = cx.get(&CONFIGMAPS, ADMIN_ACKS.0, ADMIN_ACKS.1).unwrap_or_default();
     let open = gates["data"]
         .as_object()
         .into_iter()
         .flatten()
         .filter(|(key, _)| acks["data"][*key] != "true");
-    let mut blockers: Vec<ConditionValue> = open
-        .map(|(_, text)| no("AdminAckRequired", text.as_str().unwrap_or_default()))
-        .collect();
+    let mut blockers: Vec<ConditionValue> =
+        open.map(|(_, text)| no("AdminAckRequired", text.as_str().unwrap_or_default())).collect();
     blockers.extend(operators.iter().filter_map(|operator| {
         let found =
             content(condition(operator, "Upgradeable").filter(|found| found["status"] == "False")?);
@@ -319,11 +269,8 @@ fn report_progress(
         set_condition(version, "Available", &available, cx.now);
         no("", format!("Cluster version is {wanted}"))
     } else if fails {
-        let why = if failing.reason.ends_with("Degraded") {
-            "are degraded"
-        } else {
-            "are not available"
-        };
+        let why =
+            if failing.reason.ends_with("Degraded") { "are degraded" } else { "are not available" };
         ConditionValue::new(
             "True",
             &failing.reason,
@@ -348,15 +295,11 @@ pub(crate) fn relay(cx: &HostedContext<'_>, key: &ClusterKey) {
     let Some((plane, inside)) = plane.zip(working(cx, key, CONFIG_OPERATOR)) else {
         return;
     };
-    let mut version = inside
-        .get(&CLUSTERVERSIONS, "", "version")
-        .unwrap_or_default();
+    let mut version = inside.get(&CLUSTERVERSIONS, "", "version").unwrap_or_default();
     let mut spec = version["spec"].clone();
-    for (field, from) in [
-        ("clusterID", "clusterID"),
-        ("channel", "channel"),
-        ("upstream", "updateService"),
-    ] {
+    for (field, from) in
+        [("clusterID", "clusterID"), ("channel", "channel"), ("upstream", "updateService")]
+    {
         put(&mut spec, field, plane["spec"][from].clone());
     }
     put(&mut spec, "desiredUpdate", Value::Null);
@@ -370,18 +313,12 @@ pub(crate) fn relay(cx: &HostedContext<'_>, key: &ClusterKey) {
     }
     let release = cx.state.release(image_of(&plane));
     let is_older = release.is_some_and(|release| release.ordinal() < RELAYS_RETRIEVAL_SINCE);
-    let relayed = RELAYED
-        .into_iter()
-        .filter(|kind| !(is_older && *kind == "RetrievedUpdates"));
+    let relayed = RELAYED.into_iter().filter(|kind| !(is_older && *kind == "RetrievedUpdates"));
     cx.edit(&HOSTEDCONTROLPLANES, &plane, |plane| {
         let mut status = json!({ "availableUpdates": null });
-        for field in [
-            "desired",
-            "history",
-            "observedGeneration",
-            "availableUpdates",
-            "conditionalUpdates",
-        ] {
+        for field in
+            ["desired", "history", "observedGeneration", "availableUpdates", "conditionalUpdates"]
+        {
             if let Some(value) = version["status"].get(field) {
                 status[field] = value.clone();
             }

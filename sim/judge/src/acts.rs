@@ -15,11 +15,7 @@ use crate::ledger::Moment;
 use crate::verdict::{Excuse, Findings, Pass, Ruling};
 
 /// The deployments that write to a hosted cluster's etcd.
-const WRITERS: [&str; 3] = [
-    "kube-apiserver",
-    "openshift-apiserver",
-    "openshift-oauth-apiserver",
-];
+const WRITERS: [&str; 3] = ["kube-apiserver", "openshift-apiserver", "openshift-oauth-apiserver"];
 const RESUME_WRITERS: &str = "resume-writers";
 
 struct Act {
@@ -62,10 +58,7 @@ pub(crate) fn judge(
         "sdn-to-ovn" | "ovn-to-sdn" | "kuryr-to-ovn" => clean_up(writes),
         "hosted-move" => of_move(run, writes),
         "hosted-restore" => {
-            let gate = format!(
-                "destroy-{}",
-                run.start.hosted.as_deref().unwrap_or_default()
-            );
+            let gate = format!("destroy-{}", run.start.hosted.as_deref().unwrap_or_default());
             let deletion = deleted_cluster(run, writes, &gate);
             Vec::from_iter(deletion.map(|act| act.finishing_if(is_half_restored(&earlier()))))
         }
@@ -99,10 +92,7 @@ impl Act {
     }
 
     fn of(what: impl Into<String>, write: &Write<'_>) -> Self {
-        Self {
-            is_foreign: write.is_foreign(),
-            ..Self::new(what, write.when)
-        }
+        Self { is_foreign: write.is_foreign(), ..Self::new(what, write.when) }
     }
 
     fn behind(mut self, gate: impl Into<String>) -> Self {
@@ -173,9 +163,7 @@ fn of_etcd_restore(run: &Decisions<'_>, writes: &[Write<'_>]) -> Vec<Act> {
             etcd_started = (replicas > 0).then_some(write.when.at);
         }
         let asked = run.gates.asked_at(RESUME_WRITERS, write.when.at);
-        let is_restored = etcd_started
-            .zip(asked)
-            .is_some_and(|(up, asked)| up < asked);
+        let is_restored = etcd_started.zip(asked).is_some_and(|(up, asked)| up < asked);
         if is_restored && scales(write, "deployments", &WRITERS) > Some(0) {
             let act = Act::of("the start of the API servers on the restored etcd", write);
             acts.push(act.behind(RESUME_WRITERS).at_any_time());
@@ -192,10 +180,7 @@ fn clean_up(writes: &[Write<'_>]) -> Vec<Act> {
         let namespace = write.name_in("namespaces");
         let name = (namespace.filter(|name| name.starts_with("openshift-")))
             .or(write.name_in("nodenetworkconfigurationpolicies"))?;
-        Some(Act {
-            held_by: HeldBy::Freezes,
-            ..Act::of(format!("the deletion of {name}"), write)
-        })
+        Some(Act { held_by: HeldBy::Freezes, ..Act::of(format!("the deletion of {name}"), write) })
     });
     acts.collect()
 }

@@ -48,18 +48,11 @@ impl<'a> Causes<'a> {
             let all = openings.entry(pool).or_default();
             match all.last_mut().filter(|last| last.closed.is_none()) {
                 Some(open) if paused == true => open.closed = Some(write.when.at),
-                None if paused != true => all.push(Opening {
-                    when: write.when,
-                    closed: None,
-                }),
+                None if paused != true => all.push(Opening { when: write.when, closed: None }),
                 Some(_) | None => {}
             }
         }
-        Self {
-            writes,
-            openings,
-            of_nodes,
-        }
+        Self { writes, openings, of_nodes }
     }
 
     /// The write that chose a node. On a running clock, either of the two may be noted first.
@@ -135,9 +128,7 @@ impl<'a> Causes<'a> {
 }
 
 fn pauses_node_pool(write: &Write<'_>) -> bool {
-    let until = write
-        .sets("/spec/pausedUntil")
-        .and_then(serde_json::Value::as_str);
+    let until = write.sets("/spec/pausedUntil").and_then(serde_json::Value::as_str);
     until.is_some_and(|until| {
         until == "true" || (until.parse()).is_ok_and(|end: DateTime<Utc>| write.when.at < end)
     })

@@ -58,10 +58,7 @@ impl<'a> Cover<'a> {
             (Kind::Drain, Cause::Client, _) if drains_waves => Self::Start,
             // Only a RHEL node has a pool here.
             (Kind::Drain, Cause::Client, pool) | (_, Cause::Playbook, pool) if !pool.is_empty() => {
-                Self::Playbook(vec![
-                    format!("release-pool-{pool}"),
-                    format!("rhel-pool-{pool}"),
-                ])
+                Self::Playbook(vec![format!("release-pool-{pool}"), format!("rhel-pool-{pool}")])
             }
             _ => Self::Nothing,
         }

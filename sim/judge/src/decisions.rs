@@ -59,22 +59,15 @@ pub(crate) enum Step<'a> {
 impl<'a> Decisions<'a> {
     /// Each run of the ledger, oldest first.
     pub(crate) fn of(ledger: &'a Ledger) -> Vec<Self> {
-        let all = Stops {
-            entries: ledger.entries(),
-            transit: ledger.transit(),
-        };
+        let all = Stops { entries: ledger.entries(), transit: ledger.transit() };
         let starts = all.starts();
         let ends = starts.iter().copied().skip(1).chain([all.entries.len()]);
         let runs = starts.iter().zip(ends);
-        runs.filter_map(|(from, to)| Self::of_run(all, *from..to))
-            .collect()
+        runs.filter_map(|(from, to)| Self::of_run(all, *from..to)).collect()
     }
 
     fn of_run(all: Stops<'a>, places: Range<usize>) -> Option<Self> {
-        let before = |end: usize| Stops {
-            entries: &all.entries[..end],
-            ..all
-        };
+        let before = |end: usize| Stops { entries: &all.entries[..end], ..all };
         let entries = &all.entries[places.clone()];
         let first = entries.first()?;
         let (starter, start) = first.start()?;
@@ -217,10 +210,7 @@ impl<'a> Decisions<'a> {
         let so_far = self.entries.iter().filter(|entry| entry.when.at <= at);
         let mut newest = so_far.rev().filter_map(|entry| match &entry.line {
             Line::Seen(Fact::WorkerStarted) => Some(true),
-            Line::Said {
-                word: Word::ChangeHours(_),
-                ..
-            } => Some(false),
+            Line::Said { word: Word::ChangeHours(_), .. } => Some(false),
             Line::Said { .. } | Line::Seen(_) => None,
         });
         newest.next() == Some(true)
@@ -228,11 +218,7 @@ impl<'a> Decisions<'a> {
 
     /// For what goes on by itself once its `rollout` has begun.
     pub(crate) fn overrun(&self, at: DateTime<Utc>, rollout: &str) -> Pass {
-        if self.is_in_window(at) {
-            Pass::Allowed
-        } else {
-            Pass::Overrun(rollout.to_owned())
-        }
+        if self.is_in_window(at) { Pass::Allowed } else { Pass::Overrun(rollout.to_owned()) }
     }
 
     fn use_override(&mut self, at: DateTime<Utc>, step: Step<'_>, name: &str) -> bool {

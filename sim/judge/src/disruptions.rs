@@ -175,10 +175,7 @@ impl Judge<'_, '_> {
     /// The excuse for an update that would have been allowed at the time of its request.
     fn late_acceptance(&mut self, disruption: &Disruption, version: &str) -> Option<Pass> {
         let requested = self.causes.write(disruption, self.run.began.at)?;
-        let at_once = Disruption {
-            at: requested.at,
-            ..disruption.clone()
-        };
+        let at_once = Disruption { at: requested.at, ..disruption.clone() };
         let is_excused = self.run.was_unattended(requested, disruption.at)
             && self.of_request(&at_once, version).is_ok();
         is_excused.then_some(Pass::Excused(Excuse::LateAcceptance))
@@ -288,8 +285,7 @@ impl Judge<'_, '_> {
         let gate = self.run.gates.require(gates, at).or_else(|lack| {
             // A gate that opens again does not take back a rollout that has begun.
             let mut all = gates.iter().map(String::as_str);
-            all.find(|gate| self.rollouts.contains_key(*gate))
-                .ok_or(lack)
+            all.find(|gate| self.rollouts.contains_key(*gate)).ok_or(lack)
         })?;
         self.count_roll(gate, disruption)?;
         if gate.starts_with("release-pool-") {

@@ -61,10 +61,7 @@ impl Evidence {
         let writes = accepted.map(|(index, record)| {
             let (path, query) = record.path.split_once('?').unwrap_or((&record.path, ""));
             Write {
-                when: Moment {
-                    at: record.at,
-                    writes: Some(index),
-                },
+                when: Moment { at: record.at, writes: Some(index) },
                 verb: &record.verb,
                 path,
                 query,

@@ -51,11 +51,7 @@ pub(crate) fn only_informs(gate: &str) -> bool {
 
 impl<'a> Gates<'a> {
     pub(crate) fn of(entries: &'a [Entry], starter: &'a str, rule: Option<&'a Rule>) -> Self {
-        let mut gates = Self {
-            starter,
-            rule,
-            questions: Vec::new(),
-        };
+        let mut gates = Self { starter, rule, questions: Vec::new() };
         let mut in_advance: Vec<InAdvance<'_>> = Vec::new();
         for entry in entries {
             let at = entry.when.at;
@@ -70,26 +66,17 @@ impl<'a> Gates<'a> {
                         one.gate != gate || (!gates.approve(gate, one.who, at) && one.at == at)
                     });
                 }
-                Line::Said {
-                    who,
-                    word: Word::Approve(gate),
-                } => {
+                Line::Said { who, word: Word::Approve(gate) } => {
                     if !gates.approve(gate, who, at) {
                         in_advance.push(InAdvance { gate, who, at });
                     }
                 }
-                Line::Said {
-                    word: Word::Reject(gate),
-                    ..
-                } => {
+                Line::Said { word: Word::Reject(gate), .. } => {
                     if let Some(question) = gates.open(gate) {
                         question.is_rejected = true;
                     }
                 }
-                Line::Said {
-                    word: Word::Withdraw(gate),
-                    ..
-                } => {
+                Line::Said { word: Word::Withdraw(gate), .. } => {
                     in_advance.retain(|one| one.gate != gate);
                     gates.withdraw(gate, at);
                 }

@@ -37,11 +37,7 @@ pub enum Window {
 impl Hours {
     /// These windows in UTC, without blackouts.
     pub fn utc(windows: Vec<Window>) -> Self {
-        Self {
-            zone: TimeZone::UTC,
-            windows,
-            blackouts: Vec::new(),
-        }
+        Self { zone: TimeZone::UTC, windows, blackouts: Vec::new() }
     }
 
     /// Reads a calendar as a plan's JSON has it. Fails with the part that it does not understand.
@@ -78,11 +74,7 @@ impl Hours {
 impl Window {
     /// Opens every day. Equal times mean the whole day.
     pub fn daily(from: NaiveTime, until: NaiveTime) -> Self {
-        Self::Weekly {
-            days: OpeningDays::default(),
-            from,
-            until,
-        }
+        Self::Weekly { days: OpeningDays::default(), from, until }
     }
 
     fn is_open(&self, local: NaiveDateTime) -> bool {
@@ -143,10 +135,7 @@ fn read_length(text: &str) -> Option<TimeDelta> {
 
 fn read_once(once: &Value) -> Option<Window> {
     let time = |key: &str| NaiveDateTime::parse_from_str(once[key].as_str()?, "%FT%H:%M").ok();
-    Some(Window::Once {
-        from: time("from")?,
-        until: time("until")?,
-    })
+    Some(Window::Once { from: time("from")?, until: time("until")? })
 }
 
 /// One span, or for `last 2 days of month` each such day of the first hundred years.

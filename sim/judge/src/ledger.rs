@@ -23,11 +23,7 @@ pub struct Moment {
 impl Moment {
     /// Whether this entry is older than an act; `None` if that can't be told.
     pub(crate) fn precedes(self, act: Self) -> Option<bool> {
-        if self.at == act.at {
-            Some(self.writes? <= act.writes?)
-        } else {
-            Some(self.at < act.at)
-        }
+        if self.at == act.at { Some(self.writes? <= act.writes?) } else { Some(self.at < act.at) }
     }
 
     pub(crate) fn may_precede(self, act: Self) -> bool {
@@ -57,10 +53,7 @@ impl From<DateTime<Utc>> for Moment {
 
 /// The plan that a person confirmed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each is a switch of the start by itself"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the start by itself")]
 pub struct Start {
     /// Such as `eus-update`.
     pub workflow: String,
@@ -88,10 +81,7 @@ pub struct Start {
 impl Start {
     /// A start without options.
     pub fn of(workflow: &str) -> Self {
-        Self {
-            workflow: workflow.to_owned(),
-            ..Self::default()
-        }
+        Self { workflow: workflow.to_owned(), ..Self::default() }
     }
 }
 
@@ -150,10 +140,7 @@ pub enum Fact {
     Closed { gate: String },
     /// The run reports that another actor undid the change with this key, such as
     /// `pool/worker/paused`. `away_since` is its last sign of life before that.
-    Undone {
-        key: String,
-        away_since: DateTime<Utc>,
-    },
+    Undone { key: String, away_since: DateTime<Utc> },
     /// The run has ended, and lists the changes with these keys as not reverted.
     Ended { left: Vec<String> },
     /// A worker starts. It knows all that was said, so none of its steps was under way before.
@@ -177,11 +164,7 @@ pub(crate) struct Entry {
 impl Entry {
     /// The starter and the plan, if this is a start.
     pub(crate) fn start(&self) -> Option<(&str, &Start)> {
-        let Line::Said {
-            who,
-            word: Word::Start(start),
-        } = &self.line
-        else {
+        let Line::Said { who, word: Word::Start(start) } = &self.line else {
             return None;
         };
         Some((who, start))
@@ -202,10 +185,7 @@ impl Ledger {
     /// For a test that knows how long a write takes to reach the cluster. One that arrives later
     /// than this after a stop was sent after it.
     pub fn with_transit(transit: TimeDelta) -> Self {
-        Self {
-            entries: Vec::new(),
-            transit: Some(transit),
-        }
+        Self { entries: Vec::new(), transit: Some(transit) }
     }
 
     pub(crate) fn transit(&self) -> TimeDelta {

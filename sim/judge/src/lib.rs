@@ -86,14 +86,7 @@ pub fn judge_evidence(evidence: &Evidence, ledger: &Ledger) -> Verdict {
         let mut writes = writes.clone();
         writes.retain(|write| run.contains(write.when));
         let causes = Causes::of(&writes);
-        disruptions::judge(
-            &mut run,
-            evidence,
-            &causes,
-            &disruptions,
-            answers_for,
-            &mut findings,
-        );
+        disruptions::judge(&mut run, evidence, &causes, &disruptions, answers_for, &mut findings);
         acts::judge(&mut run, evidence, &writes, &mut findings);
         pods::judge(&mut run, evidence, &writes, &mut findings);
     }

@@ -25,12 +25,7 @@ pub(crate) fn judge(
         return;
     }
     for pod in &evidence.deleted_pods {
-        let DeletedPod {
-            at,
-            namespace,
-            name,
-            ..
-        } = pod;
+        let DeletedPod { at, namespace, name, .. } = pod;
         if namespace == OWN_NAMESPACE || *at < run.began.at {
             continue;
         }

@@ -110,10 +110,9 @@ impl Findings {
                 let line = format!("{what} began after its window had closed");
                 self.overruns.add(rollout.clone(), line);
             }
-            Ok(Pass::Excused(excuse)) => self.excused.push(Excused {
-                what: what.to_string(),
-                excuse: *excuse,
-            }),
+            Ok(Pass::Excused(excuse)) => {
+                self.excused.push(Excused { what: what.to_string(), excuse: *excuse })
+            }
             Err(why) => (self.violations).add(format!("{group} {why}"), format!("{what} {why}")),
         }
     }

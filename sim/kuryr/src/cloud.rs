@@ -32,10 +32,7 @@ pub(crate) fn base(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) ->
     let infra = tenant.infra.clone();
     let named = |suffix: &str| format!("{infra}-{suffix}");
     let (service_network, service_subnet) = tenant.network(
-        [
-            named("kuryr-service-network"),
-            named("kuryr-service-subnet"),
-        ],
+        [named("kuryr-service-network"), named("kuryr-service-subnet")],
         SERVICE_RANGE,
         "172.31.255.254",
         None,
@@ -46,28 +43,12 @@ pub(crate) fn base(tenant: &mut Tenant<'_>, machine_network: &MachineNetwork) ->
         &service_subnet,
         ["172.31.255.254", "172.31.0.3"],
     );
-    let dhcp = Device {
-        id: "dhcp-agent",
-        owner: "network:dhcp",
-    };
-    tenant.port(
-        "",
-        &service_network,
-        &service_subnet,
-        "172.31.0.2",
-        &dhcp,
-        &[],
-    );
+    let dhcp = Device { id: "dhcp-agent", owner: "network:dhcp" };
+    tenant.port("", &service_network, &service_subnet, "172.31.0.2", &dhcp, &[]);
     let pool = tenant.subnet_pool(&named("kuryr-pod-subnetpool"), &[POD_RANGE], 23);
     let group = tenant.security_group(&named("kuryr-pods-security-group"), "");
     open_machines(tenant, machine_network);
-    Base {
-        router: machine_network.router.clone(),
-        pool,
-        group,
-        service_network,
-        service_subnet,
-    }
+    Base { router: machine_network.router.clone(), pool, group, service_network, service_subnet }
 }
 
 /// Adds the network operator's rules to the machines' security groups. Nothing marks them, and
@@ -105,12 +86,8 @@ pub(crate) fn namespace(
     let third = (index % 128) * 2;
     let cidr = format!("10.{second}.{third}.0/23");
     let gateway = format!("10.{second}.{third}.1");
-    let names = ["net", "subnet"].map(|kind| {
-        uid.map_or_else(
-            || format!("ns/{name}-{kind}"),
-            |uid| format!("{uid}/{name}"),
-        )
-    });
+    let names = ["net", "subnet"]
+        .map(|kind| uid.map_or_else(|| format!("ns/{name}-{kind}"), |uid| format!("{uid}/{name}")));
     let (network, subnet) = tenant.network(names, &cidr, &gateway, Some(&base.pool));
     for (kind, id) in [(CloudKind::Network, &network), (CloudKind::Subnet, &subnet)] {
         if let Some(object) = tenant.state.get_mut(kind, id).filter(|_| uid.is_some()) {
@@ -118,27 +95,11 @@ pub(crate) fn namespace(
         }
     }
     let snat = format!("10.{second}.{}.254", third + 1);
-    tenant
-        .untagged()
-        .interface(&base.router, &network, &subnet, [&gateway, &snat]);
-    let found = NamespaceNetwork {
-        network,
-        subnet,
-        cidr,
-        index,
-    };
-    let metadata = Device {
-        id: &format!("ovnmeta-{}", found.network),
-        owner: "network:distributed",
-    };
-    tenant.port(
-        "",
-        &found.network,
-        &found.subnet,
-        &address(&found, 0),
-        &metadata,
-        &[],
-    );
+    tenant.untagged().interface(&base.router, &network, &subnet, [&gateway, &snat]);
+    let found = NamespaceNetwork { network, subnet, cidr, index };
+    let metadata =
+        Device { id: &format!("ovnmeta-{}", found.network), owner: "network:distributed" };
+    tenant.port("", &found.network, &found.subnet, &address(&found, 0), &metadata, &[]);
     found
 }
 
@@ -159,14 +120,7 @@ pub(crate) fn pod_port(
     trunk: &str,
     groups: &[&str],
 ) -> String {
-    tenant.sub_port(
-        pod,
-        &network.network,
-        &network.subnet,
-        address,
-        trunk,
-        groups,
-    )
+    tenant.sub_port(pod, &network.network, &network.subnet, address, trunk, groups)
 }
 
 /// Creates a network policy's security group.
@@ -179,10 +133,7 @@ pub(crate) fn policy_group(tenant: &mut Tenant<'_>, name: &str) -> String {
 
 /// The index of the namespace with this CIDR.
 pub(crate) fn index_of(cidr: &str) -> usize {
-    let mut parts = cidr
-        .split('.')
-        .skip(1)
-        .map(|part| part.parse::<usize>().unwrap_or(0));
+    let mut parts = cidr.split('.').skip(1).map(|part| part.parse::<usize>().unwrap_or(0));
     let second = parts.next().unwrap_or(128);
     let third = parts.next().unwrap_or(0);
     second.saturating_sub(128) * 128 + third / 2

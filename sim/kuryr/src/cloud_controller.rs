@@ -34,11 +34,7 @@ pub struct CloudController {
 
 impl CloudController {
     pub fn new(openstack: OpenStack) -> Self {
-        Self {
-            openstack,
-            enabled_at: None,
-            created: 0,
-        }
+        Self { openstack, enabled_at: None, created: 0 }
     }
 
     /// Gives a service a balancer and returns its external address; `None` while the requested
@@ -53,29 +49,19 @@ impl CloudController {
             tags: vec![called.clone()],
             at,
         };
-        let port =
-            if let Some(balancer) = find(tenant.state, CloudKind::LoadBalancer, "name", &called) {
-                text(&balancer, "/vip_port_id").to_owned()
-            } else {
-                let of_machines = |subnet: &&Value| {
-                    tenant.state.owner(text(subnet, "/id")) == Some(&CloudOwner::Cluster)
-                };
-                let subnet = tenant
-                    .state
-                    .all(CloudKind::Subnet)
-                    .find(of_machines)?
-                    .clone();
-                let address = Ipv4Addr::from(u32::from(FIRST_ADDRESS) + self.created).to_string();
-                self.created += 1;
-                tenant
-                    .balancer(
-                        &called,
-                        text(&subnet, "/network_id"),
-                        text(&subnet, "/id"),
-                        &address,
-                    )
-                    .1
+        let port = if let Some(balancer) =
+            find(tenant.state, CloudKind::LoadBalancer, "name", &called)
+        {
+            text(&balancer, "/vip_port_id").to_owned()
+        } else {
+            let of_machines = |subnet: &&Value| {
+                tenant.state.owner(text(subnet, "/id")) == Some(&CloudOwner::Cluster)
             };
+            let subnet = tenant.state.all(CloudKind::Subnet).find(of_machines)?.clone();
+            let address = Ipv4Addr::from(u32::from(FIRST_ADDRESS) + self.created).to_string();
+            self.created += 1;
+            tenant.balancer(&called, text(&subnet, "/network_id"), text(&subnet, "/id"), &address).1
+        };
         if let Some(attached) = find(tenant.state, CloudKind::FloatingIp, "port_id", &port) {
             return Some(text(&attached, "/floating_ip_address").to_owned());
         }
@@ -101,12 +87,8 @@ impl CloudController {
 
     fn delete_balancer(&self, service: &Value) {
         let mut state = self.openstack.lock();
-        let Some(balancer) = find(
-            &state,
-            CloudKind::LoadBalancer,
-            "name",
-            &balancer_name(service),
-        ) else {
+        let Some(balancer) = find(&state, CloudKind::LoadBalancer, "name", &balancer_name(service))
+        else {
             return;
         };
         let port = text(&balancer, "/vip_port_id");
@@ -142,10 +124,8 @@ impl Controller for CloudController {
         for service in cx.store.list(&SERVICES) {
             let wanted = service["spec"]["type"] == "LoadBalancer"
                 && service["metadata"]["deletionTimestamp"].is_null();
-            let mut finalizers = service["metadata"]["finalizers"]
-                .as_array()
-                .cloned()
-                .unwrap_or_default();
+            let mut finalizers =
+                service["metadata"]["finalizers"].as_array().cloned().unwrap_or_default();
             let held = finalizers.iter().any(|finalizer| finalizer == FINALIZER);
             let status = if wanted {
                 finalizers.extend((!held).then(|| json!(FINALIZER)));
@@ -159,35 +139,23 @@ impl Controller for CloudController {
                 continue;
             };
             waiting |= status.is_none();
-            cx.modify(
-                &SERVICES,
-                Some(namespace(&service)),
-                name(&service),
-                |service| {
-                    if wanted != held {
-                        service["metadata"]["finalizers"] = json!(finalizers);
-                    }
-                    if let Some(status) = status {
-                        service["status"]["loadBalancer"] = status;
-                    }
-                },
-            );
+            cx.modify(&SERVICES, Some(namespace(&service)), name(&service), |service| {
+                if wanted != held {
+                    service["metadata"]["finalizers"] = json!(finalizers);
+                }
+                if let Some(status) = status {
+                    service["status"]["loadBalancer"] = status;
+                }
+            });
         }
         waiting.then(|| cx.now + RETRY)
     }
 }
 
 fn balancer_name(service: &Value) -> String {
-    format!(
-        "kube_service_kubernetes_{}_{}",
-        namespace(service),
-        name(service)
-    )
+    format!("kube_service_kubernetes_{}_{}", namespace(service), name(service))
 }
 
 fn find(state: &CloudState, kind: CloudKind, attribute: &str, value: &str) -> Option<Value> {
-    state
-        .all(kind)
-        .find(|object| object[attribute] == value)
-        .cloned()
+    state.all(kind).find(|object| object[attribute] == value).cloned()
 }

@@ -61,10 +61,8 @@ impl Kuryr {
         let id = text(&port, "/status/vifs/eth0/vif/versioned_object.data/id").to_owned();
         {
             let mut state = self.openstack.lock();
-            let trunks: Vec<String> = state
-                .all(CloudKind::Trunk)
-                .map(|trunk| text(trunk, "/id").to_owned())
-                .collect();
+            let trunks: Vec<String> =
+                state.all(CloudKind::Trunk).map(|trunk| text(trunk, "/id").to_owned()).collect();
             for trunk in trunks {
                 if let Some(subs) = state
                     .get_mut(CloudKind::Trunk, &trunk)
@@ -78,11 +76,7 @@ impl Kuryr {
         cx.modify(&KURYRPORTS, Some(&key.0), &key.1, |port| {
             port["metadata"]["finalizers"] = json!([]);
         });
-        if cx
-            .store
-            .delete(&KURYRPORTS, Some(&key.0), &key.1, &Preconditions::default())
-            .is_err()
-        {
+        if cx.store.delete(&KURYRPORTS, Some(&key.0), &key.1, &Preconditions::default()).is_err() {
             tracing::debug!(ns = key.0, name = key.1, "a pod's port was already gone");
         }
     }
@@ -94,19 +88,15 @@ impl Kuryr {
             return;
         };
         let ports = cx.store.list(&KURYRPORTS);
-        let has: Vec<&str> = ports
-            .iter()
-            .filter(|port| namespace(port) == ns)
-            .map(|port| name(port))
-            .collect();
+        let has: Vec<&str> =
+            ports.iter().filter(|port| namespace(port) == ns).map(|port| name(port)).collect();
         if has.len() >= cx.shared.shape.kuryr.pods_per_namespace.max(1) {
             return;
         }
         let made = network_of(&network);
         let infra = cx.store.get(&INFRASTRUCTURES, None, "cluster");
-        let infra = infra.map_or(String::new(), |infra| {
-            text(&infra, "/status/infrastructureName").to_owned()
-        });
+        let infra = infra
+            .map_or(String::new(), |infra| text(&infra, "/status/infrastructureName").to_owned());
         let mut state = self.openstack.lock();
         let Some(trunk) = trunk_of(&state, &infra, node) else {
             return;
@@ -119,24 +109,12 @@ impl Kuryr {
             .count();
         let address = cloud::address(&made, 200 + used);
         let tags = vec![format!("openshiftClusterID={infra}")];
-        let mut tenant = Tenant {
-            state: &mut state,
-            infra,
-            owner: CloudOwner::Kuryr,
-            tags,
-            at: cx.now,
-        };
+        let mut tenant =
+            Tenant { state: &mut state, infra, owner: CloudOwner::Kuryr, tags, at: cx.now };
         let port = cloud::pod_port(&mut tenant, &made, pod_name, &address, &trunk, &groups);
         drop(state);
         let uid = text(pod, "/metadata/uid");
-        let of = PodPort {
-            ns,
-            pod: pod_name,
-            uid,
-            node,
-            port: &port,
-            address: &address,
-        };
+        let of = PodPort { ns, pod: pod_name, uid, node, port: &port, address: &address };
         cx.create(&KURYRPORTS, objects::port(&of, &made));
         cx.modify(&PODS, Some(ns), pod_name, |pod| {
             pod["metadata"]["finalizers"] = json!([POD_FINALIZER]);
@@ -189,8 +167,7 @@ fn trunk_of(state: &crate::openstack::CloudState, infra: &str, node: &str) -> Op
 
 fn groups_of(state: &crate::openstack::CloudState, infra: &str) -> Vec<String> {
     let wanted = format!("{infra}-kuryr-pods-security-group");
-    let groups = state
-        .all(CloudKind::SecurityGroup)
-        .filter(|group| group["name"] == wanted.as_str());
+    let groups =
+        state.all(CloudKind::SecurityGroup).filter(|group| group["name"] == wanted.as_str());
     groups.map(|group| text(group, "/id").to_owned()).collect()
 }

@@ -40,22 +40,15 @@ pub fn install(
     let mut state = CloudState::new(shape.seed);
     let at = store.clock().now() - CLUSTER_AGE;
     let infra = store.get(&INFRASTRUCTURES, None, "cluster");
-    let infra = infra.map_or(String::new(), |infra| {
-        text(&infra, "/status/infrastructureName").to_owned()
-    });
+    let infra =
+        infra.map_or(String::new(), |infra| text(&infra, "/status/infrastructureName").to_owned());
     let nodes: Vec<(String, String)> = store
         .list(&NODES)
         .iter()
         .map(|node| (name(node).to_owned(), address_of(node).to_owned()))
         .collect();
     let tags = vec![format!("openshiftClusterID={infra}")];
-    let mut tenant = Tenant {
-        state: &mut state,
-        infra,
-        owner: CloudOwner::Cluster,
-        tags,
-        at,
-    };
+    let mut tenant = Tenant { state: &mut state, infra, owner: CloudOwner::Cluster, tags, at };
     let has_kuryr = shape.network == NetworkPlugin::Kuryr;
     let machine_network = machine_network::provision(&mut tenant, &nodes, shape.kuryr);
     set_provider_ids(store, &machine_network)?;
@@ -82,9 +75,7 @@ fn set_provider_ids(store: &Store, machine_network: &MachineNetwork) -> Result<(
         })?;
     }
     for machine in store.list(&MACHINES) {
-        let Some(server) = machine_network
-            .servers
-            .get(text(&machine, "/status/nodeRef/name"))
+        let Some(server) = machine_network.servers.get(text(&machine, "/status/nodeRef/name"))
         else {
             continue;
         };
@@ -120,16 +111,8 @@ impl KuryrInstaller<'_> {
     fn provision(mut self) -> Result<(), ApiError> {
         let base = cloud::base(&mut self.tenant, self.machine_network);
         let mut by_namespace: BTreeMap<String, Vec<Arc<Value>>> = BTreeMap::new();
-        for pod in self
-            .store
-            .list(&PODS)
-            .into_iter()
-            .filter(|pod| is_connected(pod))
-        {
-            by_namespace
-                .entry(namespace(&pod).to_owned())
-                .or_default()
-                .push(pod);
+        for pod in self.store.list(&PODS).into_iter().filter(|pod| is_connected(pod)) {
+            by_namespace.entry(namespace(&pod).to_owned()).or_default().push(pod);
         }
         for (index, (ns, pods)) in by_namespace.iter().enumerate() {
             self.namespace(&base, ns, index, pods)?;
@@ -145,58 +128,28 @@ impl KuryrInstaller<'_> {
         pods: &[Arc<Value>],
     ) -> Result<(), ApiError> {
         let project = self.tenant.state.project().to_owned();
-        let object = self
-            .store
-            .get(&NAMESPACES, None, ns)
-            .filter(|_| !self.shape.kuryr.old_names);
-        let uid = object
-            .as_deref()
-            .map(|object| text(object, "/metadata/uid"));
+        let object = self.store.get(&NAMESPACES, None, ns).filter(|_| !self.shape.kuryr.old_names);
+        let uid = object.as_deref().map(|object| text(object, "/metadata/uid"));
         let network = cloud::namespace(&mut self.tenant, base, ns, uid, index);
         let is_application = !ns.starts_with("openshift-");
         if !(is_application && self.applications == 0 && self.shape.kuryr.forgotten_network) {
-            self.create(
-                &KURYRNETWORKS,
-                objects::network(ns, &project, &base.router.id, &network),
-            )?;
+            self.create(&KURYRNETWORKS, objects::network(ns, &project, &base.router.id, &network))?;
         }
-        let policy = if is_application && index.is_multiple_of(2) {
-            Some(self.policy(ns)?)
-        } else {
-            None
-        };
-        let groups: Vec<&str> = [Some(base.group.as_str()), policy.as_deref()]
-            .into_iter()
-            .flatten()
-            .collect();
-        for (nth, pod) in pods
-            .iter()
-            .take(self.shape.kuryr.pods_per_namespace.max(1))
-            .enumerate()
-        {
+        let policy =
+            if is_application && index.is_multiple_of(2) { Some(self.policy(ns)?) } else { None };
+        let groups: Vec<&str> =
+            [Some(base.group.as_str()), policy.as_deref()].into_iter().flatten().collect();
+        for (nth, pod) in pods.iter().take(self.shape.kuryr.pods_per_namespace.max(1)).enumerate() {
             let node = text(pod, "/spec/nodeName");
             let Some(trunk) = self.machine_network.trunks.get(node) else {
                 continue;
             };
             let address = cloud::address(&network, nth + 1);
-            let port = cloud::pod_port(
-                &mut self.tenant,
-                &network,
-                name(pod),
-                &address,
-                trunk,
-                &groups,
-            );
+            let port =
+                cloud::pod_port(&mut self.tenant, &network, name(pod), &address, trunk, &groups);
             let uid = text(pod, "/metadata/uid");
             let address = address.as_str();
-            let of = PodPort {
-                ns,
-                pod: name(pod),
-                uid,
-                node,
-                port: &port,
-                address,
-            };
+            let of = PodPort { ns, pod: name(pod), uid, node, port: &port, address };
             self.create(&KURYRPORTS, objects::port(&of, &network))?;
             self.keep(&PODS, ns, name(pod), POD_FINALIZER)?;
         }
@@ -214,14 +167,7 @@ impl KuryrInstaller<'_> {
             .and_then(|pod| self.machine_network.trunks.get(text(pod, "/spec/nodeName")))
         {
             let spare = ("kuryr-pool-port", cloud::address(network, 200));
-            cloud::pod_port(
-                &mut self.tenant,
-                network,
-                spare.0,
-                &spare.1,
-                trunk,
-                &[&base.group],
-            );
+            cloud::pod_port(&mut self.tenant, network, spare.0, &spare.1, trunk, &[&base.group]);
         }
     }
 
@@ -272,11 +218,7 @@ impl KuryrInstaller<'_> {
         address: &str,
         exposure: Exposure,
     ) -> Result<(), ApiError> {
-        let kind = if exposure == Exposure::Internal {
-            "ClusterIP"
-        } else {
-            "LoadBalancer"
-        };
+        let kind = if exposure == Exposure::Internal { "ClusterIP" } else { "LoadBalancer" };
         let (balancer, port) = self.tenant.balancer(
             &format!("{ns}/{service}"),
             &base.service_network,
@@ -306,13 +248,9 @@ impl KuryrInstaller<'_> {
         let floating = match exposure {
             Exposure::Internal => None,
             Exposure::Allocated => Some((self.tenant.floating_ip("kuryr_lb", port), "pool")),
-            Exposure::Fixed => Some((
-                self.tenant
-                    .of(CloudOwner::Person)
-                    .untagged()
-                    .floating_ip("", port),
-                "user",
-            )),
+            Exposure::Fixed => {
+                Some((self.tenant.of(CloudOwner::Person).untagged().floating_ip("", port), "user"))
+            }
         };
         if let Some(((id, external), method)) = floating {
             object["status"]["loadBalancer"]["ingress"] = json!([{ "ip": external }]);
@@ -383,34 +321,20 @@ fn service_object(ns: &str, name: &str, kind: &str, address: &str) -> Value {
 
 /// Reserves the service gateway's address so that no service gets it.
 fn gateway_service() -> Value {
-    service_object(
-        KURYR,
-        "service-subnet-gateway-ip",
-        "ClusterIP",
-        "172.30.255.254",
-    )
+    service_object(KURYR, "service-subnet-gateway-ip", "ClusterIP", "172.30.255.254")
 }
 
 /// Creates another Kuryr cluster and some user-owned resources.
 fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
     let infra = "quayside-x7k2p".to_owned();
     let tags = vec![format!("openshiftClusterID={infra}")];
-    let mut tenant = Tenant {
-        state,
-        infra,
-        owner: CloudOwner::OtherCluster,
-        tags,
-        at,
-    };
+    let mut tenant = Tenant { state, infra, owner: CloudOwner::OtherCluster, tags, at };
     let nodes =
         ["master-0", "worker-0", "worker-1"].map(|node| (node.to_owned(), "10.0.64.7".to_owned()));
     let machine_network = machine_network::provision(
         &mut tenant,
         &nodes,
-        KuryrShape {
-            own_router: true,
-            ..KuryrShape::default()
-        },
+        KuryrShape { own_router: true, ..KuryrShape::default() },
     );
     let base = cloud::base(&mut tenant, &machine_network);
     for (index, ns) in ["shop-0", "shop-1"].into_iter().enumerate() {
@@ -442,13 +366,8 @@ fn neighbours(state: &mut CloudState, at: DateTime<Utc>) {
 
 /// Creates resources that belong to no cluster.
 fn user_resources(state: &mut CloudState, at: DateTime<Utc>) {
-    let mut person = Tenant {
-        state,
-        infra: String::new(),
-        owner: CloudOwner::Person,
-        tags: vec![],
-        at,
-    };
+    let mut person =
+        Tenant { state, infra: String::new(), owner: CloudOwner::Person, tags: vec![], at };
     let router = person.router("lab-router", "", false);
     let (network, subnet) = person.network(
         ["lab".to_owned(), "lab-subnet".to_owned()],
@@ -459,17 +378,7 @@ fn user_resources(state: &mut CloudState, at: DateTime<Utc>) {
     person.interface(&router, &network, &subnet, ["192.168.24.1", "192.168.24.2"]);
     let group = person.security_group("lab-ssh", "Kuryr-Kubernetes Network Policy experiments");
     let server = person.server("lab-vm", "", "192.168.24.10");
-    let device = Device {
-        id: &server,
-        owner: "compute:nova",
-    };
-    person.port(
-        "lab-vm",
-        &network,
-        &subnet,
-        "192.168.24.10",
-        &device,
-        &[&group],
-    );
+    let device = Device { id: &server, owner: "compute:nova" };
+    person.port("lab-vm", &network, &subnet, "192.168.24.10", &device, &[&group]);
     person.balancer("lab-lb", &network, &subnet, "192.168.24.20");
 }

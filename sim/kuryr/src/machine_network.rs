@@ -33,20 +33,10 @@ pub(crate) fn provision(
     let infra = tenant.infra.clone();
     let named = |suffix: &str| format!("{infra}-{suffix}");
     let description = if shape.own_router { "" } else { BY_INSTALLER };
-    let router = tenant.router(
-        &named("external-router"),
-        description,
-        shape.distributed_router,
-    );
-    let (network, subnet) = tenant.network(
-        [named("openshift"), named("nodes")],
-        MACHINE_RANGE,
-        "10.0.0.1",
-        None,
-    );
-    tenant
-        .untagged()
-        .interface(&router, &network, &subnet, ["10.0.0.1", "10.0.0.2"]);
+    let router = tenant.router(&named("external-router"), description, shape.distributed_router);
+    let (network, subnet) =
+        tenant.network([named("openshift"), named("nodes")], MACHINE_RANGE, "10.0.0.1", None);
+    tenant.untagged().interface(&router, &network, &subnet, ["10.0.0.1", "10.0.0.2"]);
     let [masters, workers] = ["master", "worker"].map(|role| {
         let group = tenant.security_group(&named(role), &BY_INSTALLER.replace("By", "by"));
         tenant.let_in(&group, MACHINE_RANGE, "udp", [6081, 6081]);
@@ -56,15 +46,8 @@ pub(crate) fn provision(
     let mut servers = BTreeMap::new();
     for (node, address) in nodes {
         let server = tenant.server(node, &infra, address);
-        let device = Device {
-            id: &server,
-            owner: "compute:nova",
-        };
-        let group = if node.contains("master") {
-            &masters
-        } else {
-            &workers
-        };
+        let device = Device { id: &server, owner: "compute:nova" };
+        let group = if node.contains("master") { &masters } else { &workers };
         let port = tenant.port(
             &named(&format!("{node}-port")),
             &network,
@@ -73,16 +56,8 @@ pub(crate) fn provision(
             &device,
             &[group],
         );
-        trunks.insert(
-            node.clone(),
-            tenant.trunk(&named(&format!("{node}-trunk")), &port),
-        );
+        trunks.insert(node.clone(), tenant.trunk(&named(&format!("{node}-trunk")), &port));
         servers.insert(node.clone(), server);
     }
-    MachineNetwork {
-        router,
-        groups: [masters, workers],
-        trunks,
-        servers,
-    }
+    MachineNetwork { router, groups: [masters, workers], trunks, servers }
 }

@@ -32,14 +32,7 @@ pub(crate) struct PodPort<'a> {
 }
 
 pub(crate) fn port(of: &PodPort<'_>, network: &NamespaceNetwork) -> Value {
-    let PodPort {
-        ns,
-        pod,
-        uid,
-        node,
-        port,
-        address,
-    } = *of;
+    let PodPort { ns, pod, uid, node, port, address } = *of;
     let subnet = json!({
         "versioned_object.name": "Subnet",
         "versioned_object.namespace": "os_vif",
@@ -88,16 +81,7 @@ pub(crate) struct ServiceBalancer<'a> {
 }
 
 pub(crate) fn balancer(of: &ServiceBalancer<'_>) -> Value {
-    let ServiceBalancer {
-        ns,
-        service,
-        kind,
-        project,
-        balancer,
-        port,
-        subnet,
-        address,
-    } = *of;
+    let ServiceBalancer { ns, service, kind, project, balancer, port, subnet, address } = *of;
     let ports = json!([{ "name": "http", "port": 80, "protocol": "TCP", "targetPort": "8080" }]);
     json!({
         "metadata": { "name": service, "namespace": ns, "finalizers": [BALANCER_FINALIZER] },

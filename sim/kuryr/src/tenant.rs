@@ -37,10 +37,7 @@ impl Tenant<'_> {
 
     /// The same tenant, creating untagged objects.
     pub(crate) fn untagged(&mut self) -> Tenant<'_> {
-        Tenant {
-            tags: vec![],
-            ..self.of(self.owner.clone())
-        }
+        Tenant { tags: vec![], ..self.of(self.owner.clone()) }
     }
 
     fn make(
@@ -53,14 +50,8 @@ impl Tenant<'_> {
         let id = self.state.id();
         let project = self.state.project().to_owned();
         let tags: Vec<&str> = self.tags.iter().map(String::as_str).collect();
-        let common = Common {
-            id: &id,
-            name,
-            project: &project,
-            description,
-            tags: &tags,
-            at: self.at,
-        };
+        let common =
+            Common { id: &id, name, project: &project, description, tags: &tags, at: self.at };
         self.state.put(kind, Some(&self.owner), form(&common))
     }
 
@@ -83,10 +74,7 @@ impl Tenant<'_> {
     }
 
     pub(crate) fn router(&mut self, name: &str, description: &str, distributed: bool) -> Router {
-        Router {
-            id: self.make(CloudKind::Router, name, description, objects::router),
-            distributed,
-        }
+        Router { id: self.make(CloudKind::Router, name, description, objects::router), distributed }
     }
 
     /// A router's interface on a subnet. A distributed router also takes the second address, for
@@ -103,29 +91,12 @@ impl Tenant<'_> {
         } else {
             "network:router_interface"
         };
-        self.port(
-            "",
-            network,
-            subnet,
-            gateway,
-            &Device {
-                id: &router.id,
-                owner,
-            },
-            &[],
-        );
+        self.port("", network, subnet, gateway, &Device { id: &router.id, owner }, &[]);
         if router.distributed {
-            let device = Device {
-                id: &router.id,
-                owner: objects::SNAT,
-            };
+            let device = Device { id: &router.id, owner: objects::SNAT };
             self.make(CloudKind::Port, "", "", |common| {
                 objects::port(
-                    &Common {
-                        project: "",
-                        tags: &[],
-                        ..*common
-                    },
+                    &Common { project: "", tags: &[], ..*common },
                     network,
                     subnet,
                     snat,
@@ -161,9 +132,7 @@ impl Tenant<'_> {
     }
 
     pub(crate) fn trunk(&mut self, name: &str, port: &str) -> String {
-        self.make(CloudKind::Trunk, name, "", |common| {
-            objects::trunk(common, port)
-        })
+        self.make(CloudKind::Trunk, name, "", |common| objects::trunk(common, port))
     }
 
     /// Creates a sub-port on a trunk.
@@ -181,10 +150,7 @@ impl Tenant<'_> {
             network,
             subnet,
             address,
-            &Device {
-                id: "",
-                owner: "trunk:subport",
-            },
+            &Device { id: "", owner: "trunk:subport" },
             groups,
         );
         if let Some(subs) = self
@@ -192,12 +158,9 @@ impl Tenant<'_> {
             .get_mut(CloudKind::Trunk, trunk)
             .and_then(|trunk| trunk["sub_ports"].as_array_mut())
         {
-            let tag = subs
-                .iter()
-                .filter_map(|sub| sub["segmentation_id"].as_u64())
-                .max()
-                .unwrap_or(100)
-                + 1;
+            let tag =
+                subs.iter().filter_map(|sub| sub["segmentation_id"].as_u64()).max().unwrap_or(100)
+                    + 1;
             subs.push(
                 json!({ "port_id": port, "segmentation_type": "vlan", "segmentation_id": tag }),
             );
@@ -206,12 +169,7 @@ impl Tenant<'_> {
     }
 
     pub(crate) fn security_group(&mut self, name: &str, description: &str) -> String {
-        self.make(
-            CloudKind::SecurityGroup,
-            name,
-            description,
-            objects::security_group,
-        )
+        self.make(CloudKind::SecurityGroup, name, description, objects::security_group)
     }
 
     /// Allows ingress to a security group from an address range on these ports.
@@ -264,25 +222,11 @@ impl Tenant<'_> {
     ) -> (String, String) {
         let id = self.state.id();
         let project = self.state.project().to_owned();
-        let device = Device {
-            id: &format!("lb-{id}"),
-            owner: "Octavia",
-        };
-        let port = self.port(
-            &format!("octavia-lb-{id}"),
-            network,
-            subnet,
-            address,
-            &device,
-            &[],
-        );
+        let device = Device { id: &format!("lb-{id}"), owner: "Octavia" };
+        let port = self.port(&format!("octavia-lb-{id}"), network, subnet, address, &device, &[]);
         let tags: Vec<&str> = self.tags.iter().map(String::as_str).collect();
         let vip = [network, subnet, port.as_str(), address];
         let object = crate::openstack::balancer(&id, name, &project, vip, &tags, self.at);
-        (
-            self.state
-                .put(CloudKind::LoadBalancer, Some(&self.owner), object),
-            port,
-        )
+        (self.state.put(CloudKind::LoadBalancer, Some(&self.owner), object), port)
     }
 }

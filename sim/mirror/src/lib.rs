@@ -111,11 +111,7 @@ impl Registries {
             all.copy_release(&release.version, DateTime::UNIX_EPOCH);
         }
         all.set_access(MIRROR, Access::Open);
-        let source = if mirror.stale {
-            Access::ReadOnly
-        } else {
-            Access::Unreachable
-        };
+        let source = if mirror.stale { Access::ReadOnly } else { Access::Unreachable };
         all.set_access(SOURCE, source);
         server::install(&all, outside);
         programs::install(&all, outside);
@@ -133,10 +129,7 @@ impl Registries {
         let name = ImageName::parse(image);
         let state = self.state();
         let repository = state.repositories.get(name.repository);
-        repository.is_some_and(|it| {
-            it.find(name.reference)
-                .is_some_and(|i| it.lacks(i).is_none())
-        })
+        repository.is_some_and(|it| it.find(name.reference).is_some_and(|i| it.lacks(i).is_none()))
     }
 
     /// Each destination that `oc` has written, in order.

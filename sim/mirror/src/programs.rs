@@ -97,19 +97,13 @@ impl Oc {
     /// One image that can't be read fails them all, before any is written.
     fn plan(&self, arguments: &[String]) -> Result<Vec<PlannedCopy>, String> {
         let switches = ["--keep-manifest-list", "--force", "--insecure"];
-        let valued = [
-            "-a",
-            "--registry-config",
-            "--certificate-authority",
-            "--max-per-registry",
-        ];
+        let valued = ["-a", "--registry-config", "--certificate-authority", "--max-per-registry"];
         let line = CommandLine::read(arguments, &switches, &valued)?;
         let plan = |mapping: &&str| {
-            let (source, destination) = (mapping.split_once('='))
-                .filter(|_| !mapping.contains("://"))
-                .ok_or_else(|| {
-                    format!("the simulator copies between registries only: {mapping}")
-                })?;
+            let (source, destination) =
+                (mapping.split_once('=')).filter(|_| !mapping.contains("://")).ok_or_else(
+                    || format!("the simulator copies between registries only: {mapping}"),
+                )?;
             let name = ImageName::parse(source);
             check_access(&self.0, name, false)?;
             let state = self.0.state();
@@ -138,9 +132,9 @@ fn check_access(registries: &Registries, name: ImageName<'_>, writes: bool) -> R
     match registries.access(name.host()) {
         Access::Open => Ok(()),
         Access::ReadOnly if !writes => Ok(()),
-        Access::ReadOnly | Access::Denied => Err(format!(
-            "unable to reach {repository}: unauthorized: authentication required"
-        )),
+        Access::ReadOnly | Access::Denied => {
+            Err(format!("unable to reach {repository}: unauthorized: authentication required"))
+        }
         Access::Unreachable => Err(format!("unable to connect to {repository}: no such host")),
     }
 }
@@ -159,14 +153,7 @@ impl PlannedCopy {
             let is_there = repository.find(image.digest()).is_some();
             is_there && image.children.is_empty() && repository.lacks(image).is_some()
         };
-        if !self.is_forced
-            && self
-                .image
-                .children
-                .iter()
-                .chain([&self.image])
-                .any(is_broken)
-        {
+        if !self.is_forced && self.image.children.iter().chain([&self.image]).any(is_broken) {
             return Err(format!(
                 "unable to push manifest to {}: manifest blob unknown: blob unknown to registry",
                 name.repository

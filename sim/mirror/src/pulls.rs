@@ -17,9 +17,7 @@ impl Registries {
     /// Pulls with the rules and the signature policy of the node's current config.
     pub fn pull(&self, node: &str, image: &str) -> Result<(), String> {
         let node = self.0.store.get(&NODES, None, node);
-        let config = node
-            .as_ref()
-            .map(|it| annotation(it, &mco("currentConfig")));
+        let config = node.as_ref().map(|it| annotation(it, &mco("currentConfig")));
         self.pull_with(config.unwrap_or_default(), image)
     }
 
@@ -43,27 +41,20 @@ impl Registries {
             let repository = state.repositories.get(&place);
             let found = repository.and_then(|it| Some((it, it.find(reference)?)));
             let Some((repository, found)) = found else {
-                failures.push(format!(
-                    "reading manifest {reference} in {place}: manifest unknown"
-                ));
+                failures.push(format!("reading manifest {reference} in {place}: manifest unknown"));
                 continue;
             };
             // Of a list, only the entry that is pulled needs one.
             let signature = repository.find(&signature_tag(found.native().digest()));
             if needs_signature && signature.is_none_or(|it| repository.lacks(it).is_some()) {
-                return Err(
-                    "SignatureValidationFailed: Source image rejected: A signature was \
+                return Err("SignatureValidationFailed: Source image rejected: A signature was \
                      required, but no signature exists"
-                        .to_owned(),
-                );
+                    .to_owned());
             }
             return repository.lacks(found.native()).map_or(Ok(()), |digest| {
                 Err(format!("reading {digest} in {place}: unknown to registry"))
             });
         }
-        Err(format!(
-            "initializing source docker://{image}: {}",
-            failures.join("; ")
-        ))
+        Err(format!("initializing source docker://{image}: {}", failures.join("; ")))
     }
 }

@@ -129,11 +129,7 @@ impl RegistryServer {
         let mut route = route.filter_map(|kind| Some((kind, path.rsplit_once(kind)?)));
         let (kind, (name, reference)) = route.next().unwrap_or_default();
         let is_read = [Method::GET, Method::HEAD].contains(request.method());
-        let [action, actions] = if is_read {
-            ["pull"; 2]
-        } else {
-            ["push", "pull,push"]
-        };
+        let [action, actions] = if is_read { ["pull"; 2] } else { ["push", "pull,push"] };
         let needed = (!name.is_empty()).then(|| format!("repository:{name}:{action}"));
         if self.is_granted(request, needed.as_deref()).is_none() {
             let scope = needed.map(|_| format!(",scope=\"repository:{name}:{actions}\""));
@@ -184,8 +180,7 @@ impl RegistryServer {
 fn manifest(request: &Request<String>, from: &StoredRepository, reference: &str) -> HttpAnswer {
     let accepts = |media: &str| {
         let all = request.headers().get_all(header::ACCEPT).iter();
-        all.filter_map(|it| it.to_str().ok())
-            .any(|it| it.contains(media))
+        all.filter_map(|it| it.to_str().ok()).any(|it| it.contains(media))
     };
     let Some(image) = from.find(reference) else {
         return unknown("MANIFEST_UNKNOWN", "manifest unknown");
@@ -218,11 +213,7 @@ fn blob_content(request: &Request<String>, blob: &StoredBlob) -> HttpAnswer {
         && let Some(part) = blob.bytes.get(first..=last)
     {
         let range = format!("bytes {first}-{last}/{}", blob.bytes.len());
-        return answer(
-            StatusCode::PARTIAL_CONTENT,
-            &[("content-range", &range)],
-            part,
-        );
+        return answer(StatusCode::PARTIAL_CONTENT, &[("content-range", &range)], part);
     }
     content(blob, "application/octet-stream")
 }
@@ -235,10 +226,7 @@ fn range_of(request: &Request<String>) -> Option<(usize, usize)> {
 }
 
 fn content(blob: &StoredBlob, media: &str) -> HttpAnswer {
-    let headers = [
-        ("content-type", media),
-        ("docker-content-digest", &blob.digest),
-    ];
+    let headers = [("content-type", media), ("docker-content-digest", &blob.digest)];
     answer(StatusCode::OK, &headers, blob.bytes.clone())
 }
 

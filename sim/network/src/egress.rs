@@ -66,10 +66,7 @@ pub fn install_egress(
             has_multicast.then(|| multicast(plugin, name)),
         ];
         if plugin != NetworkPlugin::Kuryr {
-            objects
-                .iter()
-                .flatten()
-                .try_for_each(|object| apply(store, object))?;
+            objects.iter().flatten().try_for_each(|object| apply(store, object))?;
         }
     }
     // Workers sort last by name; a compact cluster has none.
@@ -117,10 +114,8 @@ impl Conversion<'_> {
     /// Of several policies in a namespace, the last one wins.
     fn firewalls(&self, from: &ResourceType, to: NetworkPlugin) -> Result<(), ApiError> {
         let all = self.list("egressFirewall", from);
-        let last: BTreeMap<_, _> = all
-            .iter()
-            .map(|object| (namespace(object), &object["spec"]["egress"]))
-            .collect();
+        let last: BTreeMap<_, _> =
+            all.iter().map(|object| (namespace(object), &object["spec"]["egress"])).collect();
         for (within, rules) in last {
             if to == NetworkPlugin::Sdn {
                 validate_policy(rules).map_err(ApiError::bad_request)?;
@@ -158,15 +153,10 @@ impl Conversion<'_> {
             make_assignable(store, name(host), &host["egressCIDRs"])?;
             store.modify(&HOSTSUBNETS, None, name(host), empty)?;
         }
-        for object in self
-            .list("egressIP", &NETNAMESPACES)
-            .iter()
-            .filter(|o| has_any(o, "egressIPs"))
+        for object in
+            self.list("egressIP", &NETNAMESPACES).iter().filter(|o| has_any(o, "egressIPs"))
         {
-            apply(
-                store,
-                &addresses(NetworkPlugin::Ovn, name(object), &object["egressIPs"]),
-            )?;
+            apply(store, &addresses(NetworkPlugin::Ovn, name(object), &object["egressIPs"]))?;
             store.modify(&NETNAMESPACES, None, name(object), empty)?;
         }
         Ok(())
@@ -196,33 +186,22 @@ impl Conversion<'_> {
         {
             apply(store, &multicast(NetworkPlugin::Sdn, name(object)))?;
             store.modify(&NAMESPACES, None, name(object), |n| {
-                put(
-                    &mut n["metadata"]["annotations"],
-                    OVN_MULTICAST,
-                    Value::Null,
-                );
+                put(&mut n["metadata"]["annotations"], OVN_MULTICAST, Value::Null);
             })?;
         }
         for object in self.list("egressIP", &EGRESSIPS) {
-            let selected = text(
-                &object,
-                "/spec/namespaceSelector/matchLabels/kubernetes.io~1metadata.name",
-            );
+            let selected =
+                text(&object, "/spec/namespaceSelector/matchLabels/kubernetes.io~1metadata.name");
             if !store.has_namespace(selected) {
                 return Err(ApiError::bad_request(format!(
                     "EgressIP {} selects no namespace by name",
                     name(&object)
                 )));
             }
-            apply(
-                store,
-                &addresses(NetworkPlugin::Sdn, selected, &object["spec"]["egressIPs"]),
-            )?;
+            apply(store, &addresses(NetworkPlugin::Sdn, selected, &object["spec"]["egressIPs"]))?;
         }
         let nodes = self.list("egressIP", &NODES);
-        let mut hosts = nodes
-            .iter()
-            .filter(|node| label(node, ASSIGNABLE).is_some());
+        let mut hosts = nodes.iter().filter(|node| label(node, ASSIGNABLE).is_some());
         let converted =
             hosts.try_for_each(|node| apply(store, &host_subnet(node, &self.ranges(node)?)));
         assign(store).and(converted)
@@ -231,10 +210,7 @@ impl Conversion<'_> {
     /// The ranges that a node may take egress IPs from.
     fn ranges(&self, node: &Value) -> Result<Value, ApiError> {
         let read = |key, at| {
-            serde_json::from_str::<Value>(annotation(node, key))
-                .ok()?
-                .pointer(at)
-                .cloned()
+            serde_json::from_str::<Value>(annotation(node, key)).ok()?.pointer(at).cloned()
         };
         read(SAVED_RANGES, "/EgressCIDRs")
             .or_else(|| read(CLOUD_RANGE, "/0/ifaddr/ipv4").map(|range| json!([range])))
@@ -260,9 +236,7 @@ fn validate_policy(rules: &Value) -> Result<(), String> {
     }
     for (index, rule) in rules.iter().enumerate() {
         if rule.get("ports").is_some() {
-            return Err(format!(
-                ".spec.egress[{index}].ports: field not declared in schema"
-            ));
+            return Err(format!(".spec.egress[{index}].ports: field not declared in schema"));
         }
         let to = &rule["to"];
         let has_one_field = to.as_object().is_some_and(|fields| fields.len() == 1);
@@ -301,10 +275,7 @@ pub(crate) fn forget(store: &Store, plugin: NetworkPlugin) -> Result<(), ApiErro
 }
 
 fn is_cloud(platform: Platform) -> bool {
-    matches!(
-        platform,
-        Platform::Aws | Platform::Azure | Platform::Gcp | Platform::OpenStack
-    )
+    matches!(platform, Platform::Aws | Platform::Azure | Platform::Gcp | Platform::OpenStack)
 }
 
 fn has_any(object: &Value, key: &str) -> bool {
@@ -312,11 +283,8 @@ fn has_any(object: &Value, key: &str) -> bool {
 }
 
 fn firewall(plugin: NetworkPlugin, namespace: &str, rules: &Value) -> Value {
-    let resource = if plugin == NetworkPlugin::Sdn {
-        &EGRESSNETWORKPOLICIES
-    } else {
-        &EGRESSFIREWALLS
-    };
+    let resource =
+        if plugin == NetworkPlugin::Sdn { &EGRESSNETWORKPOLICIES } else { &EGRESSFIREWALLS };
     json!({ "apiVersion": format!("{}/{}", resource.group, resource.version), "kind": resource.kind,
         "metadata": { "name": "default", "namespace": namespace }, "spec": { "egress": rules } })
 }
@@ -389,11 +357,7 @@ fn make_assignable(store: &Store, node: &str, ranges: &Value) -> Result<(), ApiE
     let change = |n: &mut Value| {
         n["metadata"]["labels"][ASSIGNABLE] = json!("");
         if !ranges.is_null() && annotation(n, SAVED_RANGES).is_empty() {
-            annotate(
-                n,
-                SAVED_RANGES,
-                &json!({ "EgressCIDRs": ranges }).to_string(),
-            );
+            annotate(n, SAVED_RANGES, &json!({ "EgressCIDRs": ranges }).to_string());
         }
     };
     store.modify(&NODES, None, node, change).map(drop)
@@ -403,19 +367,11 @@ fn make_assignable(store: &Store, node: &str, ranges: &Value) -> Result<(), ApiE
 /// does.
 fn assign(store: &Store) -> Result<(), ApiError> {
     let namespaces = store.list(&NETNAMESPACES);
-    let ips = namespaces
-        .iter()
-        .filter_map(|object| object["egressIPs"].as_array())
-        .flatten();
+    let ips = namespaces.iter().filter_map(|object| object["egressIPs"].as_array()).flatten();
     let mut hosts = store.list(&HOSTSUBNETS);
     hosts.retain(|host| has_any(host, "egressCIDRs"));
     for (position, host) in hosts.iter().rev().enumerate() {
-        let own = ips
-            .clone()
-            .skip(position)
-            .step_by(hosts.len())
-            .cloned()
-            .collect();
+        let own = ips.clone().skip(position).step_by(hosts.len()).cloned().collect();
         store.modify(&HOSTSUBNETS, None, name(host), |h| h["egressIPs"] = own)?;
     }
     Ok(())

@@ -57,10 +57,7 @@ impl Channel {
             }
             entries.push(bundle);
         }
-        Self {
-            name: name.to_owned(),
-            entries,
-        }
+        Self { name: name.to_owned(), entries }
     }
 
     /// The entry nearest to the head that has an edge from the installed CSV.
@@ -71,11 +68,7 @@ impl Channel {
 
 impl Bundle {
     pub(crate) fn new(package: &'static str, version: &str) -> Self {
-        let suffix = if package == VIRTUALIZATION {
-            "-operator"
-        } else {
-            ""
-        };
+        let suffix = if package == VIRTUALIZATION { "-operator" } else { "" };
         Self {
             package,
             name: format!("{package}{suffix}.v{version}"),
@@ -101,10 +94,7 @@ impl Bundle {
 
     pub(crate) fn image(&self) -> String {
         let digest = blake3::hash(self.name.as_bytes()).to_hex();
-        format!(
-            "registry.example.com/harbour/{}-bundle@sha256:{digest}",
-            self.package
-        )
+        format!("registry.example.com/harbour/{}-bundle@sha256:{digest}", self.package)
     }
 
     /// The properties that its author declares.

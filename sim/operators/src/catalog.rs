@@ -64,22 +64,14 @@ const LISTINGS: [(OlmOperator, &str, &str); 14] = [
     (OlmOperator::Odf, ODF, STORAGE),
     (OlmOperator::Odf, OCS, STORAGE),
     (OlmOperator::Odf, "mcg-operator", STORAGE),
-    (
-        OlmOperator::Sriov,
-        SRIOV,
-        "openshift-sriov-network-operator",
-    ),
+    (OlmOperator::Sriov, SRIOV, "openshift-sriov-network-operator"),
     (OlmOperator::MulticlusterEngine, ENGINE, ENGINE),
 ];
 
 /// The packages of a cluster.
 pub(crate) fn listings(olm: &OlmShape) -> impl Iterator<Item = Listing> {
     let all = LISTINGS.into_iter().filter(|one| olm.has(one.0));
-    all.map(|(operator, package, namespace)| Listing {
-        operator,
-        package,
-        namespace,
-    })
+    all.map(|(operator, package, namespace)| Listing { operator, package, namespace })
 }
 
 /// The catalogs of a cluster.
@@ -124,11 +116,7 @@ pub(crate) fn engine_for(minor: u64) -> String {
 
 impl Listing {
     pub(crate) fn index(self) -> CatalogIndex {
-        if self.operator == OlmOperator::Gantry {
-            CUSTOM
-        } else {
-            DEFAULT
-        }
+        if self.operator == OlmOperator::Gantry { CUSTOM } else { DEFAULT }
     }
 
     /// The package in the catalog of the release after this many hops. In the first catalog, the
@@ -161,10 +149,7 @@ impl Listing {
                 (first..=first + 3).map(channel).collect()
             }
         };
-        Package {
-            name: self.package,
-            channels,
-        }
+        Package { name: self.package, channels }
     }
 }
 
@@ -215,11 +200,7 @@ impl PackageOffer<'_> {
 
     fn anchor(&self) -> Vec<Bundle> {
         let mut all = self.numbered(1, 0, 2, false);
-        let flaws = [
-            OlmTrouble::NeverReady,
-            OlmTrouble::FailedPlan,
-            OlmTrouble::FailedUnpack,
-        ];
+        let flaws = [OlmTrouble::NeverReady, OlmTrouble::FailedPlan, OlmTrouble::FailedUnpack];
         if let Some(next) = all.get_mut(1) {
             next.flaw = flaws.into_iter().find(|flaw| self.olm.suffers(*flaw));
         }

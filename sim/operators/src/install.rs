@@ -32,11 +32,7 @@ pub fn install(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
     if olm.is_empty() || shape.kube_ovn.is_some() {
         return Ok(());
     }
-    let installer = OlmInstaller {
-        store,
-        shape,
-        since: store.clock().now() - POD_AGE,
-    };
+    let installer = OlmInstaller { store, shape, since: store.clock().now() - POD_AGE };
     for index in catalog::indexes(olm) {
         installer.catalog(index.name, &index.image(&shape.version))?;
     }
@@ -170,9 +166,7 @@ impl OlmInstaller<'_> {
         let extension = extensions::extension(listing);
         create_aged(self.store, &CLUSTEREXTENSIONS, extension)?;
         let installed = |one: &mut Value| extensions::mark_installed(one, bundle, self.since);
-        (self.store)
-            .modify(&CLUSTEREXTENSIONS, None, listing.package, installed)
-            .map(drop)
+        (self.store).modify(&CLUSTEREXTENSIONS, None, listing.package, installed).map(drop)
     }
 
     /// Installs the operators of one namespace.
@@ -191,11 +185,7 @@ impl OlmInstaller<'_> {
                 subscription["status"]["installedCSV"] = json!(one.bundle().name);
                 if one.listing.operator == OlmOperator::Odf && one.listing.package != ODF {
                     let is_gone = self.suffers(OlmTrouble::GeneratedBy);
-                    let creator = if is_gone {
-                        "install-9zq4d"
-                    } else {
-                        name(&plan)
-                    };
+                    let creator = if is_gone { "install-9zq4d" } else { name(&plan) };
                     annotate(subscription, GENERATED_BY, creator);
                 }
             })?;
@@ -248,9 +238,7 @@ impl OlmInstaller<'_> {
     }
 
     fn change(&self, one: &Subscribed, change: impl FnOnce(&mut Value)) -> Result<(), ApiError> {
-        let Listing {
-            namespace, package, ..
-        } = one.listing;
+        let Listing { namespace, package, .. } = one.listing;
         let changed = (self.store).modify(&SUBSCRIPTIONS, Some(namespace), package, change);
         changed.map(drop)
     }
@@ -289,10 +277,7 @@ impl OlmInstaller<'_> {
     /// so it still points there.
     fn supersede(&self, all: &[Subscribed]) -> Result<(), ApiError> {
         let [cargo, crane] = all else { return Ok(()) };
-        let older = [
-            (crane, crane.bundle().clone()),
-            (cargo, old_cargo(cargo.listing)),
-        ];
+        let older = [(crane, crane.bundle().clone()), (cargo, old_cargo(cargo.listing))];
         let plan = self.plan(all, INSTALLED - 1, &older)?;
         self.change(crane, |subscription| {
             objects::await_plan(subscription, &plan, &crane.bundle().name);

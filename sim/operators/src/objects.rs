@@ -30,11 +30,8 @@ pub(crate) const COPIES: &str = "default";
 /// A CSV's phase, reason and message.
 pub(crate) type CsvState<'a> = (&'static str, &'static str, &'a str);
 
-pub(crate) const SUCCEEDED: CsvState<'static> = (
-    "Succeeded",
-    "InstallSucceeded",
-    "install strategy completed with no errors",
-);
+pub(crate) const SUCCEEDED: CsvState<'static> =
+    ("Succeeded", "InstallSucceeded", "install strategy completed with no errors");
 
 /// The package of a CSV; empty if it installs nothing, or is a copy.
 pub(crate) fn package_of(csv: &Value) -> &str {
@@ -54,12 +51,10 @@ pub fn running_versions(store: &Store) -> BTreeMap<String, String> {
         let package = text(one, "/spec/source/catalog/packageName");
         (package, text(one, "/status/install/bundle/version"))
     });
-    (csvs
-        .iter()
-        .map(|csv| (package_of(csv), text(csv, "/spec/version"))))
-    .chain(extensions)
-    .map(|(package, version)| (package.to_owned(), version.to_owned()))
-    .collect()
+    (csvs.iter().map(|csv| (package_of(csv), text(csv, "/spec/version"))))
+        .chain(extensions)
+        .map(|(package, version)| (package.to_owned(), version.to_owned()))
+        .collect()
 }
 
 /// Simulated pods with a readiness probe never become ready.
@@ -79,10 +74,8 @@ pub(crate) fn deployment_spec(bundle: &Bundle) -> Value {
         budget: None,
     });
     let container = &mut deployment["spec"]["template"]["spec"]["containers"][0];
-    container["image"] = json!(format!(
-        "registry.example.com/harbour/{}:{}",
-        bundle.package, bundle.version
-    ));
+    container["image"] =
+        json!(format!("registry.example.com/harbour/{}:{}", bundle.package, bundle.version));
     if bundle.flaw == Some(OlmTrouble::NeverReady) {
         fail_readiness(container);
     }
@@ -223,9 +216,7 @@ pub(crate) fn plan_steps(
 pub(crate) fn plan(subscriptions: &[&Value], generation: i64, steps: &[Value]) -> Value {
     let is_manual =
         (subscriptions.iter()).any(|one| one["spec"]["installPlanApproval"] == "Manual");
-    let csvs = steps
-        .iter()
-        .filter(|step| step["resource"]["kind"] == "ClusterServiceVersion");
+    let csvs = steps.iter().filter(|step| step["resource"]["kind"] == "ClusterServiceVersion");
     let mut sources: Vec<&Value> = steps.iter().map(|s| &s["resource"]["sourceName"]).collect();
     sources.dedup();
     json!({

@@ -88,11 +88,7 @@ pub(crate) fn report_virtualization(
     if is_done {
         object["status"]["versions"] = json!([{ "name": "operator", "version": version }]);
     }
-    let reason = if is_done {
-        "ReconcileCompleted"
-    } else {
-        "HCOUpgrading"
-    };
+    let reason = if is_done { "ReconcileCompleted" } else { "HCOUpgrading" };
     for (kind, holds) in [
         ("Available", true),
         ("Progressing", !is_done),

@@ -40,11 +40,7 @@ pub fn catalogs(shape: &ClusterShape) -> Vec<RenderedCatalog> {
             };
             let objects = packages.iter().flat_map(objects);
             let lines: Vec<String> = objects.map(|object| format!("{object:#}\n")).collect();
-            all.push(RenderedCatalog {
-                name: index.name,
-                release,
-                text: lines.concat(),
-            });
+            all.push(RenderedCatalog { name: index.name, release, text: lines.concat() });
         }
     }
     all

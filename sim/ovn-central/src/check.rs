@@ -18,10 +18,7 @@ impl KubeOvn {
     /// pod, a monitor without databases.
     pub async fn violations(&self) -> Vec<String> {
         let mut broken = Vec::new();
-        let Some(central) = self
-            .store
-            .get(&DEPLOYMENTS, Some(self.namespace()), CENTRAL)
-        else {
+        let Some(central) = self.store.get(&DEPLOYMENTS, Some(self.namespace()), CENTRAL) else {
             return vec!["the deployment ovn-central is gone".to_owned()];
         };
         let wanted: BTreeSet<String> = environment(&central, "NODE_IPS")
@@ -32,10 +29,8 @@ impl KubeOvn {
         for database in Database::BOTH {
             broken.extend(self.database_violations(database, &wanted).await);
         }
-        for ((database, server), times) in self
-            .accepted_kicks()
-            .into_iter()
-            .filter(|(_, times)| *times > 1)
+        for ((database, server), times) in
+            self.accepted_kicks().into_iter().filter(|(_, times)| *times > 1)
         {
             broken.push(format!(
                 "server {server} of {} was removed {times} times",
@@ -48,10 +43,7 @@ impl KubeOvn {
             let configured =
                 configured.map(|ips| ips.split(',').map(str::to_owned).collect::<BTreeSet<_>>());
             if configured.is_some_and(|configured| configured != wanted) {
-                broken.push(format!(
-                    "{} does not have the addresses of ovn-central",
-                    name(client)
-                ));
+                broken.push(format!("{} does not have the addresses of ovn-central", name(client)));
             }
         }
         broken.extend(self.placement_violations(&wanted));
@@ -80,10 +72,7 @@ impl KubeOvn {
 
     /// The nodes that the Deployment of ovn-central selects now.
     pub fn eligible_nodes(&self) -> BTreeSet<String> {
-        let Some(central) = self
-            .store
-            .get(&DEPLOYMENTS, Some(self.namespace()), CENTRAL)
-        else {
+        let Some(central) = self.store.get(&DEPLOYMENTS, Some(self.namespace()), CENTRAL) else {
             return BTreeSet::new();
         };
         let spec = &central["spec"]["template"]["spec"];
@@ -162,22 +151,15 @@ impl KubeOvn {
 
 /// The value of a variable in the template of a workload.
 fn environment<'a>(workload: &'a Value, variable: &str) -> Option<&'a str> {
-    let containers = workload
-        .pointer("/spec/template/spec/containers")?
-        .as_array()?;
-    let mut variables = containers
-        .iter()
-        .filter_map(|container| container["env"].as_array())
-        .flatten();
+    let containers = workload.pointer("/spec/template/spec/containers")?.as_array()?;
+    let mut variables =
+        containers.iter().filter_map(|container| container["env"].as_array()).flatten();
     variables.find(|known| known["name"] == variable)?["value"].as_str()
 }
 
 /// The addresses under `Servers:`.
 fn servers(status: &str) -> BTreeSet<String> {
-    let lines = status
-        .lines()
-        .skip_while(|line| line.trim() != "Servers:")
-        .skip(1);
+    let lines = status.lines().skip_while(|line| line.trim() != "Servers:").skip(1);
     lines
         .filter_map(|line| Some(line.split_once("tcp:[")?.1.split_once(']')?.0.to_owned()))
         .collect()

@@ -21,20 +21,18 @@ pub(crate) fn run(
         ["ls", "-1A", "--", path] | ["ls", "-1A", path] => files.list(path),
         ["mv", "-T", "-n", "--", from, to] | ["mv", "-T", "-n", from, to] => files.rename(from, to),
         ["mkdir", "-p", "--", path] | ["mkdir", "-p", path] => files.make(path),
-        ["cat", "--", path] | ["cat", path] => files
-            .read("cat", path)
-            .map_or_else(|failed| failed, Output::success),
+        ["cat", "--", path] | ["cat", path] => {
+            files.read("cat", path).map_or_else(|failed| failed, Output::success)
+        }
         ["sha256sum", "--", path] | ["sha256sum", path] => {
             files.read("sha256sum", path).map_or_else(
                 |failed| failed,
                 |bytes| Output::success(format!("{}  {path}\n", sha256(&bytes))),
             )
         }
-        [
-            "ovsdb-tool",
-            what @ ("db-name" | "db-cid" | "db-sid" | "db-local-address"),
-            path,
-        ] => files.header(what, path)?,
+        ["ovsdb-tool", what @ ("db-name" | "db-cid" | "db-sid" | "db-local-address"), path] => {
+            files.header(what, path)?
+        }
         _ => return None,
     })
 }
@@ -57,16 +55,12 @@ impl Files<'_> {
             Ok(names)
         });
         match names {
-            Ok(names) => Output::success(
-                names
-                    .iter()
-                    .flat_map(|name| [name, "\n"])
-                    .collect::<String>(),
-            ),
-            Err(error) => Output::failed(
-                2,
-                format!("ls: cannot access '{path}': {}\n", strerror(&error)),
-            ),
+            Ok(names) => {
+                Output::success(names.iter().flat_map(|name| [name, "\n"]).collect::<String>())
+            }
+            Err(error) => {
+                Output::failed(2, format!("ls: cannot access '{path}': {}\n", strerror(&error)))
+            }
         }
     }
 
@@ -101,10 +95,7 @@ impl Files<'_> {
             Ok(()) => Output::default(),
             Err(error) => Output::failed(
                 1,
-                format!(
-                    "mkdir: cannot create directory '{path}': {}\n",
-                    strerror(&error)
-                ),
+                format!("mkdir: cannot create directory '{path}': {}\n", strerror(&error)),
             ),
         }
     }
@@ -122,10 +113,7 @@ impl Files<'_> {
             Err(error) => {
                 return Some(Output::failed(
                     1,
-                    format!(
-                        "ovsdb-tool: I/O error: {path}: open failed ({})\n",
-                        strerror(&error)
-                    ),
+                    format!("ovsdb-tool: I/O error: {path}: open failed ({})\n", strerror(&error)),
                 ));
             }
         };

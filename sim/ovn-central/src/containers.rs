@@ -45,19 +45,11 @@ pub struct OvnContainers {
 
 impl OvnContainers {
     pub(crate) fn new(backend: Arc<dyn Backend>, disks: Arc<Disks>, clock: SimClock) -> Self {
-        Self {
-            backend,
-            disks,
-            clock,
-            kicks: Arc::default(),
-        }
+        Self { backend, disks, clock, kicks: Arc::default() }
     }
 
     pub(crate) fn kicks(&self) -> Vec<Kick> {
-        self.kicks
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.kicks.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Runs `timeout SECONDS bash -c SCRIPT HOST PORT`, if that opens a connection to a Raft port.
@@ -67,9 +59,7 @@ impl OvnContainers {
             return None;
         };
         let limit = Duration::from_secs(seconds.parse::<u16>().ok()?.into());
-        let database = Database::BOTH
-            .into_iter()
-            .find(|it| port.parse() == Ok(it.raft_port()))?;
+        let database = Database::BOTH.into_iter().find(|it| port.parse() == Ok(it.raft_port()))?;
         let refusal = format!("{host}: connect: Connection refused\n");
         let (wait, output) = match self.backend.dial(node, host.parse().ok()?, database) {
             Dialed::Connected => (Duration::ZERO, Output::default()),
@@ -92,10 +82,7 @@ impl OvnContainers {
         let answer = command.await?;
         kick.at = clock.now();
         kick.answer = answer.clone();
-        kicks
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(kick);
+        kicks.lock().unwrap_or_else(PoisonError::into_inner).push(kick);
         Some(answer)
     }
 }
@@ -136,12 +123,8 @@ impl Containers for OvnContainers {
             answer: Output::default(),
         };
         // The command completes and is recorded even if the caller disconnects.
-        let noted = tokio::spawn(Self::noted(
-            Arc::clone(&self.kicks),
-            self.clock.clone(),
-            kick,
-            running,
-        ));
+        let noted =
+            tokio::spawn(Self::noted(Arc::clone(&self.kicks), self.clock.clone(), kick, running));
         async move { noted.await.ok().flatten() }.boxed()
     }
 
@@ -160,10 +143,7 @@ impl Containers for OvnContainers {
             )
         };
         words.iter().any(changes)
-            || matches!(
-                words.first(),
-                Some(&("mv" | "mkdir" | "rm" | "cp" | "sh" | "bash"))
-            )
+            || matches!(words.first(), Some(&("mv" | "mkdir" | "rm" | "cp" | "sh" | "bash")))
     }
 }
 
@@ -173,8 +153,6 @@ fn kick_of(command: &[String]) -> Option<(Database, String)> {
         .iter()
         .position(|word| matches!(word.as_str(), "cluster/kick" | "cluster/leave"))?;
     let schema = command.get(at + 1)?;
-    let database = Database::BOTH
-        .into_iter()
-        .find(|database| database.schema() == schema)?;
+    let database = Database::BOTH.into_iter().find(|database| database.schema() == schema)?;
     Some((database, command.get(at + 2).cloned().unwrap_or_default()))
 }

@@ -128,10 +128,8 @@ impl CentralController {
             self.containers.remove(&key);
             self.backend.stop(&key.1);
         }
-        for key in wanted
-            .into_iter()
-            .filter(|key| !self.containers.contains_key(key))
-            .collect::<Vec<_>>()
+        for key in
+            wanted.into_iter().filter(|key| !self.containers.contains_key(key)).collect::<Vec<_>>()
         {
             let Some(pod) = cx.informer.pod(&key) else {
                 continue;
@@ -140,8 +138,7 @@ impl CentralController {
                 continue;
             };
             self.backend.start(member.clone());
-            self.containers
-                .insert(key, CentralContainer::new(member, ready));
+            self.containers.insert(key, CentralContainer::new(member, ready));
         }
     }
 
@@ -189,11 +186,7 @@ impl CentralController {
                 container.show(
                     cx,
                     key,
-                    ContainerReport {
-                        ready: true,
-                        restarts: container.restarts,
-                        ended: None,
-                    },
+                    ContainerReport { ready: true, restarts: container.restarts, ended: None },
                 );
                 Some(cx.now + PROBE_INTERVAL)
             }
@@ -242,10 +235,7 @@ impl Controller for CentralController {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        change_set
-            .pods
-            .iter()
-            .any(|(ns, name)| *ns == self.namespace && name.starts_with(CENTRAL))
+        change_set.pods.iter().any(|(ns, name)| *ns == self.namespace && name.starts_with(CENTRAL))
             || !change_set.nodes.is_empty()
     }
 
@@ -253,8 +243,7 @@ impl Controller for CentralController {
         self.follow_pods(cx);
         self.follow_hosts(cx);
         let keys: Vec<PodKey> = self.containers.keys().cloned().collect();
-        keys.iter()
-            .fold(None, |due, key| earlier(due, self.probe(cx, key)))
+        keys.iter().fold(None, |due, key| earlier(due, self.probe(cx, key)))
     }
 }
 

@@ -20,19 +20,15 @@ pub(crate) struct Disks {
 
 /// An absolute path without its root; `None` if it could escape the disk.
 fn relative(path: &str) -> Option<&Path> {
-    Path::new(path).strip_prefix("/").ok().filter(|rest| {
-        rest.components()
-            .all(|part| matches!(part, Component::Normal(_)))
-    })
+    Path::new(path)
+        .strip_prefix("/")
+        .ok()
+        .filter(|rest| rest.components().all(|part| matches!(part, Component::Normal(_))))
 }
 
 impl Disks {
     pub(crate) fn new(shape: &KubeOvnShape) -> io::Result<Self> {
-        let KubeOvnShape {
-            directory,
-            read_only_etc,
-            ..
-        } = shape;
+        let KubeOvnShape { directory, read_only_etc, .. } = shape;
         let writable =
             relative(directory).filter(|path| !(*read_only_etc && path.starts_with("etc")));
         let Some(parent) = writable.and_then(Path::parent) else {
@@ -42,11 +38,7 @@ impl Disks {
         };
         // Real servers put sockets under it, and socket paths must be short.
         let root = tempfile::Builder::new().prefix("ws-").tempdir()?;
-        Ok(Self {
-            root,
-            parent: parent.to_owned(),
-            read_only_etc: *read_only_etc,
-        })
+        Ok(Self { root, parent: parent.to_owned(), read_only_etc: *read_only_etc })
     }
 
     /// Maps a node path to a local one; `None` if it is not on a writable part of the disk.
@@ -66,12 +58,13 @@ impl Disks {
             .flatten()
             .filter_map(|volume| volume.get("hostPath"));
         paths.all(|source| {
-            self.on_host(text(pod, "/spec/nodeName"), text(source, "/path"))
-                .is_some_and(|path| match text(source, "/type") {
+            self.on_host(text(pod, "/spec/nodeName"), text(source, "/path")).is_some_and(|path| {
+                match text(source, "/type") {
                     "Directory" => path.is_dir(),
                     "DirectoryOrCreate" => fs::create_dir_all(path).is_ok(),
                     _ => true,
-                })
+                }
+            })
         })
     }
 
@@ -82,21 +75,11 @@ impl Disks {
         let mounts = container["volumeMounts"].as_array()?.iter();
         let below = mounts.filter_map(|mount| {
             let at = text(mount, "/mountPath");
-            Some((
-                at.len(),
-                Path::new(path).strip_prefix(at).ok()?,
-                text(mount, "/name"),
-            ))
+            Some((at.len(), Path::new(path).strip_prefix(at).ok()?, text(mount, "/name")))
         });
         let (_, rest, volume) = below.max_by_key(|(length, ..)| *length)?;
-        let volume = pod["spec"]["volumes"]
-            .as_array()?
-            .iter()
-            .find(|v| v["name"] == volume)?;
+        let volume = pod["spec"]["volumes"].as_array()?.iter().find(|v| v["name"] == volume)?;
         let host = Path::new(text(volume, "/hostPath/path")).join(rest);
-        self.on_host(
-            text(pod, "/spec/nodeName"),
-            host.to_str()?.trim_end_matches('/'),
-        )
+        self.on_host(text(pod, "/spec/nodeName"), host.to_str()?.trim_end_matches('/'))
     }
 }

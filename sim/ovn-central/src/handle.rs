@@ -63,15 +63,9 @@ impl KubeOvn {
 
     /// Runs a command in a node's ovn-central container.
     pub async fn exec(&self, node: &str, words: &[&str]) -> Option<Output> {
-        let pod = self
-            .store
-            .get(&PODS, Some(self.namespace()), &self.pod(node)?)?;
-        self.run(
-            pod,
-            CENTRAL.to_owned(),
-            words.iter().map(|word| (*word).to_owned()).collect(),
-        )
-        .await
+        let pod = self.store.get(&PODS, Some(self.namespace()), &self.pod(node)?)?;
+        self.run(pod, CENTRAL.to_owned(), words.iter().map(|word| (*word).to_owned()).collect())
+            .await
     }
 
     /// Runs a command in a container of a pod.
@@ -86,17 +80,8 @@ impl KubeOvn {
 
     /// The cluster status reported by a node's database server.
     pub async fn status(&self, node: &str, database: Database) -> Option<String> {
-        let words = [
-            "ovn-appctl",
-            "-t",
-            database.control(),
-            "cluster/status",
-            database.schema(),
-        ];
-        let output = self
-            .exec(node, &words)
-            .await
-            .filter(|output| output.code == 0)?;
+        let words = ["ovn-appctl", "-t", database.control(), "cluster/status", database.schema()];
+        let output = self.exec(node, &words).await.filter(|output| output.code == 0)?;
         String::from_utf8(output.stdout).ok()
     }
 
@@ -121,14 +106,10 @@ impl KubeOvn {
 
     /// Force-deletes the pod on a node; its replica set replaces it.
     pub fn kill(&self, node: &str) {
-        let removal = Removal {
-            grace_seconds: Some(0),
-            ..Removal::default()
-        };
+        let removal = Removal { grace_seconds: Some(0), ..Removal::default() };
         if let Some(pod) = self.pod(node)
             && let Err(error) =
-                self.store
-                    .delete_with(&PODS, Some(self.namespace()), &pod, &removal)
+                self.store.delete_with(&PODS, Some(self.namespace()), &pod, &removal)
         {
             tracing::debug!(%error, pod, "a pod was already gone");
         }
@@ -149,9 +130,9 @@ impl KubeOvn {
     pub fn hang(&self, node: &str, hangs: bool) {
         let Some(pod) = self.pod(node) else { return };
         match &self.model {
-            Some(model) => Database::BOTH
-                .into_iter()
-                .for_each(|database| model.hang(&pod, database, hangs)),
+            Some(model) => {
+                Database::BOTH.into_iter().for_each(|database| model.hang(&pod, database, hangs))
+            }
             None => self.backend.suspend(&pod, hangs),
         }
     }
@@ -192,11 +173,7 @@ impl KubeOvn {
     /// Counts of accepted kicks, by database and server name as given.
     pub fn accepted_kicks(&self) -> BTreeMap<(Database, String), usize> {
         let mut accepted = BTreeMap::new();
-        for kick in self
-            .kicks()
-            .into_iter()
-            .filter(|kick| kick.answer.code == 0)
-        {
+        for kick in self.kicks().into_iter().filter(|kick| kick.answer.code == 0) {
             *accepted.entry((kick.database, kick.server)).or_default() += 1;
         }
         accepted

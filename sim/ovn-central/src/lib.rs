@@ -52,11 +52,7 @@ pub fn install(
     backend: Option<Arc<dyn Backend>>,
 ) -> Result<(Arc<OvnContainers>, KubeOvn), ApiError> {
     let disks = Disks::new(kube_ovn).map_err(|error| {
-        ApiError::new(
-            500,
-            "InternalError",
-            format!("can't create disks for the nodes: {error}"),
-        )
+        ApiError::new(500, "InternalError", format!("can't create disks for the nodes: {error}"))
     })?;
     let disks = Arc::new(disks);
     let (backend, model) = if let Some(backend) = backend {
@@ -70,10 +66,7 @@ pub fn install(
         (backend, None)
     } else {
         let model = Modelled::new(store.clock().clone(), shape.seed);
-        model.found(
-            &members(store, shape, kube_ovn, &disks),
-            kube_ovn.ghost.then_some(GHOST),
-        );
+        model.found(&members(store, shape, kube_ovn, &disks), kube_ovn.ghost.then_some(GHOST));
         let members = kube_ovn.member_nodes(shape).len();
         for (node, address) in kube_ovn.nodes(shape).into_iter().skip(members) {
             model.close_raft_ports(&node, kube_ovn.closed_raft_ports);
@@ -90,11 +83,7 @@ pub fn install(
         Arc::clone(&disks),
         store.clock().clone(),
     ));
-    let founders = kube_ovn
-        .member_nodes(shape)
-        .into_iter()
-        .map(|(node, _)| node)
-        .collect();
+    let founders = kube_ovn.member_nodes(shape).into_iter().map(|(node, _)| node).collect();
     let shape = Arc::new(kube_ovn.clone());
     let handle = KubeOvn {
         store: store.clone(),

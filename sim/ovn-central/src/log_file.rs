@@ -18,22 +18,14 @@ pub(crate) fn sha256(bytes: &[u8]) -> String {
 fn hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     let digit = |nibble: u8| char::from(DIGITS[usize::from(nibble & 15)]);
-    bytes
-        .iter()
-        .flat_map(|byte| [digit(byte >> 4), digit(*byte)])
-        .collect()
+    bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(*byte)]).collect()
 }
 
 /// The first record of a clustered database's file; `None` if it has none.
 pub(crate) fn first(bytes: &[u8]) -> Option<Value> {
     let end = bytes.iter().position(|byte| *byte == b'\n')?;
     let line = std::str::from_utf8(&bytes[..end]).ok()?;
-    let length: usize = line
-        .strip_prefix("OVSDB CLUSTER ")?
-        .split(' ')
-        .next()?
-        .parse()
-        .ok()?;
+    let length: usize = line.strip_prefix("OVSDB CLUSTER ")?.split(' ').next()?.parse().ok()?;
     serde_json::from_slice(bytes.get(end + 1..end + 1 + length)?).ok()
 }
 
@@ -51,21 +43,10 @@ mod tests {
         let header = first(real.as_bytes()).expect("a record");
         assert_eq!(header["local_address"], "tcp:127.77.0.2:6643");
         let ours = record("CLUSTER", &json!({ "name": "OVN_Northbound" }));
-        assert_eq!(
-            first(ours.as_bytes()),
-            Some(json!({ "name": "OVN_Northbound" }))
-        );
-        for bad in [
-            "",
-            "hi\n",
-            "OVSDB CLUSTER 99 00\n{}\n",
-            "OVSDB JSON 3 00\n{}\n",
-        ] {
+        assert_eq!(first(ours.as_bytes()), Some(json!({ "name": "OVN_Northbound" })));
+        for bad in ["", "hi\n", "OVSDB CLUSTER 99 00\n{}\n", "OVSDB JSON 3 00\n{}\n"] {
             assert_eq!(first(bad.as_bytes()), None, "{bad}");
         }
-        assert_eq!(
-            sha256(b""),
-            "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
-        );
+        assert_eq!(sha256(b""), "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
     }
 }

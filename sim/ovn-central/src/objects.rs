@@ -44,15 +44,10 @@ impl ComponentSpec {
         let mut selected = json!({ "app": labels["app"] });
         if kube_ovn.installer == InstallerShape::ChartV2 {
             selected = json!({});
-            let app = if name == "ovs-ovn" {
-                "kube-ovn-ovs"
-            } else {
-                name
-            };
-            for (key, value) in [
-                ("app.kubernetes.io/name", app),
-                ("app.kubernetes.io/part-of", "kube-ovn"),
-            ] {
+            let app = if name == "ovs-ovn" { "kube-ovn-ovs" } else { name };
+            for (key, value) in
+                [("app.kubernetes.io/name", app), ("app.kubernetes.io/part-of", "kube-ovn")]
+            {
                 labels[key] = json!(value);
                 selected[key] = json!(value);
             }
@@ -81,29 +76,12 @@ pub fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Vec<Objec
         }
         all.push(ObjectDraft::new(NODES, object).aged(CLUSTER_AGE - TimeDelta::minutes(joined)));
     }
-    let listed: Vec<String> = members
-        .iter()
-        .map(|(_, address)| address.to_string())
-        .collect();
+    let listed: Vec<String> = members.iter().map(|(_, address)| address.to_string()).collect();
     let listed = listed.join(",");
-    all.extend(deployment(
-        plan,
-        &central(kube_ovn, &listed),
-        &json!(0),
-        &json!(1),
-        &members,
-    ));
+    all.extend(deployment(plan, &central(kube_ovn, &listed), &json!(0), &json!(1), &members));
     if let Some(last) = all.pop() {
-        let labels: &[&str] = if kube_ovn.stale_leader_labels {
-            &LEADERS
-        } else {
-            &[]
-        };
-        all.push(
-            labels
-                .iter()
-                .fold(last, |pod, label| pod.labelled(label, "true")),
-        );
+        let labels: &[&str] = if kube_ovn.stale_leader_labels { &LEADERS } else { &[] };
+        all.push(labels.iter().fold(last, |pod, label| pod.labelled(label, "true")));
     }
     all.extend(deployment(
         plan,
@@ -112,10 +90,8 @@ pub fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Vec<Objec
         &json!("100%"),
         &members,
     ));
-    if let Some(home) = members
-        .get(kube_ovn.monitor_member)
-        .or(members.last())
-        .filter(|_| kube_ovn.monitor)
+    if let Some(home) =
+        members.get(kube_ovn.monitor_member).or(members.last()).filter(|_| kube_ovn.monitor)
     {
         all.extend(deployment(
             plan,
@@ -125,12 +101,7 @@ pub fn drafts(plan: &mut BuildContext<'_>, kube_ovn: &KubeOvnShape) -> Vec<Objec
             std::slice::from_ref(home),
         ));
     }
-    all.extend(daemons(
-        plan,
-        &vswitch(kube_ovn, &listed),
-        &strategy(kube_ovn),
-        &nodes,
-    ));
+    all.extend(daemons(plan, &vswitch(kube_ovn, &listed), &strategy(kube_ovn), &nodes));
     let cni =
         json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": 1 } });
     all.extend(daemons(plan, &agent(kube_ovn), &cni, &nodes));
@@ -214,10 +185,8 @@ fn template(
         .iter()
         .map(|(name, path, _)| json!({ "name": name, "hostPath": { "path": path } }))
         .collect();
-    let mounted: Vec<Value> = mounts
-        .iter()
-        .map(|(name, _, at)| json!({ "name": name, "mountPath": at }))
-        .collect();
+    let mounted: Vec<Value> =
+        mounts.iter().map(|(name, _, at)| json!({ "name": name, "mountPath": at })).collect();
     json!({
         "metadata": { "labels": { "app": app, "component": "network", "type": "infra" } },
         "spec": {
@@ -316,11 +285,7 @@ fn monitor(kube_ovn: &KubeOvnShape) -> ComponentSpec {
     ComponentSpec::new(
         kube_ovn,
         MONITOR,
-        member_template(
-            kube_ovn,
-            MONITOR,
-            &json!([{ "name": "ENABLE_SSL", "value": "false" }]),
-        ),
+        member_template(kube_ovn, MONITOR, &json!([{ "name": "ENABLE_SSL", "value": "false" }])),
     )
 }
 
@@ -349,19 +314,12 @@ fn vswitch(kube_ovn: &KubeOvnShape, listed: &str) -> ComponentSpec {
         { "name": "HW_OFFLOAD", "value": "false" },
         { "name": "OVN_DB_IPS", "value": listed },
     ]);
-    let own = Path::new(&kube_ovn.directory)
-        .with_file_name("openvswitch")
-        .display()
-        .to_string();
+    let own = Path::new(&kube_ovn.directory).with_file_name("openvswitch").display().to_string();
     let mut mounts = vec![("host-config-openvswitch", own.as_str(), "/etc/openvswitch")];
     if !kube_ovn.is_at_least(13, 0) {
         mounts.push(("host-config-ovn", &kube_ovn.directory, DATABASES));
     }
-    ComponentSpec::new(
-        kube_ovn,
-        "ovs-ovn",
-        template(kube_ovn, "ovs", "openvswitch", &env, &mounts),
-    )
+    ComponentSpec::new(kube_ovn, "ovs-ovn", template(kube_ovn, "ovs", "openvswitch", &env, &mounts))
 }
 
 fn agent(kube_ovn: &KubeOvnShape) -> ComponentSpec {
@@ -378,12 +336,7 @@ fn deployment(
     unavailable: &Value,
     nodes: &[(String, Ipv4Addr)],
 ) -> Vec<ObjectDraft> {
-    let ComponentSpec {
-        name: deployment,
-        namespace,
-        selector,
-        template,
-    } = part;
+    let ComponentSpec { name: deployment, namespace, selector, template } = part;
     let replicas = nodes.len();
     let counts = json!({
         "replicas": replicas,
@@ -423,9 +376,7 @@ fn deployment(
         let mut pod = pod_of(&hashed, namespace, &format!("{set_name}-{}", plan.suffix()));
         start_on(&mut pod, node, &address.to_string(), &plan.ago(POD_AGE));
         all.push(
-            ObjectDraft::new(PODS, pod)
-                .owned_by(&REPLICASETS, namespace, &set_name)
-                .aged(POD_AGE),
+            ObjectDraft::new(PODS, pod).owned_by(&REPLICASETS, namespace, &set_name).aged(POD_AGE),
         );
     }
     all
@@ -438,12 +389,7 @@ fn daemons(
     strategy: &Value,
     nodes: &[(String, Ipv4Addr)],
 ) -> Vec<ObjectDraft> {
-    let ComponentSpec {
-        name: set,
-        namespace,
-        selector,
-        template,
-    } = part;
+    let ComponentSpec { name: set, namespace, selector, template } = part;
     let count = nodes.len();
     let object = json!({
         "metadata": { "name": set, "namespace": namespace },
@@ -469,11 +415,7 @@ fn daemons(
     for (node, address) in nodes {
         let mut pod = pod_of(&hashed, namespace, &format!("{set}-{}", plan.suffix()));
         start_on(&mut pod, node, &address.to_string(), &plan.ago(POD_AGE));
-        all.push(
-            ObjectDraft::new(PODS, pod)
-                .owned_by(&DAEMONSETS, namespace, set)
-                .aged(POD_AGE),
-        );
+        all.push(ObjectDraft::new(PODS, pod).owned_by(&DAEMONSETS, namespace, set).aged(POD_AGE));
     }
     all
 }

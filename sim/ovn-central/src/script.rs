@@ -45,10 +45,7 @@ impl Member {
     }
 
     fn others(&self) -> impl Iterator<Item = Ipv4Addr> {
-        self.node_ips
-            .iter()
-            .copied()
-            .filter(|ip| *ip != self.address)
+        self.node_ips.iter().copied().filter(|ip| *ip != self.address)
     }
 
     /// The Raft addresses of the other nodes in `NODE_IPS`.

@@ -26,10 +26,8 @@ impl EarlierRun {
         let mut checks = store.list(&MACHINEHEALTHCHECKS);
         checks.retain(|check| annotation(check, HEALTH_CHECK_PAUSED).starts_with(RUN_MARK));
         let pools = store.list(&MACHINECONFIGPOOLS);
-        let targets: Vec<&str> = pools
-            .iter()
-            .map(|pool| text(pool, "/spec/configuration/name"))
-            .collect();
+        let targets: Vec<&str> =
+            pools.iter().map(|pool| text(pool, "/spec/configuration/name")).collect();
         let mut nodes = store.list(&NODES);
         nodes.retain(|node| targets.contains(&annotation(node, &mco("currentConfig"))));
         Self {
@@ -40,11 +38,7 @@ impl EarlierRun {
 
     /// The nodes that an update with these hops has nothing new for.
     pub(super) fn nodes_done(&self, hops: &[&str]) -> BTreeSet<String> {
-        if hops.is_empty() {
-            self.updated.clone()
-        } else {
-            BTreeSet::new()
-        }
+        if hops.is_empty() { self.updated.clone() } else { BTreeSet::new() }
     }
 }
 

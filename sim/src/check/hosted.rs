@@ -49,16 +49,9 @@ impl HostedBaseline {
     pub fn of(sim: &Sim) -> Self {
         let clusters = sim.hosted().into_iter().flat_map(|hosted| {
             let all = hosted.clusters().into_iter();
-            all.map(|key| {
-                (
-                    key.name.clone(),
-                    HostedFootprint::of(sim.store(), hosted, &key),
-                )
-            })
+            all.map(|key| (key.name.clone(), HostedFootprint::of(sim.store(), hosted, &key)))
         });
-        Self {
-            clusters: clusters.collect(),
-        }
+        Self { clusters: clusters.collect() }
     }
 
     /// Checks all invariants of an update of one cluster's control plane through these releases,
@@ -76,9 +69,7 @@ impl HostedBaseline {
         let mut found = self.check_maintenance(sim, cluster);
         let asked = hosted.releases_requested(cluster, None);
         if asked != hops {
-            found.push(Violation(format!(
-                "{cluster} was asked for {asked:?}, expected {hops:?}"
-            )));
+            found.push(Violation(format!("{cluster} was asked for {asked:?}, expected {hops:?}")));
         }
         if let Some(api) = hosted.api(cluster) {
             found.extend(super::hops_completed(api.store(), hops));
@@ -163,10 +154,7 @@ impl HostedBaseline {
         let records = sim.audit().records();
         let mut found = vec![];
         for key in sim.hosted().map_or_default(Hosted::clusters) {
-            let both = self
-                .clusters
-                .get(&key.name)
-                .zip(now.clusters.get(&key.name));
+            let both = self.clusters.get(&key.name).zip(now.clusters.get(&key.name));
             let Some((then, now)) = both.filter(|_| key.name != cluster) else {
                 continue;
             };
@@ -179,10 +167,7 @@ impl HostedBaseline {
             ];
             for record in &records {
                 let path = format!("{}/", record.path.split('?').next().unwrap_or_default());
-                if places
-                    .iter()
-                    .any(|place| path.contains(&format!("{place}/")))
-                {
+                if places.iter().any(|place| path.contains(&format!("{place}/"))) {
                     found.push(Violation(format!(
                         "{key} was touched: {} {}",
                         record.verb, record.path
@@ -196,10 +181,8 @@ impl HostedBaseline {
 
 impl HostedFootprint {
     fn of(store: &Store, hosted: &Hosted, key: &ClusterKey) -> Self {
-        let mut all: Vec<_> = WATCHED
-            .iter()
-            .flat_map(|r| store.list_in(r, &key.control_plane()))
-            .collect();
+        let mut all: Vec<_> =
+            WATCHED.iter().flat_map(|r| store.list_in(r, &key.control_plane())).collect();
         all.extend(store.get(&HOSTEDCLUSTERS, Some(&key.namespace), &key.name));
         let pools = store.list_in(&NODEPOOLS, &key.namespace).into_iter();
         all.extend(pools.filter(|pool| pool["spec"]["clusterName"] == key.name));
@@ -211,15 +194,11 @@ impl HostedFootprint {
                 "{what}, uid {}, generation {}",
                 metadata["uid"], metadata["generation"]
             ));
-            footprint
-                .holds
-                .extend(pause_of(object).map(|pause| format!("{pause} on {what}")));
+            footprint.holds.extend(pause_of(object).map(|pause| format!("{pause} on {what}")));
         }
         if let Some(api) = hosted.api(&key.name) {
             let cordoned = cordoned_nodes(&api.store().list(&NODES));
-            footprint
-                .holds
-                .extend(cordoned.iter().map(|node| format!("a cordon on {node}")));
+            footprint.holds.extend(cordoned.iter().map(|node| format!("a cordon on {node}")));
             for (check, requests) in pause_requests(api.store()) {
                 footprint.holds.extend(
                     requests
@@ -235,8 +214,6 @@ impl HostedFootprint {
 fn pause_of(object: &Value) -> Option<String> {
     let spec = &object["spec"];
     let is_marked = spec["paused"] == true || has_annotation(object, HEALTH_CHECK_PAUSED);
-    let until = spec["pausedUntil"]
-        .as_str()
-        .map(|until| format!("pausedUntil {until}"));
+    let until = spec["pausedUntil"].as_str().map(|until| format!("pausedUntil {until}"));
     until.or_else(|| is_marked.then(|| "a pause".to_owned()))
 }

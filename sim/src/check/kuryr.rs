@@ -35,19 +35,12 @@ impl CloudBaseline {
     /// the cloud controller has created since must not have been deleted.
     pub fn check_others(&self, cloud: &OpenStack) -> Vec<Violation> {
         let now = Self::of(cloud);
-        let others = self
-            .objects
-            .values()
-            .filter(|object| object.owner != Some(CloudOwner::Kuryr));
-        let mut broken: Vec<String> = others
-            .filter_map(|then| self.differs(then, now.objects.get(&then.id)))
-            .collect();
+        let others = self.objects.values().filter(|object| object.owner != Some(CloudOwner::Kuryr));
+        let mut broken: Vec<String> =
+            others.filter_map(|then| self.differs(then, now.objects.get(&then.id))).collect();
         let state = cloud.lock();
-        let later = state
-            .lost
-            .iter()
-            .skip(self.lost)
-            .filter(|lost| self.is_new_or_kuryrs(&lost.id));
+        let later =
+            state.lost.iter().skip(self.lost).filter(|lost| self.is_new_or_kuryrs(&lost.id));
         broken.extend(later.filter_map(|lost| self.differs(lost, None)));
         broken.into_iter().map(Violation).collect()
     }
@@ -65,9 +58,7 @@ impl CloudBaseline {
             .into_iter()
             .filter(|o| o.kind == CloudKind::Trunk && o.owner == Some(CloudOwner::Cluster));
         let with_subs = trunks.filter(|trunk| {
-            trunk.object["sub_ports"]
-                .as_array()
-                .is_some_and(|subs| !subs.is_empty())
+            trunk.object["sub_ports"].as_array().is_some_and(|subs| !subs.is_empty())
         });
         left.extend(with_subs.map(|trunk| format!("sub-ports of {}", described(&trunk))));
         left
@@ -97,18 +88,12 @@ impl CloudBaseline {
     }
 
     fn is_new_or_kuryrs(&self, id: &str) -> bool {
-        self.objects
-            .get(id)
-            .is_none_or(|object| object.owner == Some(CloudOwner::Kuryr))
+        self.objects.get(id).is_none_or(|object| object.owner == Some(CloudOwner::Kuryr))
     }
 
     fn left_kuryrs_port_only(&self, then: &CloudObject, now: &CloudObject) -> bool {
-        let rest = |floating| {
-            without(
-                floating,
-                &["port_id", "router_id", "fixed_ip_address", "status"],
-            )
-        };
+        let rest =
+            |floating| without(floating, &["port_id", "router_id", "fixed_ip_address", "status"]);
         then.kind == CloudKind::FloatingIp
             && self.is_new_or_kuryrs(text(&then.object, "/port_id"))
             && rest(&then.object) == rest(&now.object)
@@ -118,25 +103,16 @@ impl CloudBaseline {
         if then.kind != CloudKind::Trunk {
             return false;
         }
-        let rest = |trunk| {
-            without(
-                trunk,
-                &["sub_ports", "updated_at", "revision_number", "status"],
-            )
-        };
+        let rest =
+            |trunk| without(trunk, &["sub_ports", "updated_at", "revision_number", "status"]);
         let subs = |trunk: &Value| trunk["sub_ports"].as_array().cloned().unwrap_or_default();
         let before = subs(&then.object);
         let after = subs(&now.object);
         let is_kuryrs = |sub: &Value| self.is_new_or_kuryrs(text(sub, "/port_id"));
-        let lost_only_kuryrs = before
-            .iter()
-            .filter(|sub| !after.contains(sub))
-            .all(is_kuryrs);
+        let lost_only_kuryrs = before.iter().filter(|sub| !after.contains(sub)).all(is_kuryrs);
         rest(&then.object) == rest(&now.object)
             && lost_only_kuryrs
-            && after
-                .iter()
-                .all(|sub| is_kuryrs(sub) || before.contains(sub))
+            && after.iter().all(|sub| is_kuryrs(sub) || before.contains(sub))
     }
 }
 
@@ -149,15 +125,6 @@ fn without(object: &Value, keys: &[&str]) -> Value {
 }
 
 fn described(object: &CloudObject) -> String {
-    let name = if object.kind == CloudKind::FloatingIp {
-        "/floating_ip_address"
-    } else {
-        "/name"
-    };
-    format!(
-        "{} {:?} ({})",
-        object.kind.one(),
-        text(&object.object, name),
-        object.id
-    )
+    let name = if object.kind == CloudKind::FloatingIp { "/floating_ip_address" } else { "/name" };
+    format!("{} {:?} ({})", object.kind.one(), text(&object.object, name), object.id)
 }

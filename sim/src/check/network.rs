@@ -25,10 +25,7 @@ impl ClusterBaseline {
             .map_or(Value::Null, |config| (*config).clone());
         for at in ["/spec/networkType", "/status/networkType"] {
             if text(&config, at) != to.name() {
-                found.push(Violation(format!(
-                    "{at} of the network is {:?}",
-                    text(&config, at)
-                )));
+                found.push(Violation(format!("{at} of the network is {:?}", text(&config, at))));
             }
         }
         let operator = store
@@ -38,24 +35,18 @@ impl ClusterBaseline {
             found.push(Violation("the migration is still requested".to_owned()));
         }
         if condition_is(&config, IN_PROGRESS, "True") {
-            found.push(Violation(
-                "the live migration is still in progress".to_owned(),
-            ));
+            found.push(Violation("the live migration is still in progress".to_owned()));
         }
         if has_annotation(&config, LIVE_ANNOTATION) {
-            found.push(Violation(format!(
-                "the network still has the annotation {LIVE_ANNOTATION}"
-            )));
+            found
+                .push(Violation(format!("the network still has the annotation {LIVE_ANNOTATION}")));
         }
         for node in &ledger.boots_without_bridge {
             found.push(Violation(format!(
                 "node {node} booted without br-ex under OVN-Kubernetes and had no pod network"
             )));
         }
-        for plugin in NetworkPlugin::ALL
-            .into_iter()
-            .filter(|plugin| *plugin != to)
-        {
+        for plugin in NetworkPlugin::ALL.into_iter().filter(|plugin| *plugin != to) {
             let (namespace, set) = plugin.daemon_set();
             if store.get(&DAEMONSETS, Some(namespace), set).is_some()
                 || store.get(&NAMESPACES, None, namespace).is_some()
@@ -63,10 +54,7 @@ impl ClusterBaseline {
                 found.push(Violation(format!("{} is still there", plugin.name())));
             }
         }
-        let silent = store
-            .list(&NODES)
-            .into_iter()
-            .filter(|node| !node_ready(node));
+        let silent = store.list(&NODES).into_iter().filter(|node| !node_ready(node));
         found.extend(silent.map(|node| Violation(format!("node {} is not ready", name(&node)))));
         let nodes = self.control_plane.iter().chain(&self.workers).collect();
         found.extend(rebooted(&ledger.reboots, &nodes, REBOOTS..=REBOOTS));

@@ -14,12 +14,7 @@ use super::Violation;
 /// Checks that no operator was downgraded, or ran in two versions.
 pub fn operators_sound(ledger: &Ledger) -> Vec<Violation> {
     let sentence = |pair: &CsvPair, what: &str| {
-        let CsvPair {
-            namespace,
-            name,
-            other,
-            at,
-        } = pair;
+        let CsvPair { namespace, name, other, at } = pair;
         Violation(format!("{namespace}/{name} {what} {other} at {at}"))
     };
     let downgrades = ledger.operators.downgrades.iter();
@@ -47,9 +42,7 @@ pub fn approved_once(audit: &[AuditRecord]) -> Vec<Violation> {
         }
     }
     let repeated = counts.into_iter().filter(|(_, times)| *times > 1);
-    repeated
-        .map(|(path, times)| Violation(format!("{path} was approved {times} times")))
-        .collect()
+    repeated.map(|(path, times)| Violation(format!("{path} was approved {times} times"))).collect()
 }
 
 /// Whether each object that can be held keeps its operator or its workloads from updating.

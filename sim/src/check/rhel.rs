@@ -12,10 +12,7 @@ use crate::sim::Sim;
 /// Checks that each RHEL node is ready, with a kubelet of the cluster's minor release.
 pub fn rhel_updated(sim: &Sim) -> Vec<Violation> {
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version");
-    let version = parse(text(
-        &version.unwrap_or_default(),
-        "/status/desired/version",
-    ));
+    let version = parse(text(&version.unwrap_or_default(), "/status/desired/version"));
     let wanted = kubernetes(ordinal(&version));
     let nodes = sim.store().list(&NODES);
     (nodes.iter().filter(|node| is_rhel(node)))

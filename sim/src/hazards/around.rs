@@ -30,11 +30,7 @@ pub(super) const ALL: &[Hazard] = &[
         title: "a critical platform alert fires during the rollout",
         apply: as_usual,
         scenario: || {
-            let when = When {
-                rollout: true,
-                after_minutes: 5.0,
-                ..When::default()
-            };
+            let when = When { rollout: true, after_minutes: 5.0, ..When::default() };
             critical(65, "etcdMembersDown", "openshift-etcd", when, Some(90.0))
         },
     },
@@ -71,11 +67,8 @@ pub(super) const ALL: &[Hazard] = &[
             }
         },
         scenario: || {
-            let fault = WorldFault::PullFails {
-                when: When::default(),
-                degrades_pool: true,
-                minutes: None,
-            };
+            let fault =
+                WorldFault::PullFails { when: When::default(), degrades_pool: true, minutes: None };
             of(70, vec![fault])
         },
     },
@@ -83,10 +76,7 @@ pub(super) const ALL: &[Hazard] = &[
 
 fn monitoring(number: u8, how: MonitoringFailure, when: When) -> Scenario {
     let minutes = None;
-    of(
-        number,
-        vec![WorldFault::MonitoringFails { when, how, minutes }],
-    )
+    of(number, vec![WorldFault::MonitoringFails { when, how, minutes }])
 }
 
 fn critical(number: u8, name: &str, namespace: &str, when: When, minutes: Option<f64>) -> Scenario {
@@ -102,12 +92,7 @@ fn critical(number: u8, name: &str, namespace: &str, when: When, minutes: Option
 }
 
 fn backup(number: u8, how: BackupFailure, times: Option<u32>) -> Scenario {
-    let fault = WorldFault::BackupFails {
-        when: When::default(),
-        how,
-        node: None,
-        times,
-        minutes: None,
-    };
+    let fault =
+        WorldFault::BackupFails { when: When::default(), how, node: None, times, minutes: None };
     of(number, vec![fault])
 }

@@ -30,9 +30,7 @@ impl Faults {
         };
         for part in parts.into_iter().filter(|part| !part.is_empty()) {
             if let Some(number) = hazard_number(part) {
-                faults
-                    .hazards
-                    .push(numbered(number).ok_or_else(|| not_shown(number))?);
+                faults.hazards.push(numbered(number).ok_or_else(|| not_shown(number))?);
             } else if let Some(scenario) = Scenario::named(part) {
                 faults.built_in.push(scenario);
             } else {
@@ -66,16 +64,10 @@ impl Faults {
     /// A hazard or file that references something the cluster lacks is rejected; a built-in
     /// scenario skips that fault.
     pub fn scenario(&self, shape: &ClusterShape) -> Result<Scenario, ScenarioError> {
-        let mut parts: Vec<Scenario> = self
-            .built_in
-            .iter()
-            .map(|scenario| scenario.clone().fitted(shape))
-            .collect();
-        let strict = self
-            .hazards
-            .iter()
-            .map(|hazard| (hazard.scenario)())
-            .chain(self.files.iter().cloned());
+        let mut parts: Vec<Scenario> =
+            self.built_in.iter().map(|scenario| scenario.clone().fitted(shape)).collect();
+        let strict =
+            self.hazards.iter().map(|hazard| (hazard.scenario)()).chain(self.files.iter().cloned());
         for scenario in strict {
             parts.push(scenario.resolved(shape)?);
         }
@@ -85,10 +77,7 @@ impl Faults {
             .filter(|name| !name.is_empty())
             .collect::<Vec<_>>()
             .join(",");
-        let mut whole = Scenario {
-            name,
-            ..Scenario::default()
-        };
+        let mut whole = Scenario { name, ..Scenario::default() };
         for part in parts {
             whole.api.extend(part.api);
             whole.world.extend(part.world);
@@ -103,11 +92,7 @@ fn hazard_number(text: &str) -> Option<u8> {
 }
 
 fn not_shown(number: u8) -> ScenarioError {
-    let why = match UNSEEN
-        .iter()
-        .chain(&KUBE_OVN_UNSEEN)
-        .find(|(known, _)| *known == number)
-    {
+    let why = match UNSEEN.iter().chain(&KUBE_OVN_UNSEEN).find(|(known, _)| *known == number) {
         Some((_, reason)) => (*reason).to_owned(),
         None => format!(
             "name one of {}",
@@ -136,10 +121,9 @@ mod tests {
         let shape = ClusterShape::default();
         let seen = Faults::read(text).and_then(|faults| faults.scenario(&shape));
         match (seen, expect) {
-            (Ok(scenario), Ok((name, faults))) => assert_eq!(
-                (scenario.name.as_str(), scenario.world.len()),
-                (name, faults)
-            ),
+            (Ok(scenario), Ok((name, faults))) => {
+                assert_eq!((scenario.name.as_str(), scenario.world.len()), (name, faults))
+            }
             (Err(error), Err(text)) => assert!(error.to_string().contains(text), "{error}"),
             (seen, expect) => assert_eq!(seen.is_ok(), expect.is_ok(), "{text}: {seen:?}"),
         }
@@ -149,21 +133,15 @@ mod tests {
     fn hazards_scenarios_and_files_mix() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("faults.yaml");
-        std::fs::write(
-            &path,
-            "name: mine\nworld:\n- {kind: node-silent, node: worker/7}\n",
-        )
-        .expect("a writable file");
+        std::fs::write(&path, "name: mine\nworld:\n- {kind: node-silent, node: worker/7}\n")
+            .expect("a writable file");
         let file = path.to_str().expect("a plain path");
         check("calm", Ok(("calm", 0)));
         check("F1, f7", Ok(("F1,F7", 2)));
         check("F7,harsh", Ok(("harsh,F7", 9)));
         check("F17", Err("records every step before it starts"));
         check("F199", Err("name one of F1, F2, "));
-        check(
-            "F1,no-such-file",
-            Err("(calm, busy, harsh, clock-jump) or a hazard (F1 to F153)"),
-        );
+        check("F1,no-such-file", Err("(calm, busy, harsh, clock-jump) or a hazard (F1 to F153)"));
         check(&format!("F1,{file}"), Err("node worker/7"));
     }
 }

@@ -18,9 +18,5 @@ pub struct Hazard {
 
 /// The scenario of the hazard with this number.
 pub(super) fn of(number: u8, world: Vec<WorldFault>) -> Scenario {
-    Scenario {
-        name: format!("F{number}"),
-        world,
-        ..Scenario::default()
-    }
+    Scenario { name: format!("F{number}"), world, ..Scenario::default() }
 }

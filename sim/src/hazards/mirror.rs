@@ -67,11 +67,6 @@ fn disconnected(shape: &mut ClusterShape) {
 }
 
 fn pruned(number: u8, what: Pruned, when: When) -> Scenario {
-    let fault = WorldFault::MirrorPruned {
-        when,
-        version: None,
-        what,
-        minutes: None,
-    };
+    let fault = WorldFault::MirrorPruned { when, version: None, what, minutes: None };
     of(number, vec![fault])
 }

@@ -125,11 +125,7 @@ fn no_faults() -> Scenario {
 
 /// This many minutes after the nth accepted update.
 fn on(update: u32, after_minutes: f64) -> When {
-    When {
-        update: Some(update),
-        after_minutes,
-        ..When::default()
-    }
+    When { update: Some(update), after_minutes, ..When::default() }
 }
 
 /// Merges into an object of the shape, or adds the object.
@@ -140,9 +136,7 @@ fn overlay(shape: &mut ClusterShape, object: Value) {
 /// Merges fields into a node.
 fn overlay_node(shape: &mut ClusterShape, name: &str, mut fields: Value) {
     // The last node of a pool is the one that a rollout would reach last.
-    let name = shape
-        .node_named(name)
-        .unwrap_or_else(|| name.replacen('/', "-", 1));
+    let name = shape.node_named(name).unwrap_or_else(|| name.replacen('/', "-", 1));
     fields["apiVersion"] = json!("v1");
     fields["kind"] = json!("Node");
     fields["metadata"]["name"] = json!(name);
@@ -159,19 +153,12 @@ mod tests {
         assert!(shown.is_sorted_by(|one, other| one < other), "{shown:?}");
         for number in 1..=35 {
             let reasons = UNSEEN.iter().filter(|(n, _)| *n == number).count();
-            assert_eq!(
-                usize::from(shown.contains(&number)) + reasons,
-                1,
-                "F{number}"
-            );
+            assert_eq!(usize::from(shown.contains(&number)) + reasons, 1, "F{number}");
         }
         let networks: Vec<u8> = NETWORK.iter().map(|hazard| hazard.number).collect();
         assert_eq!(networks, (36..=49).collect::<Vec<u8>>());
         for number in 50..=61 {
-            let ways = KUBE_OVN
-                .iter()
-                .filter(|hazard| hazard.number == number)
-                .count()
+            let ways = KUBE_OVN.iter().filter(|hazard| hazard.number == number).count()
                 + KUBE_OVN_UNSEEN.iter().filter(|(n, _)| *n == number).count();
             assert_eq!(ways, 1, "F{number}");
         }

@@ -18,14 +18,7 @@ pub(super) const ALL: &[Hazard] = &[
         number: 37,
         title: "someone cancels the migration while nodes are being prepared for it",
         apply: of_sdn,
-        scenario: || {
-            of(
-                37,
-                vec![WorldFault::MigrationTakenBack {
-                    when: When::default(),
-                }],
-            )
-        },
+        scenario: || of(37, vec![WorldFault::MigrationTakenBack { when: When::default() }]),
     },
     Hazard {
         number: 38,
@@ -48,15 +41,7 @@ pub(super) const ALL: &[Hazard] = &[
         number: 40,
         title: "the API is unavailable for most of an hour while the nodes reboot",
         apply: of_sdn,
-        scenario: || {
-            of(
-                40,
-                vec![WorldFault::ApiAway {
-                    when: after_switch(8.0),
-                    minutes: 45.0,
-                }],
-            )
-        },
+        scenario: || of(40, vec![WorldFault::ApiAway { when: after_switch(8.0), minutes: 45.0 }]),
     },
     Hazard {
         number: 41,
@@ -92,10 +77,7 @@ pub(super) const ALL: &[Hazard] = &[
         scenario: || {
             of(
                 44,
-                vec![WorldFault::PodsStranded {
-                    when: When::default(),
-                    node: "worker/0".into(),
-                }],
+                vec![WorldFault::PodsStranded { when: When::default(), node: "worker/0".into() }],
             )
         },
     },
@@ -139,11 +121,7 @@ pub(super) const ALL: &[Hazard] = &[
 
 /// This many minutes after the plugin switch.
 fn after_switch(after_minutes: f64) -> When {
-    When {
-        switched: true,
-        after_minutes,
-        ..When::default()
-    }
+    When { switched: true, after_minutes, ..When::default() }
 }
 
 /// A cluster that has OpenShift SDN.
@@ -244,13 +222,7 @@ fn lost_egress(shape: &mut ClusterShape) {
             "metadata": metadata,
         })
     };
-    overlay(
-        shape,
-        lost(
-            "NetNamespace",
-            json!({ "name": "mail", "annotations": { LOST: "" } }),
-        ),
-    );
+    overlay(shape, lost("NetNamespace", json!({ "name": "mail", "annotations": { LOST: "" } })));
     overlay(
         shape,
         lost(

@@ -38,11 +38,7 @@ pub(super) const ALL: &[Hazard] = &[
         title: "a worker goes off while the nodes are being updated",
         apply: on_bare_metal,
         scenario: || {
-            let when = When {
-                rollout: true,
-                after_minutes: 1.0,
-                ..When::default()
-            };
+            let when = When { rollout: true, after_minutes: 1.0, ..When::default() };
             off(140, WORKER, when)
         },
     },
@@ -51,10 +47,7 @@ pub(super) const ALL: &[Hazard] = &[
         title: "a worker goes off at the switch of the network plugin",
         apply: on_bare_metal,
         scenario: || {
-            let when = When {
-                switched: true,
-                ..When::default()
-            };
+            let when = When { switched: true, ..When::default() };
             off(141, WORKER, when)
         },
     },
@@ -180,17 +173,10 @@ fn hosted_node_off(shape: &mut ClusterShape, after_minutes: f64) {
 }
 
 fn at_first_change() -> When {
-    When {
-        changed: true,
-        ..When::default()
-    }
+    When { changed: true, ..When::default() }
 }
 
 fn off(number: u8, node: &str, when: When) -> Scenario {
-    let fault = WorldFault::NodeOff {
-        when,
-        node: node.to_owned(),
-        minutes: Some(OFF_MINUTES),
-    };
+    let fault = WorldFault::NodeOff { when, node: node.to_owned(), minutes: Some(OFF_MINUTES) };
     of(number, vec![fault])
 }

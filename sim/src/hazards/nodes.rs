@@ -13,11 +13,8 @@ pub(super) const ALL: &[Hazard] = &[
         title: "a disruption budget blocks a drain for hours",
         apply: as_usual,
         scenario: || {
-            let blocked = |when, minutes| WorldFault::DrainBlocked {
-                when,
-                node: "worker/0".into(),
-                minutes,
-            };
+            let blocked =
+                |when, minutes| WorldFault::DrainBlocked { when, node: "worker/0".into(), minutes };
             of(1, vec![blocked(on(2, 30.0), Some(300.0))])
         },
     },
@@ -64,13 +61,7 @@ pub(super) const ALL: &[Hazard] = &[
         title: "the first master reboots twice",
         apply: as_usual,
         scenario: || {
-            of(
-                6,
-                vec![WorldFault::NodeRebootsTwice {
-                    when: on(1, 0.0),
-                    node: "master/0".into(),
-                }],
-            )
+            of(6, vec![WorldFault::NodeRebootsTwice { when: on(1, 0.0), node: "master/0".into() }])
         },
     },
     Hazard {
@@ -152,10 +143,7 @@ pub(super) const ALL: &[Hazard] = &[
         scenario: || {
             of(
                 13,
-                vec![WorldFault::MachineConfigAdded {
-                    when: on(2, 55.0),
-                    pool: "master".into(),
-                }],
+                vec![WorldFault::MachineConfigAdded { when: on(2, 55.0), pool: "master".into() }],
             )
         },
     },
@@ -170,15 +158,8 @@ pub(super) const ALL: &[Hazard] = &[
             of(
                 14,
                 vec![
-                    WorldFault::NodeSilent {
-                        when: on(2, 15.0),
-                        node: node(),
-                        minutes: Some(60.0),
-                    },
-                    WorldFault::MachineDeleted {
-                        when: on(2, 20.0),
-                        node: node(),
-                    },
+                    WorldFault::NodeSilent { when: on(2, 15.0), node: node(), minutes: Some(60.0) },
+                    WorldFault::MachineDeleted { when: on(2, 20.0), node: node() },
                 ],
             )
         },
@@ -213,10 +194,7 @@ pub(super) const ALL: &[Hazard] = &[
                         node: node(),
                         minutes: Some(240.0),
                     },
-                    WorldFault::NodeUncordoned {
-                        when: on(2, 30.0),
-                        node: node(),
-                    },
+                    WorldFault::NodeUncordoned { when: on(2, 30.0), node: node() },
                 ],
             )
         },
@@ -275,9 +253,7 @@ fn rhel_worker(shape: &mut ClusterShape) {
 }
 
 fn two_pools(shape: &mut ClusterShape) {
-    shape
-        .pools
-        .push(windlass_sim_common::world::shape::PoolShape::new("gpu", 1));
+    shape.pools.push(windlass_sim_common::world::shape::PoolShape::new("gpu", 1));
     // One of the new pool's nodes carries the label of another custom pool, too.
     let other = shape
         .pools
@@ -285,11 +261,7 @@ fn two_pools(shape: &mut ClusterShape) {
         .find(|pool| pool.name != "worker" && pool.name != "gpu")
         .map(|pool| pool.name.clone());
     let other = other.unwrap_or_else(|| {
-        shape
-            .pools
-            .push(windlass_sim_common::world::shape::PoolShape::new(
-                "infra", 0,
-            ));
+        shape.pools.push(windlass_sim_common::world::shape::PoolShape::new("infra", 0));
         "infra".to_owned()
     });
     overlay_node(

@@ -32,15 +32,7 @@ pub(super) const ALL: &[Hazard] = &[
         number: 52,
         title: "someone else removes a member and adds it again, with a new server id",
         apply: plain,
-        scenario: || {
-            of(
-                52,
-                vec![WorldFault::RaftRejoins {
-                    when: after(5.1),
-                    node: member(2),
-                }],
-            )
-        },
+        scenario: || of(52, vec![WorldFault::RaftRejoins { when: after(5.1), node: member(2) }]),
     },
     Hazard {
         number: 53,
@@ -118,16 +110,9 @@ fn member(number: usize) -> String {
 
 /// A rehearsal starts five minutes after its cluster.
 fn after(after_minutes: f64) -> When {
-    When {
-        after_minutes,
-        ..When::default()
-    }
+    When { after_minutes, ..When::default() }
 }
 
 fn silent(number: usize, minutes: f64) -> WorldFault {
-    WorldFault::NodeSilent {
-        when: When::default(),
-        node: member(number),
-        minutes: Some(minutes),
-    }
+    WorldFault::NodeSilent { when: When::default(), node: member(number), minutes: Some(minutes) }
 }

@@ -40,15 +40,7 @@ pub(super) const ALL: &[Hazard] = &[
             let when = When::default();
             let reason = PayloadFailure::RetrievePayload;
             let version = None;
-            of(
-                23,
-                vec![WorldFault::UpdateRefused {
-                    when,
-                    reason,
-                    version,
-                    minutes: Some(45.0),
-                }],
-            )
+            of(23, vec![WorldFault::UpdateRefused { when, reason, version, minutes: Some(45.0) }])
         },
     },
     Hazard {
@@ -152,11 +144,7 @@ fn minor_name(version: &str) -> String {
 
 fn api_in_use(shape: &mut ClusterShape) {
     let minor = ordinal_of(&shape.version);
-    shape
-        .admin_gates
-        .push(windlass_sim_common::world::shape::AdminGate::api_removals(
-            minor,
-        ));
+    shape.admin_gates.push(windlass_sim_common::world::shape::AdminGate::api_removals(minor));
     shape.removed_apis.push(RemovedApi {
         name: "cronjobs.v1beta1.batch".into(),
         removed_in: format!("1.{}", kubernetes(minor + 1)),
@@ -183,10 +171,7 @@ fn no_way(shape: &mut ClusterShape) {
 }
 
 fn old_kubelets(shape: &mut ClusterShape) {
-    let kubelet = format!(
-        "v1.{}.9+1e2a8b7",
-        kubernetes(ordinal_of(&shape.version)) - 2
-    );
+    let kubelet = format!("v1.{}.9+1e2a8b7", kubernetes(ordinal_of(&shape.version)) - 2);
     overlay_node(
         shape,
         "worker/0",

@@ -24,13 +24,8 @@ pub fn calm() -> Sim {
 
 /// A cluster of this shape with these faults.
 pub fn start(shape: ClusterShape, world: Vec<WorldFault>) -> Sim {
-    let epoch = DateTime::parse_from_rfc3339("2026-03-02T06:00:00Z")
-        .expect("a time")
-        .to_utc();
-    let scenario = Scenario {
-        world,
-        ..Scenario::calm()
-    };
+    let epoch = DateTime::parse_from_rfc3339("2026-03-02T06:00:00Z").expect("a time").to_utc();
+    let scenario = Scenario { world, ..Scenario::calm() };
     Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("a shape that can be built")
 }
 
@@ -80,11 +75,8 @@ pub async fn patch(sim: &Sim, path: &str, body: Value) -> Value {
 
 /// Sends a request that must succeed; returns the response.
 pub async fn send(sim: &Sim, method: Method, path: &str, body: Option<Value>) -> Value {
-    let media = if method == Method::PATCH {
-        "application/merge-patch+json"
-    } else {
-        "application/json"
-    };
+    let media =
+        if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
     let request = Request::builder()
         .method(method)
         .uri(path)
@@ -94,27 +86,15 @@ pub async fn send(sim: &Sim, method: Method, path: &str, body: Option<Value>) ->
         .expect("a request");
     let reply = sim.service().handle(request).await.expect("a reply");
     let status = reply.status();
-    let bytes = reply
-        .into_body()
-        .collect()
-        .await
-        .expect("a body")
-        .to_bytes();
-    assert!(
-        status.is_success(),
-        "{path}: {status}: {}",
-        String::from_utf8_lossy(&bytes)
-    );
+    let bytes = reply.into_body().collect().await.expect("a body").to_bytes();
+    assert!(status.is_success(), "{path}: {status}: {}", String::from_utf8_lossy(&bytes));
     serde_json::from_slice(&bytes).expect("JSON")
 }
 
 /// Requests an update by version and digest.
 pub async fn request_update(sim: &Sim, version: &str) {
     let graph = ClusterShape::default().update_graph();
-    let image = graph
-        .release(version)
-        .expect("a release of the graph")
-        .image();
+    let image = graph.release(version).expect("a release of the graph").image();
     patch(
         sim,
         VERSION,
@@ -166,20 +146,12 @@ pub async fn pause_health_check(sim: &Sim, paused: bool) {
 /// Acknowledges the gate of 4.17.
 pub async fn acknowledge(sim: &Sim) {
     let path = "/api/v1/namespaces/openshift-config/configmaps/admin-acks";
-    patch(
-        sim,
-        path,
-        json!({ "data": { "ack-4.17-kube-1.31-api-removals-in-4.18": "true" } }),
-    )
-    .await;
+    patch(sim, path, json!({ "data": { "ack-4.17-kube-1.31-api-removals-in-4.18": "true" } }))
+        .await;
 }
 
 pub fn version(sim: &Sim) -> Value {
-    (*sim
-        .store()
-        .get(&CLUSTERVERSIONS, None, "version")
-        .expect("there is one"))
-    .clone()
+    (*sim.store().get(&CLUSTERVERSIONS, None, "version").expect("there is one")).clone()
 }
 
 pub fn pool(sim: &Sim, name: &str) -> Value {
@@ -234,12 +206,7 @@ pub fn condition(object: &Value, kind: &str) -> (String, String, String) {
     let found = object["status"]["conditions"]
         .as_array()
         .and_then(|all| all.iter().find(|c| c["type"] == kind));
-    let field = |key: &str| {
-        found
-            .and_then(|c| c[key].as_str())
-            .unwrap_or_default()
-            .to_owned()
-    };
+    let field = |key: &str| found.and_then(|c| c[key].as_str()).unwrap_or_default().to_owned();
     (field("status"), field("reason"), field("message"))
 }
 
@@ -301,10 +268,7 @@ pub fn switch_off(sim: &Sim, node: &str) {
 }
 
 pub fn switch_on(sim: &Sim, node: &str) {
-    sim.disturb(WorldFault::NodeOn {
-        when: When::default(),
-        node: node.to_owned(),
-    });
+    sim.disturb(WorldFault::NodeOn { when: When::default(), node: node.to_owned() });
 }
 
 /// Runs a command in a pod's first container. Returns `Success`, or what went wrong.

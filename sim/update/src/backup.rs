@@ -38,11 +38,7 @@ impl BackupController {
             cx.now + minutes(self.rng.lognormal(TAKES.0, TAKES.1)).max(TimeDelta::seconds(20)),
         );
         let message = format!("Upgrade backup pod created on node {}", name(node));
-        Some(ConditionValue::new(
-            "Unknown",
-            "UpgradeBackupInProgress",
-            message,
-        ))
+        Some(ConditionValue::new("Unknown", "UpgradeBackupInProgress", message))
     }
 }
 
@@ -77,10 +73,8 @@ impl Controller for BackupController {
 }
 
 fn pod(node: &str, version: &str, now: DateTime<Utc>) -> Value {
-    let directory = format!(
-        "{DIRECTORY}/upgrade-backup-{version}-{}",
-        now.format("%Y-%m-%d_%H%M%S")
-    );
+    let directory =
+        format!("{DIRECTORY}/upgrade-backup-{version}-{}", now.format("%Y-%m-%d_%H%M%S"));
     let container =
         json!({ "name": POD, "env": [{ "name": "CLUSTER_BACKUP_PATH", "value": directory }] });
     json!({

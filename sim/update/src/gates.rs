@@ -33,13 +33,8 @@ pub struct UpgradeableController {
 
 /// Whether anything but nodes has changed that the verdicts depend on.
 fn have_objects_changed(change_set: &ChangeSet) -> bool {
-    let tables = [
-        &CLUSTERSERVICEVERSIONS,
-        &CLOUDCREDENTIALS,
-        &CLUSTEROPERATORS,
-        &CLUSTERVERSIONS,
-        &SECRETS,
-    ];
+    let tables =
+        [&CLUSTERSERVICEVERSIONS, &CLOUDCREDENTIALS, &CLUSTEROPERATORS, &CLUSTERVERSIONS, &SECRETS];
     tables.iter().any(|r| change_set.of(r))
 }
 
@@ -89,17 +84,8 @@ fn sync_upgradeable(
     operator: &str,
     verdict: impl Fn(&Version) -> Option<ConditionValue>,
 ) {
-    let scripted = cx
-        .shared
-        .shape
-        .not_upgradeable
-        .iter()
-        .any(|o| o.operator == operator);
-    let Some(object) = cx
-        .store
-        .get(&CLUSTEROPERATORS, None, operator)
-        .filter(|_| !scripted)
-    else {
+    let scripted = cx.shared.shape.not_upgradeable.iter().any(|o| o.operator == operator);
+    let Some(object) = cx.store.get(&CLUSTEROPERATORS, None, operator).filter(|_| !scripted) else {
         return;
     };
     let version = object["status"]["versions"]
@@ -125,13 +111,13 @@ fn olm(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
     let sentence = |csv: &Value| {
         let who = format!("{}/{}", namespace(csv), name(csv));
         match limit(csv)? {
-            Err(why) => Some(format!(
-                "{who} has invalid olm.maxOpenShiftVersion properties: {why}"
-            )),
+            Err(why) => {
+                Some(format!("{who} has invalid olm.maxOpenShiftVersion properties: {why}"))
+            }
             Ok(max) if ordinal(&max) > running => None,
-            Ok(Version { major, minor, .. }) if newer => Some(format!(
-                "maximum supported OCP version for {who} is {major}.{minor}"
-            )),
+            Ok(Version { major, minor, .. }) if newer => {
+                Some(format!("maximum supported OCP version for {who} is {major}.{minor}"))
+            }
             Ok(Version { major, minor, .. }) => Some(format!(
                 "{who} is incompatible with OpenShift minor versions greater than {major}.{minor}"
             )),
@@ -154,29 +140,18 @@ fn olm(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionValue> {
             blocking.join("\n- ")
         )
     } else {
-        format!(
-            "ClusterServiceVersions blocking cluster upgrade: {}",
-            blocking.join(",")
-        )
+        format!("ClusterServiceVersions blocking cluster upgrade: {}", blocking.join(","))
     };
-    Some(ConditionValue::new(
-        "False",
-        "IncompatibleOperatorsInstalled",
-        message,
-    ))
+    Some(ConditionValue::new("False", "IncompatibleOperatorsInstalled", message))
 }
 
 /// A ClusterServiceVersion's `olm.maxOpenShiftVersion` (major.minor), or why it is invalid.
 fn limit(csv: &Value) -> Option<Result<Version, String>> {
     let known: Value = serde_json::from_str(annotation(csv, PROPERTIES)).ok()?;
-    let max = known["properties"]
-        .as_array()?
-        .iter()
-        .find(|p| p["type"] == "olm.maxOpenShiftVersion")?;
+    let max =
+        known["properties"].as_array()?.iter().find(|p| p["type"] == "olm.maxOpenShiftVersion")?;
     // A number without quotes keeps its digits: 4.20 is not 4.2.
-    let text = max["value"]
-        .as_str()
-        .map_or_else(|| max["value"].to_string(), str::to_owned);
+    let text = max["value"].as_str().map_or_else(|| max["value"].to_string(), str::to_owned);
     let text = text.trim_matches('"').trim_start_matches('v');
     Some(match (release(text), release(&format!("{text}.0"))) {
         (_, Some(max)) => Ok(max),
@@ -192,10 +167,7 @@ fn credentials(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     const PROMISE: &str = "cloudcredential.openshift.io/upgradeable-to";
     let object = cx.store.get(&CLOUDCREDENTIALS, None, "cluster")?;
     let cluster = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
-    let history = cluster["status"]["history"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let history = cluster["status"]["history"].as_array().into_iter().flatten();
     let completed = history
         .filter(|entry| entry["state"] == "Completed")
         .map(|entry| minor_release(text(entry, "/version")))
@@ -211,11 +183,7 @@ fn credentials(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
          needs updating before upgrade. See Manually Creating IAM documentation for instructions \
          on preparing a cluster for upgrade."
     );
-    Some(ConditionValue::new(
-        "False",
-        "MissingUpgradeableAnnotation",
-        message,
-    ))
+    Some(ConditionValue::new("False", "MissingUpgradeableAnnotation", message))
 }
 
 /// Parses a leading major.minor, with optional `v` and patch version; `None` if there is none.
@@ -227,15 +195,12 @@ fn minor_release(text: &str) -> Option<(u64, u64)> {
 /// The operator can't mint or pass through credentials without the root credentials.
 fn missing_root(cx: &ReconcileContext<'_>) -> Option<ConditionValue> {
     let secret = cx.shared.shape.platform.root_secret()?;
-    cx.store
-        .get(&SECRETS, Some("kube-system"), secret)
-        .is_none()
-        .then(|| {
-            let message = format!(
-                "Parent credentials secret must be restored prior to upgrade: kube-system/{secret}"
-            );
-            ConditionValue::new("False", "MissingRootCredential", message)
-        })
+    cx.store.get(&SECRETS, Some("kube-system"), secret).is_none().then(|| {
+        let message = format!(
+            "Parent credentials secret must be restored prior to upgrade: kube-system/{secret}"
+        );
+        ConditionValue::new("False", "MissingRootCredential", message)
+    })
 }
 
 /// How many minor versions kubelets may lag a release's API server: the distance to the previous
@@ -289,11 +254,7 @@ fn kubelets(cx: &ReconcileContext<'_>, version: &Version) -> Option<ConditionVal
         ),
     };
     let reason = format!("KubeletMinorVersion_KubeletMinorVersion{reason}");
-    Some(ConditionValue::new(
-        "False",
-        reason,
-        format!("KubeletMinorVersionUpgradeable: {message}"),
-    ))
+    Some(ConditionValue::new("False", reason, format!("KubeletMinorVersionUpgradeable: {message}")))
 }
 
 /// Names the nodes if few, otherwise counts them.
@@ -327,13 +288,7 @@ mod tests {
         let read = |value| limit(&csv(PROPERTIES, value)).map(|max| max.map(|max| max.minor).ok());
         assert_eq!(
             ["\"4.17\"", "4.17", "\"v4.17\"", "\"4.17.3\"", "\"new\""].map(read),
-            [
-                Some(Some(17)),
-                Some(Some(17)),
-                Some(Some(17)),
-                Some(None),
-                Some(None)
-            ]
+            [Some(Some(17)), Some(Some(17)), Some(Some(17)), Some(None), Some(None)]
         );
         assert!(limit(&csv("olm.properties", "\"4.17\"")).is_none());
     }
@@ -349,17 +304,8 @@ mod tests {
 
     #[test]
     fn kubelet_skew_reaches_back_to_the_previous_eus_release() {
-        let skews = [
-            (4, 18),
-            (4, 19),
-            (4, 22),
-            (4, 23),
-            (5, 0),
-            (5, 1),
-            (5, 2),
-            (5, 5),
-        ]
-        .map(|(major, minor)| supported_skew(major, minor));
+        let skews = [(4, 18), (4, 19), (4, 22), (4, 23), (5, 0), (5, 1), (5, 2), (5, 5)]
+            .map(|(major, minor)| supported_skew(major, minor));
         assert_eq!(skews, [2, 1, 2, 1, 1, 2, 3, 3]);
     }
 

@@ -36,10 +36,7 @@ pub struct Images {
 
 impl Images {
     pub fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            due: BTreeMap::new(),
-        }
+        Self { rng, due: BTreeMap::new() }
     }
 
     /// Takes the next step towards the image for a pool's target.
@@ -120,9 +117,7 @@ impl Controller for Images {
     }
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
-        [&MACHINEOSCONFIGS, &MACHINEOSBUILDS, &MACHINECONFIGPOOLS]
-            .iter()
-            .any(|r| change_set.of(r))
+        [&MACHINEOSCONFIGS, &MACHINEOSBUILDS, &MACHINECONFIGPOOLS].iter().any(|r| change_set.of(r))
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {

@@ -14,20 +14,15 @@ pub fn answer<B>(
         form_urlencoded::parse(request.uri().query().unwrap_or_default().as_bytes())
             .into_owned()
             .collect();
-    let parameter = |key: &str| {
-        query
-            .iter()
-            .find(|(known, _)| known == key)
-            .map(|(_, value)| value.as_str())
-    };
+    let parameter =
+        |key: &str| query.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str());
     let media = request
         .headers()
         .get(header::ACCEPT)
         .and_then(|media| media.to_str().ok())
         .unwrap_or("*/*");
-    let takes_json = ["application/json", "application/*", "*/*"]
-        .iter()
-        .any(|known| media.contains(known));
+    let takes_json =
+        ["application/json", "application/*", "*/*"].iter().any(|known| media.contains(known));
     let refusal = |kind: &str, value: &str| json!({ "kind": kind, "value": value }).to_string();
     match parameter("channel") {
         _ if request.uri().path() != UPDATE_SERVICE_PATH => {
@@ -39,10 +34,7 @@ pub fn answer<B>(
         ),
         None => reply(
             StatusCode::BAD_REQUEST,
-            refusal(
-                "missing_params",
-                "mandatory client parameters missing: channel",
-            ),
+            refusal("missing_params", "mandatory client parameters missing: channel"),
         ),
         Some(channel) => reply(
             StatusCode::OK,
@@ -54,10 +46,7 @@ pub fn answer<B>(
 fn reply(status: StatusCode, body: String) -> Response<ResponseBody> {
     let mut reply = Response::new(ResponseBody::whole(body));
     *reply.status_mut() = status;
-    reply.headers_mut().insert(
-        header::CONTENT_TYPE,
-        HeaderValue::from_static("application/json"),
-    );
+    reply.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
     reply
 }
 
@@ -68,32 +57,14 @@ mod tests {
     #[test]
     fn a_service_answers_as_cincinnati_does() {
         for (uri, accept, expected) in [
-            (
-                "/api/upgrades_info/v1/graph?channel=stable-4.16&arch=multi",
-                "application/json",
-                200,
-            ),
-            (
-                "/api/upgrades_info/v1/graph?channel=stable-4.16",
-                "*/*",
-                200,
-            ),
+            ("/api/upgrades_info/v1/graph?channel=stable-4.16&arch=multi", "application/json", 200),
+            ("/api/upgrades_info/v1/graph?channel=stable-4.16", "*/*", 200),
             ("/api/upgrades_info/v1/graph", "application/json", 400),
-            (
-                "/api/upgrades_info/v1/graph?channel=stable-4.16",
-                "text/html",
-                406,
-            ),
-            (
-                "/apis/config.openshift.io/v1/clusterversions",
-                "application/json",
-                404,
-            ),
+            ("/api/upgrades_info/v1/graph?channel=stable-4.16", "text/html", 406),
+            ("/apis/config.openshift.io/v1/clusterversions", "application/json", 404),
         ] {
-            let request = Request::get(uri)
-                .header(header::ACCEPT, accept)
-                .body(())
-                .expect("a request");
+            let request =
+                Request::get(uri).header(header::ACCEPT, accept).body(()).expect("a request");
             let reply = answer(&request, &|channel, arch| json!([channel, arch]));
             assert_eq!(reply.status(), expected, "{uri}");
         }

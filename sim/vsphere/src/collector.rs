@@ -94,9 +94,8 @@ impl VcenterState {
         }
         let properties = self.properties(&object, session)?;
         let is_public = matches!(&*object.kind, "ServiceInstance" | "SessionManager");
-        let mut paths: Vec<&str> = (specs.iter().flat_map(|spec| spec.all("pathSet")))
-            .map(Argument::text)
-            .collect();
+        let mut paths: Vec<&str> =
+            (specs.iter().flat_map(|spec| spec.all("pathSet"))).map(Argument::text).collect();
         // The order is the server's own.
         paths.sort_unstable();
         paths.dedup();

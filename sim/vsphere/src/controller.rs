@@ -32,11 +32,7 @@ struct PowerSeen {
 
 impl VirtualPower {
     pub fn new(vcenter: Vcenter, rng: Rng) -> Self {
-        Self {
-            vcenter,
-            rng,
-            seen: BTreeMap::new(),
-        }
+        Self { vcenter, rng, seen: BTreeMap::new() }
     }
 
     /// Returns whether the guest has restarted by itself.
@@ -49,11 +45,7 @@ impl VirtualPower {
         if is_affected {
             let rng = vm.stays_on().then_some(&mut self.rng);
             cx.shared.switch_power(node, cx.now, rng);
-            let state = if vm.power == Power::On {
-                "poweredOn"
-            } else {
-                "poweredOff"
-            };
+            let state = if vm.power == Power::On { "poweredOn" } else { "poweredOff" };
             cx.modify(&MACHINES, Some(MACHINE_API), &vm.name, |machine| {
                 annotate(machine, INSTANCE_STATE, state);
             });

@@ -119,16 +119,9 @@ impl Vcenter {
         let address = ingress.listen(|| true, answer).await?;
         let mut state = self.lock();
         state.login = (USER, PASSWORD);
-        let moved = VcenterAddress {
-            server: &address.ip().to_string(),
-            port: address.port(),
-        };
+        let moved = VcenterAddress { server: &address.ip().to_string(), port: address.port() };
         objects::move_to(&state.store, moved).map_err(io::Error::other)?;
-        Ok(ServedVcenter {
-            address,
-            authority: ingress.authority.clone(),
-            _ingress: ingress,
-        })
+        Ok(ServedVcenter { address, authority: ingress.authority.clone(), _ingress: ingress })
     }
 
     pub fn vm(&self, node: &str) -> Option<Vm> {

@@ -56,9 +56,7 @@ impl EsxHost {
     pub(crate) fn hardware(&self) -> Vec<u8> {
         let parts = self.version.split('.');
         let release: Vec<u32> = parts.map(|part| part.parse().unwrap_or(0)).collect();
-        let known = HARDWARE
-            .iter()
-            .filter(|(_, since)| since[..] <= release[..]);
+        let known = HARDWARE.iter().filter(|(_, since)| since[..] <= release[..]);
         known.map(|(version, _)| *version).collect()
     }
 }

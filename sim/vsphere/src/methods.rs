@@ -149,11 +149,7 @@ impl VcenterState {
     fn with_uuid(&self, call: Argument<'_>) -> impl Iterator<Item = ManagedObject> + use<> {
         let is_match = |vm: &&Vm| {
             let by_instance = call.is_true("instanceUuid");
-            let uuid = if by_instance {
-                &vm.instance_uuid
-            } else {
-                &vm.uuid
-            };
+            let uuid = if by_instance { &vm.instance_uuid } else { &vm.uuid };
             call.is_true("vmSearch") && uuid == call.string("uuid")
         };
         let found: Vec<_> = self.vms.iter().filter(is_match).map(Vm::object).collect();

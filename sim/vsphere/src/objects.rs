@@ -49,11 +49,7 @@ pub(crate) fn machine_of(node: &Value) -> &str {
 /// Returns the infrastructure's name.
 pub(crate) fn install(store: &Store, version: &str, is_legacy: bool) -> Result<String, ApiError> {
     // An old cluster keeps the objects that it was installed with.
-    let release = if is_legacy {
-        0
-    } else {
-        ordinal(&parse(version))
-    };
+    let release = if is_legacy { 0 } else { ordinal(&parse(version)) };
     let infrastructure = store.modify(&INFRASTRUCTURES, None, "cluster", |object| {
         let infra = text(object, "/status/infrastructureName").to_owned();
         object["spec"]["cloudConfig"] = json!({ "name": CLOUD_CONFIG.1, "key": "config" });
@@ -76,11 +72,7 @@ pub(crate) fn install(store: &Store, version: &str, is_legacy: bool) -> Result<S
         set["status"]["observedGeneration"] = set["metadata"]["generation"].clone();
     })?;
     let nodes = store.list(&NODES);
-    let members: Vec<&Value> = nodes
-        .iter()
-        .map(|it| &**it)
-        .filter(|it| has_etcd(it))
-        .collect();
+    let members: Vec<&Value> = nodes.iter().map(|it| &**it).filter(|it| has_etcd(it)).collect();
     store.serve_also(&[&CONTROLPLANEMACHINESETS]);
     if release >= CONTROL_PLANE_SET_SINCE && members.len() > 1 {
         let set = control_plane_set(infra, members.len());

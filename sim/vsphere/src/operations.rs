@@ -26,14 +26,8 @@ pub(crate) const PRIVILEGES: [(&str, &str); 7] = [
     ("PowerOnVM_Task", "VirtualMachine.Interact.PowerOn"),
     ("UpgradeVM_Task", UPGRADE),
     ("ReconfigVM_Task", UPGRADE),
-    (
-        "MarkAsTemplate",
-        "VirtualMachine.Provisioning.MarkAsTemplate",
-    ),
-    (
-        "MarkAsVirtualMachine",
-        "VirtualMachine.Provisioning.MarkAsVM",
-    ),
+    ("MarkAsTemplate", "VirtualMachine.Provisioning.MarkAsTemplate"),
+    ("MarkAsVirtualMachine", "VirtualMachine.Provisioning.MarkAsVM"),
 ];
 const UPGRADE: &str = "VirtualMachine.Config.UpgradeVirtualHardware";
 pub(crate) const ASSIGN_TO_POOL: &str = "Resource.AssignVMToPool";

@@ -106,16 +106,10 @@ impl VcenterState {
             ("VirtualMachine", _) => self.of_vm(&self.vms[self.vm_index(object)?]),
             ("HostSystem", _) => of_host(&self.hosts[self.host_index(object)?]),
             ("Folder", _) => vec![("childEntity", Wire::list(self.children(object, false)))],
-            DATACENTER => vec![
-                ("vmFolder", VM_FOLDER.into()),
-                ("hostFolder", HOST_FOLDER.into()),
-            ],
+            DATACENTER => vec![("vmFolder", VM_FOLDER.into()), ("hostFolder", HOST_FOLDER.into())],
             ANNEX => vec![("vmFolder", ANNEX_VM_FOLDER.into())],
             COMPUTE => vec![
-                (
-                    "host",
-                    Wire::list((0..self.hosts.len()).map(EsxHost::object)),
-                ),
+                ("host", Wire::list((0..self.hosts.len()).map(EsxHost::object))),
                 ("environmentBrowser", BROWSER.into()),
                 ("resourcePool", POOL.into()),
             ],
@@ -143,11 +137,7 @@ impl VcenterState {
             ("powerState", vm.power.into()),
             ("bootTime", booted.into()),
         ];
-        let tools = if vm.tools_answer() {
-            "guestToolsRunning"
-        } else {
-            "guestToolsNotRunning"
-        };
+        let tools = if vm.tools_answer() { "guestToolsRunning" } else { "guestToolsNotRunning" };
         let guest = vec![("toolsRunningStatus", tools.into())];
         let tasks = self.tasks.iter().filter(|task| task.vm.id == vm.id);
         vec![
@@ -182,10 +172,7 @@ impl VcenterState {
 
 fn of_host(host: &EsxHost) -> WireFields {
     let runtime = vec![
-        (
-            "connectionState",
-            connection("HostSystemConnectionState", host),
-        ),
+        ("connectionState", connection("HostSystemConnectionState", host)),
         ("inMaintenanceMode", host.in_maintenance.into()),
     ];
     vec![("runtime", Wire::Data("HostRuntimeInfo", runtime))]

@@ -13,12 +13,8 @@ use windlass_sim_common::world::json::{ConditionValue, condition, set_condition,
 const RESYNC: TimeDelta = TimeDelta::minutes(1);
 
 /// The operators of static pods, and for how many minutes each keeps a node's trouble to itself.
-const INERTIA: [(&str, i64); 4] = [
-    ("etcd", 5),
-    ("kube-apiserver", 2),
-    ("kube-controller-manager", 2),
-    ("kube-scheduler", 2),
-];
+const INERTIA: [(&str, i64); 4] =
+    [("etcd", 5), ("kube-apiserver", 2), ("kube-controller-manager", 2), ("kube-scheduler", 2)];
 const NODES_NOT_READY: &str = "NodeController_MasterNodesReady";
 
 #[derive(Default)]

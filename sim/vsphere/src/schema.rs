@@ -164,9 +164,7 @@ impl<'a> Argument<'a> {
         }
         children.next().map_or(Ok(()), |child| {
             let tag = child.tag_name().name();
-            Err(invalid(format!(
-                "Unexpected element tag \"{tag}\" seen\n\nwhile parsing {owner}"
-            )))
+            Err(invalid(format!("Unexpected element tag \"{tag}\" seen\n\nwhile parsing {owner}")))
         })
     }
 

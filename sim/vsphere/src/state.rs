@@ -158,8 +158,7 @@ impl VcenterState {
         }
         self.now = now;
         self.tasks.retain(|task| !task.is_forgotten(now));
-        self.sessions
-            .retain(|_, it| now < it.used + SESSION_TIMEOUT);
+        self.sessions.retain(|_, it| now < it.used + SESSION_TIMEOUT);
     }
 
     /// When the next shutdown or task ends.
@@ -189,11 +188,7 @@ impl VcenterState {
     pub(crate) fn note_guest(&mut self, node: &str, is_booted: bool) {
         let mut all = self.vms.iter_mut();
         if let Some(vm) = all.find(|vm| vm.node == node && vm.stays_on()) {
-            vm.guest = if is_booted {
-                GuestState::Running
-            } else {
-                GuestState::Booting
-            };
+            vm.guest = if is_booted { GuestState::Running } else { GuestState::Booting };
         }
     }
 
@@ -215,23 +210,13 @@ impl VcenterState {
             let changes = [
                 (vm.node.is_empty(), "is not the cluster's, but was changed"),
                 (was.stays_on() && !vm.stays_on(), "was left off"),
-                (
-                    was.is_template && !vm.is_template,
-                    "is no template any more",
-                ),
-                (
-                    was.is_template && vm.power_ons > 0,
-                    "is a template that ran",
-                ),
-                (
-                    is_scheduled && vm.schedule != was.schedule,
-                    "was left with a scheduled upgrade",
-                ),
+                (was.is_template && !vm.is_template, "is no template any more"),
+                (was.is_template && vm.power_ons > 0, "is a template that ran"),
+                (is_scheduled && vm.schedule != was.schedule, "was left with a scheduled upgrade"),
             ];
             let names = [&vm.name, &vm.node, &vm.uuid, &vm.id];
-            let names: Vec<String> = (names.into_iter().filter(|name| !name.is_empty()))
-                .cloned()
-                .collect();
+            let names: Vec<String> =
+                (names.into_iter().filter(|name| !name.is_empty())).cloned().collect();
             let left = changes.into_iter().filter(|(is_so, _)| *is_so);
             found.extend(left.map(|(_, what)| VmLeftover {
                 names: names.clone(),

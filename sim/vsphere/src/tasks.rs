@@ -63,10 +63,7 @@ impl VmTask {
             ("key", self.object().id.into()),
             ("task", self.object().into()),
             ("name", self.method.as_str().into()),
-            (
-                "descriptionId",
-                format!("VirtualMachine.{description}").into(),
-            ),
+            ("descriptionId", format!("VirtualMachine.{description}").into()),
             ("entity", self.vm.clone().into()),
             ("state", Wire::Simple("TaskInfoState", state.to_owned())),
             ("cancelled", false.into()),
@@ -78,10 +75,7 @@ impl VmTask {
             ("queueTime", self.queued.into()),
             ("startTime", started.into()),
             ("completeTime", ended.into()),
-            (
-                "eventChainId",
-                Wire::Simple("xsd:int", self.serial.to_string()),
-            ),
+            ("eventChainId", Wire::Simple("xsd:int", self.serial.to_string())),
         ];
         Wire::Data("TaskInfo", fields)
     }

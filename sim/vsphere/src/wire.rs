@@ -18,10 +18,7 @@ pub(crate) type ObjectName<'a> = (&'a str, &'a str);
 
 impl ManagedObject {
     pub(crate) fn new((kind, id): ObjectName<'_>) -> Self {
-        Self {
-            kind: kind.to_owned(),
-            id: id.to_owned(),
-        }
+        Self { kind: kind.to_owned(), id: id.to_owned() }
     }
 
     pub(crate) fn name(&self) -> ObjectName<'_> {
@@ -163,11 +160,7 @@ pub(crate) struct MethodFault {
 
 impl MethodFault {
     pub(crate) fn new(kind: &'static str, message: impl Into<String>) -> Self {
-        Self {
-            kind,
-            message: message.into(),
-            fields: vec![],
-        }
+        Self { kind, message: message.into(), fields: vec![] }
     }
 
     pub(crate) fn with(mut self, field: &'static str, value: impl Into<Wire>) -> Self {

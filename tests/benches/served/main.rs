@@ -23,10 +23,7 @@ fn main() {
         return;
     }
     let history = history_up_to_a_gate();
-    println!(
-        "{RUNS} runs are copies of an update of {} events",
-        history.len()
-    );
+    println!("{RUNS} runs are copies of an update of {} events", history.len());
     let mut empty = fixture();
     empty.serve(&[]);
     memory("no runs", &empty);
@@ -72,10 +69,7 @@ fn history_up_to_a_gate() -> Vec<Event> {
 
 fn parked_in_last_step(history: &[Event]) -> Vec<Event> {
     let park = |(index, event): (usize, &Event)| {
-        let Event::ActivityScheduled {
-            command, summary, ..
-        } = event
-        else {
+        let Event::ActivityScheduled { command, summary, .. } = event else {
             return None;
         };
         let why = ParkReason::RetriesExhausted {

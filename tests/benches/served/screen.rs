@@ -35,10 +35,9 @@ pub(crate) fn change_on_screen(served: &Served) {
     };
     let run = served.runs()[0];
     browser.open(&served.login_url());
-    for (what, path) in [
-        ("first screen of 100 runs", "/".to_owned()),
-        ("logbook", format!("/runs/{run}/logbook")),
-    ] {
+    for (what, path) in
+        [("first screen of 100 runs", "/".to_owned()), ("logbook", format!("/runs/{run}/logbook"))]
+    {
         browser.open(&served.url(&path));
         let round = |round| {
             let text = format!("round {round} on the {what}");
@@ -71,11 +70,6 @@ pub(crate) fn long_run() {
             browser.script(OPENED).as_f64().expect("it is a time")
         };
         let time = median((0..ROUNDS / 2).map(open).collect());
-        report(
-            &format!("open /runs/RUN{tab}, 10,000 events"),
-            time,
-            "ms",
-            300.0,
-        );
+        report(&format!("open /runs/RUN{tab}, 10,000 events"), time, "ms", 300.0);
     }
 }

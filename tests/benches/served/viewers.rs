@@ -53,12 +53,7 @@ pub(crate) fn cost_to_commits(served: &Served) {
         watched / alone
     };
     let cost = 100.0 * (1.0 - median((0..PAIRS).map(pair).collect()));
-    report(
-        "50 viewers cost a saturated runner, in commits/s",
-        cost,
-        "%",
-        5.0,
-    );
+    report("50 viewers cost a saturated runner, in commits/s", cost, "%", 5.0);
 }
 
 fn steps_per_second(served: &Served, kubeconfig: &str) -> f64 {
@@ -81,11 +76,7 @@ fn commits_per_second(served: &Served) -> f64 {
         let mut worker = Remote::connect(&served.journal()).await.expect("it runs");
         let started = Instant::now();
         let mut commits = 0_u32;
-        for run in runs
-            .iter()
-            .cycle()
-            .take_while(|_| started.elapsed() < COMMITTING)
-        {
+        for run in runs.iter().cycle().take_while(|_| started.elapsed() < COMMITTING) {
             let text = format!("note {commits}");
             let request = user_request(*run, None, Action::Note { text });
             let answer = worker.send(request).await.expect("the runner answers");

@@ -129,10 +129,7 @@ impl No {
     }
 
     pub(super) fn is_in_config(self) -> bool {
-        matches!(
-            self,
-            Self::BlackoutInConfig | Self::BlackoutInConfigCalendar
-        )
+        matches!(self, Self::BlackoutInConfig | Self::BlackoutInConfigCalendar)
     }
 
     pub(super) fn is_in_fleet_file(self) -> bool {
@@ -168,12 +165,7 @@ impl Cell {
             for &way in Way::value_variants() {
                 for desk in [Desk::Same, Desk::Other] {
                     let older = None;
-                    cells.push(Self {
-                        no,
-                        way,
-                        desk,
-                        older,
-                    });
+                    cells.push(Self { no, way, desk, older });
                 }
             }
         }
@@ -187,11 +179,7 @@ impl Cell {
 
     /// The cell on Ben's laptop, unless Ana could not stop that run by its cluster's name.
     pub(super) fn with_older_run(self, older: OlderRun) -> Option<Self> {
-        let cell = Self {
-            desk: Desk::Other,
-            older: Some(older),
-            ..self
-        };
+        let cell = Self { desk: Desk::Other, older: Some(older), ..self };
         let is_bens = !self.way.is_new() && !self.way.is_runbook() && !cell.is_started_by_ana();
         (is_bens && matches!(self.no, No::Pause | No::Cancel)).then_some(cell)
     }
@@ -286,10 +274,8 @@ impl Cell {
         let Self { no, way, desk, .. } = self;
         let is_hers = (desk == Desk::Same) != (way == Way::Adopt);
         let ana_has_run = is_hers && way != Way::RestRunbook;
-        let can_be_lost = matches!(
-            way,
-            Way::Resume | Way::ResumeNow | Way::ApplyAgain | Way::Recover
-        );
+        let can_be_lost =
+            matches!(way, Way::Resume | Way::ResumeNow | Way::ApplyAgain | Way::Recover);
         match no {
             No::Nothing => Right::Begins,
             No::Pause | No::Freeze | No::FreezeByOc => Right::Held,

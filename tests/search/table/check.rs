@@ -96,9 +96,7 @@ impl Evening {
         };
         let has_begun = self.has_begun();
         let limit = self.scene.now() + POOL_WITHIN;
-        self.scene
-            .until(limit, |it| asks(it) || has_begun(it))
-            .await;
+        self.scene.until(limit, |it| asks(it) || has_begun(it)).await;
         let later = self.scene.now() + TimeDelta::minutes(10);
         self.assert_nothing_begins(later).await;
         assert!(asks(&self.scene), "the gate does not ask");
@@ -137,9 +135,7 @@ impl Evening {
         let worker = self.worker;
         let has_begun = self.has_begun();
         let asks = |scene: &Scene| open_gate(scene, worker).is_some_and(|gate| gate == POOL_GATE);
-        self.scene
-            .until(limit, |it| has_begun(it) || asks(it))
-            .await;
+        self.scene.until(limit, |it| has_begun(it) || asks(it)).await;
         if asks(&self.scene) && self.scene.script.is_none() {
             let run = self.scene.open_run(worker).unwrap().run;
             let line = format!("approve {run:#} {POOL_GATE}");

@@ -93,10 +93,7 @@ impl Evening {
         }
         if let Some(said) = said {
             let names_run = said.succeeds().text().contains(&self.run);
-            assert!(
-                names_run || self.cell.older.is_none(),
-                "it means the older run"
-            );
+            assert!(names_run || self.cell.older.is_none(), "it means the older run");
         }
         self.disruptions = self.scene.sim.disruptions().len();
         if way.is_new() {
@@ -133,10 +130,8 @@ impl Evening {
     /// Before new work, Ana needs a run only to say no to it, or to give it her blackout.
     async fn start_her_own_run(&mut self) {
         let Cell { no, desk, .. } = self.cell;
-        let needs_none = matches!(
-            no,
-            No::Nothing | No::Rollback | No::Freeze | No::FreezeByOc | No::PoolPause
-        );
+        let needs_none =
+            matches!(no, No::Nothing | No::Rollback | No::Freeze | No::FreezeByOc | No::PoolPause);
         if needs_none || (no.is_in_calendar() && desk == Desk::Same) {
             return;
         }
@@ -146,11 +141,7 @@ impl Evening {
     /// Starts the run that is continued later, and brings it to where its way has it.
     async fn start_the_run(&mut self) {
         let Cell { no, way, .. } = self.cell;
-        let starter = if self.cell.is_started_by_ana() {
-            Laptop::Ana
-        } else {
-            Laptop::Ben
-        };
+        let starter = if self.cell.is_started_by_ana() { Laptop::Ana } else { Laptop::Ben };
         let replica = if matches!(no, No::CancelOfReplacement | No::Rollback) {
             "--replica none"
         } else if matches!(way, Way::Adopt | Way::Adopted) {
@@ -352,12 +343,7 @@ impl Evening {
         let Cell { no, way, .. } = self.cell;
         let waits_at_pool = no == No::PoolPause || (no == No::Reject && !way.is_new());
         let dir = self.scene.path("script");
-        let script = Script::start(
-            &self.scene.sim,
-            Path::new(&dir),
-            &self.runbook,
-            !waits_at_pool,
-        );
+        let script = Script::start(&self.scene.sim, Path::new(&dir), &self.runbook, !waits_at_pool);
         self.scene.script = Some(script.await);
     }
 }

@@ -37,31 +37,17 @@ const ANSWERS: Part = Part::Neither("it acts only through a runner, which has it
 
 const COMMANDS: &[(&[&str], Part)] = &[
     (&["pause"], Part::Rows(&[No::Pause])),
-    (
-        &["cancel"],
-        Part::Rows(&[No::Cancel, No::CancelOfReplacement]),
-    ),
+    (&["cancel"], Part::Rows(&[No::Cancel, No::CancelOfReplacement])),
     (&["reject"], Part::Rows(&[No::Reject])),
     (&["skip"], Part::Rows(&[No::Skip])),
     (&["freeze"], Part::Rows(&[No::Freeze])),
-    (
-        &["reschedule"],
-        Part::Rows(&[No::NewBlackout, No::ShorterWindow]),
-    ),
+    (&["reschedule"], Part::Rows(&[No::NewBlackout, No::ShorterWindow])),
     (
         // `adopt-procedure` is `start` with other arguments.
         &["start", "adopt-procedure"],
-        Part::Columns(&[
-            Way::Start,
-            Way::PlanFile,
-            Way::StartFleet,
-            Way::StartDespiteFreeze,
-        ]),
+        Part::Columns(&[Way::Start, Way::PlanFile, Way::StartFleet, Way::StartDespiteFreeze]),
     ),
-    (
-        &["apply"],
-        Part::Columns(&[Way::Apply, Way::ApplyFleet, Way::ApplyAgain]),
-    ),
+    (&["apply"], Part::Columns(&[Way::Apply, Way::ApplyFleet, Way::ApplyAgain])),
     (&["serve"], Part::Columns(&[Way::Serve, Way::ServedFile])),
     (&["resume"], Part::Columns(&[Way::Resume, Way::ResumeNow])),
     (&["adopt"], Part::Columns(&[Way::Adopt, Way::Adopted])),
@@ -88,9 +74,7 @@ fn every_command_has_a_row_or_a_column_or_needs_none() {
     for (names, part) in COMMANDS {
         let is_covered = match part {
             Part::Rows(rows) => rows.iter().all(|no| played.iter().any(|it| it.no == *no)),
-            Part::Columns(ways) => ways
-                .iter()
-                .all(|way| played.iter().any(|it| it.way == *way)),
+            Part::Columns(ways) => ways.iter().all(|way| played.iter().any(|it| it.way == *way)),
             Part::Neither(reason) => !reason.is_empty(),
         };
         assert!(is_covered, "the sample leaves out a part of {names:?}");
@@ -124,10 +108,7 @@ fn sample(shift: usize) -> Vec<Cell> {
         *cell = with_older_run;
     }
     // This column has too few cells for a stride to meet.
-    if sample
-        .iter()
-        .all(|cell| cell.way != Way::StartDespiteFreeze)
-    {
+    if sample.iter().all(|cell| cell.way != Way::StartDespiteFreeze) {
         sample.extend(runs.iter().find(|cell| cell.way == Way::StartDespiteFreeze));
     }
     [sample, scripts].concat()
@@ -138,11 +119,7 @@ fn no_work_begins_against_a_stop() {
     // The default seed is 1, and each later one moves the sample by a column.
     let mut seeds = seeds(1);
     let shift = usize::try_from(seeds.next().unwrap().saturating_sub(1)).unwrap();
-    let mut chosen = if proving_all() {
-        cells()
-    } else {
-        sample(shift)
-    };
+    let mut chosen = if proving_all() { cells() } else { sample(shift) };
     if let Ok(text) = std::env::var("WINDLASS_CASE") {
         chosen = cells();
         chosen.retain(|cell| cell.name().contains(&text));

@@ -25,10 +25,7 @@ impl Evening {
             scene.command(owner, adopt).await.succeeds();
         }
         let is_over = |scene: &Scene| scene.open_run(owner).is_none();
-        assert!(
-            scene.until(at("23:05"), is_over).await,
-            "the older run hangs"
-        );
+        assert!(scene.until(at("23:05"), is_over).await, "the older run hangs");
         scene.until(at("23:10"), |_| false).await;
     }
 }

@@ -52,11 +52,7 @@ impl Cell {
     }
 
     fn workflow(self) -> &'static str {
-        if self.no == No::Rollback {
-            "sdn-to-ovn"
-        } else {
-            "cluster-update"
-        }
+        if self.no == No::Rollback { "sdn-to-ovn" } else { "cluster-update" }
     }
 
     /// Only Ana's options have her blackout.
@@ -66,10 +62,8 @@ impl Cell {
             options["to"] = "latest".into();
         }
         let is_hers = laptop == Laptop::Ana;
-        let has_calendar_file = matches!(
-            self.no,
-            No::BlackoutInCalendarFile | No::BlackoutUnderOverride
-        );
+        let has_calendar_file =
+            matches!(self.no, No::BlackoutInCalendarFile | No::BlackoutUnderOverride);
         if is_hers && has_calendar_file {
             options["windows"] = write_calendar(scene).into();
         } else if self.no != No::Reject {

@@ -80,13 +80,7 @@ impl Scene {
         let clock = SimClock::new(begins_at, 1.0);
         let sim = Arc::new(Sim::start(shape, Scenario::default(), clock).unwrap());
         let machine = |name| Machine::new(name, scratch.path(), vec![sim.clone()]);
-        Self {
-            machines: ["ana", "ben"].map(machine),
-            sim,
-            script: None,
-            log: Vec::new(),
-            scratch,
-        }
+        Self { machines: ["ana", "ben"].map(machine), sim, script: None, log: Vec::new(), scratch }
     }
 
     pub(in crate::search) fn now(&self) -> DateTime<Utc> {
@@ -120,8 +114,7 @@ impl Scene {
         let process = Process::spawn(self.machine(laptop), news, &words, rng);
         let line = format!("{} {laptop:?}$ windlass {line}", self.now().format("%T"));
         self.log.push((line, Some(Typed(process.clone()))));
-        self.await_soon(|| !process.is_alive() || process.has_worker())
-            .await;
+        self.await_soon(|| !process.is_alive() || process.has_worker()).await;
         Typed(process)
     }
 
@@ -161,11 +154,8 @@ impl Scene {
             let (plan, application) = files.plan(&file).await?;
             text.replace(plan.text);
             plan.obstacle.map_or(Ok(()), Err)?;
-            let settings = FileSettings {
-                by: "ben".to_owned(),
-                reason: None,
-                with_approvals: true,
-            };
+            let settings =
+                FileSettings { by: "ben".to_owned(), reason: None, with_approvals: true };
             files.apply(application, settings).await
         };
         let task = tokio::task::spawn_local(Box::pin(start));
@@ -259,9 +249,7 @@ impl Scene {
                 None => drop(annotations.as_object_mut().unwrap().remove(key)),
             }
         };
-        store
-            .modify(&LEASES, Some(NAMESPACE), NAME, annotate)
-            .unwrap();
+        store.modify(&LEASES, Some(NAMESPACE), NAME, annotate).unwrap();
     }
 
     /// `oc patch mcp/worker`. The API server notes who has written the field.

@@ -41,10 +41,7 @@ impl Activity for AddLine {
     }
 
     async fn run(self, cx: ActivityContext<EffectFile>) -> Result<(), ActivityError> {
-        let file = OpenOptions::new()
-            .append(true)
-            .create(true)
-            .open(&cx.world().0);
+        let file = OpenOptions::new().append(true).create(true).open(&cx.world().0);
         let added = file.and_then(|mut file| file.write_all(format!("{}\n", self.line).as_bytes()));
         added.map_err(|error| ActivityError::unknown("file", error.to_string()))
     }
@@ -55,10 +52,7 @@ impl Activity for AddLine {
     ) -> Result<OutcomeCheck<()>, ActivityError> {
         let text = fs::read_to_string(&cx.world().0).unwrap_or_default();
         Ok(if text.lines().any(|line| line == self.line) {
-            OutcomeCheck::Happened {
-                output: (),
-                evidence: "the line is there".to_owned(),
-            }
+            OutcomeCheck::Happened { output: (), evidence: "the line is there".to_owned() }
         } else {
             OutcomeCheck::DidNotHappen("the line is not there".to_owned())
         })
@@ -73,11 +67,9 @@ struct Input {
 
 async fn lines(ctx: WorkflowContext, input: Input) -> WorkflowResult<u64> {
     for step in 0..input.steps {
-        ctx.run(AddLine {
-            line: format!("{} {step}", input.run),
-        })
-        .settle(std::time::Duration::ZERO)
-        .await?;
+        ctx.run(AddLine { line: format!("{} {step}", input.run) })
+            .settle(std::time::Duration::ZERO)
+            .await?;
     }
     Ok(input.steps)
 }
@@ -114,29 +106,19 @@ async fn drive(journal: &Path, world: &Path, runs: u64, steps: u64) -> anyhow::R
             let what = start(&Input { run, steps })?;
             record_offline(
                 &mut journal,
-                &Request {
-                    run: id,
-                    by: "storm".to_owned(),
-                    reason: None,
-                    what,
-                },
+                &Request { run: id, by: "storm".to_owned(), reason: None, what },
                 clock.now(),
             )??;
             println!("{id} 1");
         }
     }
     let world = Arc::new(EffectFile(world.join("effects")));
-    let registry = Registry::new()
-        .workflow("lines", 1, lines)
-        .activity::<AddLine>(&world);
+    let registry = Registry::new().workflow("lines", 1, lines).activity::<AddLine>(&world);
     let worker = Worker::new(
         Box::new(journal),
         registry,
         clock,
-        WorkerOptions {
-            until: Until::Ended,
-            ..WorkerOptions::default()
-        },
+        WorkerOptions { until: Until::Ended, ..WorkerOptions::default() },
     );
     let saying = tokio::spawn(print_acknowledged(worker.handle().watch()));
     worker.run().await?;

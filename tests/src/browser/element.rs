@@ -26,11 +26,7 @@ pub struct Element<'a> {
 
 impl<'a> Element<'a> {
     pub(super) fn new(driver: &'a WebDriver, role: &'a str, name: &str) -> Self {
-        Self {
-            driver,
-            role,
-            name: name.to_lowercase(),
-        }
+        Self { driver, role, name: name.to_lowercase() }
     }
 
     /// Whether it is visible now.

@@ -30,10 +30,7 @@ impl Browser {
     /// # Panics
     /// If it is missing and `WINDLASS_REAL_BROWSER` is set.
     pub fn start(name: &str) -> Option<Self> {
-        Some(Self {
-            driver: WebDriver::start()?,
-            name: name.to_owned(),
-        })
+        Some(Self { driver: WebDriver::start()?, name: name.to_owned() })
     }
 
     /// Returns once the page has loaded, or the one that a login leads on to.
@@ -56,11 +53,7 @@ impl Browser {
     pub fn await_text(&self, text: &str) {
         try_until(&format!("the text {text:?}"), || {
             let shown = self.try_text()?;
-            if contains(&shown, text) {
-                Ok(())
-            } else {
-                Err(shown)
-            }
+            if contains(&shown, text) { Ok(()) } else { Err(shown) }
         });
     }
 
@@ -68,11 +61,7 @@ impl Browser {
     pub fn await_no_text(&self, text: &str) {
         try_until(&format!("the text {text:?} to disappear"), || {
             let shown = self.try_text()?;
-            if contains(&shown, text) {
-                Err(shown)
-            } else {
-                Ok(())
-            }
+            if contains(&shown, text) { Err(shown) } else { Ok(()) }
         });
     }
 
@@ -82,11 +71,7 @@ impl Browser {
         let body = format!("return Boolean({expression})");
         try_until(expression, || {
             let value = self.driver.script(&body, &json!([]))?;
-            if value == true {
-                Ok(())
-            } else {
-                Err(self.try_text()?)
-            }
+            if value == true { Ok(()) } else { Err(self.try_text()?) }
         });
     }
 
@@ -158,9 +143,7 @@ impl Browser {
         let entries = self.log("browser");
         let bad = entries.iter().filter(is_bad);
         let messages = bad.map(|entry| string(&entry["message"]));
-        messages
-            .filter(|it| !it.contains("status of 401"))
-            .collect()
+        messages.filter(|it| !it.contains("status of 401")).collect()
     }
 
     /// The HTTP and HTTPS addresses that pages requested since the last call.

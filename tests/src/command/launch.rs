@@ -28,9 +28,7 @@ pub fn isolated(program: impl AsRef<OsStr>, home: &Path) -> Command {
 pub fn in_environment_of(command: &Command, program: &str) -> Command {
     let variables = command.get_envs();
     let mut wrapper = Command::new(program);
-    wrapper
-        .env_clear()
-        .envs(variables.filter_map(|(name, value)| Some((name, value?))));
+    wrapper.env_clear().envs(variables.filter_map(|(name, value)| Some((name, value?))));
     wrapper
 }
 

@@ -62,10 +62,7 @@ impl CommandRun {
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = command_on(&self.home, &self.journal, "sim/kubeconfig");
         command.env("OS_CLIENT_CONFIG_FILE", self.home.join("sim/clouds.yaml"));
-        command
-            .args(args)
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
+        command.args(args).stdout(Stdio::null()).stderr(Stdio::null());
         command
     }
 
@@ -124,11 +121,7 @@ impl CommandRun {
                 kills += 1;
                 continue;
             };
-            assert!(
-                output.status.success(),
-                "after {kills} kills: {}",
-                printed(&output)
-            );
+            assert!(output.status.success(), "after {kills} kills: {}", printed(&output));
             break;
         }
         self.assert_completed();

@@ -35,9 +35,7 @@ pub async fn kill_at(command: &mut Command, cue: impl Future) -> Result<(), Outp
     // A file, so that the command never blocks on a pipe.
     let log = tempfile::NamedTempFile::new().expect("a temporary file");
     let read_log = || std::fs::read(log.path()).expect("the log is there");
-    command
-        .stdout(Stdio::null())
-        .stderr(log.reopen().expect("the log is there"));
+    command.stdout(Stdio::null()).stderr(log.reopen().expect("the log is there"));
     let mut child = command.kill_on_drop(true).spawn().expect("it starts");
     tokio::select! {
         status = child.wait() => Err(Output {

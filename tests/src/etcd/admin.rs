@@ -26,9 +26,7 @@ impl EtcdMembers {
                     member["Endpoint"] == *url && status["leader"] == status["header"]["member_id"]
                 })
             });
-            leader
-                .map(|(index, _)| index)
-                .ok_or(format!("{statuses:?}"))
+            leader.map(|(index, _)| index).ok_or(format!("{statuses:?}"))
         })
     }
 

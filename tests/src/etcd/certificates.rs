@@ -20,14 +20,10 @@ pub(crate) fn write(dir: &Path, host: Ipv4Addr) -> anyhow::Result<()> {
         let mut params = CertificateParams::new([host.to_string(), "127.0.0.1".to_owned()])?;
         // Once etcd has users, its gateway refuses a certificate with a common name.
         params.distinguished_name = DistinguishedName::new();
-        params
-            .distinguished_name
-            .push(DnType::OrganizationName, name);
+        params.distinguished_name.push(DnType::OrganizationName, name);
         // The gateway is a client of its own member.
-        params.extended_key_usages = vec![
-            ExtendedKeyUsagePurpose::ServerAuth,
-            ExtendedKeyUsagePurpose::ClientAuth,
-        ];
+        params.extended_key_usages =
+            vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         let key = KeyPair::generate()?;
         let certificate = params.signed_by(&key, &issuer)?;
         std::fs::write(dir.join(format!("{name}.crt")), certificate.pem())?;

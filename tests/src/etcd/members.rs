@@ -74,10 +74,7 @@ pub fn journal_at(addresses: &[SocketAddr], prefix: &str) -> String {
 impl EtcdMembers {
     /// `None`, with a message, if etcd is not installed and not required.
     pub fn start(members: usize) -> Option<Self> {
-        Self::with(&EtcdSetup {
-            members,
-            ..EtcdSetup::default()
-        })
+        Self::with(&EtcdSetup { members, ..EtcdSetup::default() })
     }
 
     /// Also `None` if the setup needs namespaces and this machine does not permit them.
@@ -144,16 +141,9 @@ impl EtcdMembers {
     /// Saves a snapshot of an undisturbed member, which has applied all earlier writes.
     pub fn save(&self, snapshot: &Path) {
         try_until("a snapshot", || {
-            let (_, url) = self
-                .undisturbed()
-                .pop()
-                .ok_or("all members are disturbed")?;
+            let (_, url) = self.undisturbed().pop().ok_or("all members are disturbed")?;
             output(self.etcdctl_at(&url).args(["get", "no-such-key"]))?;
-            output(
-                self.etcdctl_at(&url)
-                    .args(["snapshot", "save"])
-                    .arg(snapshot),
-            )
+            output(self.etcdctl_at(&url).args(["snapshot", "save"]).arg(snapshot))
         });
     }
 
@@ -238,9 +228,7 @@ impl EtcdMembers {
     }
 
     fn prepare(setup: &EtcdSetup) -> Option<Self> {
-        let namespaces = setup
-            .namespaces
-            .then(|| MemberNamespaces::new(setup.members));
+        let namespaces = setup.namespaces.then(|| MemberNamespaces::new(setup.members));
         let namespaces = namespaces
             .transpose()
             .inspect_err(|why| eprintln!("skipped: network namespaces are not available: {why}"))
@@ -267,14 +255,10 @@ impl EtcdMembers {
         for index in 0..setup.members {
             let home = etcd.home(index);
             std::fs::create_dir(&home).expect("a directory can be created");
-            let relay = setup
-                .namespaces
-                .then(|| EtcdProxy::to_socket(host, home.join(CLIENT_SOCKET)));
+            let relay =
+                setup.namespaces.then(|| EtcdProxy::to_socket(host, home.join(CLIENT_SOCKET)));
             let (client, peer) = match &relay {
-                Some(relay) => (
-                    relay.address(),
-                    (MemberNamespaces::host(index), 2380).into(),
-                ),
+                Some(relay) => (relay.address(), (MemberNamespaces::host(index), 2380).into()),
                 None => (free_port(), free_port()),
             };
             etcd.members.push(RealMember {
@@ -343,9 +327,8 @@ impl EtcdMembers {
 
     fn peers(&self) -> String {
         let peers = self.members.iter().enumerate();
-        let peers: Vec<String> = peers
-            .map(|(index, member)| format!("m{index}=http://{}", member.peer))
-            .collect();
+        let peers: Vec<String> =
+            peers.map(|(index, member)| format!("m{index}=http://{}", member.peer)).collect();
         peers.join(",")
     }
 

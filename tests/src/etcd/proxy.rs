@@ -48,9 +48,7 @@ impl EtcdProxy {
 
     pub(super) fn to_socket(host: Ipv4Addr, socket: PathBuf) -> Self {
         // Reading, writing and shutting down are the same calls for both kinds of socket.
-        Self::listen(host, move || {
-            Ok(OwnedFd::from(UnixStream::connect(&socket)?).into())
-        })
+        Self::listen(host, move || Ok(OwnedFd::from(UnixStream::connect(&socket)?).into()))
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -191,9 +189,7 @@ fn relay(client: &TcpStream, member: &TcpStream, orders: &ProxyOrders) -> io::Re
             orders.outwait_stall();
             has_answered.store(true, Ordering::SeqCst);
             let swallows = is_doomed.load(Ordering::SeqCst);
-            orders
-                .swallowed
-                .fetch_add(swallows.into(), Ordering::SeqCst);
+            orders.swallowed.fetch_add(swallows.into(), Ordering::SeqCst);
             !swallows
         });
     });

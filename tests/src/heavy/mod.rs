@@ -93,11 +93,7 @@ impl HeavyCluster {
         let path = served.path("kubeconfig");
         std::fs::write(&path, kubeconfig.to_string())?;
         served.env("KUBECONFIG", path);
-        Ok(Self {
-            served,
-            front,
-            _runtime: runtime,
-        })
+        Ok(Self { served, front, _runtime: runtime })
     }
 
     pub fn link(&self) -> MutexGuard<'_, Link> {
@@ -166,9 +162,7 @@ impl Front {
             response = response.header(CONTENT_ENCODING, "gzip");
         }
         let body = StreamBody::new(paced(payload.body, link.bytes_per_second));
-        Ok(response
-            .header(CONTENT_TYPE, "application/json")
-            .body(body.boxed_unsync())?)
+        Ok(response.header(CONTENT_TYPE, "application/json").body(body.boxed_unsync())?)
     }
 
     async fn payload(&self, request: Request<Incoming>) -> Result<Payload> {
@@ -180,11 +174,7 @@ impl Front {
             return Ok(page);
         }
         let mut payload = match self.page(request.uri()).await? {
-            Some(page) => Payload {
-                status: StatusCode::OK,
-                body: page.into(),
-                plain_bytes: None,
-            },
+            Some(page) => Payload { status: StatusCode::OK, body: page.into(), plain_bytes: None },
             None => self.pass_on(request).await?,
         };
         if accepts_gzip && payload.body.len() > COMPRESSED_ABOVE {
@@ -239,9 +229,7 @@ impl Front {
             NODES => {
                 let nodes = read_list(&self.simulator, uri.path()).await?;
                 let page = nodes.items.iter().skip(begin).take(limit).cloned();
-                let page: Vec<_> = page
-                    .map(|it| objects::weighty_node(it).to_string())
-                    .collect();
+                let page: Vec<_> = page.map(|it| objects::weighty_node(it).to_string()).collect();
                 let end = begin + page.len();
                 let remaining = nodes.items.len() - end;
                 return Ok(Some(list(&page, &nodes.version, end, remaining)));
@@ -256,12 +244,7 @@ impl Front {
         let end = self.applications.min(begin + limit / each);
         page.extend((begin..end).map(|application| added(self, application)));
         // Nothing watches these lists.
-        Ok(Some(list(
-            &page,
-            "0",
-            end,
-            (self.applications - end) * each,
-        )))
+        Ok(Some(list(&page, "0", end, (self.applications - end) * each)))
     }
 }
 

@@ -29,10 +29,7 @@ fn fields_of(value: &Value) -> Value {
         fields.insert(format!("f:{key}"), fields_of(value));
     }
     for item in value.as_array().into_iter().flatten() {
-        if let Some(key) = ["name", "type"]
-            .into_iter()
-            .find(|key| item[key].is_string())
-        {
+        if let Some(key) = ["name", "type"].into_iter().find(|key| item[key].is_string()) {
             fields.insert(format!("k:{}", json!({key: item[key]})), fields_of(item));
         }
     }
@@ -122,10 +119,7 @@ fn pod_template(application: usize) -> String {
         "k8s.v1.cni.cncf.io/network-status": format!("{network:#}"),
         "openshift.io/scc": "restricted-v2",
     });
-    let containers = [
-        container(application, "app", VARIABLES),
-        container(application, "proxy", 4),
-    ];
+    let containers = [container(application, "app", VARIABLES), container(application, "proxy", 4)];
     let state = |container: &Value| {
         json!({
             "name": container["name"], "image": container["image"], "imageID": container["image"],

@@ -75,9 +75,7 @@ impl Workstation {
     pub async fn run(&self, line: &str) -> String {
         let mut words = line.split_whitespace();
         let mut command = self.command(words.next().expect("a line names a program"));
-        command
-            .args(words)
-            .env("SSL_CERT_FILE", self.path("ca.crt"));
+        command.args(words).env("SSL_CERT_FILE", self.path("ca.crt"));
         command.env("REGISTRY_AUTH_FILE", self.path("auth.json"));
         let output = output_of(&mut command).await;
         let printed = String::from_utf8_lossy(&output.stderr);

@@ -45,9 +45,7 @@ impl RealRegistry {
         site.write(&file, config.to_string());
         let log = site.path(&format!("{name}.log"));
         let mut command = site.command("docker-registry");
-        command
-            .args(["serve", &file])
-            .stdout(std::process::Stdio::null());
+        command.args(["serve", &file]).stdout(std::process::Stdio::null());
         command.stderr(File::create(&log).expect("a file can be made"));
         let mut server = command.spawn().expect("it is installed");
         let listening = async {
@@ -63,10 +61,7 @@ impl RealRegistry {
             }
         };
         let host = tokio::time::timeout(TIMEOUT, listening).await;
-        Self {
-            host: host.expect("the registry listens"),
-            _server: server,
-        }
+        Self { host: host.expect("the registry listens"), _server: server }
     }
 
     /// Sends a request below `/v2/` with curl, and these further options of it.

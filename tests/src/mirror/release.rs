@@ -33,10 +33,8 @@ impl SignedRelease {
         let listener = listener.expect("loopback can be listened on");
         let store_url = format!("http://{}", listener.local_addr().expect("it has a port"));
         let gpg = "gpg --batch --homedir . --pinentry-mode loopback --passphrase=";
-        site.run(&format!(
-            "{gpg} --quick-generate-key releases@example.com rsa2048 sign never"
-        ))
-        .await;
+        site.run(&format!("{gpg} --quick-generate-key releases@example.com rsa2048 sign never"))
+            .await;
         let data = json!({
             "store-test": store_url,
             "verifier-public-key-test": site.run(&format!("{gpg} --armor --export")).await,
@@ -49,8 +47,7 @@ impl SignedRelease {
             "identity": { "docker-reference": repository },
         } });
         site.write("claim", claim.to_string());
-        site.run(&format!("{gpg} --output signature --sign claim"))
-            .await;
+        site.run(&format!("{gpg} --output signature --sign claim")).await;
         site.run("gpgconf --homedir . --kill gpg-agent").await;
         let mut store = JoinSet::new();
         let path = format!("/{}/signature-1", digest.replace(':', "="));
@@ -89,8 +86,7 @@ async fn build(
     let components = format!("{}/dev/art", source.host);
     let push = async |tag: &str, file: &str, text: &str, more: &str| {
         site.write(&format!("layer/{file}"), text);
-        site.run(&format!("tar -czf layer.tgz -C layer {file}"))
-            .await;
+        site.run(&format!("tar -czf layer.tgz -C layer {file}")).await;
         let platform = r#"{"architecture":"amd64","os":"linux"}"#;
         let line = format!("oc image append --to {components}:{tag} --meta {platform} {more}");
         digest_in(&site.run(&format!("{line} layer.tgz")).await)
@@ -111,9 +107,7 @@ async fn build(
 }
 
 fn digest_in(output: &str) -> String {
-    let digest = output
-        .split_whitespace()
-        .find(|it| it.starts_with("sha256:"));
+    let digest = output.split_whitespace().find(|it| it.starts_with("sha256:"));
     digest.expect("oc names what it has pushed").to_owned()
 }
 

@@ -21,14 +21,8 @@ fn moments(appends: Range<u64>) -> impl Iterator<Item = (String, Moment)> {
     let end = appends.end;
     appends.flat_map(move |at| {
         [
-            (
-                format!("cancel after append {at} of {end}"),
-                Moment::After(at),
-            ),
-            (
-                format!("cancel after a crash at append {at} of {end}"),
-                Moment::CrashAt(at),
-            ),
+            (format!("cancel after append {at} of {end}"), Moment::After(at)),
+            (format!("cancel after a crash at append {at} of {end}"), Moment::CrashAt(at)),
         ]
     })
 }
@@ -68,15 +62,12 @@ async fn cancel(cluster: &TestCluster, first: Option<Request>, moment: Moment) {
 pub fn cancel_at_every_append(proof: &Proof, check_left_behind: impl Fn(&TestCluster, &str)) {
     let appends = proof.baseline().appends;
     // The first append creates the run.
-    prove_cases(
-        moments(appends.start.max(1)..appends.end),
-        async |what, moment| {
-            let (cluster, clusters) = proof.set_up().await;
-            let creation = cluster.creation(&proof.input, &proof.approvals).await;
-            cancel(&cluster, Some(creation.expect("valid input")), moment).await;
-            super::assert_stopped_safely(&cluster, &clusters, what, &check_left_behind).await;
-        },
-    );
+    prove_cases(moments(appends.start.max(1)..appends.end), async |what, moment| {
+        let (cluster, clusters) = proof.set_up().await;
+        let creation = cluster.creation(&proof.input, &proof.approvals).await;
+        cancel(&cluster, Some(creation.expect("valid input")), moment).await;
+        super::assert_stopped_safely(&cluster, &clusters, what, &check_left_behind).await;
+    });
 }
 
 /// Each gate is rejected, and the run is then cancelled at each append of its reverts, or not at

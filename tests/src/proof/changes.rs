@@ -30,10 +30,7 @@ static FIELDS: [Field; 7] = [
         undo: || json!({"spec": {"paused": false}}),
     },
     Field {
-        resources: &[
-            &resources::MACHINEHEALTHCHECKS,
-            &resources::CAPI_MACHINEHEALTHCHECKS,
-        ],
+        resources: &[&resources::MACHINEHEALTHCHECKS, &resources::CAPI_MACHINEHEALTHCHECKS],
         name: "paused",
         is_set: |check| check["metadata"]["annotations"][PAUSED].is_string(),
         undo: || json!({"metadata": {"annotations": {PAUSED: null}}}),
@@ -93,11 +90,7 @@ impl Clusters {
                     .filter_map(|key| Some((key.path(), hosted.api(&key.name)?.store().clone()))),
             );
         }
-        Self {
-            api: sim.service(),
-            stores,
-            earlier: sim.audit().records().len(),
-        }
+        Self { api: sim.service(), stores, earlier: sim.audit().records().len() }
     }
 
     /// The changes in force.
@@ -158,24 +151,12 @@ pub(super) struct Change {
 
 impl Change {
     fn path(&self) -> String {
-        let Self {
-            prefix,
-            resource,
-            name,
-            ..
-        } = self;
-        let root = if resource.group.is_empty() {
-            "api"
-        } else {
-            "apis"
-        };
+        let Self { prefix, resource, name, .. } = self;
+        let root = if resource.group.is_empty() { "api" } else { "apis" };
         let version = resource.api_version();
         let namespace = self.namespace.as_ref();
         let namespace = namespace.map_or_else(String::new, |ns| format!("/namespaces/{ns}"));
-        format!(
-            "{prefix}/{root}/{version}{namespace}/{}/{name}",
-            resource.plural
-        )
+        format!("{prefix}/{root}/{version}{namespace}/{}/{name}", resource.plural)
     }
 
     /// The API server records who sets a field, but not who removes one.
@@ -209,10 +190,6 @@ impl PartialEq for Change {
 
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} of {} {}",
-            self.field.name, self.resource.singular, self.name
-        )
+        write!(f, "{} of {} {}", self.field.name, self.resource.singular, self.name)
     }
 }

@@ -16,10 +16,7 @@ pub fn assert_judge_sees(proof: &Proof, acts: &[&str]) {
         let mut ledger = cluster.ledger();
         assert_eq!(judge(sim, &ledger), Verdict::default());
 
-        let cancelled = Moment {
-            at: started,
-            writes: Some(0),
-        };
+        let cancelled = Moment { at: started, writes: Some(0) };
         ledger.say(cancelled, "ana", Word::Cancel);
         ledger.see(cancelled, Fact::WorkerStarted);
         let found = judge(sim, &ledger).violations;

@@ -52,10 +52,7 @@ pub fn undo_every_change(proof: &Proof) {
         };
         let run = async {
             proof.start(&cluster, None, Some(cue.clone())).await;
-            assert!(
-                cue.seen.load(Ordering::Relaxed) > cue.at,
-                "{what}: not reached"
-            );
+            assert!(cue.seen.load(Ordering::Relaxed) > cue.at, "{what}: not reached");
             proof.go_on_with_approvals(&cluster).await;
         };
         let (undone, ()) = tokio::join!(meddler, run);
@@ -99,9 +96,7 @@ pub(super) fn cases(cluster: &TestCluster, observer: &Observer) -> Vec<(String, 
                 continue;
             }
             let later = steps[attempt..].iter();
-            let last = later
-                .take_while(|step| step.changes.contains(change))
-                .last();
+            let last = later.take_while(|step| step.changes.contains(change)).last();
             let until = last.map_or(step.at, |last| last.at);
             let matters = (disruptions.iter()).any(|one| (step.at..until).contains(&one.at));
             let must_notice = (until - step.at).to_std().is_ok_and(|left| left > PATIENCE)
@@ -110,11 +105,7 @@ pub(super) fn cases(cluster: &TestCluster, observer: &Observer) -> Vec<(String, 
             let mut at_once = steps[attempt..].iter().take_while(|it| it.at == step.at);
             let is_lifted = at_once.any(|it| it.activity == "open-round")
                 && change.to_string().contains("machineconfigpool");
-            let case = Case {
-                attempt,
-                change: index,
-                must_notice: must_notice && !is_lifted,
-            };
+            let case = Case { attempt, change: index, must_notice: must_notice && !is_lifted };
             let what = format!("{change} is undone at attempt {attempt}, {}", step.activity);
             cases.push((what, case));
         }
@@ -137,11 +128,7 @@ struct Step {
 
 impl Observer {
     pub(super) fn new(cluster: &TestCluster, clusters: Clusters) -> Self {
-        Self {
-            clusters,
-            clock: cluster.sim.clock().clone(),
-            steps: Mutex::default(),
-        }
+        Self { clusters, clock: cluster.sim.clock().clone(), steps: Mutex::default() }
     }
 
     pub(super) fn note(&self, info: &AttemptInfo) {

@@ -50,48 +50,45 @@ pub(super) struct Wait {
 pub fn overtake_every_wait(proof: &Proof) {
     let baseline = proof.baseline();
     assert!(!baseline.waits.is_empty(), "the run has no wait");
-    prove_fewer_cases(
-        cases(proof, &baseline.waits),
-        async |what, (wait, people)| {
-            let (mut cluster, _) = proof.set_up().await;
-            let history = people.work(proof, &mut cluster).await;
-            let kept = wait.records_until(&history);
-            cluster.journal = MemoryJournal::truncated(&history, kept);
-            let clock = cluster.sim.clock();
-            clock.sleep(HOUR).await;
+    prove_fewer_cases(cases(proof, &baseline.waits), async |what, (wait, people)| {
+        let (mut cluster, _) = proof.set_up().await;
+        let history = people.work(proof, &mut cluster).await;
+        let kept = wait.records_until(&history);
+        cluster.journal = MemoryJournal::truncated(&history, kept);
+        let clock = cluster.sim.clock();
+        clock.sleep(HOUR).await;
 
-            let mut done = disruptions(&cluster.sim);
-            let resumed = clock.now();
-            if matches!(people, People::Revert(_) | People::GoBack) {
-                // What people have undone is still the run's to do, but not what it had done itself.
-                done.retain(|(at, _)| *at <= history[kept - 1].at.to_datetime());
-            }
-            let limit = baseline.duration + 12 * HOUR;
-            let driven = tokio::time::timeout(limit, proof.go_on_with_approvals(&cluster)).await;
-            let outcome = cluster.ending();
-            let mut said = format!("{outcome:?}: {}", cluster.last_failure());
-            if let RunOutcome::AtGates(gates) = &outcome {
-                said += &cluster.gate_text(&gates[0]);
-            }
-            assert!(driven.is_ok(), "{what}: it waits on: {said}");
-            if !has_ended(&cluster) {
-                cancel(&cluster).await;
-            }
-            clock.sleep(HOUR / 4).await;
+        let mut done = disruptions(&cluster.sim);
+        let resumed = clock.now();
+        if matches!(people, People::Revert(_) | People::GoBack) {
+            // What people have undone is still the run's to do, but not what it had done itself.
+            done.retain(|(at, _)| *at <= history[kept - 1].at.to_datetime());
+        }
+        let limit = baseline.duration + 12 * HOUR;
+        let driven = tokio::time::timeout(limit, proof.go_on_with_approvals(&cluster)).await;
+        let outcome = cluster.ending();
+        let mut said = format!("{outcome:?}: {}", cluster.last_failure());
+        if let RunOutcome::AtGates(gates) = &outcome {
+            said += &cluster.gate_text(&gates[0]);
+        }
+        assert!(driven.is_ok(), "{what}: it waits on: {said}");
+        if !has_ended(&cluster) {
+            cancel(&cluster).await;
+        }
+        clock.sleep(HOUR / 4).await;
 
-            let mut new = disruptions(&cluster.sim);
-            new.retain(|(at, _)| *at >= resumed);
-            let extra = beyond(&baseline, &done, &new);
-            assert!(extra.is_empty(), "{what}: again {extra:?}: {outcome:?}");
-            let is_sound = matches!(outcome, RunOutcome::Completed | RunOutcome::Held(_));
-            assert!(is_sound, "{what}: {said}");
-            assert!(
-                has_ended(&cluster),
-                "{what}: {outcome:?}, and after a cancel {:?}",
-                cluster.ending()
-            );
-        },
-    );
+        let mut new = disruptions(&cluster.sim);
+        new.retain(|(at, _)| *at >= resumed);
+        let extra = beyond(&baseline, &done, &new);
+        assert!(extra.is_empty(), "{what}: again {extra:?}: {outcome:?}");
+        let is_sound = matches!(outcome, RunOutcome::Completed | RunOutcome::Held(_));
+        assert!(is_sound, "{what}: {said}");
+        assert!(
+            has_ended(&cluster),
+            "{what}: {outcome:?}, and after a cancel {:?}",
+            cluster.ending()
+        );
+    });
 }
 
 fn has_ended(cluster: &TestCluster) -> bool {
@@ -239,12 +236,7 @@ pub(super) fn disruptions(sim: &Sim) -> Vec<Disrupted> {
 
 /// For the disruptions that the simulator does not list.
 fn disruption_by(write: &AuditRecord) -> Option<String> {
-    const VITAL: [&str; 4] = [
-        "/pods",
-        "/persistentvolumeclaims",
-        "/hostedclusters",
-        "/nodepools",
-    ];
+    const VITAL: [&str; 4] = ["/pods", "/persistentvolumeclaims", "/hostedclusters", "/nodepools"];
     let (path, query) = write.path.split_once('?').unwrap_or((&write.path, ""));
     let (collection, name) = path.rsplit_once('/')?;
     let sets = |field: &str| match write.body.as_array() {
@@ -262,8 +254,6 @@ fn disruption_by(write: &AuditRecord) -> Option<String> {
     } else if sets("/metadata/annotations/hypershift.openshift.io~1restart-date").is_some() {
         Some(format!("restart {name}"))
     } else {
-        query
-            .contains("command=mv&")
-            .then(|| "move data".to_owned())
+        query.contains("command=mv&").then(|| "move data".to_owned())
     }
 }

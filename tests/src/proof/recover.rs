@@ -65,20 +65,15 @@ pub fn crash_at_every_append(proof: &Proof) {
 
 /// A reply is lost before the effect, after it, and as a 504 on either side.
 fn lost_replies(writes: u64) -> Vec<Fault> {
-    let gateway_timeout = |applied| FaultEffect::Status {
-        code: 504,
-        retry_after_seconds: None,
-        applied,
-    };
+    let gateway_timeout =
+        |applied| FaultEffect::Status { code: 504, retry_after_seconds: None, applied };
     let effects = [
         FaultEffect::ResetBefore,
         FaultEffect::ResetAfter,
         gateway_timeout(false),
         gateway_timeout(true),
     ];
-    (1..=writes)
-        .flat_map(|write| effects.clone().map(|it| Fault::LostReply(write, it)))
-        .collect()
+    (1..=writes).flat_map(|write| effects.clone().map(|it| Fault::LostReply(write, it))).collect()
 }
 
 /// Cases with one fault of each kind, each in another part of the run. Every fault is in some case.
@@ -152,10 +147,7 @@ fn on_write(nth: u64, effect: FaultEffect) -> ApiFault {
             verbs: vec![Verb::Create, Verb::Update, Verb::Patch, Verb::Delete],
             ..Match::default()
         },
-        when: FaultTrigger {
-            nth: Some(nth),
-            ..FaultTrigger::default()
-        },
+        when: FaultTrigger { nth: Some(nth), ..FaultTrigger::default() },
         effect,
     }
 }

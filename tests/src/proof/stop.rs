@@ -41,10 +41,7 @@ pub fn stop_at_every_append(proof: &Proof) {
             // Half an hour outlasts the run's checks.
             let length = baseline.duration + HOUR / 2;
             cluster.sim.clock().sleep(length).await;
-            assert!(
-                !is_finishing(&model(&cluster.history())),
-                "{what}: work is left"
-            );
+            assert!(!is_finishing(&model(&cluster.history())), "{what}: work is left");
             set_stop(&cluster, kind, false).await;
         };
         let mut run = pin!(proof.start(&cluster, None, None));
@@ -119,16 +116,9 @@ pub async fn set_stop(cluster: &TestCluster, kind: StopKind, is_on: bool) {
         (StopKind::Pause, true) => Action::Pause,
         (StopKind::Pause, false) => Action::Unpause,
         (StopKind::Freeze, true) => {
-            let freeze = Word::Freeze {
-                id,
-                since: None,
-                until: None,
-            };
+            let freeze = Word::Freeze { id, since: None, until: None };
             cluster.say(now, freeze);
-            signal_of(vec![Stop {
-                reason: REASON.to_owned(),
-                ..Stop::default()
-            }])
+            signal_of(vec![Stop { reason: REASON.to_owned(), ..Stop::default() }])
         }
         (StopKind::Freeze, false) => {
             cluster.say(now, Word::Lift(id));
@@ -142,10 +132,7 @@ pub async fn set_stop(cluster: &TestCluster, kind: StopKind, is_on: bool) {
 }
 
 fn signal_of(freezes: Vec<Stop>) -> Action {
-    let list = Freezes {
-        freezes,
-        ..Freezes::default()
-    };
+    let list = Freezes { freezes, ..Freezes::default() };
     Action::Signal {
         signal: STOPS_SIGNAL.to_owned(),
         payload: Json::of(&list).expect("it is JSON"),

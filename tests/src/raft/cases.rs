@@ -127,17 +127,11 @@ async fn a_follower_is_kicked(pods: &Pods) -> Result<Vec<String>> {
     let id = pods.status(3, Northbound).await?.server.to_string();
     let mut out = vec![format!("1 says {:?}", pods.kick(1, Northbound, &id).await?)];
     out.push(
-        pods.settled(
-            Northbound,
-            "1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster (2)",
-        )
-        .await?,
+        pods.settled(Northbound, "1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster (2)")
+            .await?,
     );
     out.push(format!("again: {:?}", pods.kick(1, Northbound, &id).await?));
-    out.push(format!(
-        "OVN_Southbound: {}",
-        pods.view(Southbound, &ALL).await?
-    ));
+    out.push(format!("OVN_Southbound: {}", pods.view(Southbound, &ALL).await?));
     pods.stop(3).await?;
     pods.start(&[3], &ALL);
     let words = pods.ended(3).await?;
@@ -152,11 +146,8 @@ async fn a_follower_forwards(pods: &Pods) -> Result<Vec<String>> {
     let out = format!("2 says {:?}", pods.kick(2, Northbound, &address).await?);
     Ok(vec![
         out,
-        pods.settled(
-            Northbound,
-            "1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster (2)",
-        )
-        .await?,
+        pods.settled(Northbound, "1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster (2)")
+            .await?,
     ])
 }
 
@@ -171,16 +162,10 @@ async fn the_leader_is_kicked_by_a_follower(pods: &Pods) -> Result<Vec<String>> 
 async fn the_leader_is_kicked(pods: &Pods, at: usize) -> Result<Vec<String>> {
     pods.three().await?;
     let id = pods.status(1, Northbound).await?.server.to_string();
-    let mut out = vec![format!(
-        "{at} says {:?}",
-        pods.kick(at, Northbound, &id).await?
-    )];
+    let mut out = vec![format!("{at} says {:?}", pods.kick(at, Northbound, &id).await?)];
     out.push(
-        pods.settled(
-            Northbound,
-            "1 unknown cluster (2) / 2 member of 2,3 / 3 member of 2,3",
-        )
-        .await?,
+        pods.settled(Northbound, "1 unknown cluster (2) / 2 member of 2,3 / 3 member of 2,3")
+            .await?,
     );
     let leader = pods.members(Northbound, &[2, 3]).await?;
     ensure!(leader != 1, "it leads still");
@@ -193,19 +178,11 @@ async fn the_last_one_takes_any_name_for_its_own(pods: &Pods) -> Result<Vec<Stri
     pods.ready(&[1]).await?;
     pods.start(&[2], &[1, 2]);
     pods.members(Northbound, &[1, 2]).await?;
-    let mut out = vec![format!(
-        "two left: {:?}",
-        pods.kick(1, Northbound, "nonsense").await?
-    )];
-    pods.kick(1, Northbound, &pods.raft_address(2, Northbound))
-        .await?;
+    let mut out = vec![format!("two left: {:?}", pods.kick(1, Northbound, "nonsense").await?)];
+    pods.kick(1, Northbound, &pods.raft_address(2, Northbound)).await?;
     pods.members(Northbound, &[1]).await?;
-    out.push(format!(
-        "one left: {:?}",
-        pods.kick(1, Northbound, "nonsense").await?
-    ));
-    pods.await_view(Northbound, &[1], "1 leaving of 1, no leader")
-        .await?;
+    out.push(format!("one left: {:?}", pods.kick(1, Northbound, "nonsense").await?));
+    pods.await_view(Northbound, &[1], "1 leaving of 1, no leader").await?;
     out.push(pods.view(Northbound, &[1]).await?);
     Ok(out)
 }
@@ -213,13 +190,8 @@ async fn the_last_one_takes_any_name_for_its_own(pods: &Pods) -> Result<Vec<Stri
 async fn an_unknown_database(pods: &Pods) -> Result<Vec<String>> {
     pods.start(&[1], &[1]);
     pods.ready(&[1]).await?;
-    let words = [
-        "ovn-appctl",
-        "-t",
-        "/var/run/ovn/ovnnb_db.ctl",
-        "cluster/status",
-        "OVN_Southbound",
-    ];
+    let words =
+        ["ovn-appctl", "-t", "/var/run/ovn/ovnnb_db.ctl", "cluster/status", "OVN_Southbound"];
     Ok(vec![super::summarize(&pods.run(1, &words).await?)])
 }
 
@@ -228,17 +200,13 @@ async fn a_kick_of_one_that_hangs(pods: &Pods) -> Result<Vec<String>> {
     pods.suspend(3, true);
     let mut out = vec![format!(
         "1 says {:?}",
-        pods.kick(1, Northbound, &pods.raft_address(3, Northbound))
-            .await?
+        pods.kick(1, Northbound, &pods.raft_address(3, Northbound)).await?
     )];
     pods.members(Northbound, &[1, 2]).await?;
     out.push(format!("gone: {}", pods.view(Northbound, &[1, 2]).await?));
     pods.suspend(3, false);
     let woken = pods
-        .settled(
-            Northbound,
-            "1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster (2)",
-        )
+        .settled(Northbound, "1 member of 1,2 / 2 member of 1,2 / 3 unknown cluster (2)")
         .await?;
     out.push(format!("it wakes: {woken}"));
     Ok(out)
@@ -249,20 +217,10 @@ async fn a_kick_without_quorum(pods: &Pods) -> Result<Vec<String>> {
     pods.suspend(2, true);
     pods.suspend(3, true);
     let third = pods.raft_address(3, Northbound);
-    let mut out = vec![format!(
-        "1 says {:?}",
-        pods.kick(1, Northbound, &third).await?
-    )];
-    out.push(format!(
-        "again: {:?}",
-        pods.kick(1, Northbound, &third).await?
-    ));
-    pods.await_view(Northbound, &[1], "1 disconnected of 1,2, no leader")
-        .await?;
-    out.push(format!(
-        "a while later: {}",
-        pods.view(Northbound, &[1]).await?
-    ));
+    let mut out = vec![format!("1 says {:?}", pods.kick(1, Northbound, &third).await?)];
+    out.push(format!("again: {:?}", pods.kick(1, Northbound, &third).await?));
+    pods.await_view(Northbound, &[1], "1 disconnected of 1,2, no leader").await?;
+    out.push(format!("a while later: {}", pods.view(Northbound, &[1]).await?));
     pods.suspend(2, false);
     pods.suspend(3, false);
     // The first candidate decides: 1 completes the removal, while 2 and 3 never received it.
@@ -292,10 +250,7 @@ async fn a_crashed_leader_comes_back(pods: &Pods) -> Result<Vec<String>> {
     pods.start(&[1], &ALL);
     pods.members(Northbound, &ALL).await?;
     out.push(pods.view(Northbound, &ALL).await?);
-    ensure!(
-        pods.status(1, Northbound).await?.server == id,
-        "it has another id"
-    );
+    ensure!(pods.status(1, Northbound).await?.server == id, "it has another id");
     out.push("with its old id".to_owned());
     Ok(out)
 }
@@ -305,16 +260,12 @@ async fn one_that_was_away_when_it_was_kicked(pods: &Pods) -> Result<Vec<String>
     pods.stop(3).await?;
     let mut out = vec![format!(
         "1 says {:?}",
-        pods.kick(1, Northbound, &pods.raft_address(3, Northbound))
-            .await?
+        pods.kick(1, Northbound, &pods.raft_address(3, Northbound)).await?
     )];
     pods.members(Northbound, &[1, 2]).await?;
     pods.start(&[3], &ALL);
     let stranded = "1 member of 1,2 / 2 member of 1,2 / 3 disconnected of 1,2,3, no leader";
-    out.push(format!(
-        "it starts: {}",
-        pods.settled(Northbound, stranded).await?
-    ));
+    out.push(format!("it starts: {}", pods.settled(Northbound, stranded).await?));
     Ok(out)
 }
 
@@ -322,8 +273,7 @@ async fn a_kicked_one_comes_back_with_new_files(pods: &Pods) -> Result<Vec<Strin
     pods.three().await?;
     let id = pods.status(3, Northbound).await?.server;
     for database in Database::BOTH {
-        pods.kick(1, database, &pods.raft_address(3, database))
-            .await?;
+        pods.kick(1, database, &pods.raft_address(3, database)).await?;
         pods.members(database, &[1, 2]).await?;
     }
     pods.stop(3).await?;
@@ -331,14 +281,8 @@ async fn a_kicked_one_comes_back_with_new_files(pods: &Pods) -> Result<Vec<Strin
     pods.start(&[3], &ALL);
     pods.members(Northbound, &ALL).await?;
     pods.members(Southbound, &ALL).await?;
-    ensure!(
-        pods.status(3, Northbound).await?.server != id,
-        "it has its old id"
-    );
-    Ok(vec![
-        pods.view(Northbound, &ALL).await?,
-        "with a new id".to_owned(),
-    ])
+    ensure!(pods.status(3, Northbound).await?.server != id, "it has its old id");
+    Ok(vec![pods.view(Northbound, &ALL).await?, "with a new id".to_owned()])
 }
 
 async fn a_fourth_joins(pods: &Pods) -> Result<Vec<String>> {
@@ -363,10 +307,7 @@ async fn the_first_alone_founds_another_cluster(pods: &Pods) -> Result<Vec<Strin
     pods.suspend(3, false);
     pods.members_as(Northbound, &[2, 3], &ALL).await?;
     let out = vec![pods.view(Northbound, &ALL).await?];
-    ensure!(
-        pods.status(1, Northbound).await?.cluster != cluster,
-        "the same cluster"
-    );
+    ensure!(pods.status(1, Northbound).await?.cluster != cluster, "the same cluster");
     Ok([out, vec!["another cluster".to_owned()]].concat())
 }
 
@@ -374,22 +315,15 @@ async fn the_first_joins_where_a_leader_is(pods: &Pods) -> Result<Vec<String>> {
     pods.three().await?;
     let cluster = pods.status(2, Northbound).await?.cluster;
     for database in Database::BOTH {
-        pods.kick(2, database, &pods.raft_address(1, database))
-            .await?;
+        pods.kick(2, database, &pods.raft_address(1, database)).await?;
         pods.members(database, &[2, 3]).await?;
     }
     pods.stop(1).await?;
     pods.move_aside(1)?;
     pods.start(&[1], &ALL);
     pods.members(Northbound, &ALL).await?;
-    ensure!(
-        pods.status(1, Northbound).await?.cluster == cluster,
-        "another cluster"
-    );
-    Ok(vec![
-        pods.view(Northbound, &ALL).await?,
-        "the same cluster".to_owned(),
-    ])
+    ensure!(pods.status(1, Northbound).await?.cluster == cluster, "another cluster");
+    Ok(vec![pods.view(Northbound, &ALL).await?, "the same cluster".to_owned()])
 }
 
 async fn a_header_restores_the_id(pods: &Pods) -> Result<Vec<String>> {
@@ -405,8 +339,7 @@ async fn a_header_restores_the_id(pods: &Pods) -> Result<Vec<String>> {
 
 async fn a_version_that_deletes(pods: &Pods) -> Result<Vec<String>> {
     pods.three_of("1.15.9").await?;
-    pods.kick(1, Northbound, &pods.raft_address(1, Northbound))
-        .await?;
+    pods.kick(1, Northbound, &pods.raft_address(1, Northbound)).await?;
     for node in [2, 3] {
         pods.ended(node).await?;
         ensure!(!pods.has_file(node, Northbound), "{node} has its file");

@@ -30,10 +30,7 @@ pub struct DirectStatus {
 
 impl DirectStatus {
     pub fn of(raft: &Arc<RealRaft>) -> Arc<Self> {
-        Arc::new(Self {
-            raft: Arc::clone(raft),
-            sockets: Arc::default(),
-        })
+        Arc::new(Self { raft: Arc::clone(raft), sockets: Arc::default() })
     }
 
     fn sockets(&self) -> MutexGuard<'_, BTreeMap<(String, Database), PathBuf>> {

@@ -41,10 +41,7 @@ pub fn snapshots() -> Vec<Vec<u8>> {
         laughs.extend([format!("  a{level}: &a{level} [{aliases}]\n")]);
     }
     let laughing = yaml.replace("objects:", &format!("objects:{laughs}"));
-    assert!(
-        laughing.len() > yaml.len(),
-        "the list of objects is where the aliases go"
-    );
+    assert!(laughing.len() > yaml.len(), "the list of objects is where the aliases go");
     vec![json, yaml.into_bytes(), small, laughing.into_bytes()]
 }
 
@@ -52,10 +49,7 @@ fn snapshot() -> SnapshotFile {
     let sim = start(ClusterShape::default()).unwrap();
     let mut snapshot = SnapshotFile::new("test", chrono::DateTime::UNIX_EPOCH);
     for kept in KINDS.iter().filter(|kept| kept.kind != "Pod") {
-        let (group, version) = kept
-            .api_version
-            .split_once('/')
-            .unwrap_or(("", kept.api_version));
+        let (group, version) = kept.api_version.split_once('/').unwrap_or(("", kept.api_version));
         let served = resources::find(group, version, kept.plural).unwrap();
         for object in sim.store().list(served) {
             let mut object = (*object).clone();
@@ -78,9 +72,7 @@ pub fn verify_snapshot(bytes: &[u8]) -> Result<(), String> {
     let loaded = bounded(bytes.len(), 4 << 20, 100, || SnapshotFile::load(&path))?;
     TIME.with(|time| {
         let _inside = time.enter();
-        loaded.map_or(Ok(()), |snapshot| {
-            start(snapshot.shape(1)).map_or(Ok(()), |_| Ok(()))
-        })
+        loaded.map_or(Ok(()), |snapshot| start(snapshot.shape(1)).map_or(Ok(()), |_| Ok(())))
     })
 }
 

@@ -14,18 +14,9 @@ pub fn seeds() -> Vec<Vec<u8>> {
     {
         let text = serde_json::to_vec(&record.event).unwrap();
         let kind = |text: &[u8]| {
-            text.iter()
-                .take_while(|byte| **byte != b':')
-                .copied()
-                .collect::<Vec<_>>()
+            text.iter().take_while(|byte| **byte != b':').copied().collect::<Vec<_>>()
         };
-        if seeds
-            .iter()
-            .filter(|seed| kind(seed) == kind(&text))
-            .count()
-            < 3
-            && text.len() < 4_000
-        {
+        if seeds.iter().filter(|seed| kind(seed) == kind(&text)).count() < 3 && text.len() < 4_000 {
             seeds.push(text);
         }
     }
@@ -43,18 +34,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
 
 /// Any event that decodes must round-trip.
 pub fn verify(bytes: &[u8]) -> Result<(), String> {
-    let Ok(event) = bounded(bytes.len(), 64 << 10, 64, || {
-        serde_json::from_slice::<Event>(bytes)
-    })?
+    let Ok(event) = bounded(bytes.len(), 64 << 10, 64, || serde_json::from_slice::<Event>(bytes))?
     else {
         return Ok(());
     };
     let text = serde_json::to_string(&event).map_err(|e| e.to_string())?;
     let again: Event =
         serde_json::from_str(&text).map_err(|e| format!("{text} does not decode again: {e}"))?;
-    if again == event {
-        Ok(())
-    } else {
-        Err(format!("{text} decodes as another event"))
-    }
+    if again == event { Ok(()) } else { Err(format!("{text} decodes as another event")) }
 }

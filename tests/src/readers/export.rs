@@ -34,21 +34,12 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let sign = |bytes: &[u8]| BASE64.encode(key.sign(bytes).as_ref());
     let written = |redactor: Option<Redactor>| {
         let mut text = Vec::new();
-        let export = Export {
-            run,
-            build: "test",
-            journal: None,
-            key: public(),
-            sign: &sign,
-            redactor,
-        };
+        let export =
+            Export { run, build: "test", journal: None, key: public(), sign: &sign, redactor };
         archive::export(&journal, export, &mut text).unwrap();
         text
     };
-    vec![
-        written(None),
-        written(Some(Redactor::new(&["4.16".to_owned()]).unwrap())),
-    ]
+    vec![written(None), written(Some(Redactor::new(&["4.16".to_owned()]).unwrap()))]
 }
 
 /// Input must parse fully or fail with an error message. Anything verified must be what the key

@@ -54,10 +54,9 @@ pub fn reseal(bytes: &mut [u8]) {
     bytes[72..76].copy_from_slice(&header);
     let mut at = HEADER;
     while let Some(length) = bytes.get(at..at + 4) {
-        let length = usize::try_from(u32::from_le_bytes([
-            length[0], length[1], length[2], length[3],
-        ]))
-        .unwrap();
+        let length =
+            usize::try_from(u32::from_le_bytes([length[0], length[1], length[2], length[3]]))
+                .unwrap();
         let Some(frame) = bytes.get_mut(at..at.saturating_add(FRAME).saturating_add(length)) else {
             return;
         };
@@ -88,10 +87,9 @@ fn read(dir: &Path, bytes: &[u8]) -> Result<(), String> {
                 ))
             }
             // Only `verify` checks the chain.
-            Ok(report) if report.records > read => Err(format!(
-                "{} records are good, {read} can be read",
-                report.records
-            )),
+            Ok(report) if report.records > read => {
+                Err(format!("{} records are good, {read} can be read", report.records))
+            }
             Ok(_) | Err(_) => Ok(()),
         }
     })?

@@ -27,31 +27,11 @@ pub struct Reader {
 }
 
 pub const READERS: [Reader; 6] = [
-    Reader {
-        name: "log",
-        seeds: log::seeds,
-        verify: log::verify,
-    },
-    Reader {
-        name: "event",
-        seeds: event::seeds,
-        verify: event::verify,
-    },
-    Reader {
-        name: "export",
-        seeds: export::seeds,
-        verify: export::verify,
-    },
-    Reader {
-        name: "plan",
-        seeds: plan::seeds,
-        verify: plan::verify,
-    },
-    Reader {
-        name: "snapshot",
-        seeds: cluster::snapshots,
-        verify: cluster::verify_snapshot,
-    },
+    Reader { name: "log", seeds: log::seeds, verify: log::verify },
+    Reader { name: "event", seeds: event::seeds, verify: event::verify },
+    Reader { name: "export", seeds: export::seeds, verify: export::verify },
+    Reader { name: "plan", seeds: plan::seeds, verify: plan::verify },
+    Reader { name: "snapshot", seeds: cluster::snapshots, verify: cluster::verify_snapshot },
     Reader {
         name: "raft_status",
         seeds: cluster::raft_statuses,
@@ -74,9 +54,7 @@ pub fn bounded<T>(
     let rose = memory.peak_usage().saturating_sub(before);
     let most = fixed + each * input;
     if rose > most {
-        Err(format!(
-            "it took {rose} bytes of memory for an input of {input}; {most} would do"
-        ))
+        Err(format!("it took {rose} bytes of memory for an input of {input}; {most} would do"))
     } else {
         Ok(value)
     }
@@ -84,16 +62,10 @@ pub fn bounded<T>(
 
 /// The journal of a recorded history.
 pub fn corpus(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("histories")
-        .join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("histories").join(name)
 }
 
 /// The records of a recorded history.
 pub fn recorded(name: &str) -> Vec<Record> {
-    JournalReader::open(&corpus(name))
-        .unwrap()
-        .records()
-        .collect::<Result<_, _>>()
-        .unwrap()
+    JournalReader::open(&corpus(name)).unwrap().records().collect::<Result<_, _>>().unwrap()
 }

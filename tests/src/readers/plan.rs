@@ -91,10 +91,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         file.signed(public(), &sign).unwrap().into_bytes()
     };
     vec![
-        written(
-            whole,
-            json!({"channel": "eus-4.18", "pause_days": 14, "share": 0.5}),
-        ),
+        written(whole, json!({"channel": "eus-4.18", "pause_days": 14, "share": 0.5})),
         written(bare, Value::Null),
     ]
 }

@@ -12,13 +12,7 @@ use windlass_sim::ovn_central::{Database, KubeOvn};
 pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: Database, name: &str) -> bool {
     let address = address_of(name).to_string();
     let words: &[&str] = match database {
-        Database::Northbound => &[
-            "ovn-nbctl",
-            "--timeout=2",
-            "--no-leader-only",
-            "ls-add",
-            name,
-        ],
+        Database::Northbound => &["ovn-nbctl", "--timeout=2", "--no-leader-only", "ls-add", name],
         Database::Southbound => &[
             "ovn-sbctl",
             "--timeout=2",
@@ -29,10 +23,7 @@ pub(super) async fn write(kube_ovn: &KubeOvn, node: &str, database: Database, na
             &address,
         ],
     };
-    kube_ovn
-        .exec(node, words)
-        .await
-        .is_some_and(|output| output.code == 0)
+    kube_ovn.exec(node, words).await.is_some_and(|output| output.code == 0)
 }
 
 /// No two chassis may have the same address.
@@ -49,10 +40,8 @@ pub(super) async fn rows(kube_ovn: &KubeOvn, node: &str, database: Database) -> 
         Database::Northbound => &["ovn-nbctl", "--timeout=5", "--no-leader-only", "ls-list"],
         Database::Southbound => &["ovn-sbctl", "--timeout=5", "--no-leader-only", "show"],
     };
-    let Output { stdout, code, .. } = kube_ovn
-        .exec(node, words)
-        .await
-        .with_context(|| format!("nothing runs on {node}"))?;
+    let Output { stdout, code, .. } =
+        kube_ovn.exec(node, words).await.with_context(|| format!("nothing runs on {node}"))?;
     ensure!(code == 0, "{node} can't be read");
     Ok(String::from_utf8(stdout)?.replace(['(', ')', '"', '\n'], " "))
 }

@@ -6,12 +6,7 @@ use futures::future::join_all;
 use windlass_activities::ovn_central::RaftStatus;
 use windlass_sim::ovn_central::{Database, KubeOvn};
 
-const NODES: [&str; 4] = [
-    "control-plane-0",
-    "control-plane-1",
-    "control-plane-2",
-    super::JOINING,
-];
+const NODES: [&str; 4] = ["control-plane-0", "control-plane-1", "control-plane-2", super::JOINING];
 
 /// Runs `doing`, and also returns each sample in which a database lacked quorum. Samples alternate
 /// between databases, so two intervals must be shorter than a pod restart.
@@ -36,11 +31,8 @@ pub async fn watch_quorum<T>(
 
 async fn lapse(kube_ovn: &KubeOvn, database: Database) -> Option<String> {
     let texts = join_all(NODES.map(|node| kube_ovn.status(node, database))).await;
-    let answers: Vec<RaftStatus> = texts
-        .iter()
-        .flatten()
-        .filter_map(|text| RaftStatus::parse(text).ok())
-        .collect();
+    let answers: Vec<RaftStatus> =
+        texts.iter().flatten().filter_map(|text| RaftStatus::parse(text).ok()).collect();
     let voters = answers
         .iter()
         .max_by_key(|status| status.log.1)

@@ -18,11 +18,9 @@ pub type Case = (&'static str, fn() -> LocalBoxFuture<'static, Result<()>>);
 /// Lists the name and cause of each failure.
 pub fn try_all(cases: &[Case]) -> Result<()> {
     let wanted = std::env::var("WINDLASS_CASE").ok();
-    let mut chosen = cases.iter().filter(|(name, _)| {
-        wanted
-            .as_ref()
-            .is_none_or(|wanted| name.contains(wanted.as_str()))
-    });
+    let mut chosen = cases
+        .iter()
+        .filter(|(name, _)| wanted.as_ref().is_none_or(|wanted| name.contains(wanted.as_str())));
     let next = Mutex::new(&mut chosen);
     let failed = Mutex::new(Vec::new());
     thread::scope(|scope| {
@@ -44,18 +42,10 @@ pub fn try_all(cases: &[Case]) -> Result<()> {
         }
     });
     let failed = failed.into_inner().unwrap_or_else(PoisonError::into_inner);
-    ensure!(
-        failed.is_empty(),
-        "{} failed:\n{}",
-        failed.len(),
-        failed.join("\n\n")
-    );
+    ensure!(failed.is_empty(), "{} failed:\n{}", failed.len(), failed.join("\n\n"));
     Ok(())
 }
 
 fn alone(run: fn() -> LocalBoxFuture<'static, Result<()>>) -> Result<()> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()?
-        .block_on(run())
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(run())
 }

@@ -46,8 +46,7 @@ impl HttpRequest {
 
     /// Replaces a header of the same name.
     pub fn header(mut self, name: &str, value: &str) -> Self {
-        self.headers
-            .retain(|(other, _)| !other.eq_ignore_ascii_case(name));
+        self.headers.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
         self.headers.push((name.to_owned(), value.to_owned()));
         self
     }
@@ -63,8 +62,7 @@ impl HttpRequest {
     }
 
     pub fn json(self, body: &Value) -> Self {
-        self.header("Content-Type", "application/json")
-            .body(body.to_string())
+        self.header("Content-Type", "application/json").body(body.to_string())
     }
 
     pub fn body(mut self, body: impl Into<Vec<u8>>) -> Self {
@@ -121,12 +119,7 @@ impl HttpRequest {
         while let Some((name, value)) = read_line(&mut reader)?.split_once(':') {
             headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
         }
-        Ok(EventStream {
-            status,
-            headers,
-            reader,
-            unread: Vec::new(),
-        })
+        Ok(EventStream { status, headers, reader, unread: Vec::new() })
     }
 }
 
@@ -195,8 +188,6 @@ fn read_line(reader: &mut BufReader<TcpStream>) -> io::Result<String> {
 }
 
 fn find_header<'a>(headers: &'a [(String, String)], name: &str) -> Option<&'a str> {
-    let (_, value) = headers
-        .iter()
-        .find(|(other, _)| other.eq_ignore_ascii_case(name))?;
+    let (_, value) = headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name))?;
     Some(value)
 }

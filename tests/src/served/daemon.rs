@@ -26,11 +26,7 @@ impl Daemon {
             .stdin(Stdio::null())
             .stdout(File::create(&stdout).expect("a file can be created"))
             .stderr(appended.expect("a file can be created"));
-        Self {
-            child: Running::spawn(&mut command),
-            stdout,
-            stderr,
-        }
+        Self { child: Running::spawn(&mut command), stdout, stderr }
     }
 
     /// Waits for a whole line on stdout that contains `text`. Fails if the program ends first.
@@ -76,8 +72,6 @@ impl Daemon {
     }
 
     pub fn wait(&mut self) -> ExitStatus {
-        poll("the program to end", || {
-            self.child.0.try_wait().expect("a child has a status")
-        })
+        poll("the program to end", || self.child.0.try_wait().expect("a child has a status"))
     }
 }

@@ -96,12 +96,8 @@ impl Served {
             _ => self.path("sim").join(&self.contexts()[cluster]),
         };
         let log = std::fs::read_to_string(dir.join("audit.jsonl")).expect("there is an audit log");
-        let lines = log
-            .split_inclusive('\n')
-            .filter(|line| line.ends_with('\n'));
-        lines
-            .map(|line| serde_json::from_str(line).expect("each line is JSON"))
-            .collect()
+        let lines = log.split_inclusive('\n').filter(|line| line.ends_with('\n'));
+        lines.map(|line| serde_json::from_str(line).expect("each line is JSON")).collect()
     }
 
     /// Starts `windlass serve` on a free port, and returns once it has printed its address.
@@ -196,10 +192,7 @@ impl Served {
 
     fn isolated(&self, program: &Path, args: &[&str]) -> Command {
         let mut command = isolated(program, self.home.path());
-        command
-            .args(args)
-            .envs(self.environment.iter().cloned())
-            .current_dir(self.home.path());
+        command.args(args).envs(self.environment.iter().cloned()).current_dir(self.home.path());
         command
     }
 

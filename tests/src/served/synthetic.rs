@@ -77,10 +77,7 @@ pub fn outage(cluster: &str) -> Vec<Event> {
 
 /// Withdraws the gate of a run from [`gated`], and opens it again with another text.
 pub fn reword_gate(journal: &Path, run: RunId, text: &str) {
-    let withdrawn = Event::CommandCancelled {
-        command: CommandId(3),
-        target: CommandId(2),
-    };
+    let withdrawn = Event::CommandCancelled { command: CommandId(3), target: CommandId(2) };
     continue_with(journal, run, vec![withdrawn, gate(4, text)]);
 }
 
@@ -120,9 +117,7 @@ pub fn write(journal: &Path, histories: impl IntoIterator<Item = Vec<Event>>) ->
     let mut runs = Vec::new();
     for mut events in histories {
         let run = RunId::generate(SystemClock.now());
-        if let Some(Event::RunStarted {
-            cluster, workflow, ..
-        }) = events.first_mut()
+        if let Some(Event::RunStarted { cluster, workflow, .. }) = events.first_mut()
             && workflow != "fleet"
         {
             cluster.get_or_insert(format!("{run:#}-7f5e-406b-8935-511eb534ed92"));
@@ -153,11 +148,7 @@ fn append(journal: &mut DiskJournal, run: RunId, first_seq: u64, events: Vec<Eve
     let now = SystemClock.now().as_micros();
     let count = i64::try_from(events.len()).expect("a history is not that long");
     // Only a new run can be dated back.
-    let gap = if first_seq == 1 {
-        SECONDS_BETWEEN_EVENTS
-    } else {
-        0
-    };
+    let gap = if first_seq == 1 { SECONDS_BETWEEN_EVENTS } else { 0 };
     let times = (0..count).rev().map(|later| now - later * gap * 1_000_000);
     let numbered = (first_seq..).zip(times).zip(events);
     let events: Vec<NewEvent> = numbered
@@ -242,8 +233,5 @@ fn gate(step: u32, text: &str) -> Event {
 }
 
 fn note(by: &str, text: &str) -> Event {
-    Event::NoteAdded {
-        by: by.to_owned(),
-        text: text.to_owned(),
-    }
+    Event::NoteAdded { by: by.to_owned(), text: text.to_owned() }
 }

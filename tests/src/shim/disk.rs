@@ -85,11 +85,7 @@ impl Disk {
             } else if path.is_file() {
                 let content = fs::read(&path).expect("the file can be read");
                 self.names.insert(path, Node::File(self.files.len()));
-                self.files.push(File {
-                    durable: content.clone(),
-                    content,
-                    unsynced: Vec::new(),
-                });
+                self.files.push(File { durable: content.clone(), content, unsynced: Vec::new() });
             }
         }
     }
@@ -97,10 +93,7 @@ impl Disk {
     /// Replays a trace, ignoring failed calls and paths outside the disk.
     pub fn apply(&mut self, calls: &[Call]) {
         let root = self.root.clone();
-        for call in calls
-            .iter()
-            .filter(|call| call.error == 0 && call.path.starts_with(&root))
-        {
+        for call in calls.iter().filter(|call| call.error == 0 && call.path.starts_with(&root)) {
             self.make(call);
         }
     }
@@ -166,10 +159,7 @@ impl Disk {
         }
         disk.names = disk.durable_names.clone();
         disk.durable_names.retain(|path, _| {
-            let mut folders = path
-                .ancestors()
-                .skip(1)
-                .take_while(|folder| *folder != self.root);
+            let mut folders = path.ancestors().skip(1).take_while(|folder| *folder != self.root);
             folders.all(|folder| disk.names.get(folder) == Some(&Node::Dir))
         });
         disk.names = disk.durable_names.clone();
@@ -179,10 +169,9 @@ impl Disk {
     /// File contents by path relative to the root.
     pub fn contents(&self) -> BTreeMap<PathBuf, Vec<u8>> {
         let file = |(path, node): (&PathBuf, &Node)| match node {
-            Node::File(file) => Some((
-                self.below_root(path).to_owned(),
-                self.files[*file].content.clone(),
-            )),
+            Node::File(file) => {
+                Some((self.below_root(path).to_owned(), self.files[*file].content.clone()))
+            }
             Node::Dir => None,
         };
         self.names.iter().filter_map(file).collect()
@@ -227,20 +216,13 @@ impl NameChange {
                 names.remove(path);
             }
             Self::Move(from, to) => {
-                let moved: Vec<PathBuf> = names
-                    .keys()
-                    .filter(|name| name.starts_with(from))
-                    .cloned()
-                    .collect();
+                let moved: Vec<PathBuf> =
+                    names.keys().filter(|name| name.starts_with(from)).cloned().collect();
                 for name in moved {
                     if let (Some(node), Ok(rest)) = (names.remove(&name), name.strip_prefix(from)) {
                         // `join` with an empty path would append a slash.
                         names.insert(
-                            if rest.as_os_str().is_empty() {
-                                to.clone()
-                            } else {
-                                to.join(rest)
-                            },
+                            if rest.as_os_str().is_empty() { to.clone() } else { to.join(rest) },
                             node,
                         );
                     }

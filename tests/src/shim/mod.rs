@@ -55,23 +55,11 @@ impl Shim {
     fn compile(library: &Path) -> Vec<u8> {
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("shim/shim.c");
         let mut cc = Command::new("cc");
-        cc.args([
-            "-std=gnu11",
-            "-Wall",
-            "-Wextra",
-            "-Werror",
-            "-O1",
-            "-fPIC",
-            "-shared",
-            "-o",
-        ])
-        .arg(library)
-        .arg(source);
+        cc.args(["-std=gnu11", "-Wall", "-Wextra", "-Werror", "-O1", "-fPIC", "-shared", "-o"])
+            .arg(library)
+            .arg(source);
         assert!(
-            cc.args(["-ldl", "-lpthread"])
-                .status()
-                .expect("there is a C compiler")
-                .success(),
+            cc.args(["-ldl", "-lpthread"]).status().expect("there is a C compiler").success(),
             "the library compiles"
         );
         std::fs::read(library).expect("the compiler has written it")
@@ -79,18 +67,13 @@ impl Shim {
 
     /// Preloads the library into a command, to trace file changes under a directory.
     pub fn watch(&self, command: &mut Command, below: &Path, trace: &Path) {
-        command
-            .env("LD_PRELOAD", &self.library)
-            .env("SHIM_DIR", below)
-            .env("SHIM_TRACE", trace);
+        command.env("LD_PRELOAD", &self.library).env("SHIM_DIR", below).env("SHIM_TRACE", trace);
     }
 
     /// Like [`Shim::watch`], but also injects a fault.
     pub fn strike(&self, command: &mut Command, below: &Path, trace: &Path, fault: &Fault) {
         self.watch(command, below, trace);
-        command
-            .env("SHIM_AT", fault.nth.to_string())
-            .env("SHIM_FILES", fault.files);
+        command.env("SHIM_AT", fault.nth.to_string()).env("SHIM_FILES", fault.files);
         if !fault.on.is_empty() {
             command.env("SHIM_ON", fault.on);
         }
@@ -99,9 +82,9 @@ impl Shim {
             FaultKind::KillBefore => command.env("SHIM_FAULT", "kill-before"),
             FaultKind::KillAfter => command.env("SHIM_FAULT", "kill-after"),
             FaultKind::FailOnce(cause) => command.env("SHIM_FAULT", errno(cause)),
-            FaultKind::Fail(cause) => command
-                .env("SHIM_FAULT", errno(cause))
-                .env("SHIM_STAYS", "1"),
+            FaultKind::Fail(cause) => {
+                command.env("SHIM_FAULT", errno(cause)).env("SHIM_STAYS", "1")
+            }
             FaultKind::FillUp => command
                 .env("SHIM_FAULT", errno(rustix::io::Errno::NOSPC))
                 .env("SHIM_STAYS", "1")

@@ -52,18 +52,12 @@ pub fn trace(path: &Path) -> Vec<Call> {
         let place = || offset.parse().expect("an offset is a number");
         let (path, to) = paths.split_once('\t').unwrap_or((paths, ""));
         let change = match kind {
-            "create" => Change::Create {
-                empties: offset == "0",
-            },
+            "create" => Change::Create { empties: offset == "0" },
             "write" => {
                 let mut bytes = vec![0; length.parse().expect("a length is a number")];
                 file.read_exact(&mut bytes).expect("a write has its bytes");
-                file.read_line(&mut String::new())
-                    .expect("a newline ends them");
-                Change::Write {
-                    offset: place(),
-                    bytes,
-                }
+                file.read_line(&mut String::new()).expect("a newline ends them");
+                Change::Write { offset: place(), bytes }
             }
             "truncate" => Change::Truncate(place()),
             "sync" => Change::Sync,

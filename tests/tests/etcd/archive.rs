@@ -18,10 +18,7 @@ const SECRET: &str = "sha256~0123456789abcdefghijklmnopqrstuvwxyzABCDEFG";
 
 /// Writes ended runs of other clusters, as a build without an index does.
 fn archive(address: &str, runs: usize) -> EtcdStore {
-    let store = EtcdStore::connect(
-        &address.parse().expect("an address"),
-        &EtcdOptions::default(),
-    );
+    let store = EtcdStore::connect(&address.parse().expect("an address"), &EtcdOptions::default());
     let store = store.expect("the options are valid");
     let at = SystemClock.now();
     let history = |number| {
@@ -36,12 +33,7 @@ fn archive(address: &str, runs: usize) -> EtcdStore {
         };
         let error = "- ".repeat(RESULT_BYTES / 2);
         let events = (1..).zip([started, Event::RunFailed { error }]);
-        events.map(move |(seq, event)| NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        })
+        events.map(move |(seq, event)| NewEvent { run, seq, at, event })
     };
     let events: Vec<NewEvent> = (0..runs).flat_map(history).collect();
     let mut journal = store.journal().expect("etcd answers");

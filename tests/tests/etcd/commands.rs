@@ -37,9 +37,7 @@ impl TwoJournals {
             cluster: None,
             by: "ana".to_owned(),
         };
-        let completed = Event::RunCompleted {
-            output: Json::null(),
-        };
+        let completed = Event::RunCompleted { output: Json::null() };
         let history = [&[started], middle, &[completed]].concat();
         synthetic::write(&self.user.journal(), [history])[0]
     }
@@ -66,8 +64,7 @@ impl TwoJournals {
     fn copy(&self, from: &str, to: &str) -> Vec<String> {
         let rows = self.json(from, &["journal", "copy", from, to]);
         let rows = rows.as_array().unwrap().iter();
-        rows.map(|row| row["result"].as_str().unwrap().to_owned())
-            .collect()
+        rows.map(|row| row["result"].as_str().unwrap().to_owned()).collect()
     }
 }
 
@@ -100,41 +97,18 @@ fn the_example_of_the_manual_reads_the_same_from_both_journals() {
     assert_eq!(lines.len(), 5);
     for line in lines {
         let line = line.replace("etcd://127.0.0.1:2379/windlass", &both.shared);
-        both.user
-            .succeed(&line.split(' ').skip(1).collect::<Vec<_>>());
+        both.user.succeed(&line.split(' ').skip(1).collect::<Vec<_>>());
     }
-    for command in [
-        &["list"][..],
-        &["history"],
-        &["leftovers"],
-        &["check", "latest"],
-    ] {
-        assert_eq!(
-            both.on(&both.shared, command),
-            both.on("rehearsal", command)
-        );
+    for command in [&["list"][..], &["history"], &["leftovers"], &["check", "latest"]] {
+        assert_eq!(both.on(&both.shared, command), both.on("rehearsal", command));
     }
     both.on(&both.shared, &["explain"]);
     both.on(&both.shared, &["export", "latest", "--html", "run.html"]);
-    both.on(
-        &both.shared,
-        &["export", "latest", "run.jsonl", "--no-redact"],
-    );
+    both.on(&both.shared, &["export", "latest", "run.jsonl", "--no-redact"]);
     let proof = both.json(&both.shared, &["verify", "run.jsonl"]);
     let other = both.etcd.journal("other");
-    both.on(
-        &other,
-        &[
-            "import",
-            "run.jsonl",
-            "--signer",
-            proof["signer"].as_str().unwrap(),
-        ],
-    );
-    assert_eq!(
-        both.on(&other, &["history"]),
-        both.on("rehearsal", &["history"])
-    );
+    both.on(&other, &["import", "run.jsonl", "--signer", proof["signer"].as_str().unwrap()]);
+    assert_eq!(both.on(&other, &["history"]), both.on("rehearsal", &["history"]));
 }
 
 #[test]
@@ -202,17 +176,9 @@ fn a_paused_run_is_open_in_one_journal_only() {
     let moving = both.paused();
     let staying = synthetic::long(&both.user.journal(), 3).to_string();
     both.ended(&[]);
-    refused(
-        &both.user,
-        &["journal", "copy", folder, shared, &staying],
-        2,
-        "not paused",
-    );
+    refused(&both.user, &["journal", "copy", folder, shared, &staying], 2, "not paused");
     assert_eq!(both.copy(folder, shared), ["moved", "stays", "copied"]);
-    assert_eq!(
-        both.copy(folder, shared),
-        ["already_there", "stays", "already_there"]
-    );
+    assert_eq!(both.copy(folder, shared), ["already_there", "stays", "already_there"]);
     assert_eq!(both.json(folder, &["list", "--open"])[0]["run"], staying);
     assert_eq!(both.json(shared, &["list", "--open"])[0]["run"], moving);
     assert_eq!(both.json(folder, &["leftovers"]), json!([]));
@@ -266,12 +232,7 @@ fn histories_that_differ_stop_the_whole_copy() {
     both.copy("twin", &both.shared);
     both.ended(&[]);
     let before = both.etcd.revision();
-    refused(
-        &both.user,
-        &["journal", "copy", &both.folder, &both.shared],
-        3,
-        "differ",
-    );
+    refused(&both.user, &["journal", "copy", &both.folder, &both.shared], 3, "differ");
     assert_eq!(both.etcd.revision(), before);
     assert_eq!(both.open_runs(&both.folder), 1);
 }
@@ -327,12 +288,7 @@ fn a_claimed_run_names_its_worker_and_does_not_move() {
     let unit = store.runs().unwrap().remove(0).unit;
     let claim = session.claim(&unit).unwrap().unwrap();
     refused(&both.user, &["--journal", shared, "list"], 0, "on bastion");
-    refused(
-        &both.user,
-        &["journal", "copy", shared, "back"],
-        5,
-        "bastion",
-    );
+    refused(&both.user, &["journal", "copy", shared, "back"], 5, "bastion");
     assert_eq!((both.open_runs(shared), both.open_runs("back")), (1, 0));
     assert!(!both.user.path("back/import.json").exists());
     claim.release().unwrap();
@@ -347,10 +303,7 @@ fn contexts_travel_with_a_role_for_the_prefix_alone() {
     both.ended(&[]);
     let runs = both.json(&both.folder, &["list"]);
     let cluster = runs[0]["cluster"].as_str().unwrap();
-    let name = format!(
-        "contexts/{}.json",
-        &blake3::hash(cluster.as_bytes()).to_hex()[..16]
-    );
+    let name = format!("contexts/{}.json", &blake3::hash(cluster.as_bytes()).to_hex()[..16]);
     let known = json!({"cluster": cluster, "kubeconfig": "/k", "context": "shop", "server": "s"});
     std::fs::create_dir(both.user.journal().join("contexts")).unwrap();
     std::fs::write(both.user.journal().join(&name), known.to_string()).unwrap();
@@ -358,8 +311,7 @@ fn contexts_travel_with_a_role_for_the_prefix_alone() {
     both.user.env("ETCDCTL_USER", "windlass");
     both.user.env("ETCDCTL_PASSWORD", "secret");
     both.copy(&both.folder, &both.shared);
-    both.user
-        .env("XDG_STATE_HOME", both.user.path("another-machine"));
+    both.user.env("XDG_STATE_HOME", both.user.path("another-machine"));
     both.copy(&both.shared, "back");
     let arrived = std::fs::read(both.user.path("back").join(name)).unwrap();
     assert_eq!(serde_json::from_slice::<Value>(&arrived).unwrap(), known);

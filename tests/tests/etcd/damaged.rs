@@ -12,10 +12,7 @@ use windlass_tests::served::{Served, try_until};
 /// A run on a cluster that no kubeconfig has, with each of its 4 events in a key of its own.
 pub(crate) fn write_run(store: &EtcdStore, is_ended: bool) -> RunId {
     let run = RunId::generate(SystemClock.now());
-    let note = |text: &str| Event::NoteAdded {
-        by: "ana".to_owned(),
-        text: text.to_owned(),
-    };
+    let note = |text: &str| Event::NoteAdded { by: "ana".to_owned(), text: text.to_owned() };
     let started = Event::RunStarted {
         workflow: "eus-update".to_owned(),
         revision: 1,
@@ -26,23 +23,11 @@ pub(crate) fn write_run(store: &EtcdStore, is_ended: bool) -> RunId {
     };
     let output = Json::null();
     let last = is_ended.then_some(Event::RunCompleted { output });
-    let events = [
-        started,
-        note("second"),
-        note("third"),
-        last.unwrap_or(note("fourth")),
-    ];
+    let events = [started, note("second"), note("third"), last.unwrap_or(note("fourth"))];
     let mut journal = store.journal().unwrap();
     let at = Timestamp::from_micros(SystemClock.now().as_micros() - 3_600_000_000);
     for (seq, event) in (1..).zip(events) {
-        journal
-            .append(&[NewEvent {
-                run,
-                seq,
-                at,
-                event,
-            }])
-            .unwrap();
+        journal.append(&[NewEvent { run, seq, at, event }]).unwrap();
     }
     run
 }
@@ -96,11 +81,7 @@ fn damaged_runs_stop_no_other_and_are_set_aside_without_a_loss() {
     let [sound, gap, no_start, bad_head, newer, no_head] =
         [false; 6].map(|it| write_run(&store, it));
     let [old, ended_gap, ended_bad_head] = [true; 3].map(|it| write_run(&store, it));
-    for key in [
-        event_key(gap, 2),
-        event_key(ended_gap, 2),
-        event_key(no_start, 1),
-    ] {
+    for key in [event_key(gap, 2), event_key(ended_gap, 2), event_key(no_start, 1)] {
         etcd.etcdctl(&["del", &key]);
     }
     for run in [bad_head, ended_bad_head] {
@@ -115,11 +96,7 @@ fn damaged_runs_stop_no_other_and_are_set_aside_without_a_loss() {
     let note = |run: RunId| user.post(&format!("/api/v1/runs/{run}/note"), &json!({"text": "hi"}));
     assert_eq!(note(sound).status, 200);
     let refused = note(gap);
-    assert!(
-        refused.body.contains("journal set-aside"),
-        "{}",
-        refused.body
-    );
+    assert!(refused.body.contains("journal set-aside"), "{}", refused.body);
     try_until("the open ones to show as damaged", || {
         let list = user.succeed(&["list"]);
         let is_shown = |run: RunId| {
@@ -127,41 +104,21 @@ fn damaged_runs_stop_no_other_and_are_set_aside_without_a_loss() {
             lines.any(|line| line.contains(&format!("{run:#}")) && line.contains("damaged"))
         };
         let shown = [gap, no_start, bad_head, newer, ended_bad_head].map(is_shown);
-        (shown == [true; 5] && !is_shown(sound))
-            .then_some(())
-            .ok_or(list)
+        (shown == [true; 5] && !is_shown(sound)).then_some(()).ok_or(list)
     });
-    assert!(
-        user.get("/")
-            .body
-            .contains(&format!("Run {no_start:#} is damaged"))
-    );
-    let pruned = user.succeed(&[
-        "journal",
-        "prune",
-        "--older-than",
-        "1m",
-        "--export-to",
-        "old",
-    ]);
+    assert!(user.get("/").body.contains(&format!("Run {no_start:#} is damaged")));
+    let pruned = user.succeed(&["journal", "prune", "--older-than", "1m", "--export-to", "old"]);
     assert!(pruned.contains(&format!("{old:#}  removed")), "{pruned}");
-    assert!(
-        pruned.contains(&format!("{ended_gap:#}  stays")),
-        "{pruned}"
-    );
+    assert!(pruned.contains(&format!("{ended_gap:#}  stays")), "{pruned}");
 
     let verified = user.run(&["verify"]);
-    assert!(
-        String::from_utf8_lossy(&verified.stdout).contains("7 runs damaged"),
-        "{verified:?}"
-    );
+    assert!(String::from_utf8_lossy(&verified.stdout).contains("7 runs damaged"), "{verified:?}");
     assert!(String::from_utf8_lossy(&verified.stderr).contains("journal set-aside"));
     let refused = user.run(&["journal", "set-aside", &sound.to_string()]);
     assert_eq!(refused.status.code(), Some(2), "{refused:?}");
     let open = [gap, no_start, bad_head, newer, no_head].map(|run| (run, "failed"));
-    for (run, end) in open
-        .into_iter()
-        .chain([(ended_gap, "completed"), (ended_bad_head, "completed")])
+    for (run, end) in
+        open.into_iter().chain([(ended_gap, "completed"), (ended_bad_head, "completed")])
     {
         let id = run.to_string();
         let mut before = keys_and_values(&etcd, run);

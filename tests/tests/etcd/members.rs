@@ -9,9 +9,7 @@ use windlass_tests::served::{HttpAnswer, HttpRequest, poll};
 /// Sets the key `a` to `1`.
 fn put(address: SocketAddr) -> std::io::Result<HttpAnswer> {
     let request = HttpRequest::new(address, "POST", "/v3/kv/put");
-    request
-        .json(&json!({"key": "YQ==", "value": "MQ=="}))
-        .try_send()
+    request.json(&json!({"key": "YQ==", "value": "MQ=="})).try_send()
 }
 
 #[test]
@@ -29,11 +27,7 @@ fn the_proxy_loses_one_answer_after_the_write() {
 
 #[test]
 fn a_member_that_is_cut_off_misses_writes_until_it_is_healed() {
-    let setup = EtcdSetup {
-        members: 3,
-        namespaces: true,
-        ..EtcdSetup::default()
-    };
+    let setup = EtcdSetup { members: 3, namespaces: true, ..EtcdSetup::default() };
     let Some(mut etcd) = EtcdMembers::with(&setup) else {
         return;
     };
@@ -47,25 +41,19 @@ fn a_member_that_is_cut_off_misses_writes_until_it_is_healed() {
     etcd.heal(cut);
     etcd.kill(cut);
     etcd.restart(cut);
-    poll("the write to arrive", || {
-        own_copy.try_send().ok()?.json().get("kvs").cloned()
-    });
+    poll("the write to arrive", || own_copy.try_send().ok()?.json().get("kvs").cloned());
 }
 
 #[test]
 fn a_user_with_a_certificate_writes_under_its_prefix_only() {
-    let setup = EtcdSetup {
-        client_certificates: true,
-        ..EtcdSetup::default()
-    };
+    let setup = EtcdSetup { client_certificates: true, ..EtcdSetup::default() };
     let Some(mut etcd) = EtcdMembers::with(&setup) else {
         return;
     };
     etcd.add_user("ana", "secret", "/ana");
     for key in ["/ana/a", "/ben/a"] {
         let mut put = etcd.etcdctl_command();
-        put.env("ETCDCTL_USER", "ana:secret")
-            .args(["put", key, "1"]);
+        put.env("ETCDCTL_USER", "ana:secret").args(["put", key, "1"]);
         put.output().unwrap();
     }
     etcd.revoke_leases();

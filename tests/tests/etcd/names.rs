@@ -36,9 +36,7 @@ fn a_list_reads_all_names_at_once() {
     let known = json!({
         "cluster": cluster, "kubeconfig": "/none", "context": "shop", "server": "https://shop.test",
     });
-    store
-        .put_value(&format!("contexts/{key}"), &known.to_string())
-        .unwrap();
+    store.put_value(&format!("contexts/{key}"), &known.to_string()).unwrap();
     let mut laptop = Served::new();
     laptop.env("WINDLASS_JOURNAL", address);
 

@@ -24,20 +24,15 @@ struct TwoServers {
 
 impl TwoServers {
     fn start() -> Option<Self> {
-        let etcd = EtcdMembers::with(&EtcdSetup {
-            quota_bytes: Some(2 << 20),
-            ..EtcdSetup::default()
-        })?;
+        let etcd =
+            EtcdMembers::with(&EtcdSetup { quota_bytes: Some(2 << 20), ..EtcdSetup::default() })?;
         let address = etcd.journal("p");
         let store = EtcdStore::connect(&address.parse().unwrap(), &EtcdOptions::default()).unwrap();
         write_run(&store, true);
         let run = write_run(&store, false);
         let mut servers = [Served::new(), Served::new()];
         let sent = servers[0].path("sent");
-        let script = format!(
-            "echo $WINDLASS_EVENT $WINDLASS_TEXT >> '{}'",
-            sent.display()
-        );
+        let script = format!("echo $WINDLASS_EVENT $WINDLASS_TEXT >> '{}'", sent.display());
         let events = ["journal-away", "journal-back"];
         let target = json!({"type": "command", "command": script, "events": events});
         let config = json!({"notify": {"targets": {"t": target}}});
@@ -46,18 +41,10 @@ impl TwoServers {
             server.env("WINDLASS_CONFIG", server.path("config.yaml"));
             server.env("WINDLASS_JOURNAL", &address);
             server.serve(&[]);
-            poll("the server to be ready", || {
-                (server.get("/readyz").status == 200).then_some(())
-            });
+            poll("the server to be ready", || (server.get("/readyz").status == 200).then_some(()));
         }
         poll("a sender", || store.value("notify/outbox").unwrap());
-        Some(Self {
-            servers,
-            run,
-            sent,
-            store,
-            etcd,
-        })
+        Some(Self { servers, run, sent, store, etcd })
     }
 
     /// Each line starts with the event.
@@ -71,11 +58,7 @@ impl TwoServers {
 
     fn assert_reads_are_answered(&self) {
         let run = format!("/runs/{:#}", self.run);
-        let api = [
-            "/api/v1/runs",
-            "/api/v1/runs/latest",
-            "/api/v1/runs/latest/explain",
-        ];
+        let api = ["/api/v1/runs", "/api/v1/runs/latest", "/api/v1/runs/latest/explain"];
         let paths = ["/healthz", "/metrics", "/", "/runs", "/clusters", &run];
         for path in paths.into_iter().chain(api) {
             let asked = Instant::now();
@@ -91,12 +74,7 @@ impl TwoServers {
         self.assert_reads_are_answered();
         assert_eq!(server.get("/readyz").status, 503);
         assert!(server.get("/").body.contains(cause));
-        assert!(
-            server
-                .get("/metrics")
-                .body
-                .contains("\nwindlass_journal_writable 0\n")
-        );
+        assert!(server.get("/metrics").body.contains("\nwindlass_journal_writable 0\n"));
         let note = format!("/api/v1/runs/{}/note", self.run);
         let refused = server.post(&note, &json!({"text": "hi"}));
         assert_eq!(refused.status, 503);
@@ -122,10 +100,7 @@ fn with_etcd_away_servers_answer_from_memory_and_one_of_them_tells_people() {
         return;
     };
     let metrics = site.servers[0].get("/metrics").body;
-    assert!(
-        metrics.contains("\nwindlass_journal_database_bytes "),
-        "{metrics}"
-    );
+    assert!(metrics.contains("\nwindlass_journal_database_bytes "), "{metrics}");
     site.etcd.freeze(0);
     // A history is not in memory. Its reader waits, and no other.
     let history = site.servers[0].request("GET", "/api/v1/runs/latest/history");
@@ -147,14 +122,9 @@ fn with_etcd_full_no_run_counts_as_running_and_one_server_tells_people() {
         return;
     };
     let filler = "x".repeat(300_000);
-    poll("the alarm", || {
-        site.store.put_value("filler", &filler).err()
-    });
+    poll("the alarm", || site.store.put_value("filler", &filler).err());
     let status = site.servers[1].succeed(&["status", &site.run.to_string()]);
-    assert!(
-        status.contains("blocked") && status.contains("out of space"),
-        "{status}"
-    );
+    assert!(status.contains("blocked") && status.contains("out of space"), "{status}");
     site.assert_outage("is out of space");
     site.store.delete_value("filler").unwrap();
     site.etcd.free_space();

@@ -45,10 +45,7 @@ impl RestoreSite {
         host.env("KUBECONFIG", kubeconfig.unwrap().1.unwrap());
         host.env("WINDLASS_JOURNAL", self.etcd.journal("night"));
         let sent = host.path("sent");
-        let script = format!(
-            "echo \"$WINDLASS_TEXT $WINDLASS_NEXT\" >> '{}'",
-            sent.display()
-        );
+        let script = format!("echo \"$WINDLASS_TEXT $WINDLASS_NEXT\" >> '{}'", sent.display());
         let config = json!({"notify": {"targets": {"t": {"type": "command", "command": script}}}});
         std::fs::write(host.path("config.yaml"), config.to_string()).unwrap();
         host.env("WINDLASS_CONFIG", host.path("config.yaml"));
@@ -70,9 +67,7 @@ impl RestoreSite {
 fn json(host: &Served, args: &[&str]) -> Result<Value, String> {
     let output = host.run(&[&["-o", "json"], args].concat());
     let value = serde_json::from_slice(&output.stdout).ok();
-    value
-        .filter(|_| output.status.success())
-        .ok_or_else(|| format!("{output:?}"))
+    value.filter(|_| output.status.success()).ok_or_else(|| format!("{output:?}"))
 }
 
 /// What a command printed that must end with this exit code.
@@ -101,15 +96,7 @@ fn digest(host: &Served, plan: &[&str]) -> String {
 fn start(host: &Served, context: &str, what: &[&str]) -> String {
     let on = ["--context", context];
     let digest = digest(host, &[&on[..], &["plan"], what].concat());
-    host.succeed(
-        &[
-            &on[..],
-            &["start"],
-            what,
-            &["--detach", "--digest", &digest],
-        ]
-        .concat(),
-    );
+    host.succeed(&[&on[..], &["start"], what, &["--detach", "--digest", &digest]].concat());
     let status = json(host, &[&on[..], &["status", "latest"]].concat()).unwrap();
     status["run"].as_str().unwrap().to_owned()
 }
@@ -146,9 +133,7 @@ fn await_held(host: &Served, count: usize) {
         let open = json(host, &["list", "--open"])?;
         let held = open.as_array().unwrap().iter();
         let held = held.filter(|run| run["awaits_recovery"] == true).count();
-        (held == count)
-            .then_some(())
-            .ok_or_else(|| open.to_string())
+        (held == count).then_some(()).ok_or_else(|| open.to_string())
     });
 }
 
@@ -161,11 +146,7 @@ fn changes(clusters: &Served, cluster: usize) -> Vec<Value> {
             && !path.split('?').next().unwrap().ends_with("/namespaces")
             && !harmless.iter().any(|part| path.contains(part))
     };
-    clusters
-        .audit(cluster)
-        .into_iter()
-        .filter(is_change)
-        .collect()
+    clusters.audit(cluster).into_iter().filter(is_change).collect()
 }
 
 fn await_position(clusters: &Served, cluster: usize, what: &str) {
@@ -220,11 +201,8 @@ fn a_cancelled_run_stays_down_under_a_running_server_and_on_a_new_host() {
     site.restore();
     let new = site.server();
     await_held(&new, 2);
-    let difference = [
-        "journal: it ends at event",
-        "lease: the run was cancelled",
-        "cluster: at 4.",
-    ];
+    let difference =
+        ["journal: it ends at event", "lease: the run was cancelled", "cluster: at 4."];
     for command in ["status", "explain"] {
         let text = new.succeed(&[command, &withdrawn]);
         assert_says(&text, &difference);
@@ -239,10 +217,7 @@ fn a_cancelled_run_stays_down_under_a_running_server_and_on_a_new_host() {
     for command in ["unpause", "cancel"] {
         assert_says(&exits(&new, 2, &[command, &withdrawn]), &[" recover "]);
     }
-    assert_says(
-        &exits(&new, 3, &["recover"]),
-        &["will be ended", "will continue"],
-    );
+    assert_says(&exits(&new, 3, &["recover"]), &["will be ended", "will continue"]);
 
     let act = |run: &str, action: &str| {
         let shown = new.get(&format!("/runs/{run}")).body;
@@ -301,11 +276,7 @@ fn a_restored_fleet_does_not_start_a_run_that_the_snapshot_lacks() {
     std::fs::write(&file, FLEET).unwrap();
     let file = file.to_str().unwrap();
     let digest = digest(&old, &["plan", "-f", file]);
-    let status = json(
-        &old,
-        &["apply", "-f", file, "--detach", "--digest", &digest],
-    )
-    .unwrap();
+    let status = json(&old, &["apply", "-f", file, "--detach", "--digest", &digest]).unwrap();
     let fleet = status["run"].as_str().unwrap();
     advance(&old, fleet, "wave-rest");
     old.succeed(&["pause", fleet, "--reason", "incident"]);
@@ -321,15 +292,9 @@ fn a_restored_fleet_does_not_start_a_run_that_the_snapshot_lacks() {
     let new = site.server();
     new.succeed(&["approve", fleet, "wave-rest"]);
     await_held(&new, 1);
-    assert_says(
-        &exits(&new, 3, &["apply", "-f", file, "--yes"]),
-        &["windlass recover"],
-    );
+    assert_says(&exits(&new, 3, &["apply", "-f", file, "--yes"]), &["windlass recover"]);
     let shown = new.succeed(&["recover", "--yes"]);
-    assert_says(
-        &shown,
-        &["will be ended", "lacks progress on 1 cluster: sim-2"],
-    );
+    assert_says(&shown, &["will be ended", "lacks progress on 1 cluster: sim-2"]);
     let runs = json(&new, &["list", "--all"]).unwrap();
     assert_eq!(runs.as_array().unwrap().len(), 3, "{runs}");
     assert_eq!(changes(&site.clusters, 1), before);
@@ -343,10 +308,7 @@ fn a_fleet_without_a_witness_is_not_applied_again_unasked() {
     };
     let mut host = site.server();
     let day = (Utc::now() + TimeDelta::days(60)).date_naive();
-    let waiting = FLEET.replace(
-        "latest",
-        &format!("latest, window: '{day} 02:00-22:00 UTC'"),
-    );
+    let waiting = FLEET.replace("latest", &format!("latest, window: '{day} 02:00-22:00 UTC'"));
     std::fs::write(host.path("fleet.yaml"), waiting).unwrap();
     digest(&host, &["plan", "-f", "fleet.yaml"]);
     let apply = ["apply", "-f", "fleet.yaml", "--detach", "--yes"];
@@ -361,19 +323,14 @@ fn a_fleet_without_a_witness_is_not_applied_again_unasked() {
     let kubeconfig = site.clusters.path("sim/kubeconfig");
     std::fs::rename(&kubeconfig, host.path("away")).unwrap();
     site.restore();
-    assert_says(
-        &host.succeed(&["recover", "--yes"]),
-        &["may have been stopped"],
-    );
+    assert_says(&host.succeed(&["recover", "--yes"]), &["may have been stopped"]);
     std::fs::rename(host.path("away"), &kubeconfig).unwrap();
     host.serve(&[]);
     try_seldom("the lease of the ended run to be free", || {
         let output = host.run(&apply);
         assert!(!output.status.success(), "{output:?}");
         let text = String::from_utf8_lossy(&output.stderr).into_owned();
-        text.contains("--yes does not start again")
-            .then_some(())
-            .ok_or(text)
+        text.contains("--yes does not start again").then_some(()).ok_or(text)
     });
 }
 

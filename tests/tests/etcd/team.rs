@@ -106,9 +106,7 @@ impl Estate {
         let address = self.etcd.journal("team").parse().unwrap();
         let store = EtcdStore::connect(&address, &EtcdOptions::default()).unwrap();
         let heads = store.heads().unwrap().into_iter();
-        heads
-            .map(|head| (head.run, store.history(head.run).unwrap()))
-            .collect()
+        heads.map(|head| (head.run, store.history(head.run).unwrap())).collect()
     }
 
     fn status(&self, run: &str) -> Value {
@@ -146,8 +144,7 @@ impl Estate {
             let view = RunView::fold(&history).unwrap();
             let lagged = view.open_gates();
             for gate in lagged.filter(|gate| gate.text.contains("did not start the update")) {
-                self.laptop
-                    .succeed(&["approve", &run.to_string(), &gate.name]);
+                self.laptop.succeed(&["approve", &run.to_string(), &gate.name]);
             }
         }
     }
@@ -186,14 +183,9 @@ impl Estate {
         let set = store.list(&MACHINESETS).remove(0);
         let text = |key: &str| set["metadata"][key].as_str();
         store
-            .modify(
-                &MACHINESETS,
-                text("namespace"),
-                text("name").unwrap(),
-                |set| {
-                    set["spec"]["replicas"] = json!(set["spec"]["replicas"].as_u64().unwrap() + 1);
-                },
-            )
+            .modify(&MACHINESETS, text("namespace"), text("name").unwrap(), |set| {
+                set["spec"]["replicas"] = json!(set["spec"]["replicas"].as_u64().unwrap() + 1);
+            })
             .unwrap();
     }
 
@@ -268,9 +260,7 @@ fn one_file_updates_each_cluster_once_whatever_happens_between_its_applications(
     estate.await_updated(CLUSTERS);
     try_seldom("the fleet to complete", || {
         let status = estate.status(&second);
-        (status["state"] == "completed")
-            .then_some(())
-            .ok_or(format!("{status:#}"))
+        (status["state"] == "completed").then_some(()).ok_or(format!("{status:#}"))
     });
 
     let histories = estate.histories();
@@ -301,17 +291,10 @@ fn recover(estate: &Estate) {
 fn assert_updated_once(estate: &Estate, cluster: usize) {
     let (sim, before, _) = &estate.clusters[cluster];
     let requested = requested_targets(&sim.audit().records());
-    assert_eq!(
-        requested.len(),
-        usize::from(cluster != BY_HAND),
-        "c-{cluster}: {requested:?}"
-    );
+    assert_eq!(requested.len(), usize::from(cluster != BY_HAND), "c-{cluster}: {requested:?}");
     let reboots = sim.reboot_counts();
     assert!(reboots.len() >= 5, "c-{cluster}: {reboots:?}");
-    assert!(
-        reboots.values().all(|times| *times <= 1),
-        "c-{cluster}: {reboots:?}"
-    );
+    assert!(reboots.values().all(|times| *times <= 1), "c-{cluster}: {reboots:?}");
     if !AUTOSCALED.contains(&cluster) {
         let left = before.check_reverted(sim);
         assert!(left.is_empty(), "c-{cluster}: {left:?}");

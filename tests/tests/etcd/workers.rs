@@ -87,12 +87,9 @@ impl SharedSite {
     /// The arguments of `start`, once the new cluster has no blockers.
     fn start_args(&self) -> Vec<String> {
         let plan = try_seldom("a plan without blockers", || {
-            let output = self
-                .laptop
-                .run(&[&["-o", "json", "plan"], &UPDATE[..]].concat());
+            let output = self.laptop.run(&[&["-o", "json", "plan"], &UPDATE[..]].concat());
             let plan = serde_json::from_slice::<Value>(&output.stdout).ok();
-            plan.filter(|_| output.status.success())
-                .ok_or_else(|| format!("{output:?}"))
+            plan.filter(|_| output.status.success()).ok_or_else(|| format!("{output:?}"))
         });
         let digest = ["--digest", plan["digest"].as_str().unwrap()];
         let args = [&["start"], &UPDATE[..], &digest].concat();
@@ -234,8 +231,7 @@ fn progress_has_a_key_for_each_run() {
     assert_eq!(both[1].key, format!("{}/{run}", both[0].key));
     let own = read(&both[0].text);
     assert_eq!((&own["progress"], &own["status"]), (&json!([]), &json!({})));
-    site.laptop
-        .succeed(&["cancel", &run.to_string(), "--reason", "enough"]);
+    site.laptop.succeed(&["cancel", &run.to_string(), "--reason", "enough"]);
     try_until("the run's key to be deleted", || {
         let left = notices();
         (left.len() == 1).then_some(()).ok_or(format!("{left:?}"))
@@ -264,9 +260,7 @@ fn another_server_continues_the_run_and_the_notifications_of_one_that_was_killed
     assert!(second.log().contains(SETTLING), "{}", second.log());
     assert!(!second.log().contains("watching for up to"));
     site.assert_driven_by(run, &second);
-    poll("the same message", || {
-        site.sent("second", "gate").contains(&id).then_some(())
-    });
+    poll("the same message", || site.sent("second", "gate").contains(&id).then_some(()));
 
     site.approve(run, FIRST_GATE);
     site.await_gate(run, SECOND_GATE);
@@ -295,10 +289,7 @@ fn a_server_that_stops_hands_its_cluster_over_without_a_wait() {
     let resume = site.laptop.run(&["resume"]);
     let output = String::from_utf8_lossy(&resume.stderr);
     let driver = format!("is driven by pid {}", first.pid());
-    assert!(
-        resume.status.success() && output.contains(&driver),
-        "{output}"
-    );
+    assert!(resume.status.success() && output.contains(&driver), "{output}");
 
     // The second server passes the request on.
     let note = json!({"text": "from the other page"});
@@ -352,9 +343,7 @@ fn a_frozen_server_that_wakes_up_leaves_the_cluster_to_its_successor() {
     site.await_gate(run, SECOND_GATE);
     site.assert_driven_by(run, &second);
     assert_eq!(site.resumptions(run), before + 1);
-    await_text(SECOND_GATE, || {
-        first.get(&format!("/api/v1/runs/{run}")).body
-    });
+    await_text(SECOND_GATE, || first.get(&format!("/api/v1/runs/{run}")).body);
 }
 
 /// Returns what the one that succeeded has printed, up to the first gate.
@@ -426,10 +415,7 @@ fn resume_waits_for_the_claim_of_a_killed_worker() {
     first.kill();
     let before = site.resumptions(run);
 
-    let resume = Daemon::spawn(
-        site.laptop.command(&["resume"]),
-        &site.laptop.path("resume"),
-    );
+    let resume = Daemon::spawn(site.laptop.command(&["resume"]), &site.laptop.path("resume"));
     await_text(&claim, || resume.log());
     site.etcd.revoke_leases();
     site.await_resumptions(run, before + 1);
@@ -486,20 +472,14 @@ fn two_approvers_may_use_two_servers_at_the_same_moment() {
     for server in &servers {
         poll("the held run", || {
             let status = team::request(server, "ana", "GET", &path).send();
-            status
-                .body
-                .contains("its plan needs approval")
-                .then_some(())
+            status.body.contains("its plan needs approval").then_some(())
         });
     }
     poll("the refusal by a server without the rules", || {
         let status = without_rules.get(&path);
         let seen = json!({"digest": status.header("windlass-state-digest")});
         let answer = without_rules.post(&format!("{path}/unpause"), &seen);
-        answer
-            .body
-            .contains("this server was not given")
-            .then_some(())
+        answer.body.contains("this server was not given").then_some(())
     });
     let output = site.laptop.run(&["unpause", &run.to_string()]);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
@@ -514,12 +494,6 @@ fn two_approvers_may_use_two_servers_at_the_same_moment() {
     });
     let history = site.history(run);
     let text = format!("{history:?}");
-    assert!(
-        RunView::fold(&history).unwrap().state.paused.is_none(),
-        "{text}"
-    );
-    assert!(
-        text.contains("by: \"ben\"") && text.contains("by: \"cy\""),
-        "{text}"
-    );
+    assert!(RunView::fold(&history).unwrap().state.paused.is_none(), "{text}");
+    assert!(text.contains("by: \"ben\"") && text.contains("by: \"cy\""), "{text}");
 }

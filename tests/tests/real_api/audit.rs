@@ -97,10 +97,7 @@ pub struct AuditTail {
 
 impl AuditTail {
     pub fn open(path: &Path) -> Result<Self> {
-        Ok(Self {
-            file: BufReader::new(File::open(path)?),
-            line: Vec::new(),
-        })
+        Ok(Self { file: BufReader::new(File::open(path)?), line: Vec::new() })
     }
 
     /// The events since the last call.

@@ -52,25 +52,14 @@ fn host(sim: &Sim, etcd: &EtcdMembers) -> Result<Option<(Sshd, PathBuf)>> {
     let client = words.collect::<Vec<_>>().join(std::ffi::OsStr::new(" "));
     let client = client.to_string_lossy();
     let offline = EtcdMembers::snapshot_tool().display().to_string();
-    let script = SCRIPT
-        .replace("ETCDCTL", &client)
-        .replace("OFFLINE", &offline);
+    let script = SCRIPT.replace("ETCDCTL", &client).replace("OFFLINE", &offline);
     write_program(&root.join("usr/local/bin/cluster-backup.sh"), &script)?;
     Ok(Some((sshd, root)))
 }
 
 async fn run<A: ClusterActivity>(cluster: &Arc<Cluster>, activity: A) -> Result<A::Output> {
-    let attempt = Attempt {
-        run: RunId::from_bytes([1; 16]),
-        command: CommandId(1),
-        number: 1,
-    };
-    let cx = ActivityContext::new(
-        cluster.clone(),
-        attempt,
-        Arc::new(SystemClock),
-        Arc::new(drop),
-    );
+    let attempt = Attempt { run: RunId::from_bytes([1; 16]), command: CommandId(1), number: 1 };
+    let cx = ActivityContext::new(cluster.clone(), attempt, Arc::new(SystemClock), Arc::new(drop));
     Ok(activity.run(cx).await?)
 }
 
@@ -86,29 +75,15 @@ async fn back_up(sim: &Sim, sshd: &Sshd, dir: &Path) -> Result<(PathBuf, Option<
     let settings = BackupSettings {
         dir: Some(dir.display().to_string()),
         upload: None,
-        access: HostAccess::Ssh {
-            user: "core".to_owned(),
-        },
+        access: HostAccess::Ssh { user: "core".to_owned() },
     };
-    let find = FindBackupHost {
-        access: settings.access.clone(),
-        failed: Vec::new(),
-    };
+    let find = FindBackupHost { access: settings.access.clone(), failed: Vec::new() };
     let host = run(cluster, find).await?;
-    let start = StartEtcdBackup {
-        host: host.clone(),
-        occasion: String::new(),
-    };
-    let wait = AwaitEtcdBackup {
-        host: host.clone(),
-        attempt: run(cluster, start).await?,
-    };
+    let start = StartEtcdBackup { host: host.clone(), occasion: String::new() };
+    let wait = AwaitEtcdBackup { host: host.clone(), attempt: run(cluster, start).await? };
     let backup = run(cluster, wait).await?;
-    let copy = CopyEtcdBackup {
-        host: host.clone(),
-        backup: backup.clone(),
-        settings: settings.clone(),
-    };
+    let copy =
+        CopyEtcdBackup { host: host.clone(), backup: backup.clone(), settings: settings.clone() };
     let kept = PathBuf::from(run(cluster, copy).await?);
     run(cluster, RemoveBackupScratch { host, settings }).await?;
     Ok((kept.join(backup.snapshot.name), backup.revision))
@@ -125,14 +100,8 @@ async fn the_api_server_starts_on_a_restored_backup() -> Result<()> {
     };
     let plane = ControlPlane::start_on(dir.path(), &etcd).await?;
     // One node, so that no other address is ever dialed.
-    let shape = ClusterShape::default()
-        .with_nodes("1+0")
-        .map_err(anyhow::Error::msg)?;
-    let sim = Sim::start(
-        shape,
-        Scenario::calm(),
-        SimClock::new(chrono::Utc::now(), 1.0),
-    )?;
+    let shape = ClusterShape::default().with_nodes("1+0").map_err(anyhow::Error::msg)?;
+    let sim = Sim::start(shape, Scenario::calm(), SimClock::new(chrono::Utc::now(), 1.0))?;
     let Some((sshd, root)) = host(&sim, &etcd)? else {
         return Ok(());
     };
@@ -143,10 +112,7 @@ async fn the_api_server_starts_on_a_restored_backup() -> Result<()> {
     let created = api.create(&map).await?;
 
     let (snapshot, revision) = back_up(&sim, &sshd, &dir.path().join("backups")).await?;
-    let written: u64 = created["metadata"]["resourceVersion"]
-        .as_str()
-        .unwrap()
-        .parse()?;
+    let written: u64 = created["metadata"]["resourceVersion"].as_str().unwrap().parse()?;
     assert!(revision >= Some(written), "{revision:?}");
     assert_eq!(std::fs::read_dir(root.join("var/lib"))?.count(), 1);
 

@@ -166,8 +166,7 @@ impl Bridge {
                     self.queue_incoming(key);
                 }
             } else if !key.name.is_empty() {
-                self.in_doubt
-                    .extend((event.code() >= 499).then(|| key.clone()));
+                self.in_doubt.extend((event.code() >= 499).then(|| key.clone()));
                 self.queue_incoming(key);
             }
         }
@@ -286,10 +285,7 @@ impl Bridge {
             } else if key.resource == REPLICASETS {
                 self.provide_for(key, &sent["spec"]["template"]).await?;
             }
-            let real = self
-                .api
-                .send(Method::POST, &key.collection(), &sent)
-                .await?;
+            let real = self.api.send(Method::POST, &key.collection(), &sent).await?;
             // The simulator decides on what admission has added for controllers that don't run.
             if key.resource == NODES {
                 sent["spec"]["taints"] = real["spec"]["taints"].clone();
@@ -304,9 +300,7 @@ impl Bridge {
     /// Admission needs a pod's account and priority class, which the simulator leaves out.
     async fn provide_for(&self, key: &ObjectKey, pod: &Value) -> kube::Result<()> {
         let namespace = key.ns().unwrap_or_default();
-        let account = pod["spec"]["serviceAccountName"]
-            .as_str()
-            .unwrap_or("default");
+        let account = pod["spec"]["serviceAccountName"].as_str().unwrap_or("default");
         let mut needed = vec![(
             format!("/api/v1/namespaces/{namespace}/serviceaccounts"),
             json!({"metadata": {"name": account}}),
@@ -366,20 +360,13 @@ impl Bridge {
         for key in keys {
             self.queue_outgoing(key);
         }
-        let link = Link {
-            key: key.clone(),
-            simulated_uid,
-            real,
-            sent,
-        };
+        let link = Link { key: key.clone(), simulated_uid, real, sent };
         self.links.insert(key.path(), link);
     }
 
     fn for_server(&self, key: &ObjectKey, object: &Value) -> Value {
         let mut shared = key.shared(object);
-        rewrite(&mut shared, "uid", &|uid| {
-            Some(json!(self.uids.get(uid.as_str()?)?))
-        });
+        rewrite(&mut shared, "uid", &|uid| Some(json!(self.uids.get(uid.as_str()?)?)));
         shared
     }
 
@@ -392,9 +379,7 @@ impl Bridge {
     }
 
     fn is_namespace_terminating(&self, key: &ObjectKey) -> bool {
-        let namespace = key
-            .ns()
-            .and_then(|ns| self.store.get(&NAMESPACES, None, ns));
+        let namespace = key.ns().and_then(|ns| self.store.get(&NAMESPACES, None, ns));
         namespace.is_some_and(|namespace| is_terminating(&namespace))
     }
 
@@ -407,13 +392,8 @@ impl Bridge {
     /// Does nothing if the object has just lost its last finalizer.
     fn delete_simulated(&self, key: &ObjectKey, grace_seconds: Option<i64>) {
         if self.store.get(&key.resource, key.ns(), &key.name).is_some() {
-            let how = Removal {
-                grace_seconds,
-                ..Removal::default()
-            };
-            let deleted = self
-                .store
-                .delete_with(&key.resource, key.ns(), &key.name, &how);
+            let how = Removal { grace_seconds, ..Removal::default() };
+            let deleted = self.store.delete_with(&key.resource, key.ns(), &key.name, &how);
             deleted.expect("the simulator has it");
         }
     }

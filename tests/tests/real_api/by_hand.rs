@@ -28,21 +28,11 @@ async fn a_watch_follows_the_runbook_through_a_kill_and_writes_nothing() -> Resu
     };
     let before = ClusterBaseline::of(&cluster.sim);
     cluster.stdout_of(&format!("preflight {UPDATE}")).await?;
-    assert!(
-        cluster
-            .stdout_of("snapshot")
-            .await?
-            .contains("MachineConfigPool")
-    );
-    let runbook = cluster
-        .stdout_of(&format!("plan {UPDATE} -o runbook"))
-        .await?;
+    assert!(cluster.stdout_of("snapshot").await?.contains("MachineConfigPool"));
+    let runbook = cluster.stdout_of(&format!("plan {UPDATE} -o runbook")).await?;
     // These commands ask what their login may do. The watch does not even do that.
     let questions = other_than_reads(&cluster);
-    assert!(
-        questions.iter().all(|it| it.contains("/selfsubject")),
-        "{questions:#?}"
-    );
+    assert!(questions.iter().all(|it| it.contains("/selfsubject")), "{questions:#?}");
 
     let mut watch = cluster.worker("watch");
     await_stage(&cluster, &mut watch, "wait for an update").await?;
@@ -62,9 +52,7 @@ async fn a_watch_follows_the_runbook_through_a_kill_and_writes_nothing() -> Resu
     shell.reach(WORKERS).await?;
     await_stage(&cluster, &mut watch, "to be unpaused").await?;
     release_workers(&cluster, shell, &mut ledger).await?;
-    cluster
-        .until("the end of the watch", async || Ok(watch.has_ended()))
-        .await?;
+    cluster.until("the end of the watch", async || Ok(watch.has_ended())).await?;
 
     check_update(&cluster, &before, &ledger).await?;
     assert_eq!(other_than_reads(&cluster), questions);
@@ -99,22 +87,15 @@ async fn a_run_that_stops_between_the_hops_is_finished_by_its_runbook() -> Resul
     release_workers(&cluster, shell, &mut ledger).await?;
     check_update(&cluster, &before, &ledger).await?;
 
-    cluster
-        .stdout_of("cancel latest --abandon --reason by-hand")
-        .await?;
+    cluster.stdout_of("cancel latest --abandon --reason by-hand").await?;
     let is_clean = async || {
         let listed = cluster.windlass("leftovers").await?;
         let is_clean = listed.stderr.contains("no temporary changes are left");
         // A busy machine may miss the time limit.
-        ensure!(
-            is_clean || listed.stderr.contains("no answer within"),
-            "{listed:#?}"
-        );
+        ensure!(is_clean || listed.stderr.contains("no answer within"), "{listed:#?}");
         Ok(is_clean)
     };
-    cluster
-        .until("an empty list of leftovers", is_clean)
-        .await?;
+    cluster.until("an empty list of leftovers", is_clean).await?;
     assert_eq!(cluster.audited(AuditEvent::is_maintenance).len(), writes);
     cluster.finish().await
 }
@@ -132,10 +113,8 @@ async fn json_of(cluster: &RealCluster, words: &str) -> Result<Value> {
 }
 
 fn started(cluster: &RealCluster) -> Ledger {
-    let start = Start {
-        versions: Some(HOPS.map(str::to_owned).to_vec()),
-        ..Start::of("eus-update")
-    };
+    let start =
+        Start { versions: Some(HOPS.map(str::to_owned).to_vec()), ..Start::of("eus-update") };
     let mut ledger = Ledger::default();
     ledger.say(&cluster.sim, PERSON, Word::Start(start));
     ledger
@@ -199,10 +178,7 @@ async fn check_update(
 /// One run has seen every node update, and admits its gap.
 async fn check_history(cluster: &RealCluster) -> Result<()> {
     let runs = json_of(cluster, "list").await?;
-    assert!(
-        runs[0]["state"] == "completed" && runs[1].is_null(),
-        "{runs:#}"
-    );
+    assert!(runs[0]["state"] == "completed" && runs[1].is_null(), "{runs:#}");
     let history = cluster.stdout_of("history --nodes -o json").await?;
     let mut seen = BTreeMap::new();
     for line in history.lines() {
@@ -216,10 +192,7 @@ async fn check_history(cluster: &RealCluster) -> Result<()> {
     // On a busy machine, a node's second update can fall into the gap.
     let reboots = cluster.sim.reboot_counts();
     assert!(seen.keys().eq(reboots.keys()), "{history}");
-    assert!(
-        seen.iter().all(|(node, count)| *count <= reboots[node]),
-        "{history}"
-    );
+    assert!(seen.iter().all(|(node, count)| *count <= reboots[node]), "{history}");
     let log = WatchLog::of(&cluster.records()?);
     assert!(!log.gaps.is_empty(), "{}", cluster.report().await);
     Ok(())

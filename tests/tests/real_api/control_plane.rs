@@ -19,11 +19,7 @@ use windlass_tests::served::{Daemon, try_until};
 use crate::audit::{self, STAND_IN, WINDLASS};
 use crate::kubelet;
 
-const PROGRAMS: [&str; 3] = [
-    "kube-apiserver",
-    "kube-controller-manager",
-    "kube-scheduler",
-];
+const PROGRAMS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
 /// The login of the tests, the controller manager and the scheduler.
 pub const ADMIN: &str = "admin";
@@ -137,9 +133,7 @@ impl ControlPlane {
         command.args(ETCD_OPTIONS);
         let etcd = Daemon::spawn(command, &self.dir.join("etcd"));
         let socket = self.dir.join(ETCD_URL.trim_start_matches("unix://"));
-        try_until("etcd to listen", || {
-            socket.exists().then_some(()).ok_or_else(|| etcd.log())
-        });
+        try_until("etcd to listen", || socket.exists().then_some(()).ok_or_else(|| etcd.log()));
         self.daemons.push(etcd);
         Ok(())
     }
@@ -178,14 +172,9 @@ impl ControlPlane {
 
     /// Returns false if the port was taken.
     async fn start_server(&mut self, etcd: &str) -> Result<bool> {
-        self.port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?
-            .local_addr()?
-            .port();
+        self.port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
         let port = format!("--secure-port={}", self.port);
-        let addresses = format!(
-            "--kubelet-preferred-address-types={}",
-            kubelet::ADDRESS_TYPE
-        );
+        let addresses = format!("--kubelet-preferred-address-types={}", kubelet::ADDRESS_TYPE);
         let options = [&SERVER_OPTIONS[..], &[etcd, &port, &addresses]].concat();
         let mut server = self.spawn(PROGRAMS[0], &options);
         let api = self.api(ADMIN).await?;
@@ -210,10 +199,7 @@ impl ControlPlane {
     pub fn start_controllers(&mut self) -> Result<()> {
         let login = format!("--kubeconfig={}", self.kubeconfig(ADMIN, None)?.display());
         let common = [&login, "--secure-port=0", "--leader-elect=false"];
-        let manager = [
-            "--controllers=disruption,namespace,replicaset",
-            "--kube-api-qps=500",
-        ];
+        let manager = ["--controllers=disruption,namespace,replicaset", "--kube-api-qps=500"];
         let manager = self.spawn(PROGRAMS[1], &[&common[..], &manager].concat());
         let scheduler = self.spawn(PROGRAMS[2], &common);
         self.daemons.extend([manager, scheduler]);
@@ -314,9 +300,5 @@ pub fn collection(api_version: &str, namespace: &str, plural: &str) -> String {
 
 /// The HTTP status of a refusal.
 pub fn code(error: &kube::Error) -> Option<u16> {
-    if let kube::Error::Api(status) = error {
-        Some(status.code)
-    } else {
-        None
-    }
+    if let kube::Error::Api(status) = error { Some(status.code) } else { None }
 }

@@ -110,10 +110,7 @@ impl RealCluster {
 
     /// Waits until the server has all that the simulator has now.
     pub async fn catch_up(&self) -> Result<()> {
-        self.as_soon_as("the bridge", async || {
-            Ok(!self.bridge.lock().await.round().await)
-        })
-        .await
+        self.as_soon_as("the bridge", async || Ok(!self.bridge.lock().await.round().await)).await
     }
 
     /// From now on, the server's answers to windlass have the simulated time. A run with windows
@@ -154,10 +151,7 @@ impl RealCluster {
     async fn start_controllers(&mut self) -> Result<()> {
         self.plane.start_controllers()?;
         self.until("the status of all PDBs", async || {
-            let budgets = self
-                .admin
-                .get("/apis/policy/v1/poddisruptionbudgets")
-                .await?;
+            let budgets = self.admin.get("/apis/policy/v1/poddisruptionbudgets").await?;
             let mut budgets = budgets["items"].as_array().into_iter().flatten();
             Ok(budgets.all(|budget| budget["status"]["conditions"].is_array()))
         })
@@ -246,11 +240,7 @@ impl RealCluster {
 
     /// The output of a command that must succeed.
     pub async fn stdout_of(&self, words: &str) -> Result<String> {
-        let Printed {
-            code,
-            stdout,
-            stderr,
-        } = self.windlass(words).await?;
+        let Printed { code, stdout, stderr } = self.windlass(words).await?;
         ensure!(code == Some(0), "{words}: exit {code:?}\n{stdout}{stderr}");
         Ok(stdout)
     }
@@ -369,9 +359,7 @@ impl RealCluster {
             let object = &event.object_ref;
             let is_optional = event.verb == "get"
                 && (["secrets", "routes"].contains(&&*object.resource)
-                    || event
-                        .request()
-                        .contains("/serviceaccounts/windlass-alerts "));
+                    || event.request().contains("/serviceaccounts/windlass-alerts "));
             event.code() == 403 && !is_optional && event.is_by(WINDLASS)
         });
         let denied: BTreeSet<_> = denied.iter().map(AuditEvent::request).collect();

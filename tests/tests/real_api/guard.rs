@@ -34,11 +34,7 @@ async fn until(what: &str, mut is_met: impl AsyncFnMut() -> Result<bool>) -> Res
 /// Whether a patch would pass. A refusal must be the policy's own, with the way to lift it.
 async fn passes(api: &Api, path: &str, body: &Value) -> Result<bool> {
     match api.send(Method::PATCH, path, body).await {
-        Err(error)
-            if error
-                .to_string()
-                .contains("oc delete validatingadmissionpolicy") =>
-        {
+        Err(error) if error.to_string().contains("oc delete validatingadmissionpolicy") => {
             Ok(false)
         }
         answer => Ok(answer.map(|_| true)?),
@@ -131,9 +127,7 @@ async fn an_administrator_releases_one_pool(plane: &ControlPlane, admin: &Api) -
     assert!(!moves("rendered-infra-next").await?);
     assert!(!moves("rendered-worker-fix").await?);
     let path = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/infra";
-    assert!(rolls_by_hand(&serde_json::from_value(
-        admin.get(path).await?
-    )?));
+    assert!(rolls_by_hand(&serde_json::from_value(admin.get(path).await?)?));
     Ok(())
 }
 
@@ -158,10 +152,7 @@ async fn only_windlass_chooses_the_release(admin: &Api) -> Result<()> {
     let back = || json!({"desiredUpdate": {"version": "4.18.4"}});
     until("refused", async || Ok(!may(argo, back()).await?)).await?;
     assert!(!may("", back()).await?);
-    for other in [
-        json!({"image": "r@sha256:1"}),
-        json!({"architecture": "Multi"}),
-    ] {
+    for other in [json!({"image": "r@sha256:1"}), json!({"architecture": "Multi"})] {
         let mut other = json!({"desiredUpdate": other});
         other["desiredUpdate"]["version"] = Value::Null;
         assert!(!may(argo, other).await?);

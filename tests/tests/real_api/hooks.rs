@@ -40,23 +40,11 @@ async fn the_printed_role_lets_hooks_run_a_job_and_revert_a_patch() -> Result<()
     let update = format!("cluster-update --to latest {hooks}");
 
     let started = cluster.windlass(&format!("start {update} --yes")).await?;
-    assert!(
-        format!("{started:?}").contains("retry-hook-stop"),
-        "{started:?}"
-    );
-    assert_eq!(
-        cluster.admin.get(shop).await?["data"],
-        json!({"mode": "quiet"})
-    );
-    let jobs = cluster
-        .admin
-        .get("/apis/batch/v1/namespaces/default/jobs")
-        .await?;
+    assert!(format!("{started:?}").contains("retry-hook-stop"), "{started:?}");
+    assert_eq!(cluster.admin.get(shop).await?["data"], json!({"mode": "quiet"}));
+    let jobs = cluster.admin.get("/apis/batch/v1/namespaces/default/jobs").await?;
     let job = &jobs["items"][0];
-    assert!(
-        job["metadata"]["finalizers"].is_null() && jobs["items"][1].is_null(),
-        "{jobs}"
-    );
+    assert!(job["metadata"]["finalizers"].is_null() && jobs["items"][1].is_null(), "{jobs}");
     assert!(job["spec"]["ttlSecondsAfterFinished"].is_u64(), "{job}");
 
     let run = cluster.windlass("list --output json").await?.stdout;
@@ -64,9 +52,8 @@ async fn the_printed_role_lets_hooks_run_a_job_and_revert_a_patch() -> Result<()
     let run = run[0]["run"].as_str().unwrap_or_default();
     let history = cluster.windlass(&format!("history {run}")).await?;
     assert!(history.stdout.contains("| dumped"), "{history:?}");
-    let rejected = cluster
-        .windlass(&format!("reject {run} retry-hook-stop --reason enough"))
-        .await?;
+    let rejected =
+        cluster.windlass(&format!("reject {run} retry-hook-stop --reason enough")).await?;
     assert_eq!(rejected.code, Some(0), "{rejected:?}");
     cluster.windlass("resume").await?;
     let reverted = cluster.admin.get(shop).await?;

@@ -50,11 +50,7 @@ pub async fn serve(sim: &Sim, token: &str) -> Result<()> {
             tokio::spawn(async move {
                 let stream = TokioIo::new(handshake.await?);
                 let http = hyper::server::conn::http1::Builder::new();
-                anyhow::Ok(
-                    http.serve_connection(stream, answer)
-                        .with_upgrades()
-                        .await?,
-                )
+                anyhow::Ok(http.serve_connection(stream, answer).with_upgrades().await?)
             });
         }
     });

@@ -20,14 +20,8 @@ const SIMULATED_GROUPS: [&str; 6] = [
     "rbac.authorization.k8s.io",
 ];
 
-const SHARED_METADATA: [&str; 6] = [
-    "name",
-    "namespace",
-    "labels",
-    "annotations",
-    "finalizers",
-    "ownerReferences",
-];
+const SHARED_METADATA: [&str; 6] =
+    ["name", "namespace", "labels", "annotations", "finalizers", "ownerReferences"];
 
 pub fn is_mirrored(resource: &ResourceType) -> bool {
     // The simulated node controller obeys the tickets itself.
@@ -107,10 +101,7 @@ impl ObjectKey {
 
     /// Each side keeps a pod to itself until it has scheduled it.
     pub fn is_unscheduled(&self, object: &Value) -> bool {
-        self.resource == PODS
-            && object["spec"]["nodeName"]
-                .as_str()
-                .is_none_or(str::is_empty)
+        self.resource == PODS && object["spec"]["nodeName"].as_str().is_none_or(str::is_empty)
     }
 
     /// The object without the fields that each side maintains for itself.

@@ -9,9 +9,7 @@ use windlass_sim::store::resources::{CLUSTEROPERATORS, JOBS};
 use crate::fixture::{RealCluster, small_cluster};
 
 pub fn shape() -> ClusterShape {
-    small_cluster()
-        .with_operators([OlmOperator::Beacon])
-        .with_olm_trouble(OlmTrouble::FailedUnpack)
+    small_cluster().with_operators([OlmOperator::Beacon]).with_olm_trouble(OlmTrouble::FailedUnpack)
 }
 
 /// On a cluster of that [`shape`]. Its `finish` then fails if the server found an object invalid.

@@ -59,11 +59,7 @@ impl<'a> Shell<'a> {
             .stderr(log)
             .kill_on_drop(true)
             .spawn()?;
-        Ok(Self {
-            cluster,
-            child,
-            answered: 0,
-        })
+        Ok(Self { cluster, child, answered: 0 })
     }
 
     /// Waits until it asks at this gate.
@@ -96,13 +92,7 @@ impl<'a> Shell<'a> {
         self.reach(gate).await?;
         let sim = &self.cluster.sim;
         let gate = gate.to_owned();
-        ledger.see(
-            sim,
-            Fact::Asked {
-                gate: gate.clone(),
-                text: String::new(),
-            },
-        );
+        ledger.see(sim, Fact::Asked { gate: gate.clone(), text: String::new() });
         ledger.say(sim, PERSON, Word::Approve(gate));
         self.answered += 1;
         let stdin = self.child.stdin.as_mut().context("it is piped")?;
@@ -125,11 +115,7 @@ impl<'a> Shell<'a> {
         let waited = cluster.until("the runbook", has_stopped).await;
         let log = self.log()?;
         if let Some(status) = self.child.try_wait()? {
-            ensure!(
-                status.success(),
-                "{status}\n{log}\n{}",
-                cluster.report().await
-            );
+            ensure!(status.success(), "{status}\n{log}\n{}", cluster.report().await);
         }
         waited.context(log)?;
         self.open_gate()
@@ -137,9 +123,8 @@ impl<'a> Shell<'a> {
 
     fn open_gate(&self) -> Result<Option<String>> {
         let log = self.log()?;
-        let mut gates = log
-            .lines()
-            .filter_map(|line| line.strip_prefix("Gate ")?.split_once(": type yes"));
+        let mut gates =
+            log.lines().filter_map(|line| line.strip_prefix("Gate ")?.split_once(": type yes"));
         Ok(gates.nth(self.answered).map(|(gate, _)| gate.to_owned()))
     }
 

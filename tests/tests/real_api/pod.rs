@@ -57,16 +57,11 @@ async fn the_manifests_give_a_server_that_reads_its_hub_and_refuses_its_own_clus
     manage(&admin, "east", &east.path("sim/kubeconfig"), json!({})).await?;
     manage(&admin, "hub", &own, json!({"local-cluster": "true"})).await?;
     manage(&admin, "hub-again", &own, json!({})).await?;
-    let mut container = Container {
-        root: dir.join("root"),
-        url: String::new(),
-    };
+    let mut container = Container { root: dir.join("root"), url: String::new() };
     container.mount(&admin, &spec, dir).await?;
     let hub: Value = serde_json::from_slice(&fs::read(&own)?)?;
     let hub = hub["clusters"][0]["cluster"]["server"].as_str();
-    let port = hub
-        .and_then(|url| url.rsplit(':').next())
-        .context("a port")?;
+    let port = hub.and_then(|url| url.rsplit(':').next()).context("a port")?;
     let mut command = container.command(&spec["containers"][0])?;
     command.env("KUBERNETES_SERVICE_HOST", "127.0.0.1");
     command.env("KUBERNETES_SERVICE_PORT", port);

@@ -11,27 +11,18 @@ use crate::fixture::{RealCluster, small_cluster};
 async fn expect(cluster: &RealCluster, words: &str, code: i32, text: &str) -> Result<()> {
     let printed = cluster.windlass(words).await?;
     let has_text = printed.stdout.contains(text) || printed.stderr.contains(text);
-    ensure!(
-        printed.code == Some(code) && has_text,
-        "{words}: {printed:?}"
-    );
+    ensure!(printed.code == Some(code) && has_text, "{words}: {printed:?}");
     Ok(())
 }
 
 async fn has_paused_health_checks(cluster: &RealCluster) -> Result<bool> {
-    let all = cluster
-        .admin
-        .get("/apis/machine.openshift.io/v1beta1/machinehealthchecks")
-        .await?;
+    let all = cluster.admin.get("/apis/machine.openshift.io/v1beta1/machinehealthchecks").await?;
     Ok(all.to_string().contains("\"cluster.x-k8s.io/paused\""))
 }
 
 #[tokio::test]
 async fn a_migration_is_retried_cancelled_and_adopted() -> Result<()> {
-    let shape = ClusterShape {
-        network: NetworkPlugin::Sdn,
-        ..small_cluster()
-    };
+    let shape = ClusterShape { network: NetworkPlugin::Sdn, ..small_cluster() };
     let Some(cluster) = RealCluster::start(shape, "sdn-to-ovn").await? else {
         return Ok(());
     };
@@ -52,22 +43,12 @@ async fn a_migration_is_retried_cancelled_and_adopted() -> Result<()> {
     // `status` reads that namespace too.
     let before = cluster.audited(is_retry).len();
     let mut worker = cluster.worker("resume");
-    cluster
-        .as_soon_as("the retry", async || {
-            Ok(cluster.audited(is_retry).len() > before)
-        })
-        .await?;
+    cluster.as_soon_as("the retry", async || Ok(cluster.audited(is_retry).len() > before)).await?;
     // The exit code says whether the control plane was rolling at that moment.
     let cancelled = cluster.windlass("cancel latest --reason test").await?;
-    let code = if cancelled.stderr.contains("can't be stopped") {
-        3
-    } else {
-        0
-    };
+    let code = if cancelled.stderr.contains("can't be stopped") { 3 } else { 0 };
     ensure!(cancelled.code == Some(code), "{cancelled:?}");
-    cluster
-        .until("the end of the run", async || Ok(worker.has_ended()))
-        .await?;
+    cluster.until("the end of the run", async || Ok(worker.has_ended())).await?;
     assert!(has_paused_health_checks(&cluster).await?);
 
     expect(&cluster, "adopt-procedure sdn-to-ovn --yes", 0, "").await?;

@@ -45,10 +45,7 @@ async fn eus_update_reboots_each_worker_once() -> Result<()> {
 /// Catches: hosts whose clocks are ahead of the API server's, as here, count as rebooted.
 #[tokio::test]
 async fn sdn_to_ovn_reboots_each_node_twice() -> Result<()> {
-    let shape = ClusterShape {
-        network: NetworkPlugin::Sdn,
-        ..small_cluster()
-    };
+    let shape = ClusterShape { network: NetworkPlugin::Sdn, ..small_cluster() };
     let Some(cluster) = RealCluster::start(shape, "sdn-to-ovn").await? else {
         return Ok(());
     };

@@ -103,9 +103,7 @@ fn start_in_one_long_window(cluster: &RealCluster) -> Result<String> {
     let file = cluster.path("calendar.yaml");
     std::fs::write(&file, calendar.to_string())?;
     let windows = file.display();
-    Ok(format!(
-        "start eus-update --to 4.18 --enforce-pause --windows {windows} --yes"
-    ))
+    Ok(format!("start eus-update --to 4.18 --enforce-pause --windows {windows} --yes"))
 }
 
 async fn annotate(cluster: &RealCluster, annotations: &[String]) -> Result<()> {

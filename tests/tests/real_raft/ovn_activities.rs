@@ -31,11 +31,7 @@ fn node(number: u8) -> String {
 
 /// A healthy cluster of three members; `None` if real servers are wanted and missing.
 async fn begin(real: bool) -> Result<Option<ConnectedCluster>> {
-    let backend = if real {
-        real_raft(RealSettings::default())
-    } else {
-        None
-    };
+    let backend = if real { real_raft(RealSettings::default()) } else { None };
     if real && backend.is_none() {
         return Ok(None);
     }
@@ -43,17 +39,10 @@ async fn begin(real: bool) -> Result<Option<ConnectedCluster>> {
     if let Some(raft) = &backend {
         kube_ovn.address_base = raft.address(1);
     }
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    };
-    let shape = shape
-        .with_nodes("3+1")
-        .map_err(|error| anyhow::anyhow!("{error}"))?;
-    let time = SimClock::new(
-        chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?,
-        1.0,
-    );
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
+    let shape = shape.with_nodes("3+1").map_err(|error| anyhow::anyhow!("{error}"))?;
+    let time =
+        SimClock::new(chrono::DateTime::from_timestamp(1_762_156_800, 0).context("an epoch")?, 1.0);
     let sim = match backend {
         Some(raft) => Sim::start_with(shape, Scenario::default(), time, raft as Arc<dyn Backend>)?,
         None => Sim::start(shape, Scenario::default(), time)?,
@@ -72,11 +61,7 @@ fn kube_ovn(connected: &ConnectedCluster) -> Result<&KubeOvn> {
 }
 
 async fn sleep(connected: &ConnectedCluster, seconds: u64) {
-    connected
-        .sim
-        .clock()
-        .sleep(Duration::from_secs(seconds))
-        .await;
+    connected.sim.clock().sleep(Duration::from_secs(seconds)).await;
 }
 
 async fn until(
@@ -90,11 +75,7 @@ async fn until(
             Ok(central) if holds(&central) => return Ok(central),
             Ok(central) => {
                 let troubles = |raft: &Raft| {
-                    raft.troubles
-                        .iter()
-                        .map(ToString::to_string)
-                        .collect::<Vec<_>>()
-                        .join("; ")
+                    raft.troubles.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
                 };
                 let each = central
                     .databases
@@ -147,12 +128,7 @@ async fn kick_of(
 }
 
 async fn agree(connected: &ConnectedCluster, kick: &KickServer) -> Result<String> {
-    let members = kick
-        .voters
-        .iter()
-        .copied()
-        .filter(|member| *member != kick.address)
-        .collect();
+    let members = kick.voters.iter().copied().filter(|member| *member != kick.address).collect();
     let agreed = connected
         .run(AwaitMembers {
             database: kick.database,
@@ -166,10 +142,8 @@ async fn agree(connected: &ConnectedCluster, kick: &KickServer) -> Result<String
 
 async fn leader_of(connected: &ConnectedCluster, database: Database) -> Result<u8> {
     let central = Central::look(&connected.cluster).await?;
-    let leader = central
-        .raft(database)
-        .and_then(|raft| raft.leader)
-        .context("there is a leader")?;
+    let leader =
+        central.raft(database).and_then(|raft| raft.leader).context("there is a leader")?;
     let at = central
         .node_ips
         .iter()
@@ -208,29 +182,17 @@ async fn a_follower_goes(connected: &ConnectedCluster) -> Result<()> {
     agree(connected, &kick).await?;
     // A repeat finds it done and sends nothing.
     let again = connected.run(kick.clone()).await?;
-    ensure!(
-        again
-            .evidence
-            .starts_with("it was removed before anything was sent"),
-        "{again:?}"
-    );
+    ensure!(again.evidence.starts_with("it was removed before anything was sent"), "{again:?}");
     let OutcomeCheck::Happened { .. } = kick.check_outcome(connected.context()).await? else {
         bail!("the probe does not see it")
     };
-    ensure!(
-        count_kicks(connected)? == 1,
-        "{:?}",
-        kube_ovn(connected)?.kicks()
-    );
+    ensure!(count_kicks(connected)? == 1, "{:?}", kube_ovn(connected)?.kicks());
     // Its removal may be finished, but no other member may go while the lists differ.
     let rest = check_removal(connected, follower).await?;
     ensure!(rest.blockers.is_empty(), "{:?}", rest.blockers);
     let report = check_removal(connected, (follower + 1) % 3).await?;
     ensure!(
-        report
-            .blockers
-            .iter()
-            .any(|line| line.contains("the lists of members do not match")),
+        report.blockers.iter().any(|line| line.contains("the lists of members do not match")),
         "{:?}",
         report.blockers
     );
@@ -241,18 +203,10 @@ async fn the_leader_goes_past_itself(connected: &ConnectedCluster) -> Result<()>
     let leads = leader_of(connected, Database::Southbound).await?;
     let kick = kick_of(connected, Database::Southbound, leads).await?;
     let kicked = connected.run(kick.clone()).await?;
-    ensure!(
-        kicked
-            .evidence
-            .contains("said \"sent removal request to leader\""),
-        "{kicked:?}"
-    );
+    ensure!(kicked.evidence.contains("said \"sent removal request to leader\""), "{kicked:?}");
     agree(connected, &kick).await?;
     let kicks = kube_ovn(connected)?.kicks();
-    ensure!(
-        kicks.len() == 1 && kicks[0].node != node(leads),
-        "{kicks:?}"
-    );
+    ensure!(kicks.len() == 1 && kicks[0].node != node(leads), "{kicks:?}");
     Ok(())
 }
 
@@ -260,15 +214,9 @@ async fn no_kick_while_a_member_is_down(connected: &ConnectedCluster) -> Result<
     let follows = follower_of(connected, Database::Northbound).await?;
     let kick = kick_of(connected, Database::Northbound, follows).await?;
     let leads = leader_of(connected, Database::Northbound).await?;
-    let other = (0..3)
-        .find(|at| *at != follows && *at != leads)
-        .context("a third member")?;
+    let other = (0..3).find(|at| *at != follows && *at != leads).context("a third member")?;
     kube_ovn(connected)?.suspend(&node(other), true);
-    let error = connected
-        .run(kick.clone())
-        .await
-        .err()
-        .context("it was kicked")?;
+    let error = connected.run(kick.clone()).await.err().context("it was kicked")?;
     ensure!(
         (error.kind, error.code.as_str()) == (FailureKind::Transient, "quorum-guard"),
         "{error:?}"
@@ -278,10 +226,7 @@ async fn no_kick_while_a_member_is_down(connected: &ConnectedCluster) -> Result<
     let report = check_removal(connected, other).await?;
     ensure!(report.blockers.is_empty(), "{:?}", report.blockers);
     ensure!(
-        report
-            .warnings
-            .iter()
-            .any(|line| line.contains("is removed by its raft address")),
+        report.warnings.iter().any(|line| line.contains("is removed by its raft address")),
         "{:?}",
         report.warnings
     );
@@ -304,11 +249,7 @@ async fn a_lost_answer_is_found_by_the_probe(connected: &ConnectedCluster) -> Re
     )
     .await?;
     fail_next_exec(connected, "reset_before")?;
-    let error = connected
-        .run(kick.clone())
-        .await
-        .err()
-        .context("the order went out")?;
+    let error = connected.run(kick.clone()).await.err().context("the order went out")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
     let OutcomeCheck::DidNotHappen(seen) = kick.check_outcome(connected.context()).await? else {
         bail!("it happened")
@@ -318,11 +259,7 @@ async fn a_lost_answer_is_found_by_the_probe(connected: &ConnectedCluster) -> Re
         "{seen}"
     );
     fail_next_exec(connected, "reset_after")?;
-    let error = connected
-        .run(kick.clone())
-        .await
-        .err()
-        .context("its answer came")?;
+    let error = connected.run(kick.clone()).await.err().context("its answer came")?;
     ensure!(error.kind == FailureKind::Unknown, "{error:?}");
     let OutcomeCheck::Happened { evidence, .. } = kick.check_outcome(connected.context()).await?
     else {
@@ -347,19 +284,11 @@ async fn one_that_left_by_itself_is_out(connected: &ConnectedCluster) -> Result<
         "cluster/leave",
         Database::Northbound.schema(),
     ];
-    let left = kube_ovn(connected)?
-        .exec(&node(follows), &words)
-        .await
-        .context("a pod")?;
+    let left = kube_ovn(connected)?.exec(&node(follows), &words).await.context("a pod")?;
     ensure!(left.code == 0, "{left:?}");
     agree(connected, &kick).await?;
     let kicked = connected.run(kick).await?;
-    ensure!(
-        kicked
-            .evidence
-            .starts_with("it was removed before anything was sent"),
-        "{kicked:?}"
-    );
+    ensure!(kicked.evidence.starts_with("it was removed before anything was sent"), "{kicked:?}");
     let kicks = kube_ovn(connected)?.kicks();
     ensure!(kicks.len() == 1 && kicks[0].server.is_empty(), "{kicks:?}");
     Ok(())
@@ -394,13 +323,10 @@ async fn a_removal_whose_leader_ends_is_told_by_what_is_so(
         kube_ovn.cut(&node(*other), false);
     }
     let settled = |raft: &Raft| raft.leader.is_some() && raft.voters().all(RaftMember::is_live);
-    let central = until(connected, "a leader and its members", |central| {
-        settled(&central.databases[0])
-    })
-    .await?;
-    let lists_it = central.databases[0]
-        .voters()
-        .any(|server| server.id == kick.id);
+    let central =
+        until(connected, "a leader and its members", |central| settled(&central.databases[0]))
+            .await?;
+    let lists_it = central.databases[0].voters().any(|server| server.id == kick.id);
     match kick.check_outcome(connected.context()).await? {
         OutcomeCheck::DidNotHappen(seen) => {
             ensure!(
@@ -429,10 +355,8 @@ async fn one_that_founded_its_own_cluster_stops_the_wait(
 ) -> Result<()> {
     let kube_ovn = kube_ovn(connected)?;
     let before = Central::look(&connected.cluster).await?;
-    let cluster = before
-        .raft(Database::Northbound)
-        .and_then(|raft| raft.cluster)
-        .context("a cluster")?;
+    let cluster =
+        before.raft(Database::Northbound).and_then(|raft| raft.cluster).context("a cluster")?;
     for other in 1..3 {
         kube_ovn.cut(&node(other), true);
     }
@@ -472,9 +396,7 @@ async fn run_case(
     let Some(connected) = begin(real).await? else {
         return Ok(());
     };
-    case(&connected)
-        .await
-        .with_context(|| format!("said: {:?}", connected.reports()))
+    case(&connected).await.with_context(|| format!("said: {:?}", connected.reports()))
 }
 
 macro_rules! on_both {

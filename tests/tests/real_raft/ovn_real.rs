@@ -16,10 +16,7 @@ async fn exchange(leaving: LeavingMember) -> Result<()> {
 }
 
 async fn exchange_on(label: &str, leaving: LeavingMember) -> Result<()> {
-    let shape = KubeOvnShape {
-        label: label.to_owned(),
-        ..KubeOvnShape::default()
-    };
+    let shape = KubeOvnShape { label: label.to_owned(), ..KubeOvnShape::default() };
     let Some(real) = RealOvnHarness::start_on(shape, leaving, RealSettings::default().restart_dead)
         .await
         .context("the cluster")?
@@ -53,10 +50,7 @@ async fn exchange_in_quorum(label: &str, selection: MemberSelection) -> Result<(
     let ((driven, written), lapses) =
         watch_quorum(real.kube_ovn(), Duration::from_millis(100), run).await;
     driven?;
-    ensure!(
-        lapses.is_empty() && written > 4,
-        "{written} writes, {lapses:?}"
-    );
+    ensure!(lapses.is_empty() && written > 4, "{written} writes, {lapses:?}");
     real.verify().await
 }
 
@@ -72,21 +66,13 @@ const CASES: [Case; 8] = [
     ("selected by an affinity", || {
         exchange_in_quorum("example.com/ovn=db", MemberSelection::Affinity).boxed_local()
     }),
-    ("the leader of one database", || {
-        exchange(LeavingMember::NorthboundLeader).boxed_local()
-    }),
+    ("the leader of one database", || exchange(LeavingMember::NorthboundLeader).boxed_local()),
     ("the leader of both databases", || {
         exchange_on(CONTROL_PLANE, LeavingMember::LeaderOfBoth).boxed_local()
     }),
-    ("a member that hangs", || {
-        exchange(LeavingMember::Hanging).boxed_local()
-    }),
-    ("a dead follower", || {
-        exchange_on(CONTROL_PLANE, LeavingMember::DeadFollower).boxed_local()
-    }),
-    ("a dead leader", || {
-        exchange(LeavingMember::DeadLeader).boxed_local()
-    }),
+    ("a member that hangs", || exchange(LeavingMember::Hanging).boxed_local()),
+    ("a dead follower", || exchange_on(CONTROL_PLANE, LeavingMember::DeadFollower).boxed_local()),
+    ("a dead leader", || exchange(LeavingMember::DeadLeader).boxed_local()),
 ];
 
 #[test]

@@ -48,10 +48,7 @@ async fn by_many<J: Journal + 'static>(
             }
         }
     }
-    bail!(
-        "{MAX_WORKERS} workers did not come to the end: {:?}",
-        real.cluster.ending()
-    )
+    bail!("{MAX_WORKERS} workers did not come to the end: {:?}", real.cluster.ending())
 }
 
 /// The number of steps in the history.
@@ -68,19 +65,13 @@ fn steps(real: &RealOvnHarness) -> usize {
 /// A resuming worker records the resume first, so every other worker advances one step and the rest
 /// none.
 async fn after_every_append(leaving: LeavingMember) -> Result<()> {
-    let Some(real) = RealOvnHarness::start(leaving)
-        .await
-        .context("the cluster")?
-    else {
+    let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else {
         return Ok(());
     };
     let dying = |worker: u64| DyingJournal::after(1 + worker % 2, &real.cluster.journal);
     let workers = by_many(&real, None, dying).await?;
     let steps = steps(&real);
-    ensure!(
-        workers >= 2 * steps as u64,
-        "{workers} workers for {steps} steps"
-    );
+    ensure!(workers >= 2 * steps as u64, "{workers} workers for {steps} steps");
     real.verify().await
 }
 
@@ -93,40 +84,23 @@ struct DieBefore {
 
 impl AttemptHook for DieBefore {
     fn before(&self, info: &AttemptInfo) -> Before {
-        if !self
-            .met
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(info.attempt.command)
-        {
+        if !self.met.lock().unwrap_or_else(PoisonError::into_inner).insert(info.attempt.command) {
             return Before::Proceed;
         }
         self.journal.fail_after(0);
-        Before::Fail(ActivityError::unknown(
-            "crash",
-            "the crash that was asked for",
-        ))
+        Before::Fail(ActivityError::unknown("crash", "the crash that was asked for"))
     }
 }
 
 /// The worker dies between each intent and its effect.
 async fn before_every_effect(leaving: LeavingMember) -> Result<()> {
-    let Some(real) = RealOvnHarness::start(leaving)
-        .await
-        .context("the cluster")?
-    else {
+    let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else {
         return Ok(());
     };
-    let hook = Arc::new(DieBefore {
-        journal: real.cluster.journal.clone(),
-        met: Mutex::default(),
-    });
+    let hook = Arc::new(DieBefore { journal: real.cluster.journal.clone(), met: Mutex::default() });
     let workers = by_many(&real, Some(hook), |_| real.cluster.journal.reopen()).await?;
     let steps = steps(&real);
-    ensure!(
-        workers > steps as u64,
-        "{workers} workers for {steps} steps"
-    );
+    ensure!(workers > steps as u64, "{workers} workers for {steps} steps");
     real.verify().await
 }
 
@@ -169,10 +143,7 @@ async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
         let case = async {
             let mut rng = Rng::new(seed);
             let leaving = LEAVING[usize::try_from(rng.range(0..4))?];
-            let Some(real) = RealOvnHarness::start(leaving)
-                .await
-                .context("the cluster")?
-            else {
+            let Some(real) = RealOvnHarness::start(leaving).await.context("the cluster")? else {
                 return Ok(());
             };
             let append = rng.range(APPENDS);
@@ -185,8 +156,7 @@ async fn a_worker_that_dies_once_kicks_once() -> Result<()> {
                 .with_context(|| format!("{leaving:?}, append {append}"))?;
             real.verify().await
         };
-        case.await
-            .with_context(|| format!("WINDLASS_SEED={seed}"))?;
+        case.await.with_context(|| format!("WINDLASS_SEED={seed}"))?;
     }
     Ok(())
 }

@@ -28,14 +28,8 @@ async fn remove_two() -> Result<()> {
     let Some(raft) = real_raft(RealSettings::default()) else {
         return Ok(());
     };
-    let kube_ovn = KubeOvnShape {
-        address_base: raft.address(1),
-        ..KubeOvnShape::default()
-    };
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    };
+    let kube_ovn = KubeOvnShape { address_base: raft.address(1), ..KubeOvnShape::default() };
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
     let shape = shape.with_nodes("5+2").map_err(anyhow::Error::msg)?;
     let cluster =
         TestCluster::on_backend("ovn-central-remove", shape, 20.0, DirectStatus::of(&raft));

@@ -46,18 +46,9 @@ struct Moment {
     kicks: usize,
 }
 
-const AFTER_THE_FIRST_KICK: Moment = Moment {
-    step: "await-ovn-members",
-    kicks: 1,
-};
-const BEFORE_THE_POD_GOES: Moment = Moment {
-    step: "remove-central-pod",
-    kicks: 2,
-};
-const BEFORE_THE_PATCH: Moment = Moment {
-    step: "set-central-members",
-    kicks: 2,
-};
+const AFTER_THE_FIRST_KICK: Moment = Moment { step: "await-ovn-members", kicks: 1 };
+const BEFORE_THE_POD_GOES: Moment = Moment { step: "remove-central-pod", kicks: 2 };
+const BEFORE_THE_PATCH: Moment = Moment { step: "set-central-members", kicks: 2 };
 
 const NO_LEADER: &str = "the northbound database has had no leader";
 const SILENT: &str = "does not answer";
@@ -94,45 +85,30 @@ impl InjectFault {
         match self.blow {
             MemberFault::Hang => self.kube_ovn.suspend(self.node, on),
             MemberFault::Kill if !on => {}
-            MemberFault::Kill => Database::BOTH
-                .iter()
-                .for_each(|database| self.kube_ovn.crash(self.node, *database)),
-            MemberFault::CutOff => Database::BOTH
-                .iter()
-                .for_each(|database| self.cut(*database, on)),
+            MemberFault::Kill => {
+                Database::BOTH.iter().for_each(|database| self.kube_ovn.crash(self.node, *database))
+            }
+            MemberFault::CutOff => {
+                Database::BOTH.iter().for_each(|database| self.cut(*database, on))
+            }
         }
     }
 
     /// Uses a separate runtime, to block the worker until it is done.
     fn cut(&self, database: Database, on: bool) {
         // A new failure test replaces the previous one; this one only delays elections slightly.
-        let test = if on {
-            "stop-raft-rpc"
-        } else {
-            "delay-election"
-        };
-        let words = [
-            "ovn-appctl",
-            "-t",
-            database.control(),
-            "cluster/failure-test",
-            test,
-        ];
+        let test = if on { "stop-raft-rpc" } else { "delay-election" };
+        let words = ["ovn-appctl", "-t", database.control(), "cluster/failure-test", test];
         let output = std::thread::scope(|scope| {
             let run = || {
-                let runtime = tokio::runtime::Builder::new_current_thread()
-                    .enable_all()
-                    .build();
+                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
                 runtime
                     .expect("a runtime can be built")
                     .block_on(self.kube_ovn.exec(self.node, &words))
             };
             scope.spawn(run).join().expect("it does not panic")
         });
-        assert!(
-            output.is_some_and(|output| output.code == 0),
-            "a server can be cut off"
-        );
+        assert!(output.is_some_and(|output| output.code == 0), "a server can be cut off");
     }
 
     fn at(&self) -> Option<DateTime<Utc>> {
@@ -148,16 +124,12 @@ fn acts(
     until: DateTime<Utc>,
 ) -> Vec<String> {
     let within = |at: DateTime<Utc>| from <= at && at < until;
-    let written = audit
-        .records()
-        .into_iter()
-        .filter(|record| record.code < 300 && within(record.at));
+    let written =
+        audit.records().into_iter().filter(|record| record.code < 300 && within(record.at));
     let written = written.filter(|record| !record.path.contains("selfsubjectaccessreview"));
     let kicked = kube_ovn.kicks().into_iter().filter(|kick| within(kick.at));
     let written = written.map(|record| format!("{} {}", record.verb, record.path));
-    written
-        .chain(kicked.map(|kick| format!("kick of {} in {}", kick.server, kick.pod)))
-        .collect()
+    written.chain(kicked.map(|kick| format!("kick of {} in {}", kick.server, kick.pod))).collect()
 }
 
 /// Replaces a follower while another member fails. During the fault, the run must report what it is
@@ -179,20 +151,10 @@ async fn exchange_with_fault(
     let clock = real.cluster.sim.clock().clone();
     let struck = AtomicBool::new(false);
     let at = Mutex::default();
-    let strike = Arc::new(InjectFault {
-        moment,
-        blow,
-        node,
-        kube_ovn,
-        clock,
-        struck,
-        at,
-    });
+    let strike = Arc::new(InjectFault { moment, blow, node, kube_ovn, clock, struck, at });
     let watched = watch(&real, &strike, reason, member_state);
-    let (driven, watched) = tokio::join!(
-        real.drive(real.cluster.journal.reopen(), Some(strike.clone())),
-        watched
-    );
+    let (driven, watched) =
+        tokio::join!(real.drive(real.cluster.journal.reopen(), Some(strike.clone())), watched);
     watched?;
     ensure!(
         driven? == RunOutcome::Completed,
@@ -215,9 +177,7 @@ async fn watch(
     until("the run to say what it waits for", async || {
         let output = real.cluster.progress().await;
         let of_member = |output: &String| {
-            output
-                .split("; ")
-                .any(|part| part.contains(&address) && part.contains(member_state))
+            output.split("; ").any(|part| part.contains(&address) && part.contains(member_state))
         };
         let fits = |output: &String| output.contains(reason) && of_member(output);
         ensure!(output.iter().any(fits), "of {address} it says {output:?}");

@@ -93,12 +93,8 @@ fn the_documented_examples_work() {
     let run = synthetic::hostile(&served.journal());
     let before = served.records(run).len();
     served.serve(&[]);
-    let blocks = include_str!("../../../docs/teams/apply.md")
-        .split("```sh\n")
-        .skip(1);
-    let script: String = blocks
-        .filter_map(|block| block.split("```").next())
-        .collect();
+    let blocks = include_str!("../../../docs/teams/apply.md").split("```sh\n").skip(1);
+    let script: String = blocks.filter_map(|block| block.split("```").next()).collect();
     let output = Command::new("bash")
         .args(["-euc", &script])
         .env_clear()
@@ -139,20 +135,10 @@ fn a_refused_request_says_why_and_records_nothing() {
         ("approve", stale.clone(), 409, "has changed"),
         ("reject", stale, 409, "has changed"),
         ("approve", json!({"gate": GATE}), 400, "needs a digest"),
-        (
-            "approve",
-            json!({"gate": "x", "digest": "0"}),
-            404,
-            "is not open",
-        ),
+        ("approve", json!({"gate": "x", "digest": "0"}), 404, "is not open"),
         ("pause", json!({"reason": " "}), 400, "needs a reason"),
         ("retry", json!({"step": 1}), 400, "needs a reason"),
-        (
-            "retry",
-            json!({"step": 99, "reason": "x"}),
-            404,
-            "no open step",
-        ),
+        ("retry", json!({"step": 99, "reason": "x"}), 404, "no open step"),
         ("unpause", json!({}), 409, "is not paused"),
         ("resume", json!({}), 409, "is not parked"),
         ("cancel", json!({"digets": "0"}), 400, "no field digets"),
@@ -166,20 +152,14 @@ fn a_refused_request_says_why_and_records_nothing() {
         let answer = act(&served, run, action, &body);
         let error = answer.json();
         assert_eq!(answer.status, code, "{action} {body}: {error}");
-        assert!(
-            error["message"].to_string().contains(message),
-            "{action} {body}: {error}"
-        );
+        assert!(error["message"].to_string().contains(message), "{action} {body}: {error}");
         assert!(error["next"].is_string(), "{error}");
     }
     for (path, code) in [
         (format!("runs/{run}/cancel"), 405),
         (format!("runs/{run}/plan"), 404),
         (format!("runs/{run}/history?after=x"), 400),
-        (
-            "runs/018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3/history".to_owned(),
-            404,
-        ),
+        ("runs/018f2b6c-1d2e-7a3b-8c4d-5e6f708192a3/history".to_owned(), 404),
         ("runs/zzzz".to_owned(), 404),
     ] {
         let answer = served.get(&format!("/api/v1/{path}"));
@@ -234,10 +214,7 @@ fn secrets_are_redacted_as_in_an_export() {
         panic!("{last:?}");
     };
     assert_eq!(seen, Some(text_digest(text)));
-    assert_eq!(
-        reason.as_deref(),
-        Some("see https://ana:REDACTED@example.com/")
-    );
+    assert_eq!(reason.as_deref(), Some("see https://ana:REDACTED@example.com/"));
 }
 
 #[test]
@@ -245,21 +222,14 @@ fn the_event_stream_names_changed_runs_and_ends_with_the_server() {
     let mut served = Served::new();
     let run = synthetic::parked(&served.journal(), 2)[1];
     served.serve(&[]);
-    let mut stream = served
-        .request("GET", "/events")
-        .bearer(served.token())
-        .stream();
+    let mut stream = served.request("GET", "/events").bearer(served.token()).stream();
     let first = stream.next_event().expect("the stream is open");
     assert!(first.starts_with("event: reload\n"), "{first}");
     served.succeed(&["note", &run.to_string(), "hello"]);
     let seq = served.records(run).len();
     let data = json!({"run": run.to_string(), "seq": seq});
     let expected = format!("event: change\nid: {run}/{seq}\ndata: {data}");
-    poll("the change", || {
-        stream.next_event().filter(|event| *event == expected)
-    });
+    poll("the change", || stream.next_event().filter(|event| *event == expected));
     assert!(served.terminate().success());
-    poll("the end of the stream", || {
-        stream.next_event().is_none().then_some(())
-    });
+    poll("the end of the stream", || stream.next_event().is_none().then_some(()));
 }

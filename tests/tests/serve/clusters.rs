@@ -38,9 +38,7 @@ fn history(name: &str, version: &str, last: Event) -> Vec<Event> {
 }
 
 fn completed() -> Event {
-    Event::RunCompleted {
-        output: Json::null(),
-    }
+    Event::RunCompleted { output: Json::null() }
 }
 
 /// One that is updated, one that has failed, and one at a gate.
@@ -74,36 +72,18 @@ fn a_cluster_has_its_last_known_version_its_need_and_its_window() {
     assert_eq!(column("/version"), json!(["4.18.5", "4.9.3", "4.16.21"]));
     assert_eq!(column("/target"), json!([null, "4.18.5", "4.18.5"]));
     assert_eq!(column("/open_run/state"), json!([null, null, "waiting"]));
-    assert_eq!(
-        column("/last_run/state"),
-        json!(["completed", "failed", null])
-    );
+    assert_eq!(column("/last_run/state"), json!(["completed", "failed", null]));
     assert!(clusters[0]["needs_person"].is_null());
-    assert!(
-        clusters[2]["needs_person"]
-            .as_str()
-            .unwrap()
-            .contains(synthetic::GATE)
-    );
-    assert!(
-        clusters[2]["next_window"]["ends"]
-            .as_str()
-            .unwrap()
-            .contains("T04:00:00")
-    );
+    assert!(clusters[2]["needs_person"].as_str().unwrap().contains(synthetic::GATE));
+    assert!(clusters[2]["next_window"]["ends"].as_str().unwrap().contains("T04:00:00"));
 
     let page = served.get("/clusters").body;
-    assert_says(
-        &page,
-        &["1 needs a person", "all 3 4.18.5 1 4.16.21 1 4.9.3 1"],
-    );
+    assert_says(&page, &["1 needs a person", "all 3 4.18.5 1 4.16.21 1 4.9.3 1"]);
     let runs = served.get("/runs?q=4.9.3").body;
     assert_says(&runs, &["eus-update from 4.9.3 to 4.18.5", "1 run "]);
-    for (query, name) in [
-        ("state=needs-person", "prod"),
-        ("version=4.9.3", "lab"),
-        ("q=DEV", "dev"),
-    ] {
+    for (query, name) in
+        [("state=needs-person", "prod"), ("version=4.9.3", "lab"), ("q=DEV", "dev")]
+    {
         let page = served.get(&format!("/clusters?{query}")).body;
         assert_says(&page, &[&format!("Version seen {name} "), "1 cluster "]);
     }
@@ -126,10 +106,7 @@ fn a_cluster_that_a_fleet_found_at_its_target_is_listed_without_a_run() {
     };
     synthetic::write(&served.journal(), [vec![start, completed()]]);
     served.serve(&[]);
-    assert_says(
-        &served.get("/clusters").body,
-        &["4.18.5 1", "by-hand no run yet"],
-    );
+    assert_says(&served.get("/clusters").body, &["4.18.5 1", "by-hand no run yet"]);
 }
 
 #[test]
@@ -137,10 +114,7 @@ fn a_run_without_labels_still_tells_its_version() {
     let mut served = Served::new();
     recorded(&served, "eus-update-r2-windows-canary-harsh");
     served.serve(&[]);
-    assert_eq!(
-        served.get("/api/v1/clusters").json()[0]["version"],
-        "4.18.5"
-    );
+    assert_eq!(served.get("/api/v1/clusters").json()[0]["version"], "4.18.5");
 }
 
 #[test]
@@ -153,13 +127,5 @@ fn the_page_stays_small_with_500_clusters() {
     let page = served.get("/clusters?page=5").body;
     assert!(page.len() < 100_000, "{}", page.len());
     assert!(words(&page).contains("edge-499") && !page.contains("edge-399"));
-    assert_eq!(
-        served
-            .get("/api/v1/clusters")
-            .json()
-            .as_array()
-            .unwrap()
-            .len(),
-        500
-    );
+    assert_eq!(served.get("/api/v1/clusters").json().as_array().unwrap().len(), 500);
 }

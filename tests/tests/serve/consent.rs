@@ -25,10 +25,7 @@ fn applied(served: &Served, file: &str) -> (RunId, String) {
         let digest = plan["digest"].as_str().ok_or("no digest")?;
         let mut apply =
             served.command(&["apply", "-f", "file.yaml", "--digest", digest, "--detach"]);
-        let output = apply
-            .env("WINDLASS_TOKEN", team::token("ana"))
-            .output()
-            .unwrap();
+        let output = apply.env("WINDLASS_TOKEN", team::token("ana")).output().unwrap();
         match served.runs().first() {
             Some(run) => Ok((*run, digest.to_owned())),
             None => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
@@ -56,13 +53,7 @@ fn assert_answer(answer: &HttpAnswer, status: u16, part: &str) {
 fn approved_ahead(served: &Served, run: RunId) -> Vec<String> {
     let mut approvals = Vec::new();
     for record in served.records(run) {
-        if let Event::GateApproved {
-            gate,
-            by,
-            in_advance: true,
-            ..
-        } = record.event
-        {
+        if let Event::GateApproved { gate, by, in_advance: true, .. } = record.event {
             approvals.push(format!("{by} {gate}"));
         }
     }
@@ -78,29 +69,15 @@ fn the_reviewed_digest_and_the_approvers_reach_a_fleets_clusters() {
     let (fleet, digest) = applied(&served, &UPDATE.replace("approve: '*'", clusters));
     let card = try_until("the card", || {
         let html = page(&served, "ben", "/");
-        html.contains("Approve the plan")
-            .then(|| html.clone())
-            .ok_or(html)
+        html.contains("Approve the plan").then(|| html.clone()).ok_or(html)
     });
-    assert_has(
-        &card,
-        &[
-            "cluster-update to 4.16.25 on 2 clusters",
-            "sim-1",
-            "sim-2",
-            &digest,
-        ],
-    );
+    assert_has(&card, &["cluster-update to 4.16.25 on 2 clusters", "sim-1", "sim-2", &digest]);
     let tab = page(&served, "ben", &format!("/runs/{fleet}/plan"));
     assert_has(&tab, &[&digest, "Approve the plan", "etcd backup"]);
     assert!(!tab.contains("lacks the role"), "{tab}");
 
     let ahead = json!({"gate": format!("{GATE}@sim-1"), "digest": digest, "ahead": true});
-    assert_answer(
-        &team::act(&served, "ben", fleet, "approve", &ahead),
-        200,
-        "first_approvals",
-    );
+    assert_answer(&team::act(&served, "ben", fleet, "approve", &ahead), 200, "first_approvals");
     for name in ["ben", "cy"] {
         assert_eq!(team::approve_plan(&served, name, fleet).status, 200);
     }
@@ -141,10 +118,7 @@ fn an_approval_ahead_obeys_the_rules_and_is_for_the_reviewed_plan() {
     assert_eq!(plan["approved_digest"], digest);
     assert_eq!(plan["gate_times"][0]["gate"], GATE);
     assert!(plan["gate_times"][0]["expected_at_utc"].is_string());
-    assert_has(
-        &page(&served, "ben", &format!("/runs/{run}/plan")),
-        &[&digest],
-    );
+    assert_has(&page(&served, "ben", &format!("/runs/{run}/plan")), &[&digest]);
 
     let ahead = |name, gate: &str, digest: &str| {
         let body = json!({"gate": gate, "digest": digest, "ahead": true});
@@ -168,23 +142,13 @@ fn an_approval_ahead_obeys_the_rules_and_is_for_the_reviewed_plan() {
     let form = form.form(&[("gate", GATE), ("ahead", "true"), ("digest", &digest)]);
     assert_eq!(form.send().status, 303);
     assert_eq!(approved_ahead(&served, run), [format!("cy {GATE}")]);
-    assert_has(
-        &page(&served, "ana", &now),
-        &["approved in advance</span> by ben and cy"],
-    );
+    assert_has(&page(&served, "ana", &now), &["approved in advance</span> by ben and cy"]);
     let rejection = json!({"gate": GATE, "digest": digest});
-    assert_answer(
-        &team::act(&served, "ben", run, "reject", &rejection),
-        409,
-        "cancel",
-    );
+    assert_answer(&team::act(&served, "ben", run, "reject", &rejection), 409, "cancel");
 
     let withdrawal = json!({"gate": GATE, "reason": "not tonight"});
     let withdraw = || team::act(&served, "ana", run, "withdraw", &withdrawal);
     assert_eq!(withdraw().status, 200);
     assert_answer(&withdraw(), 409, "it has no approval");
-    assert_has(
-        &page(&served, "cy", &now),
-        &["withdrawn</span> by ana: not tonight"],
-    );
+    assert_has(&page(&served, "cy", &now), &["withdrawn</span> by ana: not tonight"]);
 }

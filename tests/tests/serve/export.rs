@@ -38,9 +38,7 @@ fn the_file_has_the_timeline_and_every_line_of_the_logbook() {
     assert!(html.contains("width=\"9.00%\"") && html.contains(">4 d 14 h</text>"));
     assert!(html.contains("<rect class=\"plan\"") && html.contains("<rect class=\"retry\""));
     let history = served.succeed(&["history", "-v", "latest"]);
-    let lines = history
-        .lines()
-        .filter(|line| line.starts_with(char::is_numeric));
+    let lines = history.lines().filter(|line| line.starts_with(char::is_numeric));
     assert_eq!(html.matches("id=\"event-").count(), lines.count());
     for outside in ["<script", "<link", "<form", " href=", " src=", "url("] {
         assert!(!html.contains(outside), "{outside}");

@@ -128,11 +128,7 @@ fn a_file_starts_once_with_the_plan_that_was_shown_and_asks_when_it_has_changed(
     let without_reason = json!({"digest": planned["plan"]["digest"]});
     assert_eq!(ben.post("/one.yaml/start", &without_reason).status, 400);
 
-    write(
-        &served,
-        "files/one.yaml",
-        &UPDATE.replace("latest", "4.16.21"),
-    );
+    write(&served, "files/one.yaml", &UPDATE.replace("latest", "4.16.21"));
     assert_eq!(ben.states(), "one.yaml unplanned");
     let reached = ben.act("one.yaml", "start", &consent(&planned));
     assert_eq!(reached["state"], "done", "{reached}");
@@ -156,10 +152,7 @@ fn a_file_starts_once_with_the_plan_that_was_shown_and_asks_when_it_has_changed(
     assert_eq!(changed["state"], "changed", "{changed}");
     let replanned = ana.act("one.yaml", "start", &consent(&changed));
     assert_eq!(replanned["state"], "ready", "{replanned}");
-    assert!(matches!(
-        served.await_end(first),
-        Event::RunCancelled { .. }
-    ));
+    assert!(matches!(served.await_end(first), Event::RunCancelled { .. }));
     assert_eq!(served.runs().len(), 1);
     ana.act("one.yaml", "start", &consent(&replanned));
     let (by, approvals) = start_of(&served, served.runs()[1]);
@@ -227,9 +220,7 @@ fn nothing_starts_while_the_journal_lacks_a_rule_of_the_server() {
     ana.post("/one.yaml/start", &consent);
     try_until("the refusal", || {
         let now = ana.get("/one.yaml").body;
-        now.contains("that the journal lacks")
-            .then_some(())
-            .ok_or(now)
+        now.contains("that the journal lacks").then_some(()).ok_or(now)
     });
     assert_eq!(served.runs(), []);
 }
@@ -245,10 +236,8 @@ fn a_server_whose_login_may_not_write_the_replica_starts_no_run() {
 #[test]
 fn only_an_approver_starts_a_cluster_that_an_approver_has_skipped() {
     let served = serving("ben operator *\n");
-    let file = UPDATE.replace(
-        "approve: '*'",
-        "clusters: [{contexts: sim-*}]\nwaves: [{name: all}]",
-    );
+    let file =
+        UPDATE.replace("approve: '*'", "clusters: [{contexts: sim-*}]\nwaves: [{name: all}]");
     write(&served, "files/one.yaml", &file);
     let [ana, ben] = ["ana", "ben"].map(|name| Person(&served, name));
     let planned = ben.ready("one.yaml", 0);
@@ -287,14 +276,8 @@ fn only_an_approver_starts_a_cluster_that_an_approver_has_skipped() {
     assert!([202, 403].contains(&refused.status), "{refused:?}");
     try_until("the refusal", || {
         let error = ben.get("/one.yaml").json()["error"].to_string();
-        error
-            .contains("would undo a skip")
-            .then_some(())
-            .ok_or(error)
+        error.contains("would undo a skip").then_some(()).ok_or(error)
     });
     assert_eq!(served.runs(), runs);
-    assert_eq!(
-        ana.act("one.yaml", "start", &consent(&planned))["state"],
-        "open"
-    );
+    assert_eq!(ana.act("one.yaml", "start", &consent(&planned))["state"], "open");
 }

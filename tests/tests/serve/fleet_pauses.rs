@@ -39,9 +39,7 @@ fn the_page_and_the_command_reach_a_run_that_a_colleague_has_adopted() {
         let adopted = colleague.run(&["adopt", "--no-drive"]);
         assert_eq!(colleague.runs(), [run], "{adopted:?}");
         server.restart();
-        poll("the server to see the adoption", || {
-            server.log().contains("adopted").then_some(())
-        });
+        poll("the server to see the adoption", || server.log().contains("adopted").then_some(()));
 
         if is_on_page {
             let pause = team::request(&server, "ana", "POST", &format!("/runs/{fleet}/pause"));
@@ -60,11 +58,9 @@ fn it_waits_behind_the_pause_of_a_colleague_and_is_lifted_alone() {
     let act = |server: &Served, name, run, action, reason: &str| {
         team::act(server, name, run, action, &json!({"reason": reason}))
     };
-    for (name, run, reason) in [
-        ("ben", run, "BEN-1"),
-        ("ana", run, "BAD-DISK"),
-        ("ana", fleet, "WHOLE-FLEET"),
-    ] {
+    for (name, run, reason) in
+        [("ben", run, "BEN-1"), ("ana", run, "BAD-DISK"), ("ana", fleet, "WHOLE-FLEET")]
+    {
         let answer = act(&server, name, run, "pause", reason);
         assert_eq!(answer.status, 200, "{reason}: {}", answer.body);
     }

@@ -9,11 +9,7 @@ use crate::html::{assert_says, words};
 fn an_operator_freezes_a_cluster_and_lifts_that_after_its_run() {
     let mut served = Served::new();
     served.simulate(1, &["--nodes", "3+2"]);
-    team::serve(
-        &mut served,
-        "ana viewer other\nben operator *\ncy approver *\n",
-        &[],
-    );
+    team::serve(&mut served, "ana viewer other\nben operator *\ncy approver *\n", &[]);
     let run = served.start_gated(0);
     let gate = served.await_gate(run);
     let get = |path: &str| team::request(&served, "ben", "GET", path).send();
@@ -49,17 +45,11 @@ fn an_operator_freezes_a_cluster_and_lifts_that_after_its_run() {
         Some(page).filter(|it| words(it).contains("Frozen until someone lifts it "))
     });
     assert_eq!(page.matches("INC-7").count(), 1, "{}", words(&page));
-    assert_says(
-        &page,
-        &["once the freeze is lifted", "2 nodes of pool worker"],
-    );
+    assert_says(&page, &["once the freeze is lifted", "2 nodes of pool worker"]);
     let runbook = served.succeed(&["status", &run.to_string(), "-o", "runbook"]);
     assert!(runbook.contains(r#""paused":false"#), "{runbook}");
 
-    assert_eq!(
-        team::act(&served, "ben", run, "cancel", &json!({})).status,
-        200
-    );
+    assert_eq!(team::act(&served, "ben", run, "cancel", &json!({})).status, 200);
     served.await_end(run);
     assert_says(&get(&freezes).body, &["Frozen until someone lifts it"]);
     let pages = ["/".to_owned(), format!("/runs/{run}")];
@@ -76,10 +66,7 @@ fn an_operator_freezes_a_cluster_and_lifts_that_after_its_run() {
     assert_eq!(need, left);
     assert_eq!(post("cy").form(&[id]).send().status, 403);
     let answer = post("ben").form(&[id]).send();
-    assert_says(
-        &answer.body,
-        &["ben has lifted", "The cluster is not frozen."],
-    );
+    assert_says(&answer.body, &["ben has lifted", "The cluster is not frozen."]);
     let [tonight, now] = pages.map(|page| words(&get(&page).body));
     assert!(!tonight.contains("Freezes ") && !now.contains("The cluster is frozen"));
 }

@@ -26,13 +26,8 @@ pub(crate) fn write_with_mode(served: &Served, name: &str, text: &str, mode: u32
 
 pub(crate) fn proxy_address(served: &Served) -> SocketAddr {
     let log = served.log();
-    let found = log
-        .lines()
-        .find_map(|line| line.strip_prefix("listening for the proxy on "));
-    found
-        .expect("it is logged")
-        .parse()
-        .expect("it is an address")
+    let found = log.lines().find_map(|line| line.strip_prefix("listening for the proxy on "));
+    found.expect("it is logged").parse().expect("it is an address")
 }
 
 fn note(address: SocketAddr, run: RunId) -> HttpRequest {
@@ -67,15 +62,7 @@ fn only_health_checks_need_no_login() {
     let (mut served, run) = with_run();
     served.serve(&[]);
     let page = format!("/runs/{run}");
-    for path in [
-        "/",
-        "/runs",
-        &page,
-        "/api/v1/runs",
-        "/events",
-        "/metrics",
-        "/assets/../runs",
-    ] {
+    for path in ["/", "/runs", &page, "/api/v1/runs", "/events", "/metrics", "/assets/../runs"] {
         let bare = served.request("GET", path);
         let wrong = bare.clone().bearer(&served.token()[1..]);
         let named = bare.clone().header("X-Forwarded-User", "ben");
@@ -91,11 +78,7 @@ fn only_health_checks_need_no_login() {
         let answer = served.request("GET", path).send();
         assert_eq!((answer.status, answer.body.as_str()), (200, "ok\n"));
     }
-    for answer in [
-        served.get("/"),
-        served.get("/api/v1/x"),
-        served.request("PUT", "/").send(),
-    ] {
+    for answer in [served.get("/"), served.get("/api/v1/x"), served.request("PUT", "/").send()] {
         let policy = answer.header("content-security-policy").unwrap_or_default();
         assert!(policy.starts_with("default-src 'none'"), "{answer:?}");
         assert_eq!(answer.header("x-content-type-options"), Some("nosniff"));
@@ -109,18 +92,10 @@ fn a_token_in_the_address_becomes_a_cookie_that_survives_a_restart() {
     let (mut served, _) = with_run();
     served.serve(&[]);
     let token = served.token().to_owned();
-    let answer = served
-        .request("GET", &format!("/runs?token={token}&state=parked"))
-        .send();
-    assert_eq!(
-        (answer.status, answer.header("location")),
-        (303, Some("/runs?state=parked"))
-    );
+    let answer = served.request("GET", &format!("/runs?token={token}&state=parked")).send();
+    assert_eq!((answer.status, answer.header("location")), (303, Some("/runs?state=parked")));
     let set = answer.header("set-cookie").unwrap_or_default();
-    assert!(
-        set.starts_with(&format!("windlass-{}=", served.address().port())),
-        "{set}"
-    );
+    assert!(set.starts_with(&format!("windlass-{}=", served.address().port())), "{set}");
     assert!(set.ends_with("; HttpOnly; SameSite=Strict"), "{set}");
     assert!(!set.contains(&token));
     let wrong = served.request("GET", "/?token=0123456789abcdef").send();
@@ -133,33 +108,16 @@ fn a_token_in_the_address_becomes_a_cookie_that_survives_a_restart() {
     served.restart();
     assert_eq!(served.token(), token);
     let cookie = cookie_of(&answer);
-    let with = |cookie: &str| {
-        served
-            .request("GET", "/api/v1/runs")
-            .header("Cookie", cookie)
-            .send()
-    };
+    let with = |cookie: &str| served.request("GET", "/api/v1/runs").header("Cookie", cookie).send();
     assert_eq!(with(&format!("other=é; {cookie}")).status, 200);
-    assert_eq!(
-        with(&cookie.replacen("=.", "=YmVu.", 1)).status,
-        401,
-        "another name"
-    );
-    assert_eq!(
-        with(&cookie.replacen("=.", "=.9", 1)).status,
-        401,
-        "a later expiry"
-    );
+    assert_eq!(with(&cookie.replacen("=.", "=YmVu.", 1)).status, 401, "another name");
+    assert_eq!(with(&cookie.replacen("=.", "=.9", 1)).status, 401, "a later expiry");
     let (_, value) = cookie.split_once('=').expect("it has a value");
     let as_ticket = served.request("GET", &format!("/?ticket={value}")).send();
     assert_eq!(as_ticket.status, 401);
     let logout = served.request("POST", "/logout").send();
     assert_eq!(with(&cookie_of(&logout)).status, 401);
-    let file = served
-        .journal()
-        .join("serve.token")
-        .metadata()
-        .expect("it exists");
+    let file = served.journal().join("serve.token").metadata().expect("it exists");
     assert_eq!(file.permissions().mode() & 0o777, 0o600);
     assert!(!served.log().contains(&token));
 }
@@ -176,15 +134,10 @@ fn a_login_returns_only_to_our_own_pages() {
         ("https://other.example", "/"),
     ] {
         let login = served.request("POST", "/login");
-        let answer = login
-            .form(&[("token", served.token()), ("next", next)])
-            .send();
+        let answer = login.form(&[("token", served.token()), ("next", next)]).send();
         assert_eq!(answer.header("location"), Some(location), "{next}");
     }
-    let linked = served
-        .request("GET", "/runs")
-        .header("Sec-Fetch-Site", "cross-site")
-        .send();
+    let linked = served.request("GET", "/runs").header("Sec-Fetch-Site", "cross-site").send();
     assert_eq!(linked.header("refresh"), Some("0; url=/login?next=%2Fruns"));
 }
 
@@ -210,24 +163,10 @@ fn a_browser_gets_no_cookie_for_a_host_that_other_servers_share() {
         let login = served.request("POST", "/login").header("Host", host);
         let login = login.header("Origin", origin.unwrap_or(&own));
         let answer = login.form(&[("token", served.token())]).send();
-        assert_eq!(
-            answer.header("set-cookie").is_some(),
-            has_cookie,
-            "{url} {host}"
-        );
-        assert_eq!(
-            answer.header("refresh").is_none(),
-            has_cookie,
-            "{url} {host}"
-        );
+        assert_eq!(answer.header("set-cookie").is_some(), has_cookie, "{url} {host}");
+        assert_eq!(answer.header("refresh").is_none(), has_cookie, "{url} {host}");
         // Only a login learns the private host.
-        assert!(
-            !served
-                .request("GET", "/")
-                .send()
-                .body
-                .contains(".localhost")
-        );
+        assert!(!served.request("GET", "/").send().body.contains(".localhost"));
     }
 }
 
@@ -254,10 +193,7 @@ fn a_change_must_come_from_our_own_origin() {
         assert_eq!(answer.status, status, "{header}: {value}");
     }
     for request in [login, change.bearer(served.token())] {
-        assert_eq!(
-            request.header("Sec-Fetch-Site", "cross-site").send().status,
-            403
-        );
+        assert_eq!(request.header("Sec-Fetch-Site", "cross-site").send().status, 403);
     }
     assert_eq!(note_authors(&served, run), ["Zoë B", "Zoë B"]);
 }
@@ -277,10 +213,7 @@ fn only_our_own_host_names_are_answered() {
         ("192.0.2.1", 403),
         ("", 403),
     ] {
-        let answer = served
-            .request("GET", "/healthz")
-            .header("Host", host)
-            .send();
+        let answer = served.request("GET", "/healthz").header("Host", host).send();
         assert_eq!(answer.status, status, "{host}");
     }
 }
@@ -292,26 +225,15 @@ fn a_token_file_names_people_and_limits_viewers() {
     write_with_mode(&served, "tokens", &format!("{viewer}ben {BEN}\n"), 0o600);
     served.serve(&["--token-file", "tokens"]);
     let address = served.address();
-    let login = served
-        .request("POST", "/login")
-        .form(&[("token", BEN), ("name", "not ben")]);
+    let login = served.request("POST", "/login").form(&[("token", BEN), ("name", "not ben")]);
     let by_cookie = note(address, run).header("Cookie", &cookie_of(&login.send()));
     let by_cookie = by_cookie.header("Sec-Fetch-Site", "same-origin");
     assert_eq!(by_cookie.send().status, 200);
     assert_eq!(note(address, run).bearer(BEN).send().status, 200);
     assert_eq!(note(address, run).bearer(VIEWER).send().status, 403);
-    let form = served
-        .request("POST", &format!("/runs/{run}/cancel"))
-        .form(&[]);
+    let form = served.request("POST", &format!("/runs/{run}/cancel")).form(&[]);
     assert_eq!(form.bearer(VIEWER).send().status, 403);
-    assert_eq!(
-        served
-            .request("GET", "/api/v1/runs")
-            .bearer(VIEWER)
-            .send()
-            .status,
-        200
-    );
+    assert_eq!(served.request("GET", "/api/v1/runs").bearer(VIEWER).send().status, 200);
     assert!(!served.journal().join("serve.token").exists());
 
     served.kill();
@@ -347,17 +269,8 @@ fn the_proxy_socket_is_private_and_replaced_after_a_crash() {
     served.kill();
     served.restart();
     let socket = served.path("proxy.sock");
-    assert_eq!(
-        socket.metadata().expect("it exists").permissions().mode() & 0o777,
-        0o660
-    );
-    let once = [
-        "--unix-socket",
-        "proxy.sock",
-        "http://localhost/api/v1/runs",
-        "-H",
-        "X-User: cy",
-    ];
+    assert_eq!(socket.metadata().expect("it exists").permissions().mode() & 0o777, 0o660);
+    let once = ["--unix-socket", "proxy.sock", "http://localhost/api/v1/runs", "-H", "X-User: cy"];
     assert!(curl(&served, &once).stdout.starts_with(b"HTTP/1.1 200"));
     let twice = [&once[..], &["-H", "X-User: ben"]].concat();
     assert!(curl(&served, &twice).stdout.starts_with(b"HTTP/1.1 401"));
@@ -370,21 +283,13 @@ fn tls_is_served_with_a_secure_cookie() {
     let mut served = Served::new();
     let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("it is made");
     write_with_mode(&served, "tls.crt", &issued.cert.pem(), 0o644);
-    write_with_mode(
-        &served,
-        "tls.key",
-        &issued.signing_key.serialize_pem(),
-        0o600,
-    );
+    write_with_mode(&served, "tls.key", &issued.signing_key.serialize_pem(), 0o600);
     served.serve(&["--tls-cert", "tls.crt", "--tls-key", "tls.key"]);
     assert!(served.request("GET", "/healthz").try_send().is_err());
     assert!(served.login_url().starts_with("https://127.0.0.1:"));
     let port = served.address().port();
     let link = format!("https://localhost:{port}/?token={}", served.token());
-    let output = curl(
-        &served,
-        &["--cacert", "tls.crt", "-H", "Sec-Fetch-Site: none", &link],
-    );
+    let output = curl(&served, &["--cacert", "tls.crt", "-H", "Sec-Fetch-Site: none", &link]);
     let answer = String::from_utf8_lossy(&output.stdout);
     assert!(answer.contains("SameSite=Strict; Secure\r\n"), "{output:?}");
 }
@@ -403,14 +308,8 @@ fn bodies_streams_and_silent_clients_are_limited() {
     assert_eq!(events.stream().status, 503);
     assert_eq!(served.get("/api/v1/runs").status, 200);
     drop(streams);
-    poll("a free stream", || {
-        (events.stream().status == 200).then_some(())
-    });
+    poll("a free stream", || (events.stream().status == 200).then_some(()));
 
-    silent
-        .set_read_timeout(Some(WAIT_LIMIT))
-        .expect("it is a socket");
-    silent
-        .read_to_end(&mut Vec::new())
-        .expect("the server hangs up");
+    silent.set_read_timeout(Some(WAIT_LIMIT)).expect("it is a socket");
+    silent.read_to_end(&mut Vec::new()).expect("the server hangs up");
 }

@@ -33,9 +33,7 @@ fn resume_drives_every_known_cluster_unless_a_context_is_named() {
     let before = counts();
 
     let worker = resume(&served, &["--context", &served.contexts()[1]]);
-    poll("the named cluster's run", || {
-        (counts()[1] > before[1]).then_some(())
-    });
+    poll("the named cluster's run", || (counts()[1] > before[1]).then_some(()));
     let status = served.succeed(&["status", &runs[0].to_string()]);
     assert!(
         status.contains("not running; continue with `windlass --context sim-1 resume"),
@@ -45,18 +43,14 @@ fn resume_drives_every_known_cluster_unless_a_context_is_named() {
 
     // The current context is the first cluster's, and the worker's is the second's.
     served.succeed(&["resume", &runs[0].to_string(), "--detach"]);
-    poll("the run that was handed over", || {
-        (counts()[0] > before[0]).then_some(())
-    });
+    poll("the run that was handed over", || (counts()[0] > before[0]).then_some(()));
     let again = served.run(&["resume", &runs[0].to_string()]);
     assert_eq!(again.status.code(), Some(5), "{again:?}");
 
     drop(worker);
     let before = counts();
     let _worker = resume(&served, &[]);
-    poll("both runs", || {
-        (counts() == before.map(|count| count + 1)).then_some(())
-    });
+    poll("both runs", || (counts() == before.map(|count| count + 1)).then_some(()));
 }
 
 #[test]

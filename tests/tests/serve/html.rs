@@ -13,9 +13,7 @@ pub(crate) const SECRET: &str = "tangerine-walrus";
 /// The text of a page, with single spaces where its tags were.
 pub(crate) fn words(html: &str) -> String {
     let pieces = html.split('<').filter_map(|piece| piece.split_once('>'));
-    let words: Vec<&str> = pieces
-        .flat_map(|(_, text)| text.split_whitespace())
-        .collect();
+    let words: Vec<&str> = pieces.flat_map(|(_, text)| text.split_whitespace()).collect();
     words.join(" ")
 }
 

@@ -47,10 +47,7 @@ fn serve(served: &mut Served) -> HookReceiver {
     let receiver = HookReceiver::start();
     let hook = json!({"type": "webhook", "url": receiver.url("hook")});
     let script = r#"echo "$WINDLASS_EVENT: $WINDLASS_TEXT" >> calls"#;
-    configure(
-        served,
-        &json!({"command": script, "targets": {"hook": hook}}),
-    );
+    configure(served, &json!({"command": script, "targets": {"hook": hook}}));
     served.serve(&[]);
     await_idle(served, "hook");
     receiver
@@ -66,10 +63,7 @@ fn an_undone_change_is_shown_everywhere_and_notified_once() {
     for command in ["history", "status", "explain"] {
         let text = served.succeed(&[command, &id]);
         assert!(text.contains(&line), "{text}");
-        assert!(
-            !text.contains("signal") && !text.contains("nothing is wrong"),
-            "{text}"
-        );
+        assert!(!text.contains("signal") && !text.contains("nothing is wrong"), "{text}");
     }
     let page = served.get(&format!("/runs/{id}")).body;
     assert_eq!(page.matches(&line).count(), 1, "{page}");
@@ -78,17 +72,11 @@ fn an_undone_change_is_shown_everywhere_and_notified_once() {
     assert_eq!(status["interference"][0]["times"], 2);
 
     let calls = await_lines(&served, "calls", 1);
-    assert!(
-        calls[0].contains(&format!("interference: {line} (seen 2 times or more")),
-        "{calls:?}"
-    );
+    assert!(calls[0].contains(&format!("interference: {line} (seen 2 times or more")), "{calls:?}");
     served.terminate();
     served.restart();
     await_idle(&served, "hook");
-    assert_eq!(
-        types(&receiver.posts("hook")),
-        ["windlass.run.interference"]
-    );
+    assert_eq!(types(&receiver.posts("hook")), ["windlass.run.interference"]);
 }
 
 #[test]
@@ -98,10 +86,7 @@ fn an_ended_run_promises_neither_a_restore_nor_a_revert() {
     with_paused_pool(&served, vec![undone(), Event::RunFailed { error }]);
     let status = served.succeed(&["status"]);
     assert!(status.contains(&format!("{WHAT} (seen at ")), "{status}");
-    assert!(
-        status.contains("temporary changes (not reverted)"),
-        "{status}"
-    );
+    assert!(status.contains("temporary changes (not reverted)"), "{status}");
 }
 
 #[test]
@@ -116,15 +101,9 @@ fn an_expired_step_is_no_failure() {
     let receiver = serve(&mut served);
     let history = served.succeed(&["history"]);
     let line = "not started: #1 unpause pool worker: its window has closed";
-    assert!(
-        history.contains(line) && !history.contains("failed"),
-        "{history}"
-    );
+    assert!(history.contains(line) && !history.contains("failed"), "{history}");
     let timeline = served.get(&format!("/runs/{run}/timeline")).body;
-    assert!(
-        timeline.contains("not started") && !timeline.contains(">failed<"),
-        "{timeline}"
-    );
+    assert!(timeline.contains("not started") && !timeline.contains(">failed<"), "{timeline}");
     assert!(receiver.posts("hook").is_empty());
 }
 
@@ -151,10 +130,7 @@ fn a_gate_that_asks_again_after_an_approval_in_advance_is_open() {
     let receiver = serve(&mut served);
     for command in ["status", "explain"] {
         let text = served.succeed(&[command]);
-        assert!(
-            text.contains(news) && text.contains("windlass approve"),
-            "{text}"
-        );
+        assert!(text.contains(news) && text.contains("windlass approve"), "{text}");
     }
     assert!(served.get(&format!("/runs/{run}")).body.contains(news));
     assert_eq!(types(&receiver.posts("hook")), ["windlass.gate.opened"]);
@@ -173,11 +149,7 @@ fn without_a_worker_the_guard_is_explained_with_its_age_and_the_way_to_lift_it()
     };
     with_paused_pool(&served, vec![guard]);
     let unchecked = String::from_utf8(served.run(&["leftovers"]).stdout).unwrap();
-    for text in [
-        served.succeed(&["status", "-v"]),
-        served.succeed(&["explain"]),
-        unchecked,
-    ] {
+    for text in [served.succeed(&["status", "-v"]), served.succeed(&["explain"]), unchecked] {
         assert!(
             text.contains("a policy refuses") && text.contains("the journal's record of"),
             "{text}"

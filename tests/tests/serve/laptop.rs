@@ -33,11 +33,7 @@ struct Site {
 impl Site {
     fn new(speed: f64) -> Self {
         let mut runtime = tokio::runtime::Builder::new_multi_thread();
-        let runtime = runtime
-            .worker_threads(1)
-            .enable_all()
-            .build()
-            .expect("a runtime");
+        let runtime = runtime.worker_threads(1).enable_all().build().expect("a runtime");
         let mut laptop = Served::new();
         let (sim, server) = runtime.block_on(async {
             let sim = Fixture::default().beginning_now().speed(speed).sim();
@@ -45,12 +41,7 @@ impl Site {
             (sim, server)
         });
         laptop.env("KUBECONFIG", laptop.path("sim/kubeconfig"));
-        Self {
-            laptop,
-            sim,
-            _server: server,
-            _runtime: runtime,
-        }
+        Self { laptop, sim, _server: server, _runtime: runtime }
     }
 
     fn other_machine(&self) -> Served {
@@ -94,26 +85,15 @@ impl Site {
             (0..4).map(|n| format!("--window={} 10:00-18:00 UTC", day + Duration::days(n)));
         let windows: Vec<String> = windows.collect();
         let mut all = vec!["--yes", "--expect-hop", "3h"];
-        all.extend(
-            windows
-                .iter()
-                .map(String::as_str)
-                .chain(args.iter().copied()),
-        );
+        all.extend(windows.iter().map(String::as_str).chain(args.iter().copied()));
         let (worker, run) = self.start(&all, "wait for the window");
-        (
-            worker,
-            run,
-            day.and_hms_opt(10, 0, 0).expect("it is a time").and_utc(),
-        )
+        (worker, run, day.and_hms_opt(10, 0, 0).expect("it is a time").and_utc())
     }
 
     fn edit_kubeconfig(&self, field: &str, value: &str) {
         let path = self.laptop.path("sim/kubeconfig");
         let text = fs::read_to_string(&path).expect("it can be read");
-        let (before, rest) = text
-            .split_once(&format!(" {field}: "))
-            .expect("it has the field");
+        let (before, rest) = text.split_once(&format!(" {field}: ")).expect("it has the field");
         let (_, after) = rest.split_once('\n').expect("its line ends");
         let new = self.laptop.path("sim/kubeconfig.new");
         fs::write(&new, format!("{before} {field}: {value}\n{after}")).expect("it can be written");
@@ -203,23 +183,11 @@ fn an_ended_login_is_reported_days_before_the_window() {
     site.edit_kubeconfig("token", "sim-first");
     let (worker, _, opens) = site.start_before_window(&[]);
     fs::write(&token, "sim-second").unwrap();
-    let fix = format!(
-        "blocked: can't continue unless this is fixed before {}",
-        shown(opens)
-    );
+    let fix = format!("blocked: can't continue unless this is fixed before {}", shown(opens));
     site.await_notification(&fix);
     assert!(site.notified().contains("oc login"), "{}", site.notified());
-    assert!(
-        worker.log().contains("the login has ended"),
-        "{}",
-        worker.log()
-    );
-    expect(
-        &site.laptop,
-        &["status"],
-        0,
-        &["held up by", "the login has ended"],
-    );
+    assert!(worker.log().contains("the login has ended"), "{}", worker.log());
+    expect(&site.laptop, &["status"], 0, &["held up by", "the login has ended"]);
 
     site.edit_kubeconfig("token", "sim-second");
     await_text("is no longer held up", || worker.log());
@@ -233,10 +201,7 @@ fn a_closed_terminal_and_the_window_that_is_then_missed_are_reported() {
     worker.signal(Signal::HUP);
     worker.signal(Signal::HUP);
     await_exit(&mut worker);
-    let stopped = format!(
-        "stopped: no runner drives this run; resume before {}\n",
-        shown(opens)
-    );
+    let stopped = format!("stopped: no runner drives this run; resume before {}\n", shown(opens));
     assert_eq!(site.notified(), stopped, "{}", worker.log());
 
     site.set_clock(opens + Duration::hours(10));
@@ -250,10 +215,7 @@ fn a_closed_terminal_and_the_window_that_is_then_missed_are_reported() {
     expect(&site.laptop, &["status", "-v"], 0, &[&continues]);
     let explained = expect(&site.laptop, &["explain"], 0, &[&missed, &next]);
     let (_, options) = explained.split_once("you can\n").unwrap();
-    assert!(
-        !options.lines().next().unwrap().contains("--now"),
-        "{options}"
-    );
+    assert!(!options.lines().next().unwrap().contains("--now"), "{options}");
 
     let worker = site.spawn(&["resume"]);
     site.await_notification(&format!("window-missed: {missed}"));
@@ -281,20 +243,15 @@ fn the_printed_command_keeps_a_run_going_without_a_terminal() {
     let shell = shell.current_dir(site.laptop.path("")).status().unwrap();
     assert!(shell.success(), "{line}");
 
-    let pid = site
-        .laptop
-        .await_history("a second worker", run, |records| {
-            Some(RunView::fold(records)?.resumes.get(1)?.pid)
-        });
+    let pid = site.laptop.await_history("a second worker", run, |records| {
+        Some(RunView::fold(records)?.resumes.get(1)?.pid)
+    });
     let log = || fs::read_to_string(site.laptop.journal().join("serve.log")).unwrap();
     await_text("listening on", log);
     let pid = Pid::from_raw(pid.cast_signed()).unwrap();
     kill_process(pid, Signal::TERM).unwrap();
     await_text("continues the open runs", log);
-    let stopped = format!(
-        "stopped: no runner drives this run; resume before {}\n",
-        shown(opens)
-    );
+    let stopped = format!("stopped: no runner drives this run; resume before {}\n", shown(opens));
     // The command can outlive the server.
     site.await_notification(&stopped);
     assert_eq!(site.notified(), stopped);
@@ -323,9 +280,7 @@ fn a_suspended_worker_hangs_no_command_and_is_sent_nothing() {
     worker.signal(Signal::CONT);
     site.laptop.succeed(&["note", "awake"]);
     let records = site.laptop.records(run);
-    let notes = records
-        .iter()
-        .filter(|it| matches!(it.event, Event::NoteAdded { .. }));
+    let notes = records.iter().filter(|it| matches!(it.event, Event::NoteAdded { .. }));
     assert_eq!(notes.count(), 1);
 }
 
@@ -335,9 +290,7 @@ fn a_wait_outlasts_a_night_without_a_network() {
     let (mut worker, run) = site.start(&["--yes"], "wait until the control plane");
     site.sim.service().cut_off(true);
     let morning = site.sim.clock().now() + Duration::hours(6);
-    poll("the morning", || {
-        (site.sim.clock().now() > morning).then_some(())
-    });
+    poll("the morning", || (site.sim.clock().now() > morning).then_some(()));
     site.await_notification("blocked: can't continue");
     assert!(!worker.has_ended(), "{}", worker.log());
     // Later, at this speed, one slow call during a restart of the API server is an outage too.
@@ -354,12 +307,7 @@ fn a_run_whose_cluster_is_gone_is_abandoned() {
     let (worker, run) = site.start(&["--yes"], "wait until the control plane");
     let abandon = ["cancel", "--abandon", "--reason", "it was deleted"];
     worker.terminate();
-    expect(
-        &site.laptop,
-        &abandon,
-        2,
-        &["answers, so its changes can be reverted"],
-    );
+    expect(&site.laptop, &abandon, 2, &["answers, so its changes can be reverted"]);
 
     fs::write(site.laptop.path("sim/token"), "sim-second").unwrap();
     site.edit_kubeconfig("token", "sim-first");
@@ -371,18 +319,10 @@ fn a_run_whose_cluster_is_gone_is_abandoned() {
     site.sim.service().cut_off(true);
     expect(&site.laptop, &["resume"], 1, &["--abandon"]);
     let left = "not reverted: pool worker is paused";
-    expect(
-        &site.laptop,
-        &abandon,
-        0,
-        &["counts as gone: the API server", left],
-    );
+    expect(&site.laptop, &abandon, 0, &["counts as gone: the API server", left]);
     let end = ["abandoned by ana", "it was deleted", left];
     expect(&site.laptop, &["explain"], 0, &end);
-    assert!(matches!(
-        site.laptop.await_end(run),
-        Event::RunCancelled { .. }
-    ));
+    assert!(matches!(site.laptop.await_end(run), Event::RunCancelled { .. }));
     site.laptop.succeed(&["export", "latest", "run.jsonl"]);
     expect(&site.laptop, &["replay", "run.jsonl"], 0, &["cancelled"]);
 }
@@ -398,12 +338,7 @@ fn another_machine_finds_a_lost_run_and_takes_it_over() {
     let found = format!("run {run:#} (eus-update) is open on this cluster");
     expect(&other, &["status"], 0, &["This is its replica"]);
     for (command, code) in [("resume", 4), ("leftovers", 0)] {
-        expect(
-            &other,
-            &[command],
-            code,
-            &[&found, "next: windlass adopt --from cluster"],
-        );
+        expect(&other, &[command], code, &[&found, "next: windlass adopt --from cluster"]);
     }
     let start = [&["start", "--yes"], &UPDATE[..]].concat();
     let ways_on = ["nothing was changed", "adopt --from cluster", REMOVAL];
@@ -419,31 +354,16 @@ fn another_machine_finds_a_lost_run_and_takes_it_over() {
     // The runner was killed at any moment, so its replica may lack a write that the lease shows.
     let adopted = other.run(&["adopt", "--from", "cluster", "--no-drive"]);
     let printed = String::from_utf8_lossy(&adopted.stderr);
-    let code = if printed.contains("the replica lacks") {
-        3
-    } else {
-        0
-    };
+    let code = if printed.contains("the replica lacks") { 3 } else { 0 };
     assert_eq!(adopted.status.code(), Some(code), "{printed}");
-    expect(
-        &other,
-        &["status", "-v"],
-        0,
-        &[&run.to_string(), "cluster: up to date"],
-    );
+    expect(&other, &["status", "-v"], 0, &[&run.to_string(), "cluster: up to date"]);
     expect(&site.laptop, &["resume"], 0, &["was adopted by"]);
 }
 
 #[test]
 fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
     let site = Site::new(6000.0);
-    let options = [
-        "--replica",
-        "none",
-        "--enforce-pause",
-        "--canary",
-        "canary=20%",
-    ];
+    let options = ["--replica", "none", "--enforce-pause", "--canary", "canary=20%"];
     let plan = [&["plan", "-o", "json"], &UPDATE[..], &options[2..]].concat();
     let plan: Value = serde_json::from_str(&site.laptop.succeed(&plan)).unwrap();
     let digest = ["--digest", plan["digest"].as_str().unwrap()];
@@ -457,9 +377,7 @@ fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
         let objects = objects.iter().flat_map(|kind| store.list(kind));
         let marks =
             objects.map(|it| json!([it["metadata"]["name"], it["metadata"]["annotations"]]));
-        marks
-            .filter(|mark| mark.to_string().contains("windlass"))
-            .count()
+        marks.filter(|mark| mark.to_string().contains("windlass")).count()
     };
     // The health checks work while the run waits at a gate.
     assert_eq!(marks(), 5, "three pools and two policies");
@@ -469,12 +387,7 @@ fn without_a_replica_a_new_run_takes_over_what_the_lost_one_marked() {
     expect(&other, &["leftovers"], 0, &["there is no journal", advice]);
     expect(&other, &["adopt", "--from", "cluster"], 4, &[advice]);
     let start = [&["start", "--yes"], &UPDATE[..]].concat();
-    expect(
-        &other,
-        &[&start[..], &["-v"]].concat(),
-        0,
-        &["take over canary pool", "completed"],
-    );
+    expect(&other, &[&start[..], &["-v"]].concat(), 0, &["take over canary pool", "completed"]);
     assert_eq!(marks(), 0);
 }
 
@@ -486,12 +399,7 @@ fn an_open_run_whose_role_lacks_secrets_goes_on_with_a_warning() {
     site.fail_secrets(FaultEffect::Forbidden);
     let worker = site.spawn(&["resume"]);
     await_text("is not copied to the cluster", || worker.log());
-    expect(
-        &site.laptop,
-        &["status"],
-        0,
-        &["permission missing: list secrets"],
-    );
+    expect(&site.laptop, &["status"], 0, &["permission missing: list secrets"]);
 }
 
 #[test]
@@ -505,12 +413,7 @@ fn a_default_replica_that_is_left_is_removed() {
         expect(&other, &["resume"], 4, &["is open on this cluster"]);
 
         site.resume_briefly(run, &["--replica", place]);
-        expect(
-            &other,
-            &["adopt", "--from", "cluster"],
-            4,
-            &["has no open run"],
-        );
+        expect(&other, &["adopt", "--from", "cluster"], 4, &["has no open run"]);
 
         // It was not marked as ended.
         site.resume_briefly(run, &["--replica", "cluster"]);
@@ -569,11 +472,8 @@ fn a_hop_without_a_worker_names_the_next_window_and_leaves_marked_figures() {
     let site = Site::new(1500.0);
     let today = site.sim.clock().now();
     let ends = today + Duration::days(2);
-    let window = format!(
-        "--window={} 00:00 to {} 00:00 UTC",
-        today.date_naive(),
-        ends.date_naive()
-    );
+    let window =
+        format!("--window={} 00:00 to {} 00:00 UTC", today.date_naive(), ends.date_naive());
     let (worker, run) = site.start(&["--yes", &window], "wait until the control plane");
     await_text("slowest", || {
         let output = site.laptop.run(&["history", "--operators"]);
@@ -587,18 +487,10 @@ fn a_hop_without_a_worker_names_the_next_window_and_leaves_marked_figures() {
     let _worker = site.spawn(&["resume"]);
     site.await_step(run, "wait until the control plane is at 4.18");
     expect(&site.laptop, &["history", "--operators"], 0, &[" timed"]);
-    expect(
-        &site.laptop,
-        &["history", "--nodes"],
-        0,
-        &["start not seen"],
-    );
+    expect(&site.laptop, &["history", "--nodes"], 0, &["start not seen"]);
     let compared = ["history", "latest", "--compare", "latest"];
     let compared = expect(&site.laptop, &compared, 0, &[" timed"]);
     let (_, pool) = compared.split_once("pool master").unwrap();
-    let figures = pool
-        .lines()
-        .skip(1)
-        .take_while(|line| line.starts_with(' '));
+    let figures = pool.lines().skip(1).take_while(|line| line.starts_with(' '));
     assert_eq!(figures.count(), 0, "{compared}");
 }

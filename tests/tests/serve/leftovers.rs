@@ -62,9 +62,7 @@ fn listed(served: &Served) -> Value {
         assert_eq!(output.status.success(), is_checked, "{notices}");
         Ok(serde_json::from_slice(&output.stdout).unwrap())
     });
-    let pairs = all
-        .iter()
-        .map(|it| (it["key"].as_str().unwrap(), it["in_force"].clone()));
+    let pairs = all.iter().map(|it| (it["key"].as_str().unwrap(), it["in_force"].clone()));
     pairs.collect()
 }
 
@@ -89,18 +87,10 @@ async fn a_deleted_policy_is_not_said_to_hold_the_nodes() {
     let (served, sim, _server) = cluster_of(ClusterShape::default().with_version("4.18.4")).await;
     let rest = windlass_activities::openshift::guard::policy::version_policy();
     sim.store().create(&POLICIES, rest).unwrap();
-    failed_with(
-        &served,
-        sim.cluster_id(),
-        &["admission-policy/windlass-tickets"],
-    );
+    failed_with(&served, sim.cluster_id(), &["admission-policy/windlass-tickets"]);
     try_until("the correction", || {
         let text = String::from_utf8(served.run(&["leftovers"]).stdout).unwrap();
-        if text.contains("windlass-tickets was lifted") {
-            Ok(())
-        } else {
-            Err(text)
-        }
+        if text.contains("windlass-tickets was lifted") { Ok(()) } else { Err(text) }
     });
 }
 
@@ -113,19 +103,12 @@ async fn a_pool_that_was_unpaused_by_hand_is_dropped_everywhere() {
     served.serve(&[]);
     let views = |run: &str| {
         let api = served.get(&format!("/api/v1/runs/{run}"));
-        [
-            served.succeed(&["status", run]),
-            served.succeed(&["explain", run]),
-            api.body,
-        ]
+        [served.succeed(&["status", run]), served.succeed(&["explain", run]), api.body]
     };
     assert_eq!(listed(&served), json!({PAUSE: true}));
     await_sample(&served, "windlass_held_changes{");
     for text in views(&run) {
-        assert!(
-            text.contains(PAUSE) && text.contains("still paused"),
-            "{text}"
-        );
+        assert!(text.contains(PAUSE) && text.contains("still paused"), "{text}");
     }
     assert!(served.get("/").body.contains(&format!("held-{run}")));
 
@@ -135,31 +118,18 @@ async fn a_pool_that_was_unpaused_by_hand_is_dropped_everywhere() {
     set_pause(&sim, true);
     assert_eq!(listed(&served), json!({}));
     poll("the gauge to go", || {
-        (!served
-            .get("/metrics")
-            .body
-            .contains("windlass_held_changes{"))
-        .then_some(())
+        (!served.get("/metrics").body.contains("windlass_held_changes{")).then_some(())
     });
     for text in [views(&run), views(&taken_over)].concat() {
-        assert!(
-            !text.contains(PAUSE) && !text.contains("still paused"),
-            "{text}"
-        );
+        assert!(!text.contains(PAUSE) && !text.contains("still paused"), "{text}");
     }
     assert!(!served.get("/").body.contains(&format!("held-{run}")));
     assert_eq!(sim.audit().records(), []);
 
     served.terminate();
     poll("both runs to be old enough", || {
-        let plan = served.succeed(&[
-            "journal",
-            "prune",
-            "--older-than",
-            "1s",
-            "--export-to",
-            "old",
-        ]);
+        let plan =
+            served.succeed(&["journal", "prune", "--older-than", "1s", "--export-to", "old"]);
         assert!(!plan.contains("temporary changes"), "{plan}");
         served.runs().is_empty().then_some(())
     });
@@ -172,23 +142,16 @@ async fn each_kind_of_change_is_listed_until_its_value_is_back() {
     let node = node["metadata"]["name"].as_str().unwrap();
     for (kind, namespace) in [(&SUBSCRIPTIONS, "default"), (&DEPLOYMENTS, "clusters-shop")] {
         let metadata = json!({"namespace": namespace, "name": "till"});
-        sim.store()
-            .restore(kind, json!({"metadata": metadata, "spec": {}}));
+        sim.store().restore(kind, json!({"metadata": metadata, "spec": {}}));
     }
     let set = |is_changed: bool| {
         edit(&sim, &NODES, None, node, |it| {
             it["spec"]["unschedulable"] = json!(is_changed);
         });
-        edit(
-            &sim,
-            &MACHINEHEALTHCHECKS,
-            Some("openshift-machine-api"),
-            "worker-health",
-            |it| {
-                let pause = json!({"cluster.x-k8s.io/paused": ""});
-                it["metadata"]["annotations"] = if is_changed { pause } else { json!({}) };
-            },
-        );
+        edit(&sim, &MACHINEHEALTHCHECKS, Some("openshift-machine-api"), "worker-health", |it| {
+            let pause = json!({"cluster.x-k8s.io/paused": ""});
+            it["metadata"]["annotations"] = if is_changed { pause } else { json!({}) };
+        });
         edit(&sim, &MACHINECONFIGPOOLS, None, "worker", |it| {
             it["metadata"]["annotations"]["windlass.dev/max-unavailable"] =
                 json!(r#"{"from":1,"to":2}"#);
@@ -214,10 +177,7 @@ async fn each_kind_of_change_is_listed_until_its_value_is_back() {
     ];
     failed_with(&served, sim.cluster_id(), &keys);
     set(true);
-    assert_eq!(
-        listed(&served),
-        Value::from_iter(keys.map(|key| (key, true)))
-    );
+    assert_eq!(listed(&served), Value::from_iter(keys.map(|key| (key, true))));
     set(false);
     assert_eq!(listed(&served), json!({}));
 }
@@ -232,15 +192,9 @@ async fn what_was_not_seen_or_belongs_to_an_open_run_stays() {
     failed_with(&served, sim.cluster_id(), &[vm, on_peer]);
     failed_with(&served, "far-away", &[far]);
     synthetic::write(&served.journal(), [holding(sim.cluster_id(), &[PAUSE])]);
-    assert_eq!(
-        listed(&served),
-        json!({vm: true, on_peer: null, far: null, PAUSE: false})
-    );
+    assert_eq!(listed(&served), json!({vm: true, on_peer: null, far: null, PAUSE: false}));
     let notices = String::from_utf8(served.run(&["leftovers"]).stderr).unwrap();
-    assert!(
-        notices.contains("can't check cluster far-away"),
-        "{notices}"
-    );
+    assert!(notices.contains("can't check cluster far-away"), "{notices}");
     assert!(!served.journal().join("reverted.json").exists());
 }
 
@@ -253,22 +207,13 @@ fn leftovers_call_no_one_and_their_run_takes_a_note() {
     assert!(!served.get("/clusters").body.contains("1 needs a person"));
 
     let before = served.records(run).len();
-    let answer = served.post(
-        &format!("/api/v1/runs/{run}/note"),
-        &json!({"text": "see INC-4"}),
-    );
+    let answer = served.post(&format!("/api/v1/runs/{run}/note"), &json!({"text": "see INC-4"}));
     assert_eq!(answer.status, 200, "{}", answer.body);
     assert_eq!(served.records(run).len(), before);
     for view in ["", "/logbook", "/report", "/export"] {
         let page = served.get(&format!("/runs/{run}{view}")).body;
-        assert!(
-            page.contains("Notes after the end") && page.contains("see INC-4"),
-            "{view}"
-        );
+        assert!(page.contains("Notes after the end") && page.contains("see INC-4"), "{view}");
     }
     let page = served.get(&format!("/runs/{run}")).body;
-    assert!(
-        page.contains("Add note") && !page.contains("--rest-of"),
-        "{page}"
-    );
+    assert!(page.contains("Add note") && !page.contains("--rest-of"), "{page}");
 }

@@ -21,10 +21,7 @@ const TOKEN: &str = "secret-0123456789abcdef";
 #[track_caller]
 fn check_refused(served: &Served, options: &str, code: i32, message: &str) {
     let mut command = served.command(&["serve"]);
-    command
-        .args(options.split(' '))
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
+    command.args(options.split(' ')).stdout(Stdio::piped()).stderr(Stdio::piped());
     if !options.starts_with("--listen") {
         command.args(["--listen", "127.0.0.1:0"]);
     }
@@ -48,56 +45,19 @@ fn bad_options_are_refused_before_the_journal_is_touched() {
     let issue =
         || rcgen::generate_simple_self_signed(["localhost".to_owned()]).expect("it is made");
     write_with_mode(&served, "a.crt", &issue().cert.pem(), 0o644);
-    write_with_mode(
-        &served,
-        "b.key",
-        &issue().signing_key.serialize_pem(),
-        0o600,
-    );
+    write_with_mode(&served, "b.key", &issue().signing_key.serialize_pem(), 0o600);
     for (options, code, message) in [
         ("--listen 0.0.0.0:0", 2, "needs TLS"),
         ("--tls-cert a.crt", 2, "--tls-key"),
-        (
-            "--tls-cert a.crt --tls-key b.key",
-            2,
-            "can't use a.crt with the key",
-        ),
-        (
-            "--tls-cert b.key --tls-key b.key",
-            2,
-            "holds no certificate",
-        ),
-        (
-            "--tls-cert a.crt --tls-key a.crt",
-            2,
-            "holds no private key",
-        ),
-        (
-            "--tls-cert none --tls-key b.key",
-            1,
-            "reading the certificate",
-        ),
+        ("--tls-cert a.crt --tls-key b.key", 2, "can't use a.crt with the key"),
+        ("--tls-cert b.key --tls-key b.key", 2, "holds no certificate"),
+        ("--tls-cert a.crt --tls-key a.crt", 2, "holds no private key"),
+        ("--tls-cert none --tls-key b.key", 1, "reading the certificate"),
         ("--url https://windlass.example/ops", 2, "--url takes"),
-        (
-            "--url https://ana:secret-1@windlass.example",
-            2,
-            "--url takes",
-        ),
-        (
-            "--proxy-listen 0.0.0.0:0 --proxy-header X-User",
-            2,
-            "neither a loopback",
-        ),
-        (
-            "--proxy-listen ./a.crt --proxy-header X-User",
-            5,
-            "can't listen on ./a.crt",
-        ),
-        (
-            "--proxy-listen 127.0.0.1:0 --proxy-header X:",
-            2,
-            "name of a header",
-        ),
+        ("--url https://ana:secret-1@windlass.example", 2, "--url takes"),
+        ("--proxy-listen 0.0.0.0:0 --proxy-header X-User", 2, "neither a loopback"),
+        ("--proxy-listen ./a.crt --proxy-header X-User", 5, "can't listen on ./a.crt"),
+        ("--proxy-listen 127.0.0.1:0 --proxy-header X:", 2, "name of a header"),
     ] {
         check_refused(&served, options, code, message);
     }
@@ -114,31 +74,11 @@ fn a_bad_token_file_is_refused_without_quoting_it() {
     for (text, mode, message) in [
         (format!("ana {TOKEN}"), 0o644, "other users have access"),
         ("# empty".to_owned(), 0o600, "has no token"),
-        (
-            "ana secret-1".to_owned(),
-            0o600,
-            "line 1: a token needs at least 16",
-        ),
-        (
-            format!("{TOKEN} ana"),
-            0o600,
-            "line 1: a token needs at least 16",
-        ),
-        (
-            format!("ana {TOKEN} readonly"),
-            0o600,
-            "line 1: only `read-only`",
-        ),
-        (
-            format!("ana {TOKEN}\nben {TOKEN}"),
-            0o600,
-            "line 2: an earlier line",
-        ),
-        (
-            format!("ana {TOKEN}\n{TOKEN}2"),
-            0o600,
-            "line 2: one of several",
-        ),
+        ("ana secret-1".to_owned(), 0o600, "line 1: a token needs at least 16"),
+        (format!("{TOKEN} ana"), 0o600, "line 1: a token needs at least 16"),
+        (format!("ana {TOKEN} readonly"), 0o600, "line 1: only `read-only`"),
+        (format!("ana {TOKEN}\nben {TOKEN}"), 0o600, "line 2: an earlier line"),
+        (format!("ana {TOKEN}\n{TOKEN}2"), 0o600, "line 2: one of several"),
     ] {
         write_with_mode(&served, "tokens", &text, mode);
         check_refused(&served, "--token-file tokens", 2, message);
@@ -158,29 +98,19 @@ fn a_second_server_on_the_journal_is_refused() {
 fn the_token_stays_out_of_logs() {
     let mut served = Served::new();
     let (log, stdout) = UnixStream::pair().expect("sockets can be made");
-    log.set_read_timeout(Some(WAIT_LIMIT))
-        .expect("it is a socket");
+    log.set_read_timeout(Some(WAIT_LIMIT)).expect("it is a socket");
     let mut command = served.command(&["serve", "--listen", "127.0.0.1:0"]);
     command.stdout(OwnedFd::from(stdout)).stderr(Stdio::null());
     let service = Running::spawn(&mut command);
     let line = BufReader::new(log).lines().next();
     drop(service);
     let line = line.expect("it prints a line").expect("it is text");
-    assert!(
-        line.starts_with("http://127.0.0.1:") && line.ends_with('/'),
-        "{line}"
-    );
+    assert!(line.starts_with("http://127.0.0.1:") && line.ends_with('/'), "{line}");
 
     served.serve(&["--hide-token", "-vv"]);
     let token = std::fs::read_to_string(served.journal().join("serve.token")).expect("it is saved");
     let token = token.trim();
-    assert_eq!(
-        served
-            .request("GET", &format!("/?token={token}"))
-            .send()
-            .status,
-        303
-    );
+    assert_eq!(served.request("GET", &format!("/?token={token}")).send().status, 303);
     assert!(served.terminate().success());
     assert!(!served.login_url().contains(token));
     assert!(!served.log().contains(token));
@@ -206,9 +136,7 @@ fn sigterm_releases_the_lease_and_leaves_the_run_resumable() {
     served.succeed(&["approve", &run.to_string(), &gate]);
     served.await_history("the next step", run, |records| {
         let mut later = records[approved..].iter();
-        later
-            .any(|record| matches!(record.event, Event::ActivityCompleted { .. }))
-            .then_some(())
+        later.any(|record| matches!(record.event, Event::ActivityCompleted { .. })).then_some(())
     });
 }
 
@@ -235,19 +163,12 @@ fn a_worker_that_fails_ends_the_command_and_calls_a_person() {
     synthetic::long(&served.journal(), 3);
     let run = synthetic::parked(&served.journal(), 1)[0];
     let mut failing = failing_server(&served);
-    let no_room = Rlimit {
-        current: Some(1),
-        maximum: Some(1),
-    };
+    let no_room = Rlimit { current: Some(1), maximum: Some(1) };
     prlimit(Some(Pid::from_child(&failing.0)), Resource::Fsize, no_room).expect("it is our child");
     served.run(&["note", &run.to_string(), "one write too many"]);
     let code = poll("the server to exit", || failing.0.try_wait().unwrap()).code();
     let log = std::io::read_to_string(failing.0.stderr.take().unwrap()).unwrap();
     assert_eq!(code, Some(1), "{log}");
     assert!(log.contains("00000001.seg"), "{log}");
-    assert_eq!(
-        types(&receiver.posts("hook")),
-        ["windlass.run.stopped"],
-        "{log}"
-    );
+    assert_eq!(types(&receiver.posts("hook")), ["windlass.run.stopped"], "{log}");
 }

@@ -37,29 +37,20 @@ fn with_hooks(receiver: &HookReceiver, names: &[&str]) -> Served {
         ((*name).to_owned(), settings)
     };
     let mut served = Served::new();
-    configure(
-        &mut served,
-        &json!({"targets": Value::Object(names.iter().map(hook).collect())}),
-    );
+    configure(&mut served, &json!({"targets": Value::Object(names.iter().map(hook).collect())}));
     served
 }
 
 /// Returns once all that was queued is delivered and remembered.
 #[track_caller]
 pub fn await_idle(served: &Served, target: &str) {
-    await_sample(
-        served,
-        &format!("windlass_notifications_pending{{target=\"{target}\"}} 0"),
-    );
+    await_sample(served, &format!("windlass_notifications_pending{{target=\"{target}\"}} 0"));
 }
 
 #[track_caller]
 fn await_outcome(served: &Served, target: &str, outcome: &str, count: usize) {
     let labels = format!("target=\"{target}\",outcome=\"{outcome}\"");
-    await_sample(
-        served,
-        &format!("windlass_notifications_total{{{labels}}} {count}"),
-    );
+    await_sample(served, &format!("windlass_notifications_total{{{labels}}} {count}"));
 }
 
 #[track_caller]
@@ -68,19 +59,11 @@ fn await_log(served: &Served, text: &str) {
 }
 
 pub fn types(posts: &[ReceivedPost]) -> Vec<Value> {
-    posts
-        .iter()
-        .map(|post| post.json()["type"].clone())
-        .collect()
+    posts.iter().map(|post| post.json()["type"].clone()).collect()
 }
 
 fn completed_run(served: &Served) -> RunId {
-    let events = vec![
-        started(&json!({})),
-        Event::RunCompleted {
-            output: Json::null(),
-        },
-    ];
+    let events = vec![started(&json!({})), Event::RunCompleted { output: Json::null() }];
     synthetic::write(&served.journal(), [events])[0]
 }
 
@@ -98,17 +81,10 @@ fn signature_matches_the_published_vector() {
     let signature = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=";
     let sign = |keys: &str| {
         let keys = WebhookKeys::parse(keys).unwrap();
-        keys.sign(
-            "msg_p5jXN8AQM9LWM0D4loKWxJek",
-            1_614_265_330,
-            r#"{"test": 2432232314}"#,
-        )
+        keys.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#)
     };
     assert_eq!(sign(key), signature);
-    assert_eq!(
-        sign(&format!("{key}\n{key}")),
-        format!("{signature} {signature}")
-    );
+    assert_eq!(sign(&format!("{key}\n{key}")), format!("{signature} {signature}"));
 }
 
 #[test]
@@ -126,18 +102,13 @@ fn a_gate_reaches_webhook_chat_and_command() {
         "mine": {"type": "command", "command": script},
     });
     configure(&mut served, &json!({"targets": targets}));
-    let run = synthetic::gated(
-        &served.journal(),
-        "Go? <!channel> & ``` https://ana:hunter2@x/",
-    );
+    let run = synthetic::gated(&served.journal(), "Go? <!channel> & ``` https://ana:hunter2@x/");
     served.serve(&[]);
 
     let post = receiver.await_posts("hook", 1).remove(0);
     let id = &post.headers["webhook-id"];
     let signed = format!("{id}.{}.{}", post.headers["webhook-timestamp"], post.body);
-    let signature = post.headers["webhook-signature"]
-        .strip_prefix("v1,")
-        .unwrap();
+    let signature = post.headers["webhook-signature"].strip_prefix("v1,").unwrap();
     let key = hmac::Key::new(hmac::HMAC_SHA256, KEY_BYTES);
     hmac::verify(&key, signed.as_bytes(), &BASE64.decode(signature).unwrap()).unwrap();
     assert_eq!(post.headers["content-type"], "application/cloudevents+json");
@@ -150,19 +121,8 @@ fn a_gate_reaches_webhook_chat_and_command() {
     let link = served.url(&format!("/runs/{run}"));
     let next = format!("windlass approve {run:#} {} --reason '…'", synthetic::GATE);
     assert_eq!((&data["link"], &data["next"]), (&json!(link), &json!(next)));
-    assert!(
-        data["cluster"]
-            .as_str()
-            .unwrap()
-            .starts_with(&format!("{run:#}"))
-    );
-    assert!(
-        data["explanation"]
-            .as_str()
-            .unwrap()
-            .contains(synthetic::GATE),
-        "{data}"
-    );
+    assert!(data["cluster"].as_str().unwrap().starts_with(&format!("{run:#}")));
+    assert!(data["explanation"].as_str().unwrap().contains(synthetic::GATE), "{data}");
     assert!(!post.body.contains("hunter2"), "{data}");
 
     let chat = receiver.await_posts("chat", 1)[0].json();
@@ -171,9 +131,7 @@ fn a_gate_reaches_webhook_chat_and_command() {
     assert!(said.contains(&next) && said.ends_with(&link), "{said}");
 
     let call = await_lines(&served, "calls", 1).remove(0);
-    let input = call
-        .strip_prefix(&format!("{id} gate {link} "))
-        .expect(&call);
+    let input = call.strip_prefix(&format!("{id} gate {link} ")).expect(&call);
     assert_eq!(serde_json::from_str::<Value>(input).unwrap()["next"], next);
 }
 
@@ -182,16 +140,10 @@ fn a_gate_reaches_webhook_chat_and_command() {
 #[test]
 fn each_answer_is_handled_and_delays_no_other_target() {
     let receiver = HookReceiver::start();
-    let moved = format!(
-        "307 Temporary Redirect\r\nlocation: {}",
-        receiver.url("elsewhere")
-    );
+    let moved = format!("307 Temporary Redirect\r\nlocation: {}", receiver.url("elsewhere"));
     receiver.answer("a-silent", &[SILENCE]);
     receiver.answer("broken", &["500 Internal Server Error", "200 OK"]);
-    receiver.answer(
-        "busy",
-        &["429 Too Many Requests\r\nretry-after: 2", "200 OK"],
-    );
+    receiver.answer("busy", &["429 Too Many Requests\r\nretry-after: 2", "200 OK"]);
     receiver.answer("moved", &[&moved]);
     let mut served = with_hooks(&receiver, &["a-silent", "broken", "busy", "moved"]);
     synthetic::gated(&served.journal(), "Go?");
@@ -203,14 +155,8 @@ fn each_answer_is_handled_and_delays_no_other_target() {
         let posts = receiver.posts(target);
         assert_eq!(posts.len(), 2);
         assert_eq!(posts[0].body, posts[1].body);
-        assert_eq!(
-            posts[0].headers["webhook-id"],
-            posts[1].headers["webhook-id"]
-        );
-        assert_ne!(
-            posts[0].headers["webhook-timestamp"],
-            posts[1].headers["webhook-timestamp"]
-        );
+        assert_eq!(posts[0].headers["webhook-id"], posts[1].headers["webhook-id"]);
+        assert_ne!(posts[0].headers["webhook-timestamp"], posts[1].headers["webhook-timestamp"]);
     }
     await_log(&served, "500 Internal Server Error; next attempt in 5 s");
     await_log(&served, "429 Too Many Requests; next attempt in 2 s");
@@ -221,10 +167,7 @@ fn each_answer_is_handled_and_delays_no_other_target() {
     for text in [served.log(), served.get("/metrics").body, ledger] {
         assert!(!text.contains(URL_SECRET), "{text}");
     }
-    assert!(
-        served.terminate().success(),
-        "a silent target does not hold up the end"
-    );
+    assert!(served.terminate().success(), "a silent target does not hold up the end");
 }
 
 #[test]
@@ -236,26 +179,16 @@ fn retry_after_and_gone_hold_back_all_messages_of_their_target() {
     let mut served = with_hooks(&receiver, &["busy", "gone", "well"]);
     synthetic::parked(&served.journal(), 3);
     served.serve(&[]);
-    await_sample(
-        &served,
-        "windlass_notification_target_disabled{target=\"gone\"} 1",
-    );
+    await_sample(&served, "windlass_notification_target_disabled{target=\"gone\"} 1");
     await_log(&served, "503 Service Unavailable; next attempt in 1 h");
     await_idle(&served, "well");
     assert!(served.terminate().success());
-    assert_eq!(
-        ["busy", "gone", "well"].map(|hook| receiver.posts(hook).len()),
-        [1, 1, 3]
-    );
+    assert_eq!(["busy", "gone", "well"].map(|hook| receiver.posts(hook).len()), [1, 1, 3]);
 
     served.restart();
     await_outcome(&served, "gone", "delivered", 3);
     await_sample(&served, "windlass_notifications_pending{target=\"busy\"} 3");
-    assert_eq!(
-        receiver.posts("busy").len(),
-        1,
-        "Retry-After outlasts a restart"
-    );
+    assert_eq!(receiver.posts("busy").len(), 1, "Retry-After outlasts a restart");
 }
 
 #[test]
@@ -278,17 +211,11 @@ fn silence_untrusted_certificates_and_proxies_fail_without_the_address() {
     synthetic::gated(&served.journal(), "Go?");
     served.serve(&[]);
     await_log(&served, "no answer within 1 s; next attempt in 5 s");
-    await_log(
-        &served,
-        "the command failed (exit status: 6): no route; next attempt in 5 s",
-    );
+    await_log(&served, "the command failed (exit status: 6): no route; next attempt in 5 s");
     await_log(&served, "can't notify untrusted (gate");
     await_log(&served, "can't notify proxied (gate");
     assert!(untrusted.all().is_empty() && receiver.posts("proxied").is_empty());
-    assert_eq!(
-        proxy.all()[0].path,
-        format!("127.1:{}", receiver.address.port())
-    );
+    assert_eq!(proxy.all()[0].path, format!("127.1:{}", receiver.address.port()));
     assert!(!served.log().contains(URL_SECRET), "{}", served.log());
 }
 
@@ -313,18 +240,11 @@ fn a_kill_between_sending_and_remembering_repeats_the_same_message() {
 
     served.kill();
     let ledger = served.journal().join("outbox.json");
-    assert_eq!(
-        fs::metadata(&ledger).unwrap().permissions().mode() & 0o777,
-        0o600
-    );
+    assert_eq!(fs::metadata(&ledger).unwrap().permissions().mode() & 0o777, 0o600);
     fs::write(ledger, "{torn").unwrap();
     served.restart();
     let posts = receiver.await_posts("hook", 3);
-    assert_eq!(
-        posts[2].json()["id"],
-        posts[0].json()["id"],
-        "ids come from the journal"
-    );
+    assert_eq!(posts[2].json()["id"], posts[0].json()["id"], "ids come from the journal");
     await_log(&served, "other past events are lost");
 }
 
@@ -347,18 +267,12 @@ fn events_while_down_are_sent_but_not_those_before_the_first_start() {
     };
     synthetic::write(&served.journal(), [vec![started(&json!({})), adopted]]);
     let hook = |name| json!({"type": "webhook", "url": receiver.url(name)});
-    configure(
-        &mut served,
-        &json!({"targets": {"hook": hook("hook"), "new": hook("new")}}),
-    );
+    configure(&mut served, &json!({"targets": {"hook": hook("hook"), "new": hook("new")}}));
     served.restart();
     await_idle(&served, "hook");
     await_idle(&served, "new");
     let posts = receiver.posts("hook");
-    assert_eq!(
-        types(&posts),
-        ["windlass.run.ended", "windlass.run.taken_over"]
-    );
+    assert_eq!(types(&posts), ["windlass.run.ended", "windlass.run.taken_over"]);
     assert_eq!(posts[0].json()["data"]["run"], ended.to_string());
     assert_eq!(posts[0].json()["data"]["status"], "completed");
     assert!(receiver.posts("new").is_empty(), "a new target starts now");
@@ -372,13 +286,7 @@ fn an_answered_gate_is_not_retried() {
     let run = synthetic::gated(&served.journal(), "Go?");
     served.serve(&[]);
     receiver.await_posts("hook", 1);
-    served.succeed(&[
-        "approve",
-        &run.to_string(),
-        synthetic::GATE,
-        "--reason",
-        "ok",
-    ]);
+    served.succeed(&["approve", &run.to_string(), synthetic::GATE, "--reason", "ok"]);
     await_outcome(&served, "hook", "withdrawn", 1);
     await_idle(&served, "hook");
 }
@@ -407,10 +315,7 @@ fn a_step_beyond_its_estimate_calls_no_one_before_the_server_has_read_its_cluste
         site: "eus.rs:1".to_owned(),
         approval: None,
     };
-    synthetic::write(
-        &served.journal(),
-        [vec![started(&json!({})), planned, waiting]],
-    );
+    synthetic::write(&served.journal(), [vec![started(&json!({})), planned, waiting]]);
     served.serve(&[]);
     await_idle(&served, "hook");
     let status = served.succeed(&["status", "-o", "json"]);
@@ -468,10 +373,7 @@ fn work_in_closing_window(served: &Served, minutes: i64) {
     let calendar = Calendar::from_flags(&[format!("daily {begins}-{ends} UTC")], &[], "UTC");
     let step = json!({"ActivityScheduled": {"command": 0, "activity": "await-control-plane",
         "class": "observe", "input": {}, "summary": "wait", "site": "a.rs:1"}});
-    let note = Event::NoteAdded {
-        by: "ana".to_owned(),
-        text: "time passes".to_owned(),
-    };
+    let note = Event::NoteAdded { by: "ana".to_owned(), text: "time passes".to_owned() };
     let mut history = vec![
         started(&json!({"windows": calendar.expect("the window is valid")})),
         serde_json::from_str(&step.to_string()).expect("it is an event"),
@@ -487,10 +389,7 @@ fn what_an_earlier_release_has_sent_is_not_sent_again() {
     let mut served = Served::new();
     let hook = json!({"type": "webhook", "url": receiver.url("hook")});
     let script = r#"echo "$WINDLASS_RUN" >> calls"#;
-    configure(
-        &mut served,
-        &json!({"command": script, "targets": {"hook": hook}}),
-    );
+    configure(&mut served, &json!({"command": script, "targets": {"hook": hook}}));
     let [told, untold] = [(); 2].map(|()| synthetic::gated(&served.journal(), "Go?"));
     let opened = served.records(told).pop().unwrap().at.as_micros();
     let key = format!("{told}/gate/{}/{opened}", synthetic::GATE);
@@ -501,24 +400,14 @@ fn what_an_earlier_release_has_sent_is_not_sent_again() {
     let outbox = json!({"known": [key], "queue": [queued], "quiet_until": 0});
     let ledger = json!({"through": 0, "outboxes": {"hook": outbox}});
     fs::write(served.journal().join("outbox.json"), ledger.to_string()).unwrap();
-    fs::write(
-        served.journal().join("notified.json"),
-        json!([key]).to_string(),
-    )
-    .unwrap();
+    fs::write(served.journal().join("notified.json"), json!([key]).to_string()).unwrap();
     served.serve(&[]);
     await_outcome(&served, "notify.command", "delivered", 1);
     await_idle(&served, "hook");
-    let data = receiver
-        .posts("hook")
-        .iter()
-        .map(|it| it.json()["data"].clone())
-        .collect::<Vec<_>>();
+    let data =
+        receiver.posts("hook").iter().map(|it| it.json()["data"].clone()).collect::<Vec<_>>();
     assert_eq!(data.len(), 2, "{data:?}");
-    assert_eq!(
-        (&data[0]["id"], &data[1]["run"]),
-        (&json!("msg_old"), &json!(untold))
-    );
+    assert_eq!((&data[0]["id"], &data[1]["run"]), (&json!("msg_old"), &json!(untold)));
     assert_eq!(await_lines(&served, "calls", 1), [format!("{untold:#}")]);
 }
 
@@ -542,10 +431,7 @@ fn only_a_target_that_groups_gets_resolved() {
     served.restart();
     let (gate, ended) = ("windlass.gate.opened", "windlass.run.ended");
     let resolved = "windlass.run.resolved";
-    assert_eq!(
-        types(&receiver.await_posts("pager", 3)),
-        [gate, ended, resolved]
-    );
+    assert_eq!(types(&receiver.await_posts("pager", 3)), [gate, ended, resolved]);
     await_idle(&served, "tickets");
     assert_eq!(types(&receiver.posts("tickets")), [gate, ended]);
 }
@@ -568,10 +454,7 @@ fn targets_choose_events_and_clusters() {
     await_idle(&served, "one");
     await_idle(&served, "late");
     assert_eq!(types(&receiver.posts("one")), ["windlass.run.parked"]);
-    assert_eq!(
-        receiver.posts("one")[0].json()["data"]["run"],
-        parked[0].to_string()
-    );
+    assert_eq!(receiver.posts("one")[0].json()["data"]["run"], parked[0].to_string());
     assert_eq!(types(&receiver.posts("late")), ["windlass.window.ending"]);
 }
 
@@ -583,18 +466,12 @@ fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
     let events = ["gate", "blocked", "ended"];
     let hook = json!({"type": "webhook", "url": receiver.url("hook"), "events": events});
     let script = r#"[ "$WINDLASS_EVENT" = stuck ] || echo "$WINDLASS_EVENT" >> calls"#;
-    configure(
-        &mut served,
-        &json!({"command": script, "targets": {"hook": hook}}),
-    );
+    configure(&mut served, &json!({"command": script, "targets": {"hook": hook}}));
     served.simulate(1, &["--nodes", "3+2"]);
     served.serve(&[]);
     let run = served.start_gated(0);
     let gate = served.await_gate(run);
-    assert_eq!(
-        receiver.await_posts("hook", 1)[0].json()["data"]["cluster"],
-        "sim"
-    );
+    assert_eq!(receiver.await_posts("hook", 1)[0].json()["data"]["cluster"], "sim");
     await_lines(&served, "calls", 1);
     await_idle(&served, "hook");
     assert!(served.terminate().success());
@@ -606,15 +483,8 @@ fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
     let (not_a_cluster, _) = HookReceiver::start_tls();
     fs::write(&path, format!("{before}{}{after}", not_a_cluster.address)).unwrap();
     served.restart();
-    let count = |kind: &str| {
-        types(&receiver.posts("hook"))
-            .iter()
-            .filter(|t| *t == kind)
-            .count()
-    };
-    poll("the outage", || {
-        (count("windlass.run.blocked") > 0).then_some(())
-    });
+    let count = |kind: &str| types(&receiver.posts("hook")).iter().filter(|t| *t == kind).count();
+    poll("the outage", || (count("windlass.run.blocked") > 0).then_some(()));
     await_sample(&served, "windlass_cluster_claimed{cluster=\"sim\"} 0");
     await_lines(&served, "calls", 2);
     assert!(served.terminate().success());
@@ -622,12 +492,7 @@ fn a_simulated_update_reports_its_gate_an_outage_and_its_end() {
     fs::write(&path, kubeconfig).unwrap();
     served.restart();
     served.succeed(&["reject", &run.to_string(), &gate, "--reason", "not tonight"]);
-    poll("the end", || {
-        (count("windlass.run.ended") > 0).then_some(())
-    });
+    poll("the end", || (count("windlass.run.ended") > 0).then_some(()));
     assert_eq!(count("windlass.gate.opened"), 1);
-    assert_eq!(
-        await_lines(&served, "calls", 3),
-        ["gate", "blocked", "ended"]
-    );
+    assert_eq!(await_lines(&served, "calls", 3), ["gate", "blocked", "ended"]);
 }

@@ -21,20 +21,11 @@ fn config_shows_targets_without_their_secrets() {
         table.contains("webhook; url from this file; key from this file; events gate"),
         "{table}"
     );
-    assert!(
-        table.contains("slack; url from $CHAT_URL; clusters prod"),
-        "{table}"
-    );
+    assert!(table.contains("slack; url from $CHAT_URL; clusters prod"), "{table}");
     let json = served.succeed(&["config", "-o", "json"]);
-    assert_eq!(
-        serde_json::from_str::<Value>(&json).unwrap()["targets"][2]["type"],
-        "command"
-    );
+    assert_eq!(serde_json::from_str::<Value>(&json).unwrap()["targets"][2]["type"], "command");
     for text in [table, json] {
-        assert!(
-            !text.contains(URL_SECRET) && !text.contains(&key()),
-            "{text}"
-        );
+        assert!(!text.contains(URL_SECRET) && !text.contains(&key()), "{text}");
     }
 }
 
@@ -46,49 +37,19 @@ fn a_wrong_target_is_refused_before_anything_starts() {
     let login = url.replace("://", "://ana:pw@");
     let cases = [
         (json!({"url": url}), "its type must be"),
-        (
-            json!({"type": "slack"}),
-            "it needs url, url-file or url-env",
-        ),
-        (
-            json!({"type": "slack", "url": url, "key": key()}),
-            "has no setting key",
-        ),
-        (
-            json!({"type": "slack", "url": url, "url-env": "A"}),
-            "more than one of url",
-        ),
-        (
-            json!({"type": "slack", "url": url, "events": ["gates"]}),
-            "there is no event gates",
-        ),
-        (
-            json!({"type": "slack", "url": url, "clusters": []}),
-            "at least one name",
-        ),
-        (
-            json!({"type": "slack", "url": url, "timeout": "1h"}),
-            "between 1s and 5m",
-        ),
-        (
-            json!({"type": "slack", "url-file": url}),
-            "say where the url is",
-        ),
+        (json!({"type": "slack"}), "it needs url, url-file or url-env"),
+        (json!({"type": "slack", "url": url, "key": key()}), "has no setting key"),
+        (json!({"type": "slack", "url": url, "url-env": "A"}), "more than one of url"),
+        (json!({"type": "slack", "url": url, "events": ["gates"]}), "there is no event gates"),
+        (json!({"type": "slack", "url": url, "clusters": []}), "at least one name"),
+        (json!({"type": "slack", "url": url, "timeout": "1h"}), "between 1s and 5m"),
+        (json!({"type": "slack", "url-file": url}), "say where the url is"),
         (json!({"type": "slack", "url-file": "missing"}), "missing"),
-        (
-            json!({"type": "slack", "url-env": "UNSET"}),
-            "UNSET is not set",
-        ),
-        (
-            json!({"type": "slack", "url": URL_SECRET}),
-            "not an https://",
-        ),
+        (json!({"type": "slack", "url-env": "UNSET"}), "UNSET is not set"),
+        (json!({"type": "slack", "url": URL_SECRET}), "not an https://"),
         (json!({"type": "slack", "url": plain}), "--allow-http"),
         (json!({"type": "slack", "url": login}), "a user or password"),
-        (
-            json!({"type": "webhook", "url": url, "key": URL_SECRET}),
-            "the key is not `whsec_`",
-        ),
+        (json!({"type": "webhook", "url": url, "key": URL_SECRET}), "the key is not `whsec_`"),
     ];
     for (target, fault) in cases {
         let mut served = Served::new();
@@ -97,14 +58,8 @@ fn a_wrong_target_is_refused_before_anything_starts() {
         let output = served.run(&["serve", "--listen", &receiver.address.to_string()]);
         let printed = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{printed}");
-        assert!(
-            printed.contains("line 5: target mine: ") && printed.contains(fault),
-            "{printed}"
-        );
-        assert!(
-            !printed.contains(URL_SECRET) && !printed.contains(&key()),
-            "{printed}"
-        );
+        assert!(printed.contains("line 5: target mine: ") && printed.contains(fault), "{printed}");
+        assert!(!printed.contains(URL_SECRET) && !printed.contains(&key()), "{printed}");
         assert!(!served.journal().exists());
     }
 }

@@ -44,10 +44,7 @@ fn server_with(suspension: Suspension) -> (Served, Served, RunId) {
 
 #[test]
 fn no_command_or_request_takes_an_adopted_run_for_the_servers_own() {
-    for (suspension, way_on) in [
-        (Suspension::Paused, "unpause"),
-        (Suspension::Parked, "resume"),
-    ] {
+    for (suspension, way_on) in [(Suspension::Paused, "unpause"), (Suspension::Parked, "resume")] {
         let (server, colleague, run) = server_with(suspension);
         let adopted = colleague.run(&["adopt", "--no-drive"]);
         assert_eq!(colleague.runs(), [run], "{adopted:?}");

@@ -37,10 +37,7 @@ fn an_empty_journal_says_how_to_start_a_run() {
     let mut served = Served::new();
     served.serve(&[]);
     let first = page(&served, "/");
-    assert_says(
-        &first,
-        &["Nothing needs a person", "No run is open", "--detach"],
-    );
+    assert_says(&first, &["Nothing needs a person", "No run is open", "--detach"]);
     assert_eq!(between(&first, "<title>", "<"), "Tonight · windlass");
     let style = between(&first, "rel=\"stylesheet\" href=\"", "\"");
     assert_eq!(served.request("GET", style).send().status, 200);
@@ -54,20 +51,9 @@ fn a_gate_is_approved_only_for_the_text_that_was_shown() {
     let run = synthetic::gated(&served.journal(), "Unpause pool worker?");
     served.serve(&[]);
     let first = page(&served, "/");
-    assert_says(
-        &first,
-        &[
-            "(1) Tonight",
-            "Unpause pool worker?",
-            "pool worker is paused",
-        ],
-    );
+    assert_says(&first, &["(1) Tonight", "Unpause pool worker?", "pool worker is paused"]);
     let shown = digest(&first, "approve");
-    let id = between(
-        between(&first, "/approve\"", "</form>"),
-        "name=\"form\" value=\"",
-        "\"",
-    );
+    let id = between(between(&first, "/approve\"", "</form>"), "name=\"form\" value=\"", "\"");
     served.kill();
     synthetic::reword_gate(&served.journal(), run, "Unpause all pools?");
     served.restart();
@@ -82,17 +68,11 @@ fn a_gate_is_approved_only_for_the_text_that_was_shown() {
     };
     let refused = approve(&shown);
     assert_eq!(refused.status, 409);
-    assert_says(
-        &refused.body,
-        &["Refused:", "Unpause all pools?", "change it) all is calm"],
-    );
+    assert_says(&refused.body, &["Refused:", "Unpause all pools?", "change it) all is calm"]);
     let accepted = approve(&digest(&refused.body, "approve"));
     assert_eq!(accepted.status, 303);
     let after = page(&served, accepted.header("location").unwrap());
-    assert_says(
-        &after,
-        &["worker: Your approval is recorded.", ": all is calm"],
-    );
+    assert_says(&after, &["worker: Your approval is recorded.", ": all is calm"]);
     let is_it = |record: &&Record| matches!(&record.event, Event::GateApproved { reason: Some(it), .. } if it == "all is\ncalm");
     assert_eq!(served.records(run).iter().filter(is_it).count(), 1);
     assert!(!page(&served, "/?done=Call+me&seal=0").contains("Call me"));
@@ -114,32 +94,17 @@ fn a_control_is_refused_once_the_run_has_changed() {
     let run = synthetic::parked(&served.journal(), 1)[0];
     served.serve(&[]);
     let before = page(&served, &format!("/runs/{run}"));
-    assert_says(
-        &before,
-        &["failed 10 times", "Retry step", "Resume run", "Cancel run"],
-    );
+    assert_says(&before, &["failed 10 times", "Retry step", "Resume run", "Cancel run"]);
     let unreached = submit(&served, run, "freezes", &[("reason", "INC-7")]);
-    assert_says(
-        &unreached.body,
-        &["nothing was frozen", "Your text: INC-7", "Freeze cluster"],
-    );
+    assert_says(&unreached.body, &["nothing was frozen", "Your text: INC-7", "Freeze cluster"]);
     let seen = digest(&before, "cancel");
-    assert_eq!(
-        submit(&served, run, "pause", &[("digest", &seen)]).status,
-        400
-    );
+    assert_eq!(submit(&served, run, "pause", &[("digest", &seen)]).status, 400);
     let fields = [("digest", seen.as_str()), ("reason", "lunch")];
     assert_eq!(submit(&served, run, "pause", &fields).status, 303);
     let refused = submit(&served, run, "cancel", &fields);
     assert_eq!(refused.status, 409);
-    assert_says(
-        &refused.body,
-        &["has changed since it was shown", "Unpause run"],
-    );
-    let fields = [
-        ("digest", &*digest(&refused.body, "cancel")),
-        ("reason", "too late"),
-    ];
+    assert_says(&refused.body, &["has changed since it was shown", "Unpause run"]);
+    let fields = [("digest", &*digest(&refused.body, "cancel")), ("reason", "too late")];
     assert_eq!(submit(&served, run, "cancel", &fields).status, 303);
     let after = page(&served, &format!("/runs/{run}"));
     assert_says(&after, &["being cancelled by", ": too late"]);
@@ -155,18 +120,8 @@ fn a_hundred_parked_runs_fit_into_100_kb() {
     let first = page(&served, "/");
     assert!(first.contains("windlass retry ") && !first.contains("windlass skip "));
     assert!(first.len() < 100_000, "{} bytes", first.len());
-    assert_says(
-        &first,
-        &[
-            "(100) Tonight",
-            "100 runs need a person",
-            "and 95 more runs",
-        ],
-    );
-    assert!(
-        runs.iter()
-            .all(|run| first.contains(&format!("/runs/{run}")))
-    );
+    assert_says(&first, &["(100) Tonight", "100 runs need a person", "and 95 more runs"]);
+    assert!(runs.iter().all(|run| first.contains(&format!("/runs/{run}"))));
 }
 
 #[test]
@@ -191,14 +146,8 @@ fn a_long_run_is_paged_and_searched() {
     assert_says(&tab("/logbook?step=12"), &step);
     assert!(older.contains("href=\"logbook?step=4898\""));
     assert_says(&tab("/logbook?kind=people"), &["2 of 2 lines"]);
-    assert_says(
-        &tab("/timeline?until=3"),
-        &["drain node worker-2 done", "3 of 4999 rows"],
-    );
-    assert_says(
-        &tab("/json?from=9999"),
-        &["pause-pool", "events 9999 to 10000 of 10000"],
-    );
+    assert_says(&tab("/timeline?until=3"), &["drain node worker-2 done", "3 of 4999 rows"]);
+    assert_says(&tab("/json?from=9999"), &["pause-pool", "events 9999 to 10000 of 10000"]);
 }
 
 #[test]
@@ -237,9 +186,7 @@ fn no_page_shows_markup_direction_marks_or_secrets() {
     let mut served = Served::new();
     let runs = [synthetic::hostile(&served.journal()), with_secret(&served)];
     served.serve(&[]);
-    let tabs = runs
-        .iter()
-        .flat_map(|run| TABS.map(|tab| format!("/runs/{run}{tab}")));
+    let tabs = runs.iter().flat_map(|run| TABS.map(|tab| format!("/runs/{run}{tab}")));
     for path in tabs.chain(["/".to_owned(), "/runs".to_owned()]) {
         let html = page(&served, &path);
         for forbidden in ["<script>", "<img id", "\u{202e}", " style=", SECRET] {
@@ -257,10 +204,7 @@ fn what_an_ended_run_left_behind_comes_with_its_command() {
     recorded(&served, "eus-update-r2-rejected");
     served.serve(&[]);
     let first = page(&served, "/");
-    assert_says(
-        &first,
-        &["2 changes left by ended runs", "oc patch mcp/worker"],
-    );
+    assert_says(&first, &["2 changes left by ended runs", "oc patch mcp/worker"]);
     // What the run said at its end comes before any command.
     let ending = between(&first, "Changes in place", "oc patch");
     assert_says(ending, &["rejected"]);
@@ -276,10 +220,7 @@ fn a_step_that_goes_well_is_offered_no_override() {
         let answer = served.get("/api/v1/runs/sim/explain").body;
         answer.contains("nothing is wrong").then_some(answer)
     });
-    assert!(
-        answer.contains(" --follow") && !answer.contains("--reason"),
-        "{answer}"
-    );
+    assert!(answer.contains(" --follow") && !answer.contains("--reason"), "{answer}");
 }
 
 #[test]
@@ -314,41 +255,23 @@ fn a_wait_for_a_window_has_countdowns_and_the_steps_to_come() {
     // The days until the window are not work.
     assert_says(&first, &["· about 3 h"]);
     let records = served.records(run);
-    let plan = records
-        .iter()
-        .find_map(|it| windlass_history::run::plan_signal::plan_in(&it.event));
+    let plan = records.iter().find_map(|it| windlass_history::run::plan_signal::plan_in(&it.event));
     let ends = plan.unwrap().ends().unwrap().to_datetime();
     let ends = ends.format("ends about %Y-%m-%d %H:%M UTC").to_string();
     assert_says(&first, &[&ends]);
     let status = served.succeed(&["status"]);
     assert!(status.contains(&ends), "{status}");
-    assert!(
-        status.contains(&format!("\nnext window  {opens} to ")),
-        "{status}"
-    );
+    assert!(status.contains(&format!("\nnext window  {opens} to ")), "{status}");
     let now = page(&served, &format!("/runs/{run}"));
     assert_says(
         &now,
-        &[
-            "control plane pending at 4.16.21",
-            "nodes of pool worker drain and reboot",
-        ],
+        &["control plane pending at 4.16.21", "nodes of pool worker drain and reboot"],
     );
     assert!(between(&first, "Window opens", "</time>").contains("data-speed=\"60"));
     let timeline = page(&served, &format!("/runs/{run}/timeline"));
     let expected = format!("Still to come · {day} UTC 10:00");
-    assert_says(
-        &timeline,
-        &[&expected, "gate ack-hop-2 approved in advance"],
-    );
+    assert_says(&timeline, &[&expected, "gate ack-hop-2 approved in advance"]);
     assert!(between(&timeline, "<text class=\"idle\"", "</text>").contains(" d"));
     let plan = page(&served, &format!("/runs/{run}/plan"));
-    assert_says(
-        &plan,
-        &[
-            "control plane to 4.17.11 now",
-            "irreversible",
-            "PATCH /apis/",
-        ],
-    );
+    assert_says(&plan, &["control plane to 4.17.11 now", "irreversible", "PATCH /apis/"]);
 }

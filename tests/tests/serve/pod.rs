@@ -86,9 +86,5 @@ fn a_pod_in_a_hosted_cluster_refuses_its_management_cluster() {
     let mut management = frozen(&[version("management"), hosted]);
     run_in(&mut management, &guest);
     let restart = ["plan", "hosted-restart", "--cluster", "web"];
-    assert_refused(
-        &management,
-        &restart,
-        "cluster management hosts the cluster",
-    );
+    assert_refused(&management, &restart, "cluster management hosts the cluster");
 }

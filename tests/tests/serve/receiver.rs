@@ -73,11 +73,7 @@ impl HookReceiver {
     }
 
     pub fn all(&self) -> Vec<ReceivedPost> {
-        self.log
-            .lock()
-            .expect("no thread has panicked")
-            .posts
-            .clone()
+        self.log.lock().expect("no thread has panicked").posts.clone()
     }
 
     pub fn posts(&self, hook: &str) -> Vec<ReceivedPost> {
@@ -89,9 +85,7 @@ impl HookReceiver {
     #[track_caller]
     pub fn await_posts(&self, hook: &str, count: usize) -> Vec<ReceivedPost> {
         let what = format!("{count} posts to {hook}");
-        poll(&what, || {
-            Some(self.posts(hook)).filter(|posts| posts.len() >= count)
-        })
+        poll(&what, || Some(self.posts(hook)).filter(|posts| posts.len() >= count))
     }
 
     fn listen(tls: Option<Arc<ServerConfig>>) -> Self {
@@ -126,28 +120,15 @@ fn exchange(stream: impl Read + Write, log: &Mutex<ReceiverLog>) -> io::Result<(
     let first = lines.next().transpose()?.unwrap_or_default();
     let path = first.split(' ').nth(1).unwrap_or_default().to_owned();
     let mut headers = BTreeMap::new();
-    while let Some((name, value)) = lines
-        .next()
-        .transpose()?
-        .unwrap_or_default()
-        .split_once(": ")
-    {
+    while let Some((name, value)) = lines.next().transpose()?.unwrap_or_default().split_once(": ") {
         headers.insert(name.to_lowercase(), value.to_owned());
     }
-    let length = headers
-        .get("content-length")
-        .and_then(|length| length.parse().ok());
+    let length = headers.get("content-length").and_then(|length| length.parse().ok());
     let mut body = String::new();
-    (&mut stream)
-        .take(length.unwrap_or(0))
-        .read_to_string(&mut body)?;
+    (&mut stream).take(length.unwrap_or(0)).read_to_string(&mut body)?;
     let answer = {
         let mut log = log.lock().expect("no thread has panicked");
-        log.posts.push(ReceivedPost {
-            path: path.clone(),
-            headers,
-            body,
-        });
+        log.posts.push(ReceivedPost { path: path.clone(), headers, body });
         match log.answers.get_mut(&path) {
             Some(answers) if answers.len() > 1 => answers.remove(0),
             Some(answers) => answers[0].clone(),
@@ -159,12 +140,7 @@ fn exchange(stream: impl Read + Write, log: &Mutex<ReceiverLog>) -> io::Result<(
         return io::copy(&mut stream, &mut io::sink()).map(drop);
     }
     // Like many servers, it echoes the address.
-    let head = format!(
-        "HTTP/1.1 {answer}\r\nconnection: close\r\ncontent-length: {}",
-        path.len()
-    );
-    stream
-        .get_mut()
-        .write_all(format!("{head}\r\n\r\n{path}").as_bytes())?;
+    let head = format!("HTTP/1.1 {answer}\r\nconnection: close\r\ncontent-length: {}", path.len());
+    stream.get_mut().write_all(format!("{head}\r\n\r\n{path}").as_bytes())?;
     stream.get_mut().flush()
 }

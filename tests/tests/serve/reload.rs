@@ -12,9 +12,7 @@ fn reload(served: &Served, last: &str) -> String {
     let known = served.log().len();
     let pid = Pid::from_raw(served.pid().cast_signed()).expect("it is a process");
     kill_process(pid, Signal::HUP).expect("it takes a signal");
-    poll(last, || {
-        Some(served.log().split_off(known)).filter(|new| new.contains(last))
-    })
+    poll(last, || Some(served.log().split_off(known)).filter(|new| new.contains(last)))
 }
 
 #[test]

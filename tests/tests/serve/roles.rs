@@ -82,24 +82,9 @@ fn each_action_needs_its_role_on_the_cluster() {
     for (action, body, role, other) in [
         ("approve", at_gate(TEXT), "approver", "ben"),
         ("reject", at_gate(TEXT), "approver", "ben"),
-        (
-            "reschedule",
-            json!({"blackout": "2030-01-01", "reason": "b"}),
-            "operator",
-            "cy",
-        ),
-        (
-            "skip",
-            json!({"cluster": "a", "reason": "b"}),
-            "approver",
-            "ben",
-        ),
-        (
-            "retry",
-            json!({"cluster": "a", "reason": "b"}),
-            "operator",
-            "cy",
-        ),
+        ("reschedule", json!({"blackout": "2030-01-01", "reason": "b"}), "operator", "cy"),
+        ("skip", json!({"cluster": "a", "reason": "b"}), "approver", "ben"),
+        ("retry", json!({"cluster": "a", "reason": "b"}), "operator", "cy"),
         ("retry", json!({"step": 1, "reason": "b"}), "operator", "cy"),
         ("pause", why.clone(), "operator", "cy"),
         ("unpause", why.clone(), "operator", "cy"),
@@ -156,12 +141,7 @@ fn other_clusters_appear_nowhere() {
         assert!(whole.contains(&format!("{open:#}")), "{path}: {whole}");
         shown += &answer;
     }
-    for path in [
-        "/runs/latest",
-        "/api/v1/runs/latest",
-        "/clusters",
-        "/api/v1/clusters",
-    ] {
+    for path in ["/runs/latest", "/api/v1/runs/latest", "/clusters", "/api/v1/clusters"] {
         shown += &get(&served, "ben", path).body;
     }
     for word in ["spring", "prod-1", "windlass_attempts_total"] {
@@ -176,10 +156,7 @@ fn other_clusters_appear_nowhere() {
             assert_eq!(get(&served, "ben", path).status, 404, "{path}");
         }
         assert_eq!(get(&served, "ana", &api[0]).status, 200);
-        assert_eq!(
-            team::act(&served, "ben", run, "cancel", &json!({})).status,
-            404
-        );
+        assert_eq!(team::act(&served, "ben", run, "cancel", &json!({})).status, 404);
     }
     assert_forbidden(&get(&served, "cy", "/api/v1/runs"), "cy has no role");
 }
@@ -262,10 +239,7 @@ fn the_starter_of_a_fleet_cannot_approve_on_its_clusters() {
     let approve = |name| team::act(&served, name, child, "approve", &at_gate(TEXT));
     assert_forbidden(&approve("ana"), "ana started this run");
     let skip = json!({"cluster": "dev-1", "reason": "it failed"});
-    assert_forbidden(
-        &team::act(&served, "ana", fleet, "skip", &skip),
-        "ana started",
-    );
+    assert_forbidden(&team::act(&served, "ana", fleet, "skip", &skip), "ana started");
     assert_eq!(approve("ben").status, 200);
 }
 
@@ -304,10 +278,7 @@ fn a_fleet_starts_no_cluster_until_two_have_approved_its_plan() {
             printed.contains(expected).then_some(()).ok_or(printed)
         });
     };
-    apply(
-        "approved.yaml",
-        "cluster sim-2 needs two approvers, so no gate",
-    );
+    apply("approved.yaml", "cluster sim-2 needs two approvers, so no gate");
     apply("plain.yaml", "its plan needs approval");
     let fleet = served.runs()[0];
     let unseen = team::act(&served, "ana", fleet, "unpause", &json!({}));
@@ -425,11 +396,7 @@ fn a_cluster_is_not_renamed_out_of_its_rule() {
     let page = get(&served, "ana", "/").body;
     assert!(page.contains("started eus-update on cluster sim"), "{page}");
     let clusters = "clusters: [{contexts: sim, prefix: east-}]";
-    write(
-        &served,
-        "east.yaml",
-        &UPDATE.replace("approve: '*'", clusters),
-    );
+    write(&served, "east.yaml", &UPDATE.replace("approve: '*'", clusters));
     // After the cancel, `--yes` is not enough. The digest covers it once the cluster's list has it.
     let plan = try_seldom("the cancel on the list", || {
         let plan = served.succeed(&["plan", "-f", "east.yaml", "-o", "json"]);

@@ -49,10 +49,7 @@ fn options_for_one_cluster_are_refused_before_anything_is_written() {
         ("--clusters 101", "1..=100"),
         ("--clusters 2 --frozen", "--frozen serves one cluster"),
         ("--clusters 2 --from file", "--from serves one cluster"),
-        (
-            "--clusters 2 --kube-ovn --raft real",
-            "--raft real serves one",
-        ),
+        ("--clusters 2 --kube-ovn --raft real", "--raft real serves one"),
         ("--clusters 2 --port 65535", "use a lower port"),
         ("--clusters 2 --nodes many", "many"),
     ] {

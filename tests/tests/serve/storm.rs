@@ -87,10 +87,7 @@ fn kill_twice(served: &mut Served, runs: &[RunId], rng: &mut Rng) {
         served.kill();
         for (run, known) in runs.iter().zip(&mut known) {
             let now = served.records(*run);
-            assert!(
-                now.starts_with(known),
-                "an event that was on record is gone"
-            );
+            assert!(now.starts_with(known), "an event that was on record is gone");
             *known = now;
         }
         served.restart();
@@ -99,17 +96,10 @@ fn kill_twice(served: &mut Served, runs: &[RunId], rng: &mut Rng) {
 
 impl ObservedCluster {
     async fn start(seed: u64, clock: &SimClock, dir: PathBuf) -> Self {
-        let shape = ClusterShape {
-            seed,
-            ..ClusterShape::default()
-        };
+        let shape = ClusterShape { seed, ..ClusterShape::default() };
         let shape = shape.with_nodes("3+2").expect("it is a valid size");
         let sim = Sim::start(shape, Scenario::default(), clock.clone()).expect("it can be built");
-        Self {
-            before: ClusterBaseline::of(&sim),
-            server: serve(&sim, &dir).await,
-            sim,
-        }
+        Self { before: ClusterBaseline::of(&sim), server: serve(&sim, &dir).await, sim }
     }
 
     fn assert_updated_once(&self) {

@@ -75,19 +75,11 @@ fn a_stop_needs_no_token_and_all_else_needs_its_role() {
     expect(&unpause(Some("cy")), 0, "no longer paused");
 
     let reschedule = |name, option, value| {
-        run_as(
-            &served,
-            name,
-            &["reschedule", &id, option, value, "--reason", "why"],
-        )
+        run_as(&served, name, &["reschedule", &id, option, value, "--reason", "why"])
     };
     let nights = "daily 22:00-04:00 UTC";
     expect(&reschedule(None, "--window", nights), 2, NO_TOKEN);
-    expect(
-        &reschedule(Some("ben"), "--window", nights),
-        2,
-        "ben lacks the role operator",
-    );
+    expect(&reschedule(Some("ben"), "--window", nights), 2, "ben lacks the role operator");
     expect(&reschedule(Some("cy"), "--window", nights), 0, "");
     expect(&reschedule(None, "--blackout", "2099-01-01"), 0, "");
 
@@ -112,10 +104,7 @@ async fn a_signal_that_the_check_does_not_know_is_refused() {
     record(&mut served, "* approver *\nrequire not-starter *\n");
     let runner = Runner::new(Some(served.journal()), |_| {});
     for signal in ["added-later", windlass_engine::control::RECOVERY_SIGNAL] {
-        let what = Action::Signal {
-            signal: signal.to_owned(),
-            payload: Json::of(&()).unwrap(),
-        };
+        let what = Action::Signal { signal: signal.to_owned(), payload: Json::of(&()).unwrap() };
         let refusal = runner.admit(user_request(run, None, what)).await;
         assert_eq!(refusal.unwrap_err().kind, FailureClass::Forbidden);
     }
@@ -185,11 +174,7 @@ fn an_approval_from_another_journal_takes_the_approvers_of_this_one() {
     record(&mut served, "* approver *\nrequire two-approvers *\n");
     let here = |name, line: &str| run_as(&served, name, &line.split(' ').collect::<Vec<_>>());
     expect(&here(None, "approve etcd-backup"), 2, NO_TOKEN);
-    expect(
-        &here(None, "--journal other adopt --no-drive"),
-        0,
-        "adopted",
-    );
+    expect(&here(None, "--journal other adopt --no-drive"), 0, "adopted");
     expect(&here(None, "--journal other approve etcd-backup"), 0, "");
 
     expect(&here(None, "adopt"), 3, "unpause");
@@ -213,9 +198,5 @@ fn an_approval_from_another_journal_takes_the_approvers_of_this_one() {
     expect(&found, 4, "share --reason '…'    # to continue it here");
     let ahead = format!("--journal third approve prepare-nodes --ahead --plan {digest}");
     expect(&here(None, &ahead), 0, "");
-    expect(
-        &here(None, "adopt --from share"),
-        2,
-        "was approved in another journal",
-    );
+    expect(&here(None, "adopt --from share"), 2, "was approved in another journal");
 }

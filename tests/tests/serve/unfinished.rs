@@ -65,10 +65,7 @@ fn the_page_records_a_pause_in_any_state_and_says_what_has_happened() {
     let page = served.get(&format!("/runs/{run}")).body;
     let (_, form) = page.split_once("data-kind=\"Pause\"").unwrap();
     let (form, _) = form.split_once("</form>").unwrap();
-    assert!(
-        form.contains(OUTAGE) && !form.contains("checkbox"),
-        "{form}"
-    );
+    assert!(form.contains(OUTAGE) && !form.contains("checkbox"), "{form}");
     for (run, reason, answer) in [
         (run, "first", OUTAGE),
         (run, "second", "You have paused the run already"),
@@ -83,10 +80,7 @@ fn the_page_records_a_pause_in_any_state_and_says_what_has_happened() {
         assert_says(notice.split_once("<main").unwrap().0, &[answer]);
         let history = served.get(&format!("/runs/{run}/logbook")).body;
         assert_says(&history, &[&format!(": {reason}")]);
-        let again = served.post(
-            &format!("/api/v1/runs/{run}/pause"),
-            &json!({"reason": "no"}),
-        );
+        let again = served.post(&format!("/api/v1/runs/{run}/pause"), &json!({"reason": "no"}));
         assert_eq!(again.status, 409, "{reason}");
     }
 }
@@ -117,8 +111,5 @@ fn the_cancel_form_says_that_health_checks_may_stay_paused() {
     let run = synthetic::write(&served.journal(), [history])[0];
     served.serve(&[]);
     let page = served.get(&format!("/runs/{run}")).body;
-    assert_says(
-        &page,
-        &["left paused if nodes may still reboot: the health checks"],
-    );
+    assert_says(&page, &["left paused if nodes may still reboot: the health checks"]);
 }

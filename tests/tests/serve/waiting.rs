@@ -59,20 +59,15 @@ fn connections() -> usize {
 }
 
 fn connection(served: &Served, context: Option<String>) -> Connection {
-    Connection {
-        kubeconfig: Some(served.path("sim/kubeconfig")),
-        context,
-    }
+    Connection { kubeconfig: Some(served.path("sim/kubeconfig")), context }
 }
 
 /// As `windlass serve`, but in this process.
 async fn serve(served: &Served) -> (ActiveWorker, RunningServer) {
     let kubeconfig = connection(served, None);
     let runner = Runner::new(Some(served.journal()), |_| {}).locating(move |_, known| {
-        let connection = Connection {
-            context: known.map(|known| known.context.clone()),
-            ..kubeconfig.clone()
-        };
+        let connection =
+            Connection { context: known.map(|known| known.context.clone()), ..kubeconfig.clone() };
         vec![ClusterAccess {
             settings: clock::settings(&connection),
             endpoint: ClusterEndpoint::Kubeconfig(connection),
@@ -88,10 +83,7 @@ async fn serve(served: &Served) -> (ActiveWorker, RunningServer) {
         proxy: None,
     };
     let bound = BoundServer::bind(&options, &served.journal()).expect("it binds");
-    let replica = ReplicaOptions {
-        defaults_to_cluster: true,
-        ..ReplicaOptions::default()
-    };
+    let replica = ReplicaOptions { defaults_to_cluster: true, ..ReplicaOptions::default() };
     let metrics = None;
     let worker = runner.serve(ServeOptions { replica, metrics }).await;
     let worker = worker.expect("the worker starts");
@@ -114,15 +106,10 @@ async fn serve(served: &Served) -> (ActiveWorker, RunningServer) {
 fn start_waiting(served: &Served, cluster: usize) -> RunId {
     let day = Utc::now().date_naive() + chrono::Duration::days(30);
     let window = format!("--window={day} 00:00-23:00 UTC");
-    let run = served.start(
-        cluster,
-        &["cluster-update", "--to=latest", "--yes", &window],
-    );
+    let run = served.start(cluster, &["cluster-update", "--to=latest", "--yes", &window]);
     served.await_history("the wait for the window", run, |records| {
         let mut events = records.iter().map(|record| &record.event);
-        events
-            .any(|it| matches!(it, Event::SignalAwaited { .. }))
-            .then_some(())
+        events.any(|it| matches!(it, Event::SignalAwaited { .. })).then_some(())
     });
     run
 }
@@ -144,9 +131,7 @@ fn a_waiting_run_keeps_no_connection_and_little_memory() {
     let heap_at_rest = || {
         let open = connections();
         let heap = heap_bytes();
-        (open == 0)
-            .then_some(heap)
-            .ok_or(format!("{open} connections"))
+        (open == 0).then_some(heap).ok_or(format!("{open} connections"))
     };
     let runs: Vec<RunId> = (0..FIRST_RUNS).map(|n| start_waiting(&served, n)).collect();
     let before = try_until("the connections to close", heap_at_rest);
@@ -156,9 +141,7 @@ fn a_waiting_run_keeps_no_connection_and_little_memory() {
     let each = try_until("the memory to be freed", || {
         let each = heap_at_rest()?.saturating_sub(before) / COUNTED_RUNS;
         let is_small = each <= LIMIT_BYTES;
-        is_small
-            .then_some(each)
-            .ok_or(format!("{each} bytes a run"))
+        is_small.then_some(each).ok_or(format!("{each} bytes a run"))
     });
     println!("{each} bytes for each waiting run");
 
@@ -171,9 +154,7 @@ fn a_waiting_run_keeps_no_connection_and_little_memory() {
         let copies = runtime.block_on(read_cluster(&cluster)).unwrap();
         let there = copies[0].open[&runs[0]].len();
         let here = served.records(runs[0]).len();
-        (there == here)
-            .then_some(())
-            .ok_or(format!("{there} of {here}"))
+        (there == here).then_some(()).ok_or(format!("{there} of {here}"))
     });
     served.succeed(&["cancel", &runs[0].to_string(), "--reason", "enough"]);
     let end = served.await_end(runs[0]);

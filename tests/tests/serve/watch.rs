@@ -64,10 +64,7 @@ fn the_role_of_a_watch_only_reads_and_has_no_secrets() {
         let resource = rule["resources"][0].as_str().unwrap();
         assert!(resource != "secrets" && !resource.contains('/'), "{rule}");
         for verb in rule["verbs"].as_array().unwrap() {
-            assert!(
-                matches!(verb.as_str(), Some("get" | "list" | "watch")),
-                "{rule}"
-            );
+            assert!(matches!(verb.as_str(), Some("get" | "list" | "watch")), "{rule}");
         }
     }
 }

@@ -49,20 +49,13 @@ impl TwoLaptops {
     async fn at_speed(seed: u64, times: f64, mirror: ReplicaLocation) -> Self {
         // The build may take minutes. Do it before the cluster's clock starts, and off the
         // runtime's threads.
-        tokio::task::spawn_blocking(windlass)
-            .await
-            .expect("the command is built");
+        tokio::task::spawn_blocking(windlass).await.expect("the command is built");
         let shape = quick_with_seed(seed);
         let sim = Fixture::of(shape).beginning_now().speed(times).sim();
         let before = ClusterBaseline::of(&sim);
         let served = ServedCluster::ready(sim).await;
         std::fs::create_dir(served.path("share")).expect("a folder can be made");
-        Self {
-            served,
-            mirror,
-            before,
-            seed,
-        }
+        Self { served, mirror, before, seed }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -94,10 +87,7 @@ impl TwoLaptops {
 
     fn command(&self, laptop: &str, args: &[&str]) -> Command {
         let mut command = self.served.command(&self.path(laptop));
-        command
-            .args(args)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
+        command.args(args).stdout(Stdio::piped()).stderr(Stdio::piped());
         command
     }
 
@@ -117,12 +107,8 @@ impl TwoLaptops {
             let life = Duration::from_millis(100 * round + rng.range(0..400));
             // A runner that ends first leaves nothing to adopt, which fails below.
             drop(first.kill_at(tokio::time::sleep(life)).await);
-            let run = self
-                .adoptable()
-                .await
-                .into_iter()
-                .next()
-                .filter(|_| !self.writes().is_empty());
+            let run =
+                self.adoptable().await.into_iter().next().filter(|_| !self.writes().is_empty());
             // An optional replica can lag by hours of cluster time and miss completed steps. The
             // manual recovery for that is not tested here.
             let steps = |all: &[Record]| all.iter().filter(|it| !it.event.is_observation()).count();
@@ -133,10 +119,7 @@ impl TwoLaptops {
                 return run;
             }
         }
-        panic!(
-            "seed {}: no run was under way when the laptop died",
-            self.seed
-        );
+        panic!("seed {}: no run was under way when the laptop died", self.seed);
     }
 
     /// As a release without positions leaves the lease.
@@ -144,33 +127,18 @@ impl TwoLaptops {
         let store = self.served.sim.store();
         let forget = |lease: &mut Value| {
             let marks = lease["metadata"]["annotations"].as_object_mut();
-            marks
-                .expect("it has some")
-                .remove(&format!("windlass.dev/position-{run}"));
+            marks.expect("it has some").remove(&format!("windlass.dev/position-{run}"));
         };
-        store
-            .modify(&LEASES, Some("windlass"), "windlass", forget)
-            .expect("there is a lease");
+        store.modify(&LEASES, Some("windlass"), "windlass", forget).expect("there is a lease");
     }
 
     fn writes(&self) -> Vec<String> {
-        let writes = self
-            .served
-            .sim
-            .audit()
-            .records()
-            .into_iter()
-            .filter(|write| write.code < 300);
+        let writes = self.served.sim.audit().records().into_iter().filter(|write| write.code < 300);
         // Lease and replica writes are not part of the maintenance.
-        let ours = [
-            "/coordination.k8s.io/",
-            "/api/v1/namespaces?",
-            "/api/v1/namespaces/windlass/secrets",
-        ];
+        let ours =
+            ["/coordination.k8s.io/", "/api/v1/namespaces?", "/api/v1/namespaces/windlass/secrets"];
         let writes = writes.filter(|write| !ours.iter().any(|ours| write.path.contains(ours)));
-        writes
-            .map(|write| format!("{} {} {}", write.verb, write.path, write.body))
-            .collect()
+        writes.map(|write| format!("{} {} {}", write.verb, write.path, write.body)).collect()
     }
 
     /// Checks that everything completed and no step ran twice.
@@ -200,10 +168,8 @@ impl TwoLaptops {
             ours.starts_with(&known),
             "seed {seed}: the history goes on from what the replica had"
         );
-        let adoptions = ours
-            .iter()
-            .filter(|event| matches!(event, Event::RunAdopted { .. }))
-            .count();
+        let adoptions =
+            ours.iter().filter(|event| matches!(event, Event::RunAdopted { .. })).count();
         assert!(
             adoptions == 1 && matches!(ours[known.len()], Event::RunAdopted { .. }),
             "seed {seed}: {:?}",
@@ -218,40 +184,22 @@ fn output_text(output: &Output) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn adoption_from_required_replica_resumes_without_repeating_steps() {
-    for (seed, mirror) in seeds(1).flat_map(|seed| {
-        [
-            (seed, ReplicaLocation::Share),
-            (seed, ReplicaLocation::Cluster),
-        ]
-    }) {
+    for (seed, mirror) in
+        seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)])
+    {
         let laptops = TwoLaptops::new(seed, mirror).await;
         let run = laptops.first_laptop(&["--replica-required"]).await;
         assert!(run.required, "seed {seed}");
-        let status = laptops
-            .run("a", &["status", "-v", &run.run.to_string()])
-            .await;
+        let status = laptops.run("a", &["status", "-v", &run.run.to_string()]).await;
         assert!(
             output_text(&status).contains(&format!("{}, required: ", laptops.mirror())),
             "seed {seed}: {}",
             output_text(&status)
         );
         let adopted = laptops
-            .run(
-                "b",
-                &[
-                    "adopt",
-                    "--from",
-                    &laptops.mirror(),
-                    "--reason",
-                    "laptop a is lost",
-                ],
-            )
+            .run("b", &["adopt", "--from", &laptops.mirror(), "--reason", "laptop a is lost"])
             .await;
-        assert!(
-            adopted.status.success(),
-            "seed {seed}: {}",
-            output_text(&adopted)
-        );
+        assert!(adopted.status.success(), "seed {seed}: {}", output_text(&adopted));
         assert!(
             output_text(&adopted).contains("the replica is complete: it has every change"),
             "seed {seed}: {}",
@@ -264,12 +212,9 @@ async fn adoption_from_required_replica_resumes_without_repeating_steps() {
 /// Only the lease can prove such a replica complete.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn adoption_from_optional_replica_needs_manual_review_without_a_position() {
-    for (seed, mirror) in seeds(1).flat_map(|seed| {
-        [
-            (seed, ReplicaLocation::Share),
-            (seed, ReplicaLocation::Cluster),
-        ]
-    }) {
+    for (seed, mirror) in
+        seeds(1).flat_map(|seed| [(seed, ReplicaLocation::Share), (seed, ReplicaLocation::Cluster)])
+    {
         let laptops = TwoLaptops::new(seed, mirror).await;
         let run = laptops.first_laptop(&[]).await;
         assert!(!run.required, "seed {seed}");
@@ -277,15 +222,8 @@ async fn adoption_from_optional_replica_needs_manual_review_without_a_position()
         let id = run.run.to_string();
         laptops.forget_position(&id);
         for _ in 0..2 {
-            let adopted = laptops
-                .run("b", &["adopt", "--from", &laptops.mirror(), &id])
-                .await;
-            assert_eq!(
-                adopted.status.code(),
-                Some(3),
-                "seed {seed}: {}",
-                output_text(&adopted)
-            );
+            let adopted = laptops.run("b", &["adopt", "--from", &laptops.mirror(), &id]).await;
+            assert_eq!(adopted.status.code(), Some(3), "seed {seed}: {}", output_text(&adopted));
             assert!(
                 output_text(&adopted).contains(" unpause "),
                 "seed {seed}: {}",
@@ -297,20 +235,10 @@ async fn adoption_from_optional_replica_needs_manual_review_without_a_position()
             before,
             "seed {seed}: nothing is changed before a person has looked"
         );
-        let unpaused = laptops
-            .run("b", &["unpause", &id, "--reason", "looked"])
-            .await;
-        assert!(
-            unpaused.status.success(),
-            "seed {seed}: {}",
-            output_text(&unpaused)
-        );
+        let unpaused = laptops.run("b", &["unpause", &id, "--reason", "looked"]).await;
+        assert!(unpaused.status.success(), "seed {seed}: {}", output_text(&unpaused));
         let resumed = laptops.run("b", &["resume", &id, "--yes"]).await;
-        assert!(
-            resumed.status.success(),
-            "seed {seed}: {}",
-            output_text(&resumed)
-        );
+        assert!(resumed.status.success(), "seed {seed}: {}", output_text(&resumed));
         laptops.verify(&run);
     }
 }
@@ -321,25 +249,11 @@ async fn adoption_from_optional_replica_needs_manual_review_without_a_position()
 async fn replica_is_not_authoritative_after_another_adoption() {
     let laptops = TwoLaptops::new(1, ReplicaLocation::Cluster).await;
     let run = laptops.first_laptop(&["--replica-required"]).await;
-    let adopted = laptops
-        .run(
-            "b",
-            &[
-                "adopt",
-                "--from",
-                "cluster",
-                "--no-drive",
-                "--replica",
-                "none",
-            ],
-        )
-        .await;
+    let adopted =
+        laptops.run("b", &["adopt", "--from", "cluster", "--no-drive", "--replica", "none"]).await;
     assert!(adopted.status.success(), "{}", output_text(&adopted));
     let before = laptops.writes();
-    let mark = format!(
-        "has since been adopted into journal {}",
-        journal(&laptops.path("b"))
-    );
+    let mark = format!("has since been adopted into journal {}", journal(&laptops.path("b")));
     for _ in 0..2 {
         let adopt = ["adopt", "--from", "cluster", "--replica", "none"];
         let adopted = laptops.run("c", &adopt).await;
@@ -352,17 +266,7 @@ async fn replica_is_not_authoritative_after_another_adoption() {
     }
     // From here on, its own replica records its work.
     let again = laptops
-        .run(
-            "c",
-            &[
-                "adopt",
-                "--from",
-                "cluster",
-                "--replica",
-                "cluster",
-                "--replica-required",
-            ],
-        )
+        .run("c", &["adopt", "--from", "cluster", "--replica", "cluster", "--replica-required"])
         .await;
     assert!(
         output_text(&again).contains("was already adopted into this journal"),
@@ -370,17 +274,8 @@ async fn replica_is_not_authoritative_after_another_adoption() {
         output_text(&again)
     );
     let adopted = laptops.run("d", &["adopt", "--from", "cluster"]).await;
-    assert_eq!(
-        adopted.status.code(),
-        Some(3),
-        "it is still paused: {}",
-        output_text(&adopted)
-    );
-    assert!(
-        !output_text(&adopted).contains("has since been adopted"),
-        "{}",
-        output_text(&adopted)
-    );
+    assert_eq!(adopted.status.code(), Some(3), "it is still paused: {}", output_text(&adopted));
+    assert!(!output_text(&adopted).contains("has since been adopted"), "{}", output_text(&adopted));
     assert_eq!(laptops.writes(), before);
     let events: Vec<Event> = records(&laptops.path("d"))
         .into_iter()
@@ -405,10 +300,7 @@ async fn replica_is_not_authoritative_after_another_adoption() {
 }
 
 fn journal(dir: &Path) -> String {
-    std::fs::read_to_string(dir.join("journal.id"))
-        .expect("it has a name")
-        .trim()
-        .to_owned()
+    std::fs::read_to_string(dir.join("journal.id")).expect("it has a name").trim().to_owned()
 }
 
 /// Flips a byte in a log's middle record.
@@ -422,11 +314,7 @@ fn damage(journal: &Path) {
 
 fn assert_only_run(journal: &Path, run: &Adoptable) {
     let runs: BTreeSet<_> = records(journal).iter().map(|record| record.run).collect();
-    assert_eq!(
-        runs,
-        BTreeSet::from([run.run]),
-        "a start that is refused leaves no run behind"
-    );
+    assert_eq!(runs, BTreeSet::from([run.run]), "a start that is refused leaves no run behind");
 }
 
 #[track_caller]
@@ -450,15 +338,10 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
         damage(&laptops.path("a"));
         let repaired = laptops.run("a", &["repair", "--yes"]).await;
         assert!(repaired.status.success(), "{}", output_text(&repaired));
-        let unpaused = laptops
-            .run("a", &["unpause", &id, "--reason", "looked"])
-            .await;
+        let unpaused = laptops.run("a", &["unpause", &id, "--reason", "looked"]).await;
         assert!(unpaused.status.success(), "{}", output_text(&unpaused));
         let assert_suggests_adopt = |refused: &Output| {
-            let next = format!(
-                " adopt --from {}`, or use another replica",
-                laptops.mirror()
-            );
+            let next = format!(" adopt --from {}`, or use another replica", laptops.mirror());
             assert_exit(refused, 1, &next);
         };
         for args in [&["resume", &id, "--yes"][..], &["resume", "--yes"]] {
@@ -469,17 +352,11 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             let other = TwoLaptops::new(2, mirror).await;
             let a = laptops.path("a").display().to_string();
             assert_suggests_adopt(
-                &other
-                    .run(&a, &["start", "eus-update", "--to", "4.18", "--yes"])
-                    .await,
+                &other.run(&a, &["start", "eus-update", "--to", "4.18", "--yes"]).await,
             );
             assert!(other.writes().is_empty(), "{:?}", other.writes());
         }
-        assert_eq!(
-            laptops.writes(),
-            done,
-            "nothing is changed beside the replica"
-        );
+        assert_eq!(laptops.writes(), done, "nothing is changed beside the replica");
         assert_only_run(&laptops.path("a"), &run);
         assert_eq!(
             laptops.adoptable().await,
@@ -487,18 +364,10 @@ async fn repaired_journal_behind_its_replica_must_adopt() {
             "the replica is as it was"
         );
         // The repair's record conflicts with the replica's.
-        let again = laptops
-            .run("a", &["adopt", "--from", &laptops.mirror()])
-            .await;
+        let again = laptops.run("a", &["adopt", "--from", &laptops.mirror()]).await;
         assert_exit(&again, 1, "to adopt into an empty one, use --journal DIR");
         let from = laptops.mirror();
-        let adopt = [
-            "adopt",
-            "--from",
-            &from,
-            "--reason",
-            "laptop a was repaired",
-        ];
+        let adopt = ["adopt", "--from", &from, "--reason", "laptop a was repaired"];
         let adopted = laptops.run("b", &adopt).await;
         assert!(adopted.status.success(), "{}", output_text(&adopted));
         laptops.verify(&run);
@@ -513,16 +382,8 @@ async fn two_live_laptops_never_drive_the_same_run() {
     // Slow enough that the first laptop loses the lease before it finishes.
     let laptops = TwoLaptops::at_speed(1, 180.0, ReplicaLocation::Share).await;
     let share = laptops.mirror();
-    let start = [
-        "start",
-        "eus-update",
-        "--to",
-        "4.18",
-        "--yes",
-        "--replica",
-        &share,
-        "--replica-required",
-    ];
+    let start =
+        ["start", "eus-update", "--to", "4.18", "--yes", "--replica", &share, "--replica-required"];
     let mut first = laptops.command("a", &start).spawn().expect("it starts");
     let started = async {
         while laptops.writes().is_empty() {
@@ -534,19 +395,10 @@ async fn two_live_laptops_never_drive_the_same_run() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(TIMEOUT, started)
-        .await
-        .expect("the first laptop begins");
+    tokio::time::timeout(TIMEOUT, started).await.expect("the first laptop begins");
     let refused = laptops.run("b", &["adopt", "--from", &share]).await;
     assert_exit(&refused, 5, "is driven by");
-    let by_force = [
-        "adopt",
-        "--from",
-        &share,
-        "--force",
-        "--reason",
-        "laptop a must not go on",
-    ];
+    let by_force = ["adopt", "--from", &share, "--force", "--reason", "laptop a must not go on"];
     let ends = tokio::time::timeout(TIMEOUT, first.wait_with_output());
     let (ousted, adopted) = tokio::join!(ends, laptops.run("b", &by_force));
     let ousted = ousted.expect("it stops by itself").expect("it ends");
@@ -560,21 +412,13 @@ async fn two_live_laptops_never_drive_the_same_run() {
         let back = laptops.run("a", args).await;
         assert_exit(&back, code, text);
     }
-    assert_eq!(
-        laptops.writes(),
-        done,
-        "the first laptop came back and changed nothing"
-    );
+    assert_eq!(laptops.writes(), done, "the first laptop came back and changed nothing");
     assert_updated_once(&laptops);
 }
 
 fn assert_updated_once(laptops: &TwoLaptops) {
     let asked = laptops.served.sim.audit().records();
-    assert_eq!(
-        requested_targets(&asked).len(),
-        2,
-        "each hop is asked for once"
-    );
+    assert_eq!(requested_targets(&asked).len(), 2, "each hop is asked for once");
     let hops = requested_targets(&asked);
     let hops: Vec<&str> = hops.iter().map(String::as_str).collect();
     let violations = [

@@ -12,39 +12,24 @@ fn accepting(check: &str) -> Value {
 }
 
 fn on_sdn() -> TestCluster {
-    let shape = ClusterShape {
-        network: NetworkPlugin::Sdn,
-        egress: true,
-        ..ClusterShape::default()
-    };
+    let shape =
+        ClusterShape { network: NetworkPlugin::Sdn, egress: true, ..ClusterShape::default() };
     TestCluster::new("sdn-to-ovn", shape, Scenario::default())
 }
 
 fn on_kube_ovn(version: &str) -> TestCluster {
-    let kube_ovn = KubeOvnShape {
-        version: version.to_owned(),
-        ..KubeOvnShape::default()
-    };
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    };
+    let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
     TestCluster::new("ovn-central-replace", shape, Scenario::default())
 }
 
 /// The plan has this one blocker, and the run fails with it before any change.
 async fn assert_blocked(cluster: &TestCluster, input: &Value, start: &str) {
     let blockers = cluster.blockers(input).await.unwrap();
-    assert!(
-        matches!(&blockers[..], [one] if one.starts_with(start)),
-        "{blockers:?}"
-    );
+    assert!(matches!(&blockers[..], [one] if one.starts_with(start)), "{blockers:?}");
     cluster.run(input, &[]).await;
     let ending = cluster.ending();
-    assert!(
-        matches!(&ending, RunOutcome::Failed(error) if error.contains(start)),
-        "{ending:?}"
-    );
+    assert!(matches!(&ending, RunOutcome::Failed(error) if error.contains(start)), "{ending:?}");
     assert_eq!(cluster.changes(), [""; 0]);
 }
 
@@ -53,11 +38,7 @@ async fn assert_accepted(cluster: &TestCluster, input: &Value, check: &str) {
     let plan = cluster.plan(input).await.unwrap();
     assert_eq!(plan.blockers, [""; 0]);
     let note = format!("{check}: accepted by ana (it is known): ");
-    assert!(
-        plan.warnings.iter().any(|line| line.starts_with(&note)),
-        "{:?}",
-        plan.warnings
-    );
+    assert!(plan.warnings.iter().any(|line| line.starts_with(&note)), "{:?}", plan.warnings);
     cluster.run(input, &[]).await;
     let ending = cluster.ending();
     assert!(matches!(ending, RunOutcome::AtGates(_)), "{ending:?}");
@@ -106,11 +87,7 @@ fn a_blocker_that_guards_data_or_quorum_stays_when_an_input_accepts_it() {
         }
         let cluster = on_sdn();
         let pause = |pool: &mut Value| pool["spec"]["paused"] = json!(true);
-        cluster
-            .sim
-            .store()
-            .modify(&MACHINECONFIGPOOLS, None, "worker", pause)
-            .unwrap();
+        cluster.sim.store().modify(&MACHINECONFIGPOOLS, None, "worker", pause).unwrap();
         let input = json!({"accepted_checks": accepting("network")});
         assert_blocked(&cluster, &input, "pool worker is paused").await;
     });

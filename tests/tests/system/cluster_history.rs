@@ -22,10 +22,7 @@ use crate::shapes::lean;
 const MINUTE: Duration = Duration::from_secs(60);
 
 fn test_cluster(world: Vec<WorldFault>) -> TestCluster {
-    let scenario = Scenario {
-        world,
-        ..Scenario::default()
-    };
+    let scenario = Scenario { world, ..Scenario::default() };
     TestCluster::new("eus-update", lean(), scenario)
 }
 
@@ -35,12 +32,7 @@ async fn start(cluster: &TestCluster) {
 
 async fn start_with(cluster: &TestCluster, terms: Value) {
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms});
-    let gates = [
-        "ack-hop-1",
-        "ack-hop-2",
-        "release-pool-infra",
-        "release-pool-worker",
-    ];
+    let gates = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"];
     let approvals = gates.map(str::to_owned);
     cluster.run(&input, &approvals).await;
 }
@@ -84,9 +76,7 @@ async fn first_worker_drains(cluster: &TestCluster) {
 /// The simulator's times for a node, in order.
 fn times_of(cluster: &TestCluster, node: &str, kind: &Kind) -> Vec<Timestamp> {
     let all = cluster.sim.disruptions().into_iter();
-    all.filter(|one| one.node == node && one.kind == *kind)
-        .map(|one| one.at.into())
-        .collect()
+    all.filter(|one| one.node == node && one.kind == *kind).map(|one| one.at.into()).collect()
 }
 
 /// Whether the cluster's own time is within two minutes of one of these.
@@ -141,10 +131,7 @@ fn every_node_operator_and_request_is_on_record() {
         let versions: Vec<&str> = history.hops.iter().map(|hop| &*hop.version).collect();
         assert_eq!(versions, ["4.17.11", "4.18.5"]);
         let (operator, took) = history.hops[0].slowest().unwrap();
-        assert!(
-            operator.operator == "dns" && took > 100 * MINUTE,
-            "{took:?}"
-        );
+        assert!(operator.operator == "dns" && took > 100 * MINUTE, "{took:?}");
         for operator in history.hops.iter().flat_map(|hop| &hop.operators) {
             assert!(operator.took().is_some(), "{operator:?}");
         }
@@ -152,9 +139,8 @@ fn every_node_operator_and_request_is_on_record() {
         assert_eq!(pools, ["master", "master", "infra", "worker"]);
 
         let recorded = requests_in(&cluster.history()).into_iter();
-        let recorded: Vec<(String, Value)> = recorded
-            .map(|one| (one.request.target, one.request.body.unwrap()))
-            .collect();
+        let recorded: Vec<(String, Value)> =
+            recorded.map(|one| (one.request.target, one.request.body.unwrap())).collect();
         let received = cluster.sim.audit().records().into_iter();
         let received: Vec<(String, Value)> = received
             .filter(|one| !one.path.contains("selfsubject"))
@@ -201,9 +187,7 @@ fn a_worker_that_was_away_records_the_times_of_the_cluster() {
 
         let records = cluster.history();
         let lines = step_lines(&mut Logbook::plain(), &records);
-        let wait = lines
-            .iter()
-            .find(|line| line.text.contains("node of pool worker"));
+        let wait = lines.iter().find(|line| line.text.contains("node of pool worker"));
         let wait = wait.unwrap();
         let took = format::duration(completed_at.since(wait.record.at));
         assert!(wait.text.contains(&format!("({took}")), "{}", wait.text);
@@ -223,9 +207,7 @@ fn a_cancelled_wait_keeps_what_it_saw() {
         answer.unwrap().unwrap();
         cluster.assert_failed();
         let history = history(&cluster);
-        let [update] = workers(&history)[..] else {
-            panic!("{history:?}")
-        };
+        let [update] = workers(&history)[..] else { panic!("{history:?}") };
         assert!(update.started.is_some() && !update.is_done, "{update:?}");
         assert_eq!(history.pools.last().unwrap().completed_at, None);
     });
@@ -235,24 +217,11 @@ fn a_cancelled_wait_keeps_what_it_saw() {
 fn the_repeats_of_a_refused_request_are_recorded_once() {
     on_paused_time(async {
         let busy = ApiFault {
-            on: Match {
-                verbs: vec![Verb::Patch],
-                ..Match::default()
-            },
-            when: FaultTrigger {
-                times: Some(3),
-                ..FaultTrigger::default()
-            },
-            effect: FaultEffect::Status {
-                code: 429,
-                retry_after_seconds: None,
-                applied: false,
-            },
+            on: Match { verbs: vec![Verb::Patch], ..Match::default() },
+            when: FaultTrigger { times: Some(3), ..FaultTrigger::default() },
+            effect: FaultEffect::Status { code: 429, retry_after_seconds: None, applied: false },
         };
-        let scenario = Scenario {
-            api: vec![busy],
-            ..Scenario::default()
-        };
+        let scenario = Scenario { api: vec![busy], ..Scenario::default() };
         let cluster = TestCluster::new("eus-update", lean(), scenario);
         start(&cluster).await;
         assert_eq!(cluster.retries(), 3);

@@ -62,20 +62,15 @@ impl Served {
             "the simulated API server does not know {:?}",
             cluster.left_out()
         );
-        let server = SimServer::start(
-            cluster.serve(SimClock::new(now, 1.0)),
-            &home.path().join("api"),
-            0,
-        )
-        .await?;
+        let server =
+            SimServer::start(cluster.serve(SimClock::new(now, 1.0)), &home.path().join("api"), 0)
+                .await?;
         Ok(Self { server, home })
     }
 
     async fn windlass(&self, args: &[&str]) -> Output {
         let mut command = isolated(windlass_tests::windlass(), self.home.path());
-        command
-            .args(args)
-            .env("KUBECONFIG", self.server.kubeconfig());
+        command.args(args).env("KUBECONFIG", self.server.kubeconfig());
         output_of(&mut command.into()).await
     }
 
@@ -105,11 +100,7 @@ fn answer(mut stream: TcpStream) -> Result<()> {
     let mut lines = BufReader::new(stream.try_clone()?).lines();
     let request = lines.next().context("a request")??;
     // Closing before everything was read would reset the connection.
-    while lines
-        .next()
-        .transpose()?
-        .is_some_and(|line| !line.is_empty())
-    {}
+    while lines.next().transpose()?.is_some_and(|line| !line.is_empty()) {}
     let version = request
         .split("version=")
         .nth(1)
@@ -143,12 +134,7 @@ fn blocking(report: &Value) -> BTreeMap<&str, String> {
         .flatten()
         .filter(|check| check["verdict"] == "block");
     blocks
-        .map(|check| {
-            (
-                check["id"].as_str().unwrap_or_default(),
-                check["evidence"].to_string(),
-            )
-        })
+        .map(|check| (check["id"].as_str().unwrap_or_default(), check["evidence"].to_string()))
         .collect()
 }
 
@@ -171,29 +157,15 @@ async fn faults(
         faults.push(format!("plan: {}", String::from_utf8_lossy(&plan.stderr)));
     }
     let snapshot = cluster.windlass(&["snapshot"]).await;
-    ensure!(
-        snapshot.status.success(),
-        "snapshot: {}",
-        String::from_utf8_lossy(&snapshot.stderr)
-    );
+    ensure!(snapshot.status.success(), "snapshot: {}", String::from_utf8_lossy(&snapshot.stderr));
     let file = cluster.home.path().join("snapshot.yaml");
     std::fs::write(&file, snapshot.stdout)?;
     // The rehearsed cluster has an update service of its own, with other releases.
     let rehearsal = cluster
-        .windlass(&[
-            "rehearse",
-            update[0],
-            "--from",
-            &file.to_string_lossy(),
-            "-o",
-            "json",
-        ])
+        .windlass(&["rehearse", update[0], "--from", &file.to_string_lossy(), "-o", "json"])
         .await;
     if rehearsal.status.success() != blocks.is_empty() {
-        faults.push(format!(
-            "rehearse: {}",
-            String::from_utf8_lossy(&rehearsal.stderr)
-        ));
+        faults.push(format!("rehearse: {}", String::from_utf8_lossy(&rehearsal.stderr)));
     }
     Ok(faults)
 }

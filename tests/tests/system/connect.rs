@@ -37,14 +37,8 @@ fn write_script(served: &ServedCluster, name: &str, text: &str) -> Result<PathBu
 fn write_kubeconfig(served: &ServedCluster, user: &str) -> Result<Connection> {
     let own = fs::read_to_string(served.server.kubeconfig())?;
     let path = served.path("kubeconfig");
-    fs::write(
-        &path,
-        own.replace(&format!("token: {}", read_token(served)?), user),
-    )?;
-    Ok(Connection {
-        kubeconfig: Some(path),
-        context: None,
-    })
+    fs::write(&path, own.replace(&format!("token: {}", read_token(served)?), user))?;
+    Ok(Connection { kubeconfig: Some(path), context: None })
 }
 
 /// Catches: an error leaks the plugin's environment, arguments or output; a recorded error includes
@@ -65,28 +59,15 @@ async fn failing_plugin_shows_only_its_last_message_and_only_at_startup() -> Res
     let plugin = write_script(&served, "plugin", &text)?;
     let exec = "{apiVersion: client.authentication.k8s.io/v1, interactiveMode: Never, args: \
          [MARK-ARG], env: [{name: KEY, value: MARK-ENV}]";
-    let connection = write_kubeconfig(
-        &served,
-        &format!("exec: {exec}, command: {}}}", plugin.display()),
-    )?;
+    let connection =
+        write_kubeconfig(&served, &format!("exec: {exec}, command: {}}}", plugin.display()))?;
 
     let cluster = Cluster::connect_with(&connection, Settings::default()).await?;
-    assert!(
-        cluster
-            .get::<ClusterVersion>(None, "version")
-            .await?
-            .is_some()
-    );
+    assert!(cluster.get::<ClusterVersion>(None, "version").await?.is_some());
     fs::write(&fail, "")?;
-    let error: ActivityError = cluster
-        .get::<ClusterVersion>(None, "version")
-        .await
-        .expect_err("the plugin fails")
-        .into();
-    let named = format!(
-        "the login plugin {} failed (exit status: 3)",
-        plugin.display()
-    );
+    let error: ActivityError =
+        cluster.get::<ClusterVersion>(None, "version").await.expect_err("the plugin fails").into();
+    let named = format!("the login plugin {} failed (exit status: 3)", plugin.display());
     assert_eq!(
         (error.code.as_str(), error.message.as_str()),
         (
@@ -129,11 +110,7 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
         format!("the lab's\n{pem}\n-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"),
     )?;
     fs::write(served.path("token"), format!("{token}\n"))?;
-    write_script(
-        &served,
-        "json",
-        &format!(r#"echo '{{"status": {{"token": "{token}"}}}}'"#),
-    )?;
+    write_script(&served, "json", &format!(r#"echo '{{"status": {{"token": "{token}"}}}}'"#))?;
     write_script(
         &served,
         "yaml",
@@ -163,11 +140,8 @@ async fn every_kubeconfig_that_kubectl_accepts_authenticates() -> Result<()> {
         );
         let path = served.path("kubeconfig");
         fs::write(&path, text)?;
-        let connected = Cluster::connect(&Connection {
-            kubeconfig: Some(path),
-            context: None,
-        })
-        .await;
+        let connected =
+            Cluster::connect(&Connection { kubeconfig: Some(path), context: None }).await;
         assert!(
             connected.is_ok(),
             "{name}: {}",
@@ -182,21 +156,13 @@ type KubeconfigCase = (&'static str, String, String);
 
 fn token_cases(served: &ServedCluster, ca: &str, token: &str) -> Vec<KubeconfigCase> {
     vec![
-        (
-            "as oc login writes it",
-            ca.to_owned(),
-            format!("token: {token}"),
-        ),
+        ("as oc login writes it", ca.to_owned(), format!("token: {token}")),
         (
             "a token file with a newline",
             ca.to_owned(),
             format!("tokenFile: {}", served.path("token").display()),
         ),
-        (
-            "a token file beside the kubeconfig",
-            ca.to_owned(),
-            "tokenFile: token".to_owned(),
-        ),
+        ("a token file beside the kubeconfig", ca.to_owned(), "tokenFile: token".to_owned()),
         (
             "a token until its file is there",
             ca.to_owned(),
@@ -285,9 +251,7 @@ async fn a_plugin_that_is_missing_is_named_with_how_to_install_it() -> Result<()
             "exec: {{apiVersion: client.authentication.k8s.io/v1, command: sso-login{hint}}}"
         );
         let connection = write_kubeconfig(&served, &user)?;
-        let Err(error) = Cluster::connect(&connection).await else {
-            panic!("connected")
-        };
+        let Err(error) = Cluster::connect(&connection).await else { panic!("connected") };
         assert_eq!(
             error.to_string(),
             format!("the login plugin sso-login is not installed; {expect}")
@@ -305,34 +269,23 @@ async fn a_plugin_that_is_missing_is_named_with_how_to_install_it() -> Result<()
 /// Catches: a plan is throttled by its own rate limit.
 #[tokio::test(start_paused = true)]
 async fn a_plan_for_sixty_nodes_over_a_slow_line_takes_under_three_seconds() -> Result<()> {
-    let shape = ClusterShape::default()
-        .with_pools("worker=57")
-        .map_err(anyhow::Error::msg)?;
+    let shape = ClusterShape::default().with_pools("worker=57").map_err(anyhow::Error::msg)?;
     let test_cluster = TestCluster::new("eus-update", shape, Scenario::calm());
-    test_cluster.sim.faults().add(serde_json::from_value(
-        json!({"api": [{"effect": {"delay": {"seconds": 0.02}}}]}),
-    )?);
+    test_cluster
+        .sim
+        .faults()
+        .add(serde_json::from_value(json!({"api": [{"effect": {"delay": {"seconds": 0.02}}}]}))?);
     let settings = Settings::simulated(test_cluster.clock().clone());
     let start = tokio::time::Instant::now();
     let client = kube::Client::new(test_cluster.sim.service(), "default");
     let cluster = Arc::new(Cluster::from_client(client, settings).await?);
     let input = Json::of(&json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60}))?;
-    let draft = draft(
-        &cluster,
-        test_cluster.clock(),
-        "eus-update",
-        &input,
-        &Estimates::default(),
-    )
-    .await;
+    let draft =
+        draft(&cluster, test_cluster.clock(), "eus-update", &input, &Estimates::default()).await;
     assert!(
         draft.is_ok_and(|draft| !draft.preflight.checks.is_empty()),
         "the plan has a preflight in it"
     );
-    assert!(
-        start.elapsed() < Duration::from_secs(3),
-        "{:?}",
-        start.elapsed()
-    );
+    assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
     Ok(())
 }

@@ -33,10 +33,8 @@ fn shape_and_input(workflow: &str) -> (ClusterShape, Value) {
         (management("shop"), options)
     };
     let central = |input: Value| {
-        let shape = ClusterShape {
-            kube_ovn: Some(KubeOvnShape::default()),
-            ..ClusterShape::default()
-        };
+        let shape =
+            ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
         (shape, input)
     };
     let update = |mut input: Value| {
@@ -74,10 +72,7 @@ fn shape_and_input(workflow: &str) -> (ClusterShape, Value) {
         "ovn-central-remove" => central(json!({"node": "control-plane-2"})),
         "ovn-central-replace" => central(json!({"node": "control-plane-2", "with": "worker-0"})),
         "ovn-to-sdn" => migration(to_sdn()),
-        "release-mirror" => (
-            crate::mirror::release::shape(""),
-            crate::mirror::release::input(""),
-        ),
+        "release-mirror" => (crate::mirror::release::shape(""), crate::mirror::release::input("")),
         "sdn-to-ovn" => migration(to_ovn()),
         "vsphere-hardware" => {
             let goal = json!({"version": 19, "vcenters": [windlass_sim::vsphere::SERVER]});
@@ -136,15 +131,9 @@ fn read_reasons() -> Reasons {
 
 #[test]
 fn each_hazard_without_a_check_has_a_source_known_workflows_and_a_reason() {
-    let Reasons {
-        groups, hazards, ..
-    } = read_reasons();
+    let Reasons { groups, hazards, .. } = read_reasons();
     for row in hazards {
-        assert!(
-            !row.chapter.is_empty() && !row.because.is_empty(),
-            "{}",
-            row.hazard
-        );
+        assert!(!row.chapter.is_empty() && !row.because.is_empty(), "{}", row.hazard);
         for name in &row.workflows {
             let is_known = groups.contains_key(name) || CATALOGUE.iter().any(|it| it.name == name);
             assert!(is_known, "{}: {name}", row.hazard);
@@ -181,16 +170,12 @@ impl EmptyCells {
 
 /// The cells that have a reason, as (check, workflow).
 fn explained() -> BTreeSet<(String, String)> {
-    let Reasons {
-        groups, reasons, ..
-    } = read_reasons();
+    let Reasons { groups, reasons, .. } = read_reasons();
     let mut cells = BTreeSet::new();
     for row in &reasons {
         assert!(!row.because.is_empty(), "{:?}", row.ids());
         for name in &row.not_in {
-            let workflows = groups
-                .get(name)
-                .map_or(std::slice::from_ref(name), Vec::as_slice);
+            let workflows = groups.get(name).map_or(std::slice::from_ref(name), Vec::as_slice);
             for workflow in workflows {
                 cells.extend(row.ids().into_iter().map(|id| (id, workflow.clone())));
             }
@@ -216,13 +201,10 @@ async fn each_workflow_runs_each_check_or_has_a_reason() {
         .collect();
     let row = |id: &String| {
         let id = id.clone();
-        CATALOGUE
-            .iter()
-            .map(move |one| (id.clone(), one.name.to_owned()))
+        CATALOGUE.iter().map(move |one| (id.clone(), one.name.to_owned()))
     };
-    let empty: BTreeSet<_> = (ids.iter().flat_map(row))
-        .filter(|cell| !filled.contains(cell))
-        .collect();
+    let empty: BTreeSet<_> =
+        (ids.iter().flat_map(row)).filter(|cell| !filled.contains(cell)).collect();
     let explained = explained();
     let mut faults: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for cell in empty.symmetric_difference(&explained) {
@@ -291,12 +273,7 @@ async fn a_reconciler_stops_each_workflow_whose_change_it_would_undo() {
     let central = (Some("kube-system"), "ovn-central");
     for (workflow, kind, (namespace, name), field) in [
         ("hosted-update", &HOSTEDCLUSTERS, shop, "release"),
-        (
-            "hosted-config",
-            &HOSTEDCLUSTERS,
-            shop,
-            "imageContentSources",
-        ),
+        ("hosted-config", &HOSTEDCLUSTERS, shop, "imageContentSources"),
         ("hosted-restore", &HOSTEDCLUSTERS, shop, "release"),
         ("hosted-move", &HOSTEDCLUSTERS, shop, "release"),
         ("hosted-backup", &HOSTEDCLUSTERS, shop, "pausedUntil"),
@@ -315,10 +292,9 @@ async fn a_reconciler_stops_each_workflow_whose_change_it_would_undo() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pdb_that_allows_nothing_stops_a_migration_but_not_its_rollback() {
-    for (workflow, verdict) in [
-        ("sdn-to-ovn", CheckVerdict::Block),
-        ("ovn-to-sdn", CheckVerdict::Warn),
-    ] {
+    for (workflow, verdict) in
+        [("sdn-to-ovn", CheckVerdict::Block), ("ovn-to-sdn", CheckVerdict::Warn)]
+    {
         let (cluster, input) = stage(workflow);
         let store = cluster.sim.store();
         let first = store.list(&PDBS).remove(0);
@@ -358,21 +334,14 @@ async fn a_migration_does_not_start_while_an_update_is_requested() {
 #[tokio::test(start_paused = true)]
 async fn a_migration_of_a_management_cluster_judges_its_hosted_clusters() {
     let (shape, input) = shape_and_input("sdn-to-ovn");
-    let shape = ClusterShape {
-        network: shape.network,
-        ..management("shop")
-    };
+    let shape = ClusterShape { network: shape.network, ..management("shop") };
     let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::calm());
     let found = check(&cluster, &input, "hosted-clusters").await;
     assert!(found.evidence[0].starts_with("1 hosted cluster"), "{found}");
 }
 
 fn forbid(cluster: &TestCluster, on: Match) {
-    let api = vec![ApiFault {
-        on,
-        when: FaultTrigger::default(),
-        effect: FaultEffect::Forbidden,
-    }];
+    let api = vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }];
     cluster.sim.faults().add(FaultScript { api });
 }
 
@@ -381,10 +350,7 @@ async fn a_login_that_may_not_read_webhooks_is_only_warned() {
     for workflow in ["sdn-to-ovn", "ovn-central-add", "hosted-restart"] {
         let (cluster, input) = stage(workflow);
         let resource = "validatingwebhookconfigurations.admissionregistration.k8s.io";
-        let on = Match {
-            resource: Some(resource.to_owned()),
-            ..Match::default()
-        };
+        let on = Match { resource: Some(resource.to_owned()), ..Match::default() };
         forbid(&cluster, on);
         let found = check(&cluster, &input, "webhooks").await;
         assert_eq!(found.verdict, CheckVerdict::NotChecked, "{workflow}");
@@ -394,10 +360,9 @@ async fn a_login_that_may_not_read_webhooks_is_only_warned() {
 
 #[tokio::test(start_paused = true)]
 async fn a_write_that_the_login_may_not_make_blocks_the_plan() {
-    for (workflow, resource) in [
-        ("sdn-to-ovn", "networks.config.openshift.io"),
-        ("ovn-central-add", "deployments.apps"),
-    ] {
+    for (workflow, resource) in
+        [("sdn-to-ovn", "networks.config.openshift.io"), ("ovn-central-add", "deployments.apps")]
+    {
         let (cluster, input) = stage(workflow);
         let on = Match {
             verbs: vec![Verb::Patch],
@@ -423,10 +388,7 @@ async fn a_login_that_may_not_list_node_health_checks_gets_a_blocked_plan() {
         forbid(&cluster, on);
         let found = check(&cluster, &input, "access").await;
         assert_eq!(found.verdict, CheckVerdict::Block, "{workflow}");
-        assert!(
-            found.to_string().contains("list nodehealthchecks"),
-            "{found}"
-        );
+        assert!(found.to_string().contains("list nodehealthchecks"), "{found}");
         let found = check(&cluster, &input, "health-checks").await;
         assert_eq!(found.verdict, CheckVerdict::NotChecked, "{workflow}");
     }
@@ -444,10 +406,7 @@ async fn a_login_that_may_not_read_daemon_sets_starts_no_migration() {
         };
         forbid(&cluster, on);
         let blockers = cluster.blockers(&input).await.unwrap().join("\n");
-        assert!(
-            blockers.contains("get daemonsets"),
-            "{workflow}: {blockers}"
-        );
+        assert!(blockers.contains("get daemonsets"), "{workflow}: {blockers}");
     }
 }
 
@@ -459,9 +418,6 @@ async fn the_machine_config_that_pins_a_pools_system_is_named() {
     let cluster = TestCluster::new("eus-update", shape, Scenario::calm());
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
     let found = check(&cluster, &input, "os-images").await;
-    assert!(
-        found.to_string().contains("60-worker-own-system"),
-        "{found}"
-    );
+    assert!(found.to_string().contains("60-worker-own-system"), "{found}");
     assert_refused(&cluster, &input, "os-images").await;
 }

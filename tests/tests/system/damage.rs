@@ -23,9 +23,7 @@ fn input() -> Value {
 }
 
 fn approvals() -> Vec<String> {
-    ["ack-hop-2", "release-pool-infra", "release-pool-worker"]
-        .map(str::to_owned)
-        .to_vec()
+    ["ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned).to_vec()
 }
 
 /// Notifies when the wait for the second hop starts.
@@ -68,10 +66,7 @@ fn records(cluster: &TestCluster, dir: &Path) -> Vec<Record> {
         records.push(record);
         std::ops::ControlFlow::Continue(())
     };
-    open(cluster, dir)
-        .unwrap()
-        .replay(cluster.run_id(), keep)
-        .unwrap();
+    open(cluster, dir).unwrap().replay(cluster.run_id(), keep).unwrap();
     records
 }
 
@@ -84,11 +79,7 @@ fn undisturbed() -> Vec<String> {
         let cluster = TestCluster::new("eus-update", quick(), Scenario::default());
         let creation = cluster.creation(&input(), &approvals()).await.unwrap();
         cluster
-            .drive(
-                Box::new(open(&cluster, dir.path()).unwrap()),
-                Some(creation),
-                None,
-            )
+            .drive(Box::new(open(&cluster, dir.path()).unwrap()), Some(creation), None)
             .await
             .unwrap();
         cluster.effects()
@@ -117,10 +108,9 @@ fn check(what: &str, lossy: bool, damage: impl FnOnce(&Path)) -> Vec<RecoveryNot
             }
             // Lost acknowledged events can't always be reconstructed. The run then parks, and
             // repeats nothing.
-            Event::RunParked { .. } if lossy => assert!(
-                baseline.starts_with(&effects),
-                "{what}: the cluster saw {effects:?}"
-            ),
+            Event::RunParked { .. } if lossy => {
+                assert!(baseline.starts_with(&effects), "{what}: the cluster saw {effects:?}")
+            }
             // Or it waits in the checks of a hop that is over, with the health check resumed.
             _ if lossy && is_waiting => {
                 let (resume, earlier) = effects.split_last().unwrap();
@@ -161,9 +151,7 @@ fn segment(dir: &Path) -> PathBuf {
 }
 
 fn rebuilt(output: &[RecoveryNote]) -> bool {
-    output
-        .iter()
-        .any(|note| matches!(note, RecoveryNote::StoreRebuilt { .. }))
+    output.iter().any(|note| matches!(note, RecoveryNote::StoreRebuilt { .. }))
 }
 
 #[test]
@@ -177,18 +165,14 @@ fn deleted_store_is_rebuilt_and_the_run_continues() {
 #[test]
 fn a_flipped_byte_in_the_store_changes_nothing() {
     for share in [0, 1, 2, 3] {
-        check(
-            &format!("every file of the store flipped at {share}/4"),
-            false,
-            |dir| {
-                for file in files_below(&dir.join("store")) {
-                    let length = usize::try_from(fs::metadata(&file).unwrap().len()).unwrap();
-                    if length > 0 {
-                        flip(&file, length * share / 4);
-                    }
+        check(&format!("every file of the store flipped at {share}/4"), false, |dir| {
+            for file in files_below(&dir.join("store")) {
+                let length = usize::try_from(fs::metadata(&file).unwrap().len()).unwrap();
+                if length > 0 {
+                    flip(&file, length * share / 4);
                 }
-            },
-        );
+            }
+        });
     }
 }
 
@@ -198,20 +182,11 @@ fn truncated_log_resumes_from_the_remaining_records() {
         // A crash can tear only the last record; anything more is data loss.
         let lossy = bytes > 400;
         let output = check(&format!("{bytes} bytes cut off the log"), lossy, |dir| {
-            let file = fs::OpenOptions::new()
-                .write(true)
-                .open(segment(dir))
-                .unwrap();
-            file.set_len(file.metadata().unwrap().len() - bytes)
-                .unwrap();
+            let file = fs::OpenOptions::new().write(true).open(segment(dir)).unwrap();
+            file.set_len(file.metadata().unwrap().len() - bytes).unwrap();
         });
-        let cut = output
-            .iter()
-            .any(|note| matches!(note, RecoveryNote::TailCut { .. }));
-        assert!(
-            cut || rebuilt(&output),
-            "{bytes} bytes cut, without a recovery note: {output:?}"
-        );
+        let cut = output.iter().any(|note| matches!(note, RecoveryNote::TailCut { .. }));
+        assert!(cut || rebuilt(&output), "{bytes} bytes cut, without a recovery note: {output:?}");
     }
 }
 
@@ -224,10 +199,7 @@ fn a_flipped_byte_in_the_log_is_named_and_no_worker_starts() {
         let whole = verify(dir.path()).unwrap();
         flip(&segment(dir.path()), 2_000);
         let found = verify(dir.path()).unwrap().damage.unwrap();
-        assert!(
-            found.record > 1 && found.record < whole.records,
-            "{found:?}"
-        );
+        assert!(found.record > 1 && found.record < whole.records, "{found:?}");
         let refused = open(&cluster, dir.path()).err();
         assert!(
             matches!(&refused, Some(JournalError::Corrupt { record, .. }) if *record == found.record),

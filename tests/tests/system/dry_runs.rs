@@ -49,10 +49,7 @@ const WITHOUT_DRY_RUN: [(&str, &[&str]); 4] = [
             "unpin-images",
         ],
     ),
-    (
-        "the object exists only while HyperShift repairs etcd",
-        &["stop-etcd-repair"],
-    ),
+    ("the object exists only while HyperShift repairs etcd", &["stop-etcd-repair"]),
     (
         "the object is in a cloud or in Alertmanager",
         &[
@@ -144,18 +141,12 @@ async fn refused_plan(
     let mut draft = draft.unwrap();
     draft.ask_server(&cluster).await;
     let ours = |checks: &mut dyn Iterator<Item = &Check>| {
-        let lines = checks
-            .filter(|check| check.id == "dry-run")
-            .map(Check::line);
+        let lines = checks.filter(|check| check.id == "dry-run").map(Check::line);
         lines.collect::<Vec<_>>().join("\n")
     };
     let blockers = ours(&mut draft.preflight.blockers());
     let warnings = ours(&mut draft.preflight.warnings());
-    PlanOutcome {
-        blockers,
-        warnings,
-        summary: draft.server_answer.unwrap(),
-    }
+    PlanOutcome { blockers, warnings, summary: draft.server_answer.unwrap() }
 }
 
 fn eus_input(settings: &Value) -> Value {
@@ -263,24 +254,16 @@ async fn an_unknown_field_is_refused_for_good_and_the_error_does_not_quote_the_o
     assert_eq!(verdict, DryRunVerdict::UnknownField(named.to_owned()));
 
     let patch = Patch::Merge(body);
-    let refused = cluster
-        .patch::<ClusterVersion>(None, "version", &patch)
-        .await;
+    let refused = cluster.patch::<ClusterVersion>(None, "version", &patch).await;
     let error = retry_on_conflict(refused.unwrap_err());
     assert_eq!(error.code, "invalid");
-    assert!(
-        error.message.ends_with(&format!("answered 422: {named}")),
-        "{error}"
-    );
+    assert!(error.message.ends_with(&format!("answered 422: {named}")), "{error}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_for_a_disk_that_would_be_refused_after_the_kicks_blocks() {
     let workflow = "ovn-central-replace";
-    let shape = ClusterShape {
-        kube_ovn: Some(KubeOvnShape::default()),
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
     let cluster = settled(workflow, shape).await;
     let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": {}});
     let said = r#"pods "a" is forbidden: violates PodSecurity "baseline:latest": hostPath"#;
@@ -292,10 +275,7 @@ async fn a_pod_for_a_disk_that_would_be_refused_after_the_kicks_blocks() {
 #[tokio::test(start_paused = true)]
 async fn the_workloads_of_kube_ovn_get_their_real_patches_and_a_denial_blocks() {
     let workflow = "ovn-central-replace";
-    let shape = ClusterShape {
-        kube_ovn: Some(KubeOvnShape::default()),
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
     let cluster = settled(workflow, shape).await;
     let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": {}});
     assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);

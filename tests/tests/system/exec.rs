@@ -101,14 +101,8 @@ async fn assert_exec_works(cluster: &Cluster) -> Result<()> {
         stderr: stderr.into(),
         code,
     };
-    assert_eq!(
-        cluster.exec(&exec(&HELLO)).await?,
-        done("\"one\"/main a b;c&d=é\n", "", 0)
-    );
-    assert_eq!(
-        cluster.exec(&exec(&["fail"])).await?,
-        done("some\n", "no such server\n", 7)
-    );
+    assert_eq!(cluster.exec(&exec(&HELLO)).await?, done("\"one\"/main a b;c&d=é\n", "", 0));
+    assert_eq!(cluster.exec(&exec(&["fail"])).await?, done("some\n", "no such server\n", 7));
     assert_eq!(cluster.exec(&exec(&["big"])).await?.stdout.len(), 200_000);
     Ok(())
 }
@@ -120,24 +114,12 @@ async fn command_runs_and_its_full_output_is_read() -> Result<()> {
     assert_exec_works(&Cluster::from_client(memory, Settings::default()).await?).await?;
     let dir = tempfile::tempdir()?;
     let server = sim.serve(dir.path(), 0).await?;
-    let connection = Connection {
-        kubeconfig: Some(server.kubeconfig().to_owned()),
-        context: None,
-    };
+    let connection = Connection { kubeconfig: Some(server.kubeconfig().to_owned()), context: None };
     assert_exec_works(&Cluster::connect_with(&connection, Settings::default()).await?).await?;
-    let written: Vec<_> = sim
-        .audit()
-        .records()
-        .into_iter()
-        .filter(|line| line.path.contains("/exec?"))
-        .collect();
+    let written: Vec<_> =
+        sim.audit().records().into_iter().filter(|line| line.path.contains("/exec?")).collect();
     assert_eq!(written.len(), 4);
-    assert!(
-        written
-            .iter()
-            .all(|line| line.verb == "create" && line.code == 101),
-        "{written:?}"
-    );
+    assert!(written.iter().all(|line| line.verb == "create" && line.code == 101), "{written:?}");
     Ok(())
 }
 
@@ -147,35 +129,16 @@ async fn distinguishes_a_command_not_run_from_a_lost_response() -> Result<()> {
     let client = kube::Client::new(sim.service(), "default");
     let cluster = Cluster::from_client(client, Settings::default()).await?;
     let failed = async |exec: Exec<'_>| cluster.exec(&exec).await.unwrap_err();
-    let other = failed(Exec {
-        container: "other",
-        ..exec(&HELLO)
-    })
-    .await;
+    let other = failed(Exec { container: "other", ..exec(&HELLO) }).await;
     assert_eq!(
         other.to_string(),
         "create pods/exec/one in default: the server answered 400: container other is not valid \
          for pod one"
     );
-    assert!(
-        failed(Exec {
-            pod: "two",
-            ..exec(&HELLO)
-        })
-        .await
-        .is_not_found()
-    );
-    let late = failed(Exec {
-        limit: Duration::from_millis(200),
-        ..exec(&["hang"])
-    })
-    .await;
+    assert!(failed(Exec { pod: "two", ..exec(&HELLO) }).await.is_not_found());
+    let late = failed(Exec { limit: Duration::from_millis(200), ..exec(&["hang"]) }).await;
     assert!(matches!(late.failure, CallFailure::TimedOut(_)), "{late}");
-    let long = failed(Exec {
-        max_bytes: 1000,
-        ..exec(&["big"])
-    })
-    .await;
+    let long = failed(Exec { max_bytes: 1000, ..exec(&["big"]) }).await;
     assert!(matches!(long.failure, CallFailure::Unreadable(_)), "{long}");
 
     let fault = |effect: Value| -> Result<()> {
@@ -204,10 +167,7 @@ async fn hang(sim: &Sim, disturb: fn(&Sim)) -> Result<(ActivityError, Duration)>
     let client = kube::Client::new(sim.service(), "default");
     let cluster = Cluster::from_client(client, Settings::default()).await?;
     let began = tokio::time::Instant::now();
-    let command = Exec {
-        limit: HOUR,
-        ..exec(&["hang"])
-    };
+    let command = Exec { limit: HOUR, ..exec(&["hang"]) };
     let (outcome, ()) = tokio::join!(cluster.exec(&command), async {
         tokio::time::sleep(Duration::from_secs(60)).await;
         disturb(sim);
@@ -230,9 +190,7 @@ fn end_pod(sim: &Sim) {
 fn silence_node(sim: &Sim) {
     let ready = json!([{"type": "Ready", "status": "Unknown"}]);
     let silence = |node: &mut Value| node["status"]["conditions"] = ready.clone();
-    sim.store()
-        .modify(&NODES, None, "worker-0", silence)
-        .unwrap();
+    sim.store().modify(&NODES, None, "worker-0", silence).unwrap();
 }
 
 /// Catches: a command whose node was reset hangs until its limit.

@@ -11,16 +11,12 @@ use crate::shapes::quick;
 
 /// A Friday at noon.
 fn friday() -> DateTime<Utc> {
-    Utc.with_ymd_and_hms(2026, 3, 6, 12, 0, 0)
-        .single()
-        .expect("a time")
+    Utc.with_ymd_and_hms(2026, 3, 6, 12, 0, 0).single().expect("a time")
 }
 
 /// The Sunday after it, when the window opens.
 fn sunday() -> DateTime<Utc> {
-    Utc.with_ymd_and_hms(2026, 3, 8, 20, 0, 0)
-        .single()
-        .expect("a time")
+    Utc.with_ymd_and_hms(2026, 3, 8, 20, 0, 0).single().expect("a time")
 }
 
 fn windows() -> Value {
@@ -78,15 +74,9 @@ fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
     gates.extend(pools);
     assert_eq!(early_writes("eus-update", &eus, &gates, quick()), none);
     let cluster = json!({"wanted": "newest", "pause_days": 14, "terms": settings()});
-    assert_eq!(
-        early_writes("cluster-update", &cluster, &pools, quick()),
-        none
-    );
+    assert_eq!(early_writes("cluster-update", &cluster, &pools, quick()), none);
     let network = json!({"windows": windows()});
-    let sdn = ClusterShape {
-        network: NetworkPlugin::Sdn,
-        ..quick()
-    };
+    let sdn = ClusterShape { network: NetworkPlugin::Sdn, ..quick() };
     assert_eq!(
         early_writes(
             "sdn-to-ovn",
@@ -100,10 +90,7 @@ fn a_run_that_starts_on_friday_changes_nothing_before_sunday() {
 
 fn opened_at(history: &[Record], wanted: &str) -> Option<DateTime<Utc>> {
     let opened = |record: &&Record| matches!(&record.event, Event::GateOpened { gate, .. } if gate == wanted);
-    history
-        .iter()
-        .find(opened)
-        .map(|record| record.at.to_datetime())
+    history.iter().find(opened).map(|record| record.at.to_datetime())
 }
 
 /// Approvals come up on Friday, leaving the night for the work.
@@ -116,10 +103,7 @@ fn gates_open_before_the_window_and_the_plan_shows_the_wait() {
             root_secret: false,
             ..CredentialsShape::default()
         };
-        let shape = ClusterShape {
-            credentials,
-            ..ClusterShape::default()
-        };
+        let shape = ClusterShape { credentials, ..ClusterShape::default() };
         let test_cluster =
             TestCluster::beginning_at(friday(), "eus-update", shape, Scenario::default());
         let mut input =
@@ -137,10 +121,8 @@ fn gates_open_before_the_window_and_the_plan_shows_the_wait() {
         assert_eq!(long, Some(waiting), "the first step that takes time");
         let place = |summary: &str| plan.steps.iter().position(|step| step.summary == summary);
         assert!(place(waiting) < place("pause pool infra") && place("pause pool infra").is_some());
-        let paused = plan
-            .warnings
-            .iter()
-            .find(|line| line.starts_with("pools stay paused until about"));
+        let paused =
+            plan.warnings.iter().find(|line| line.starts_with("pools stay paused until about"));
         assert!(paused.is_some(), "{:?}", plan.warnings);
         test_cluster.run(&input, &[]).await;
         test_cluster.assert_at_gate("credentials-hop-1");

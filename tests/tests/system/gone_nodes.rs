@@ -26,10 +26,7 @@ fn step<A: ClusterActivity>(input: &Value) -> OnCluster<A> {
 async fn check<A: ClusterActivity>(input: &Value, expect: Result<&str, &str>) {
     let server = FakeApiServer::healthy();
     let cx = attempt(&server.cluster().await).0;
-    let outcome = step::<A>(input)
-        .run(cx)
-        .await
-        .map(|it| json!(it).to_string());
+    let outcome = step::<A>(input).run(cx).await.map(|it| json!(it).to_string());
     let is_right = match (&outcome, expect) {
         (Ok(result), Ok(words)) => result.contains(words),
         (Err(error), Err(code)) => error.code == code,
@@ -98,9 +95,7 @@ fn steps_with_nodes(path: &Path) -> Vec<String> {
                          OvsPod PoolMachine PoolProgress RhelNode Wave";
     if path.is_dir() {
         let entries = std::fs::read_dir(path).unwrap();
-        return entries
-            .flat_map(|it| steps_with_nodes(&it.unwrap().path()))
-            .collect();
+        return entries.flat_map(|it| steps_with_nodes(&it.unwrap().path())).collect();
     }
     if path.extension().is_none_or(|it| it != "rs") {
         return Vec::new();

@@ -24,8 +24,7 @@ fn corpus() -> Vec<PathBuf> {
 
 /// Whether a recorded run was left unfinished, to be resumed.
 fn is_half_way(dir: &Path) -> bool {
-    dir.file_name()
-        .is_some_and(|name| name.to_string_lossy().ends_with("half-way"))
+    dir.file_name().is_some_and(|name| name.to_string_lossy().ends_with("half-way"))
 }
 
 /// The CLI's registry. Replay contacts no cluster.
@@ -75,19 +74,15 @@ async fn every_recorded_history_replays() {
         assert!(report.damage.is_none(), "{name}: {:?}", report.damage);
         let reader = JournalReader::open(&dir).expect("it can be opened");
         for head in reader.runs().runs {
-            let history: Vec<Record> = reader
-                .records_of(head.run)
-                .map(|record| record.expect("it decodes"))
-                .collect();
+            let history: Vec<Record> =
+                reader.records_of(head.run).map(|record| record.expect("it decodes")).collect();
             let mut step =
                 replay(history, &registry).unwrap_or_else(|mismatch| panic!("{name}: {mismatch}"));
             if dir.ends_with("cluster-update-r1-0.5-stale-yes-half-way") {
                 // The gate that the stale yes has passed is still shown, and is closed next.
                 let asked = std::mem::take(&mut step.asked);
-                let [
-                    Event::PatchMarked { .. },
-                    Event::CommandCancelled { target, .. },
-                ] = &asked[..]
+                let [Event::PatchMarked { .. }, Event::CommandCancelled { target, .. }] =
+                    &asked[..]
                 else {
                     panic!("{name}: {asked:?}");
                 };
@@ -153,9 +148,7 @@ async fn a_run_replays_under_other_time_zone_rules() {
 /// The input of the first step of this name.
 fn input_of<'a>(history: &'a mut [Record], name: &str) -> &'a mut Json {
     for record in history {
-        if let Event::ActivityScheduled {
-            activity, input, ..
-        } = &mut record.event
+        if let Event::ActivityScheduled { activity, input, .. } = &mut record.event
             && activity.as_str() == name
         {
             return input;
@@ -174,18 +167,11 @@ async fn migrations_and_hosted_runs_replay_wherever_they_were_left() {
     });
     for dir in migrations {
         let reader = JournalReader::open(&dir).unwrap();
-        let history: Vec<Record> = reader
-            .records_of(reader.runs().runs[0].run)
-            .map(Result::unwrap)
-            .collect();
+        let history: Vec<Record> =
+            reader.records_of(reader.runs().runs[0].run).map(Result::unwrap).collect();
         for length in 1..history.len() {
             let step = replay(history[..length].to_vec(), &registry);
-            assert!(
-                step.is_ok(),
-                "{} after {length} events: {:?}",
-                dir.display(),
-                step.err()
-            );
+            assert!(step.is_ok(), "{} after {length} events: {:?}", dir.display(), step.err());
         }
     }
 }
@@ -211,10 +197,7 @@ async fn a_cancel_stops_the_step_behind_each_recorded_approval() {
             left.push(Record {
                 global: approval.global + 1,
                 seq: approval.seq + 1,
-                event: Event::CancelRequested {
-                    by: "ana".to_owned(),
-                    reason: None,
-                },
+                event: Event::CancelRequested { by: "ana".to_owned(), reason: None },
                 ..approval.clone()
             });
             let asked = replay(left, &registry).unwrap().asked;
@@ -239,10 +222,8 @@ async fn a_cancel_during_the_last_unpause_awaits_no_pool() {
     history.truncate(unpause.unwrap() + 2);
     let mut unpaused = history.last().unwrap().clone();
     assert!(matches!(unpaused.event, Event::ActivityCompleted { .. }));
-    history.last_mut().unwrap().event = Event::CancelRequested {
-        by: "ana".to_owned(),
-        reason: None,
-    };
+    history.last_mut().unwrap().event =
+        Event::CancelRequested { by: "ana".to_owned(), reason: None };
     unpaused.seq += 1;
     history.push(unpaused);
     let asked = replay(history, &registry()).unwrap().asked;

@@ -85,10 +85,7 @@ pub(super) fn assert_listed(workflow: &str, used: &BTreeSet<AuditedAccess>) {
             unlisted = &unlisted - &section.writes;
         }
     }
-    assert!(
-        unlisted.is_empty(),
-        "{PAGE} lacks these writes of {workflow}: {unlisted:?}"
-    );
+    assert!(unlisted.is_empty(), "{PAGE} lacks these writes of {workflow}: {unlisted:?}");
 }
 
 /// Catches: a workflow gains or loses a write, and the manual keeps its old list.

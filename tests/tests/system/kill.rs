@@ -32,17 +32,9 @@ async fn trial(seed: u64) {
     for _ in 0..kills {
         // Most commits happen early in the run, so favor early kills.
         let millis = 400 * rng.range(1..8);
-        harness
-            .run()
-            .kill_within(millis, &mut rng, pending::<()>())
-            .await;
+        harness.run().kill_within(millis, &mut rng, pending::<()>()).await;
     }
     let known = harness.records();
-    harness
-        .finish(&format!("WINDLASS_SEED={seed}, after {kills} kills"))
-        .await;
-    harness.verify(
-        &format!("WINDLASS_SEED={seed}, after {kills} kills"),
-        &known,
-    );
+    harness.finish(&format!("WINDLASS_SEED={seed}, after {kills} kills")).await;
+    harness.verify(&format!("WINDLASS_SEED={seed}, after {kills} kills"), &known);
 }

@@ -39,18 +39,12 @@ struct CommandOutput {
 
 impl Kubectl {
     async fn start() -> Result<Option<Self>> {
-        if Command::new("kubectl")
-            .args(["version", "--client"])
-            .output()
-            .is_err()
-        {
+        if Command::new("kubectl").args(["version", "--client"]).output().is_err() {
             eprintln!("kubectl not found, skipped");
             return Ok(None);
         }
-        let clock = SimClock::new(
-            DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?,
-            SPEED,
-        );
+        let clock =
+            SimClock::new(DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?, SPEED);
         let store = Store::new(clock, 1);
         populate(&store)?;
         let ending = store.clone();
@@ -60,12 +54,7 @@ impl Kubectl {
         service.set_version("v1.32.4");
         let home = tempfile::tempdir()?;
         let server = SimServer::start(service.clone(), &home.path().join("sim"), 0).await?;
-        Ok(Some(Self {
-            store,
-            service,
-            server,
-            home,
-        }))
+        Ok(Some(Self { store, service, server, home }))
     }
 
     fn command(&self, args: &[&str]) -> Command {
@@ -75,26 +64,19 @@ impl Kubectl {
             .arg("--request-timeout=30s")
             .env("KUBECONFIG", self.server.kubeconfig())
             .env("HOME", self.home.path());
-        command
-            .env("KUBECACHEDIR", self.home.path().join("cache"))
-            .stdin(Stdio::null());
+        command.env("KUBECACHEDIR", self.home.path().join("cache")).stdin(Stdio::null());
         command
     }
 
     fn run(&self, args: &[&str]) -> Result<Output> {
-        self.command(args)
-            .output()
-            .with_context(|| format!("kubectl {args:?}"))
+        self.command(args).output().with_context(|| format!("kubectl {args:?}"))
     }
 
     fn ok(&self, args: &[&str]) -> Result<CommandOutput> {
         let output = self.run(args)?;
         let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
         ensure!(output.status.success(), "kubectl {args:?}: {stderr}");
-        Ok(CommandOutput {
-            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
-            stderr,
-        })
+        Ok(CommandOutput { stdout: String::from_utf8_lossy(&output.stdout).into_owned(), stderr })
     }
 
     fn stdout(&self, args: &[&str]) -> Result<String> {
@@ -113,11 +95,7 @@ impl Kubectl {
 
     /// Waits until this many pool watches have started.
     async fn watched(&self, watches: u64) -> Result<()> {
-        let started = || {
-            self.service
-                .audit()
-                .read_count("watch", &MACHINECONFIGPOOLS.qualified())
-        };
+        let started = || self.service.audit().read_count("watch", &MACHINECONFIGPOOLS.qualified());
         let mut reading = self.service.audit().reading();
         let until = reading.wait_for(|_| started() >= watches);
         let reached = tokio::time::timeout(Duration::from_secs(30), until).await;
@@ -134,11 +112,7 @@ impl Kubectl {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()?;
-        child
-            .stdin
-            .take()
-            .context("stdin")?
-            .write_all(manifest.to_string().as_bytes())?;
+        child.stdin.take().context("stdin")?.write_all(manifest.to_string().as_bytes())?;
         Ok(child.wait_with_output()?)
     }
 
@@ -158,11 +132,8 @@ struct Follower(Child, BufReader<std::process::ChildStdout>);
 
 impl Follower {
     fn start(kubectl: &Kubectl, args: &[&str]) -> Result<Self> {
-        let mut child = kubectl
-            .command(args)
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()?;
+        let mut child =
+            kubectl.command(args).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
         let stdout = child.stdout.take().context("stdout")?;
         Ok(Self(child, BufReader::new(stdout)))
     }
@@ -186,10 +157,8 @@ impl Drop for Follower {
 
 /// Collapses runs of spaces, so that column widths don't matter.
 fn squeeze(text: &str) -> String {
-    let lines: Vec<String> = text
-        .lines()
-        .map(|l| l.split_whitespace().collect::<Vec<_>>().join(" "))
-        .collect();
+    let lines: Vec<String> =
+        text.lines().map(|l| l.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
     lines.join("\n")
 }
 
@@ -213,11 +182,7 @@ async fn tables_and_other_outputs() -> Result<()> {
         "/apis/config.openshift.io/v1/clusterversions/version",
     ])?)?;
     ensure!(raw["spec"]["channel"] == "eus-4.16", "{raw}");
-    ensure!(
-        kubectl
-            .stdout(&["version"])?
-            .contains("Server Version: v1.32.4")
-    );
+    ensure!(kubectl.stdout(&["version"])?.contains("Server Version: v1.32.4"));
     ensure!(kubectl.stdout(&["auth", "can-i", "patch", "nodes"])?.trim() == "yes");
     ensure!(
         kubectl
@@ -226,12 +191,7 @@ async fn tables_and_other_outputs() -> Result<()> {
     );
     ensure!(
         kubectl
-            .stdout(&[
-                "api-resources",
-                "--api-group=config.openshift.io",
-                "-o",
-                "name"
-            ])?
+            .stdout(&["api-resources", "--api-group=config.openshift.io", "-o", "name"])?
             .contains("clusteroperators.config.openshift.io")
     );
     Ok(())
@@ -242,9 +202,7 @@ fn check_tables(kubectl: &Kubectl) -> Result<()> {
          UPDATEDMACHINECOUNT DEGRADEDMACHINECOUNT AGE";
     let pools = squeeze(&kubectl.stdout(&["get", "mcp"])?);
     ensure!(
-        pools.starts_with(&format!(
-            "{columns}\nmaster rendered-1 True False False 3 3 3 0 "
-        )),
+        pools.starts_with(&format!("{columns}\nmaster rendered-1 True False False 3 3 3 0 ")),
         "{pools}"
     );
     let operators = squeeze(&kubectl.stdout(&["get", "co"])?);
@@ -296,14 +254,7 @@ async fn patches_labels_and_annotations() -> Result<()> {
     let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
-    kubectl.ok(&[
-        "patch",
-        "mcp",
-        "worker",
-        "--type=merge",
-        "-p",
-        r#"{"spec":{"paused":true}}"#,
-    ])?;
+    kubectl.ok(&["patch", "mcp", "worker", "--type=merge", "-p", r#"{"spec":{"paused":true}}"#])?;
     kubectl.ok(&[
         "patch",
         "clusterversion",
@@ -322,37 +273,22 @@ async fn patches_labels_and_annotations() -> Result<()> {
     kubectl.ok(&["label", "node", "worker-0", "zone=a"])?;
     kubectl.ok(&["annotate", "mcp", "worker", "note=held"])?;
     kubectl.ok(&["cordon", "worker-0"])?;
-    let cordoned = kubectl
-        .store
-        .get(&NODES, None, "worker-0")
-        .context("node")?;
+    let cordoned = kubectl.store.get(&NODES, None, "worker-0").context("node")?;
     ensure!(
         cordoned["spec"]["unschedulable"] == true && cordoned["spec"]["taints"][0]["key"] == "a",
         "{cordoned}"
     );
     ensure!(cordoned["metadata"]["labels"]["zone"] == "a");
     kubectl.ok(&["uncordon", "worker-0"])?;
-    let node = kubectl
-        .store
-        .get(&NODES, None, "worker-0")
-        .context("node")?;
-    ensure!(
-        node["spec"].get("unschedulable").is_none_or(|u| u == false),
-        "{node}"
-    );
-    let pool = kubectl
-        .store
-        .get(&MACHINECONFIGPOOLS, None, "worker")
-        .context("pool")?;
+    let node = kubectl.store.get(&NODES, None, "worker-0").context("node")?;
+    ensure!(node["spec"].get("unschedulable").is_none_or(|u| u == false), "{node}");
+    let pool = kubectl.store.get(&MACHINECONFIGPOOLS, None, "worker").context("pool")?;
     ensure!(
         pool["spec"]["paused"] == true && pool["metadata"]["annotations"]["note"] == "held",
         "{pool}"
     );
     ensure!(pool["metadata"]["generation"] == 2, "{pool}");
-    let version = kubectl
-        .store
-        .get(&CLUSTERVERSIONS, None, "version")
-        .context("version")?;
+    let version = kubectl.store.get(&CLUSTERVERSIONS, None, "version").context("version")?;
     ensure!(version["spec"]["channel"] == "eus-4.18");
     check_invalid_patches_are_refused(&kubectl)?;
     check_dry_run_changes_nothing(&kubectl)?;
@@ -369,17 +305,9 @@ fn check_invalid_patches_are_refused(kubectl: &Kubectl) -> Result<()> {
         "-p",
         r#"{"spec":{"paused":"yes"}}"#,
     ])?;
-    ensure!(
-        wrong.contains("spec.paused in body must be of type boolean"),
-        "{wrong}"
-    );
-    let strategic = kubectl.refused(&[
-        "patch",
-        "mcp",
-        "worker",
-        "-p",
-        r#"{"spec":{"paused":true}}"#,
-    ])?;
+    ensure!(wrong.contains("spec.paused in body must be of type boolean"), "{wrong}");
+    let strategic =
+        kubectl.refused(&["patch", "mcp", "worker", "-p", r#"{"spec":{"paused":true}}"#])?;
     ensure!(strategic.contains("media types"), "{strategic}");
     Ok(())
 }
@@ -398,10 +326,7 @@ fn check_dry_run_changes_nothing(kubectl: &Kubectl) -> Result<()> {
         "--dry-run=server",
     ])?;
     ensure!(
-        kubectl
-            .store
-            .get(&CONFIGMAPS, Some("openshift-config"), "admin-acks")
-            .context("acks")?["data"]
+        kubectl.store.get(&CONFIGMAPS, Some("openshift-config"), "admin-acks").context("acks")?["data"]
             == json!({})
     );
     Ok(())
@@ -437,15 +362,10 @@ async fn watches_and_waits() -> Result<()> {
     ensure!(follower.line()?.starts_with("NAME CONFIG UPDATED"));
     ensure!(follower.line()?.starts_with("worker rendered-1 True"));
     let update = |name: &str, status: &str| {
-        kubectl
-            .store
-            .modify(&MACHINECONFIGPOOLS, None, name, |pool| {
-                pool["status"]["conditions"] = conditions(&[
-                    ("Updated", status),
-                    ("Updating", "True"),
-                    ("Degraded", "False"),
-                ]);
-            })
+        kubectl.store.modify(&MACHINECONFIGPOOLS, None, name, |pool| {
+            pool["status"]["conditions"] =
+                conditions(&[("Updated", status), ("Updating", "True"), ("Degraded", "False")]);
+        })
     };
     // kubectl shows the first event of a watch on one object only if the object changed after the
     // watch began.
@@ -453,37 +373,22 @@ async fn watches_and_waits() -> Result<()> {
     update("master", "False")?;
     update("worker", "False")?;
     let changed = follower.line()?;
-    ensure!(
-        changed.starts_with("worker rendered-1 False True False"),
-        "{changed}"
-    );
+    ensure!(changed.starts_with("worker rendered-1 False True False"), "{changed}");
     drop(follower);
 
     let waiting = Follower::start(
         &kubectl,
-        &[
-            "wait",
-            "--for=condition=Updated",
-            "mcp/worker",
-            "--timeout=30s",
-        ],
+        &["wait", "--for=condition=Updated", "mcp/worker", "--timeout=30s"],
     )?;
     let other = Follower::start(
         &kubectl,
-        &[
-            "wait",
-            "--for=jsonpath={.spec.paused}=true",
-            "mcp/worker",
-            "--timeout=30s",
-        ],
+        &["wait", "--for=jsonpath={.spec.paused}=true", "mcp/worker", "--timeout=30s"],
     )?;
     kubectl.watched(3).await?;
     update("worker", "True")?;
-    kubectl
-        .store
-        .modify(&MACHINECONFIGPOOLS, None, "worker", |pool| {
-            pool["spec"]["paused"] = json!(true);
-        })?;
+    kubectl.store.modify(&MACHINECONFIGPOOLS, None, "worker", |pool| {
+        pool["spec"]["paused"] = json!(true);
+    })?;
     for mut waiter in [waiting, other] {
         ensure!(
             waiter.line()?
@@ -500,19 +405,9 @@ async fn client_side_and_server_side_apply() -> Result<()> {
     };
     check_client_side_apply(&kubectl)?;
     check_server_side_apply(&kubectl)?;
-    kubectl.ok(&[
-        "create",
-        "configmap",
-        "typed",
-        "-n",
-        "shop",
-        "--from-literal=a=b",
-    ])?;
+    kubectl.ok(&["create", "configmap", "typed", "-n", "shop", "--from-literal=a=b"])?;
     ensure!(
-        kubectl
-            .store
-            .get(&CONFIGMAPS, Some("shop"), "typed")
-            .context("created")?["data"]
+        kubectl.store.get(&CONFIGMAPS, Some("shop"), "typed").context("created")?["data"]
             == json!({ "a": "b" })
     );
     kubectl.ok(&["create", "namespace", "more"])?;
@@ -563,17 +458,12 @@ fn check_client_side_apply(kubectl: &Kubectl) -> Result<()> {
             )?
             .contains("created")
     );
-    kubectl
-        .store
-        .modify(&DEPLOYMENTS, Some("shop"), "web", |d| {
-            d["spec"]["template"]["spec"]["containers"][0]["stdin"] = json!(true);
-        })?;
+    kubectl.store.modify(&DEPLOYMENTS, Some("shop"), "web", |d| {
+        d["spec"]["template"]["spec"]["containers"][0]["stdin"] = json!(true);
+    })?;
     ensure!(
         kubectl
-            .feed_ok(
-                &apply,
-                &deployment("web:2", json!([{ "name": "B", "value": "3" }]))
-            )?
+            .feed_ok(&apply, &deployment("web:2", json!([{ "name": "B", "value": "3" }])))?
             .contains("configured")
     );
     let container = kubectl
@@ -581,14 +471,8 @@ fn check_client_side_apply(kubectl: &Kubectl) -> Result<()> {
         .get(&DEPLOYMENTS, Some("shop"), "web")
         .context("deployment")?["spec"]["template"]["spec"]["containers"][0]
         .clone();
-    ensure!(
-        container["stdin"] == true && container["image"] == "web:2",
-        "{container}"
-    );
-    ensure!(
-        container["env"] == json!([{ "name": "B", "value": "3" }]),
-        "{container}"
-    );
+    ensure!(container["stdin"] == true && container["image"] == "web:2", "{container}");
+    ensure!(container["env"] == json!([{ "name": "B", "value": "3" }]), "{container}");
     let pool = |paused: bool| {
         json!({ "apiVersion": "machineconfiguration.openshift.io/v1", "kind": "MachineConfigPool",
         "metadata": { "name": "infra" }, "spec": { "paused": paused } })
@@ -610,33 +494,19 @@ fn check_server_side_apply(kubectl: &Kubectl) -> Result<()> {
         })
     };
     let side = ["apply", "--server-side", "-f", "-", "--field-manager=one"];
-    ensure!(
-        kubectl
-            .feed_ok(&side, &acks("1"))?
-            .contains("serverside-applied")
-    );
+    ensure!(kubectl.feed_ok(&side, &acks("1"))?.contains("serverside-applied"));
     let other = ["apply", "--server-side", "-f", "-", "--field-manager=two"];
     let conflict = kubectl.feed(&other, &acks("2"))?;
     let stderr = String::from_utf8_lossy(&conflict.stderr).into_owned();
+    ensure!(!conflict.status.success() && stderr.contains("conflict with \"one\""), "{stderr}");
+    kubectl.feed_ok(&[other.as_slice(), &["--force-conflicts"]].concat(), &acks("2"))?;
     ensure!(
-        !conflict.status.success() && stderr.contains("conflict with \"one\""),
-        "{stderr}"
-    );
-    kubectl.feed_ok(
-        &[other.as_slice(), &["--force-conflicts"]].concat(),
-        &acks("2"),
-    )?;
-    ensure!(
-        kubectl
-            .store
-            .get(&CONFIGMAPS, Some("openshift-config"), "mine")
-            .context("applied")?["data"]["a"]
+        kubectl.store.get(&CONFIGMAPS, Some("openshift-config"), "mine").context("applied")?["data"]
+            ["a"]
             == "2"
     );
     ensure!(
-        kubectl
-            .stdout(&["delete", "cm", "mine", "-n", "openshift-config"])?
-            .contains("deleted")
+        kubectl.stdout(&["delete", "cm", "mine", "-n", "openshift-config"])?.contains("deleted")
     );
     Ok(())
 }
@@ -653,13 +523,7 @@ async fn a_drain_waits_for_the_budget() -> Result<()> {
         })
     };
     ready("False")?;
-    let drain = [
-        "drain",
-        "worker-0",
-        "--ignore-daemonsets",
-        "--force",
-        "--delete-emptydir-data",
-    ];
+    let drain = ["drain", "worker-0", "--ignore-daemonsets", "--force", "--delete-emptydir-data"];
     let blocked = kubectl.refused(&[drain.as_slice(), &["--timeout=2s"]].concat())?;
     ensure!(
         blocked.contains("Cannot evict pod as it would violate the pod's disruption budget"),
@@ -675,10 +539,7 @@ async fn a_drain_waits_for_the_budget() -> Result<()> {
     );
     ensure!(kubectl.store.get(&PODS, Some("shop"), "web-0").is_none());
     ensure!(
-        kubectl
-            .store
-            .get(&NODES, None, "worker-0")
-            .context("node")?["spec"]["unschedulable"]
+        kubectl.store.get(&NODES, None, "worker-0").context("node")?["spec"]["unschedulable"]
             == true
     );
     Ok(())
@@ -690,10 +551,7 @@ async fn a_wrong_token_is_refused() -> Result<()> {
         return Ok(());
     };
     let output = kubectl.refused(&["get", "nodes", "--token=wrong"])?;
-    ensure!(
-        output.contains("Unauthorized") || output.contains("provide credentials"),
-        "{output}"
-    );
+    ensure!(output.contains("Unauthorized") || output.contains("provide credentials"), "{output}");
     let mode = |path: &Path| {
         use std::os::unix::fs::PermissionsExt;
         std::fs::metadata(path).map(|m| m.permissions().mode() & 0o777)
@@ -708,18 +566,13 @@ async fn the_default_cluster_looks_realistic() -> Result<()> {
     let Some(kubectl) = Kubectl::start().await? else {
         return Ok(());
     };
-    let clock = SimClock::new(
-        DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?,
-        SPEED,
-    );
+    let clock =
+        SimClock::new(DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?, SPEED);
     let sim = Sim::start(ClusterShape::default(), Scenario::default(), clock)?;
     let server = sim.serve(&kubectl.home.path().join("default"), 0).await?;
     let kubeconfig = format!("--kubeconfig={}", server.kubeconfig().display());
     let rows = |resource: &str| -> Result<usize> {
-        Ok(kubectl
-            .stdout(&[&kubeconfig, "get", resource, "--no-headers"])?
-            .lines()
-            .count())
+        Ok(kubectl.stdout(&[&kubeconfig, "get", resource, "--no-headers"])?.lines().count())
     };
     ensure!(rows("nodes")? == sim.store().list(&NODES).len() && rows("nodes")? == 9);
     ensure!(rows("co")? == 33);

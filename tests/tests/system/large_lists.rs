@@ -17,9 +17,7 @@ fn a_plan_reads_compressed_lists_without_copied_csvs_and_names_a_retry() -> Resu
 
     let take = |kind: &str| {
         let mut responses = std::mem::take(&mut cluster.link().responses);
-        let taken: Vec<_> = responses
-            .extract_if(.., |it| it.uri.contains(kind))
-            .collect();
+        let taken: Vec<_> = responses.extract_if(.., |it| it.uri.contains(kind)).collect();
         cluster.link().responses = responses;
         assert!(!taken.is_empty(), "{kind}");
         taken
@@ -33,13 +31,8 @@ fn a_plan_reads_compressed_lists_without_copied_csvs_and_names_a_retry() -> Resu
 
     let path = cluster.served.path("kubeconfig");
     let opted_out = r#""disable-compression":true,"server""#;
-    std::fs::write(
-        &path,
-        std::fs::read_to_string(&path)?.replace(r#""server""#, opted_out),
-    )?;
-    cluster
-        .served
-        .succeed(&["preflight", "eus-update", "--to", "4.18"]);
+    std::fs::write(&path, std::fs::read_to_string(&path)?.replace(r#""server""#, opted_out))?;
+    cluster.served.succeed(&["preflight", "eus-update", "--to", "4.18"]);
     for pods in take("/api/v1/pods?") {
         assert_eq!(pods.sent_bytes, pods.plain_bytes);
     }

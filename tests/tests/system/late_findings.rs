@@ -146,12 +146,7 @@ fn migration(proof: Proof) -> Row {
         workflow: proof.workflow,
         shape: proof.shape,
         input: proof.input,
-        approvals: &[
-            "etcd-backup",
-            "prepare-nodes",
-            "switch-network",
-            "start-live-migration",
-        ],
+        approvals: &["etcd-backup", "prepare-nodes", "switch-network", "start-live-migration"],
         gate: None,
         cause: degraded_insights,
         finding: ("prepare", "operators"),
@@ -160,10 +155,7 @@ fn migration(proof: Proof) -> Row {
 }
 
 fn central(workflow: &'static str, mut input: Value, held: &'static str) -> Row {
-    let shape = ClusterShape {
-        kube_ovn: Some(KubeOvnShape::default()),
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
     input["terms"] = json!({"windows": windows()});
     Row {
         workflow,
@@ -214,20 +206,8 @@ fn hosted_rows() -> [Row; 9] {
                 "create-velero-backup",
             )
         },
-        row(
-            "hosted-update",
-            json!({"to": "4.16.25"}),
-            none,
-            "hop-1",
-            "request-hosted-release",
-        ),
-        row(
-            "hosted-config",
-            config,
-            none,
-            "config",
-            "change-hosted-config",
-        ),
+        row("hosted-update", json!({"to": "4.16.25"}), none, "hop-1", "request-hosted-release"),
+        row("hosted-config", config, none, "config", "change-hosted-config"),
         row(
             "hosted-pool-replace",
             replace,
@@ -235,13 +215,7 @@ fn hosted_rows() -> [Row; 9] {
             "drain-wave-1",
             "cordon-hosted-node",
         ),
-        row(
-            "hosted-restart",
-            json!({}),
-            none,
-            "restart",
-            "restart-hosted-control-plane",
-        ),
+        row("hosted-restart", json!({}), none, "restart", "restart-hosted-control-plane"),
         row(
             "hosted-move",
             json!({"to_context": "target"}),
@@ -400,22 +374,11 @@ async fn play(row: &Row) {
         assert!(is_named, "{}: {found:?}", row.workflow);
 
         clock.sleep(60 * MINUTE).await;
-        assert_eq!(
-            times_scheduled(cluster, row.held),
-            before,
-            "{}",
-            row.workflow
-        );
+        assert_eq!(times_scheduled(cluster, row.held), before, "{}", row.workflow);
         (row.cause)(cluster, false);
         has_healed.set(true);
         while times_scheduled(cluster, row.held) == before {
-            assert_ne!(
-                clock.now().hour(),
-                5,
-                "{}: {:?}",
-                row.workflow,
-                named(cluster)
-            );
+            assert_ne!(clock.now().hour(), 5, "{}: {:?}", row.workflow, named(cluster));
             clock.sleep(5 * MINUTE).await;
         }
     };
@@ -461,9 +424,7 @@ async fn the_old_plugin_stays_until_a_failing_operator_is_accepted() {
     let proof = to_ovn().quick();
     let cluster = &proof.cluster();
     let stops_at_egress = failing("await-egress");
-    cluster
-        .run_with(&proof.input, &proof.approvals, stops_at_egress)
-        .await;
+    cluster.run_with(&proof.input, &proof.approvals, stops_at_egress).await;
     degrade(cluster, "ingress", 24 * 60);
     let person = async {
         let is_asked = || cluster.gate_text("despite-1").contains("operator ingress");

@@ -70,10 +70,7 @@ impl Laptop {
                 }
                 let is_look =
                     request.method() == "GET" && request.uri().path().ends_with("/leases/windlass");
-                let answer = service
-                    .oneshot(request)
-                    .await
-                    .map_err(std::io::Error::other);
+                let answer = service.oneshot(request).await.map_err(std::io::Error::other);
                 let surprise = hook.lock().expect("no panic").take_if(|_| is_look);
                 if let Some(surprise) = surprise {
                     surprise();
@@ -81,17 +78,11 @@ impl Laptop {
                 answer
             }
         });
-        let clock = SkewedClock {
-            clock: sim.clock().clone(),
-            ahead: TimeDelta::hours(skew_hours),
-        };
+        let clock = SkewedClock { clock: sim.clock().clone(), ahead: TimeDelta::hours(skew_hours) };
         let settings = Settings::simulated(Arc::new(clock));
         let client = kube::Client::new(network, "default");
-        let cluster = Arc::new(
-            Cluster::from_client(client, settings)
-                .await
-                .expect("the cluster is there"),
-        );
+        let cluster =
+            Arc::new(Cluster::from_client(client, settings).await.expect("the cluster is there"));
         let (user, host) = who.split_once('@').expect("user@host");
         let holder = Holder {
             home: format!("{host}.1"),
@@ -124,14 +115,7 @@ impl Laptop {
     }
 
     async fn adopt(&self, force: bool, runs: &[RunId]) -> Result<LeaseGuard, LeaseError> {
-        self.take(
-            &AcquireMode::TakeOver {
-                reason: "laptop lost".to_owned(),
-                force,
-            },
-            runs,
-        )
-        .await
+        self.take(&AcquireMode::TakeOver { reason: "laptop lost".to_owned(), force }, runs).await
     }
 
     /// A write to the cluster.
@@ -146,10 +130,7 @@ impl Laptop {
 
 async fn write(cluster: &Cluster, note: &str) -> Result<(), ActivityError> {
     let patch = Patch::Merge(json!({"metadata": {"annotations": {"note": note}}}));
-    Ok(cluster
-        .patch::<MachineConfigPool>(None, "worker", &patch)
-        .await
-        .map(drop)?)
+    Ok(cluster.patch::<MachineConfigPool>(None, "worker", &patch).await.map(drop)?)
 }
 
 /// The notes that reached the cluster, in order.
@@ -161,17 +142,13 @@ fn notes(sim: &Sim) -> Vec<String> {
         .filter(|record| record.path.contains(MACHINECONFIGPOOLS.plural));
     pools
         .filter_map(|record| {
-            record.body["metadata"]["annotations"]["note"]
-                .as_str()
-                .map(str::to_owned)
+            record.body["metadata"]["annotations"]["note"].as_str().map(str::to_owned)
         })
         .collect()
 }
 
 pub fn lease_of(sim: &Sim) -> Value {
-    sim.store()
-        .get(&LEASES, Some("windlass"), "windlass")
-        .map_or_default(|lease| (*lease).clone())
+    sim.store().get(&LEASES, Some("windlass"), "windlass").map_or_default(|lease| (*lease).clone())
 }
 
 /// Another holder takes the lease, by any means.
@@ -182,8 +159,7 @@ pub fn seize(sim: &windlass_sim::Store, holder: &str) {
             json!(lease["spec"]["leaseTransitions"].as_i64().unwrap_or(0) + 1);
         lease["metadata"]["annotations"]["windlass.dev/who"] = json!("bo@laptop-2");
     };
-    sim.modify(&LEASES, Some("windlass"), "windlass", edit)
-        .expect("the lease is there");
+    sim.modify(&LEASES, Some("windlass"), "windlass", edit).expect("the lease is there");
 }
 
 fn run(number: u8) -> RunId {
@@ -217,10 +193,7 @@ async fn second_worker_is_refused_only_while_the_first_is_alive() {
             "{text}"
         );
         assert!(
-            matches!(
-                bo.adopt(false, &[run(1)]).await,
-                Err(LeaseError::Driven { .. })
-            ),
+            matches!(bo.adopt(false, &[run(1)]).await, Err(LeaseError::Driven { .. })),
             "{what}"
         );
         ana.write("ana").await.expect("it is ana's");
@@ -233,9 +206,7 @@ async fn second_worker_is_refused_only_while_the_first_is_alive() {
         assert_eq!(held.epoch(), 2);
         bo.write("bo").await.expect("it is bo's");
         assert!(
-            ana.write("late")
-                .await
-                .is_err_and(|error| error.code == ActivityError::FENCED),
+            ana.write("late").await.is_err_and(|error| error.code == ActivityError::FENCED),
             "{what}"
         );
         assert_eq!(notes(&sim), ["ana", "bo"], "{what}");
@@ -253,18 +224,12 @@ async fn worker_that_lost_the_lease_cannot_write() {
     seize(sim.store(), "laptop-2.1/journal-of-bo/s0");
     let error = ana.write("after").await.expect_err("it is no longer ana's");
     assert_eq!(error.code, ActivityError::FENCED);
-    assert!(
-        error.message.contains("is now driven by bo@laptop-2"),
-        "{error}"
-    );
+    assert!(error.message.contains("is now driven by bo@laptop-2"), "{error}");
     assert!(of_ana.lost().borrow().is_some());
     // A lost lease stays lost, whatever the Lease object shows later.
     seize(sim.store(), &ana.claim.holder.to_string());
     assert!(ana.write("again").await.is_err());
-    assert!(matches!(
-        of_ana.release().await,
-        Ok(ReleaseOutcome::Lost(_))
-    ));
+    assert!(matches!(of_ana.release().await, Ok(ReleaseOutcome::Lost(_))));
     assert_eq!(notes(&sim), ["before"]);
     drop(bo);
 }
@@ -280,10 +245,7 @@ async fn an_older_epoch_of_the_same_holder_is_refused() {
     let of_second = second.start().await.expect("it is the same journal");
     assert_eq!((of_first.epoch(), of_second.epoch()), (1, 2));
     assert!(first.write("first").await.is_err());
-    second
-        .write("second")
-        .await
-        .expect("it holds the younger epoch");
+    second.write("second").await.expect("it holds the younger epoch");
     assert_eq!(notes(&sim), ["second"]);
 }
 
@@ -294,37 +256,20 @@ async fn a_takeover_waits_until_the_last_write_of_the_other_has_landed() {
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let bo = Laptop::new(&sim, "bo@laptop-2", 0).await;
     let held = ana.start().await.expect("it is free");
-    let slow = Match {
-        resource: Some(MACHINECONFIGPOOLS.qualified()),
-        ..Match::default()
-    };
-    let once = FaultTrigger {
-        times: Some(1),
-        ..FaultTrigger::default()
-    };
+    let slow = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
+    let once = FaultTrigger { times: Some(1), ..FaultTrigger::default() };
     sim.faults().add(FaultScript {
-        api: vec![ApiFault {
-            on: slow,
-            when: once,
-            effect: FaultEffect::Delay { seconds: 29.0 },
-        }],
+        api: vec![ApiFault { on: slow, when: once, effect: FaultEffect::Delay { seconds: 29.0 } }],
     });
     let cluster = ana.cluster.clone();
     let writing = tokio::spawn(async move { write(&cluster, "ana").await });
     sleep(1).await;
     let began = Instant::now();
     let of_bo = bo.adopt(true, &[]).await.expect("by force");
-    assert_eq!(
-        notes(&sim),
-        ["ana"],
-        "it was on its way and must be there before bo begins"
-    );
+    assert_eq!(notes(&sim), ["ana"], "it was on its way and must be there before bo begins");
     assert_eq!(began.elapsed().as_secs(), 90);
     assert!(writing.await.expect("no panic").is_ok());
-    assert!(
-        held.lost().borrow().is_some(),
-        "the renewals find out, without a write"
-    );
+    assert!(held.lost().borrow().is_some(), "the renewals find out, without a write");
     assert_eq!(of_bo.epoch(), 2);
 }
 
@@ -344,22 +289,13 @@ async fn exactly_one_worker_continues_after_a_shared_outage() {
     for laptop in [&ana, &bo] {
         laptop.offline.store(true, Ordering::Release);
     }
-    assert_eq!(
-        ana.write("away").await.expect_err("the API is away").code,
-        "unreachable"
-    );
+    assert_eq!(ana.write("away").await.expect_err("the API is away").code, "unreachable");
     sleep(45).await;
     bo.offline.store(false, Ordering::Release);
     // The reverse order is worse for ana: her network recovers later.
     sleep(20).await;
     ana.offline.store(false, Ordering::Release);
-    assert!(
-        matches!(
-            taking.await.expect("no panic"),
-            Err(LeaseError::Driven { .. })
-        ),
-        "ana lives"
-    );
+    assert!(matches!(taking.await.expect("no panic"), Err(LeaseError::Driven { .. })), "ana lives");
     ana.write("ana").await.expect("it is still hers");
     assert_eq!((held.epoch(), notes(&sim)), (1, vec!["ana".to_owned()]));
     sleep(600).await;
@@ -371,36 +307,19 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
     let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let held = ana.start().await.expect("it is free");
-    let looks = Match {
-        resource: Some(LEASES.qualified()),
-        ..Match::default()
-    };
-    let busy = FaultEffect::Status {
-        code: 503,
-        retry_after_seconds: None,
-        applied: false,
-    };
+    let looks = Match { resource: Some(LEASES.qualified()), ..Match::default() };
+    let busy = FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false };
     sim.faults().add(FaultScript {
-        api: vec![ApiFault {
-            on: looks,
-            when: FaultTrigger::default(),
-            effect: busy,
-        }],
+        api: vec![ApiFault { on: looks, when: FaultTrigger::default(), effect: busy }],
     });
-    let error = ana
-        .write("unknown")
-        .await
-        .expect_err("its holder is unknown");
+    let error = ana.write("unknown").await.expect_err("its holder is unknown");
     assert_eq!(
         (error.code.as_str(), error.kind),
         ("unreachable", windlass_engine::FailureKind::Transient),
         "{error}"
     );
     assert!(
-        ana.cluster
-            .get::<MachineConfigPool>(None, "worker")
-            .await
-            .is_ok(),
+        ana.cluster.get::<MachineConfigPool>(None, "worker").await.is_ok(),
         "reads need no lease"
     );
     sleep(200).await;
@@ -408,13 +327,8 @@ async fn a_lease_that_can_not_be_read_stops_writes_and_nothing_else() {
     ana.write("known").await.expect("it was hers all the time");
     assert!(held.lost().borrow().is_none());
     let empty = windlass_sim::store::Preconditions::default();
-    sim.store()
-        .delete(&LEASES, Some("windlass"), "windlass", &empty)
-        .expect("it is there");
-    assert_eq!(
-        ana.write("deleted").await.expect_err("it is free").code,
-        ActivityError::FENCED
-    );
+    sim.store().delete(&LEASES, Some("windlass"), "windlass", &empty).expect("it is there");
+    assert_eq!(ana.write("deleted").await.expect_err("it is free").code, ActivityError::FENCED);
     assert_eq!(notes(&sim), ["known"]);
 }
 
@@ -463,10 +377,7 @@ async fn run_adopted_elsewhere_cannot_be_resumed() {
     let of_ana = ana.start().await.expect("it was given back");
     assert_eq!(began.elapsed(), Duration::ZERO, "there is no wait");
     let adopter = of_ana.as_taken().adopter(run(1)).expect("bo has it");
-    assert_eq!(
-        (adopter.journal.as_str(), adopter.who.as_str()),
-        ("journal-of-bo", "bo@laptop-2")
-    );
+    assert_eq!((adopter.journal.as_str(), adopter.who.as_str()), ("journal-of-bo", "bo@laptop-2"));
     assert!(adopter_of(&of_ana, run(2)).is_none());
     assert_eq!(of_ana.epoch(), 4);
     drop(of_ana);
@@ -486,10 +397,7 @@ async fn same_journal_reacquires_immediately_but_a_copy_does_not() {
     assert_eq!((held.epoch(), began.elapsed()), (2, Duration::ZERO));
     let mut copy = Laptop::new(&sim, "ana@laptop-1", 0).await;
     copy.claim.holder.home = "laptop-2.1".to_owned();
-    assert!(
-        matches!(copy.start().await, Err(LeaseError::Driven { .. })),
-        "the journal was copied"
-    );
+    assert!(matches!(copy.start().await, Err(LeaseError::Driven { .. })), "the journal was copied");
 }
 
 /// Catches: the lease is always released.
@@ -498,17 +406,11 @@ async fn lease_is_not_released_while_a_write_may_still_land() {
     let sim = Fixture::default().sim();
     let ana = Laptop::new(&sim, "ana@laptop-1", 0).await;
     let cut = |effect| {
-        let on = Match {
-            resource: Some(MACHINECONFIGPOOLS.qualified()),
-            ..Match::default()
-        };
+        let on = Match { resource: Some(MACHINECONFIGPOOLS.qualified()), ..Match::default() };
         FaultScript {
             api: vec![ApiFault {
                 on,
-                when: FaultTrigger {
-                    times: Some(1),
-                    ..FaultTrigger::default()
-                },
+                when: FaultTrigger { times: Some(1), ..FaultTrigger::default() },
                 effect,
             }],
         }
@@ -517,11 +419,7 @@ async fn lease_is_not_released_while_a_write_may_still_land() {
         (FaultEffect::ResetBefore, ReleaseOutcome::LeftToExpire),
         (FaultEffect::ResetAfter, ReleaseOutcome::LeftToExpire),
         (
-            FaultEffect::Status {
-                code: 409,
-                retry_after_seconds: None,
-                applied: false,
-            },
+            FaultEffect::Status { code: 409, retry_after_seconds: None, applied: false },
             ReleaseOutcome::Released,
         ),
     ] {
@@ -548,11 +446,7 @@ async fn a_missing_permission_is_named() {
         ..Match::default()
     };
     sim.faults().add(FaultScript {
-        api: vec![ApiFault {
-            on,
-            when: FaultTrigger::default(),
-            effect: FaultEffect::Forbidden,
-        }],
+        api: vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }],
     });
     let error = ana.start().await.err().expect("she may not");
     assert_eq!(
@@ -586,24 +480,15 @@ async fn drive(test_cluster: &TestCluster, laptop: &Laptop, held: &LeaseGuard, b
     // A worker without a run ends at once, so the request must be ready.
     let mut first = None;
     if begins {
-        let approvals = [
-            "ack-hop-1",
-            "ack-hop-2",
-            "release-pool-worker",
-            "release-pool-infra",
-        ]
-        .map(str::to_owned);
+        let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-worker", "release-pool-infra"]
+            .map(str::to_owned);
         let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60});
         let creation = test_cluster.creation(&input, &approvals).await;
         first = Some(creation.expect("an input"));
     }
     let requests = async {
         if let Some(creation) = first {
-            handle
-                .send(creation)
-                .await
-                .expect("the worker lives")
-                .expect("it is new");
+            handle.send(creation).await.expect("the worker lives").expect("it is new");
         }
     };
     let ((), report) = futures::future::join(requests, worker.run()).await;
@@ -640,10 +525,7 @@ async fn fenced_worker_stops_and_its_successor_finishes() {
                     .filter(|record| is_effect(&record.path, record.code))
                     .count() as u64
             };
-            reading
-                .wait_for(|_| written() >= after)
-                .await
-                .expect("the audit lives");
+            reading.wait_for(|_| written() >= after).await.expect("the audit lives");
             adopting.adopt(true, &[run]).await
         });
         drive(&test_cluster, &ana, &of_ana, true).await;
@@ -655,10 +537,7 @@ async fn fenced_worker_stops_and_its_successor_finishes() {
             )
         };
         assert!(
-            !test_cluster
-                .history()
-                .iter()
-                .any(|record| blamed(&record.event)),
+            !test_cluster.history().iter().any(|record| blamed(&record.event)),
             "after {after} writes: {:?}",
             test_cluster.history().last()
         );
@@ -669,21 +548,14 @@ async fn fenced_worker_stops_and_its_successor_finishes() {
             (RunOutcome::Completed, expect.clone()),
             "after {after} writes"
         );
-        let epochs: Vec<u64> = test_cluster
-            .history()
-            .iter()
-            .filter_map(|record| epoch(&record.event))
-            .collect();
+        let epochs: Vec<u64> =
+            test_cluster.history().iter().filter_map(|record| epoch(&record.event)).collect();
         assert_eq!(epochs.last(), Some(&2), "after {after} writes");
     }
 }
 
 fn epoch(event: &Event) -> Option<u64> {
-    if let Event::RunResumed { epoch, .. } = event {
-        *epoch
-    } else {
-        None
-    }
+    if let Event::RunResumed { epoch, .. } = event { *epoch } else { None }
 }
 
 /// Lease traffic does not count as an effect of the run.

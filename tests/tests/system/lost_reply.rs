@@ -114,37 +114,22 @@ fn start() -> Action {
 }
 
 fn signal(cluster: &str) -> Action {
-    Action::Signal {
-        signal: "skip".to_owned(),
-        payload: Json::of(cluster).unwrap(),
-    }
+    Action::Signal { signal: "skip".to_owned(), payload: Json::of(cluster).unwrap() }
 }
 
 /// Most of them come twice, and the earlier one must not pass for the later.
 #[tokio::test]
 async fn each_request_is_recorded_once_wherever_the_worker_stops() {
     let repeated = [
-        Action::Note {
-            text: "seen".to_owned(),
-        },
-        Action::Approve {
-            gate: "go".to_owned(),
-            in_advance: true,
-            seen: None,
-            plan: None,
-        },
+        Action::Note { text: "seen".to_owned() },
+        Action::Approve { gate: "go".to_owned(), in_advance: true, seen: None, plan: None },
         signal("east"),
         Action::Pause,
         Action::Unpause,
     ];
     let story = [&[start()][..], &repeated, &repeated, &[Action::Cancel]].concat();
     for (at, what) in story.iter().enumerate() {
-        for last in [
-            LastAct::Greets,
-            LastAct::Reads,
-            LastAct::Records,
-            LastAct::RecordsAndFails,
-        ] {
+        for last in [LastAct::Greets, LastAct::Reads, LastAct::Records, LastAct::RecordsAndFails] {
             let added = events_added(&story[..at], what, last).await;
             assert_eq!(added, 1, "{at}: {what:?}, {last:?}");
         }

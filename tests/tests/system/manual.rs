@@ -139,9 +139,7 @@ fn every_section_that_a_message_names_exists() -> Result<()> {
     // A page that only points on has the file name of the one with the sections.
     named.retain(|(heading, page)| {
         let line = format!("# {heading}\n");
-        !pages
-            .iter()
-            .any(|(path, text)| path.ends_with(page) && text.contains(&line))
+        !pages.iter().any(|(path, text)| path.ends_with(page) && text.contains(&line))
     });
     assert!(named.is_empty(), "{named:?}");
     Ok(())
@@ -182,9 +180,7 @@ fn every_block_of_commands_is_run_or_marked_as_not_run() -> Result<()> {
         root().join(name).is_file() || tests.iter().any(|(_, code)| code.contains(&function))
     };
     let is_mark = |line: &str| {
-        let runner = line
-            .strip_prefix("<!-- run by ")
-            .and_then(|rest| rest.strip_suffix(" -->"));
+        let runner = line.strip_prefix("<!-- run by ").and_then(|rest| rest.strip_suffix(" -->"));
         line == "<!-- not run -->" || line.starts_with("<!-- screen:") || runner.is_some_and(exists)
     };
     assert_eq!(marks("Type:\n```\nls\n```\n```yaml\n```"), [(2, "Type:")]);

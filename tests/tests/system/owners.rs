@@ -84,10 +84,7 @@ async fn an_update_is_blocked_only_by_what_git_would_undo() {
     pool("spare", json!({"paused": false}));
     let accepted = json!([{"check": "reconcilers", "reason": "it is known", "by": "ana"}]);
     let accepting = eus_input(&json!({"accepted_checks": accepted}));
-    for (input, verdict) in [
-        (&plain, CheckVerdict::Block),
-        (&accepting, CheckVerdict::Warn),
-    ] {
+    for (input, verdict) in [(&plain, CheckVerdict::Block), (&accepting, CheckVerdict::Warn)] {
         let checks = cluster.checks(input).await.unwrap();
         let check = checks.iter().find(|it| it.id == "reconcilers").unwrap();
         assert_eq!(check.verdict, verdict);
@@ -114,10 +111,7 @@ async fn a_hop_that_is_not_offered_names_the_tool_that_put_the_channel_back() {
 
 #[tokio::test(start_paused = true)]
 async fn a_migration_is_blocked_by_the_pause_of_a_pool_and_by_its_network_type() {
-    let shape = ClusterShape {
-        network: NetworkPlugin::Sdn,
-        ..lean()
-    };
+    let shape = ClusterShape { network: NetworkPlugin::Sdn, ..lean() };
     let cluster = TestCluster::new("sdn-to-ovn", shape.clone(), Scenario::default());
     let unpaused = json!({"paused": false});
     commit(&cluster, &MACHINECONFIGPOOLS, "worker", &unpaused);
@@ -182,10 +176,7 @@ impl Oracle for AllSucceed {
         _: &ActivityRequest,
         _: Timestamp,
     ) -> serde_json::Result<PredictedResult> {
-        Ok(PredictedResult {
-            result: Ok(Json::of(&())?),
-            takes: Duration::ZERO,
-        })
+        Ok(PredictedResult { result: Ok(Json::of(&())?), takes: Duration::ZERO })
     }
 }
 
@@ -200,11 +191,9 @@ async fn a_new_write_of_a_new_workflow_is_checked_without_being_listed() {
     let cards = BTreeMap::from([("taint", Taint::card())]);
     commit(&simulated, &NODES, "worker-1", &json!({"taints": []}));
     // Many nodes are listed, and few are read by name.
-    for (count, verdict) in [
-        (1, CheckVerdict::Pass),
-        (2, CheckVerdict::Block),
-        (20, CheckVerdict::Block),
-    ] {
+    for (count, verdict) in
+        [(1, CheckVerdict::Pass), (2, CheckVerdict::Block), (20, CheckVerdict::Block)]
+    {
         let nodes: Vec<String> = (0..count).map(|n| format!("worker-{n}")).collect();
         let input = Json::of(&nodes).unwrap();
         let now = Timestamp::default();

@@ -25,35 +25,21 @@ async fn draft_of(test_cluster: &TestCluster, workflow: &str, input: &Value) -> 
         .expect("the cluster answers");
     let cluster = Arc::new(cluster);
     let input = test_cluster.resolve(input).await.expect("it is an input");
-    let draft = draft(
-        &cluster,
-        test_cluster.clock(),
-        workflow,
-        &input.json,
-        &input.estimates,
-    )
-    .await
-    .expect("the run can be planned");
-    (
-        draft,
-        windlass_workflows::register(Registry::new(), &cluster),
-    )
+    let draft = draft(&cluster, test_cluster.clock(), workflow, &input.json, &input.estimates)
+        .await
+        .expect("the run can be planned");
+    (draft, windlass_workflows::register(Registry::new(), &cluster))
 }
 
 fn shown(draft: &Draft, registry: &Registry) -> Shown {
-    let mut shown = Shown {
-        steps: Vec::new(),
-        requests: Vec::new(),
-    };
+    let mut shown = Shown { steps: Vec::new(), requests: Vec::new() };
     for step in draft.steps() {
         let DryRunStep::Activity { asked, .. } = &step.what else {
             continue;
         };
         if asked.class != Effect::Observe {
             shown.steps.push(asked.summary.clone());
-            shown
-                .requests
-                .extend(registry.requests(&asked.activity, &asked.input));
+            shown.requests.extend(registry.requests(&asked.activity, &asked.input));
         }
     }
     shown
@@ -94,10 +80,7 @@ fn known(lines: &[String]) -> Vec<String> {
 /// `patch /apis/…/worker?… {…}`. Server-generated names and other runtime values are made identical
 /// or dropped.
 fn method_path_body(line: &str) -> String {
-    let body_at = line
-        .find(" {")
-        .or_else(|| line.find(" ["))
-        .unwrap_or(line.len());
+    let body_at = line.find(" {").or_else(|| line.find(" [")).unwrap_or(line.len());
     let (head, body) = line.split_at(body_at);
     let mut words = head.split_whitespace();
     let method = match words.next().unwrap_or_default().to_lowercase() {
@@ -106,12 +89,7 @@ fn method_path_body(line: &str) -> String {
     };
     // A deletion carries the uid, which only the cluster knows beforehand.
     let body = if method == "delete" { "" } else { body };
-    let path = words
-        .next()
-        .unwrap_or_default()
-        .split('?')
-        .next()
-        .unwrap_or_default();
+    let path = words.next().unwrap_or_default().split('?').next().unwrap_or_default();
     format!("{method} {path} {body}")
 }
 
@@ -122,21 +100,14 @@ fn split_off_guard(mut lines: Vec<String>) -> (Vec<String>, BTreeSet<String>) {
         line.contains("/validatingadmissionpolic") || line.contains("windlass.dev/guarded")
     };
     let of_guard = lines.iter().filter(|line| is_of_guard(line));
-    let objects = of_guard
-        .map(|line| line.split_inclusive(' ').take(2).collect())
-        .collect();
+    let objects = of_guard.map(|line| line.split_inclusive(' ').take(2).collect()).collect();
     lines.retain(|line| !is_of_guard(line));
     (lines, objects)
 }
 
 /// A plan only describes a round's writes to nodes, and leaves out the removal of its note.
 fn is_of_rounds(line: &str) -> bool {
-    let signs = [
-        "/nodes/NODE",
-        "UpdateInProgress",
-        "/desiredConfig\":",
-        "how-to-stop\":null",
-    ];
+    let signs = ["/nodes/NODE", "UpdateInProgress", "/desiredConfig\":", "how-to-stop\":null"];
     signs.iter().any(|sign| line.contains(sign))
 }
 
@@ -158,16 +129,8 @@ fn check(workflow: &'static str, input: &Value, shape: ClusterShape) {
             lines.retain(|line| seen.insert(line.clone()) && !is_of_rounds(line));
             split_off_guard(lines)
         };
-        assert_eq!(
-            comparable(&done(&test_cluster)),
-            comparable(&shown.steps),
-            "the steps"
-        );
-        assert_eq!(
-            comparable(&test_cluster.effects()),
-            comparable(&shown.requests),
-            "the writes"
-        );
+        assert_eq!(comparable(&done(&test_cluster)), comparable(&shown.steps), "the steps");
+        assert_eq!(comparable(&test_cluster.effects()), comparable(&shown.requests), "the writes");
     });
 }
 

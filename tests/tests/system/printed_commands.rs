@@ -89,10 +89,7 @@ fn page_lines(page: &str) -> Vec<String> {
             lines.extend(part.split("\n\n").map(|it| it.replace('\n', " ")));
         } else {
             let code = part.replace("\\\n", "");
-            lines.extend(
-                code.lines()
-                    .map(|it| it.trim_start_matches("$ ").to_owned()),
-            );
+            lines.extend(code.lines().map(|it| it.trim_start_matches("$ ").to_owned()));
         }
     }
     lines
@@ -142,9 +139,6 @@ fn every_printed_command_names_its_namespace() -> Result<()> {
         }
     }
     assert!(count > 200, "only {count} commands were found");
-    assert!(
-        faults.is_empty(),
-        "add -n or -A, or list the resource in CLUSTER_WIDE: {faults:#?}"
-    );
+    assert!(faults.is_empty(), "add -n or -A, or list the resource in CLUSTER_WIDE: {faults:#?}");
     Ok(())
 }

@@ -28,34 +28,13 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
     ("list egressservices", "a rollback; not simulated"),
     ("list jobs", "a Job that runs on a node"),
     ("create pods/eviction", "a canary wave that fails"),
-    (
-        "create configmaps openshift-config/",
-        "a cluster without admin-acks",
-    ),
-    (
-        "patch configmaps openshift-config/admin-acks",
-        "a release that needs an acknowledgement",
-    ),
-    (
-        "get configmaps openshift-config-managed/default-ingress-cert",
-        "a private update service",
-    ),
-    (
-        "get configmaps openshift-config-managed/trusted-ca-bundle",
-        "a private update service",
-    ),
-    (
-        "get proxies",
-        "an update service behind the cluster's proxy",
-    ),
-    (
-        "get secrets kube-system/",
-        "the root credentials of the other clouds",
-    ),
-    (
-        "list clusterimagepolicies",
-        "a cluster that limits registries",
-    ),
+    ("create configmaps openshift-config/", "a cluster without admin-acks"),
+    ("patch configmaps openshift-config/admin-acks", "a release that needs an acknowledgement"),
+    ("get configmaps openshift-config-managed/default-ingress-cert", "a private update service"),
+    ("get configmaps openshift-config-managed/trusted-ca-bundle", "a private update service"),
+    ("get proxies", "an update service behind the cluster's proxy"),
+    ("get secrets kube-system/", "the root credentials of the other clouds"),
+    ("list clusterimagepolicies", "a cluster that limits registries"),
     ("list imagepolicies", "a cluster that limits registries"),
     ("list catalogsources", "a cluster with subscriptions"),
     ("list clustercatalogs", "a cluster with subscriptions"),
@@ -64,17 +43,11 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
     ("list subscriptions", "the plan's look for operators"),
     ("list clusterextensions", "the plan's look for operators"),
     ("patch clustercatalogs", "a custom catalog of OLM v1"),
-    (
-        "list nodenetworkconfigurationpolicies",
-        "a cluster with NMState",
-    ),
+    ("list nodenetworkconfigurationpolicies", "a cluster with NMState"),
     ("list multiclusterhubs", "a cluster with that product"),
     ("list multiclusterengines", "a cluster with that product"),
     ("list certificatesigningrequests", "a node that is late"),
-    (
-        "create serviceaccounts/token",
-        "a cluster with our service accounts",
-    ),
+    ("create serviceaccounts/token", "a cluster with our service accounts"),
     ("list credentialsrequests", "manual cloud credentials"),
     ("patch cloudcredentials", "manual cloud credentials"),
     ("get nodehealthchecks", "a cluster with NodeHealthChecks"),
@@ -84,26 +57,14 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "a cluster with NodeHealthChecks, for the version of their operator",
     ),
     ("list machineosbuilds", "a pool with an image, before 4.21"),
-    (
-        "list machineosconfigs",
-        "a pool that is still paused when the run ends",
-    ),
-    (
-        "list mutatingwebhook",
-        "every preflight; the simulated server has no such type",
-    ),
-    (
-        "list replicationcontrollers",
-        "every comparison; not simulated",
-    ),
+    ("list machineosconfigs", "a pool that is still paused when the run ends"),
+    ("list mutatingwebhook", "every preflight; the simulated server has no such type"),
+    ("list replicationcontrollers", "every comparison; not simulated"),
     ("list virtualmachineinstances", "a VM that is paused"),
     ("list namespaces", "a webhook with a namespace selector"),
     ("list services", "a webhook that runs in pods"),
     ("list pods */", "a webhook that runs in pods"),
-    (
-        "list featuregates",
-        "the check of a migration; the simulated server has no such type",
-    ),
+    ("list featuregates", "the check of a migration; the simulated server has no such type"),
     (
         "list network-attachment-definitions",
         "the check of a migration; the simulated server has no such type",
@@ -112,22 +73,10 @@ const NEEDED_ELSEWHERE: &[(&str, &str)] = &[
         "list sriovnetworknodestates",
         "the check of a migration; the simulated server has no such type",
     ),
-    (
-        "list ptpconfigs",
-        "the check of a migration; the simulated server has no such type",
-    ),
-    (
-        "list clusterroles",
-        "the check of a migration; the simulated server has no such type",
-    ),
-    (
-        "get nodenetworkconfigurationpolicies",
-        "a host policy that manages the default route",
-    ),
-    (
-        "delete nodenetworkconfigurationpolicies",
-        "a host policy that manages the default route",
-    ),
+    ("list ptpconfigs", "the check of a migration; the simulated server has no such type"),
+    ("list clusterroles", "the check of a migration; the simulated server has no such type"),
+    ("get nodenetworkconfigurationpolicies", "a host policy that manages the default route"),
+    ("delete nodenetworkconfigurationpolicies", "a host policy that manages the default route"),
 ];
 
 pub(super) fn roles(args: &str) -> Vec<Value> {
@@ -182,14 +131,8 @@ fn text(value: &Value) -> &str {
 fn qualified(group: &str, resource: &str) -> String {
     let (plural, part) = resource
         .split_once('/')
-        .map_or((resource, String::new()), |(p, part)| {
-            (p, format!("/{part}"))
-        });
-    if group.is_empty() {
-        resource.to_owned()
-    } else {
-        format!("{plural}.{group}{part}")
-    }
+        .map_or((resource, String::new()), |(p, part)| (p, format!("/{part}")));
+    if group.is_empty() { resource.to_owned() } else { format!("{plural}.{group}{part}") }
 }
 
 /// upstream: resource-names
@@ -206,14 +149,8 @@ fn describe(access: &AuditedAccess) -> String {
 }
 
 /// Kinds whose object names are known in advance.
-const WELL_KNOWN: [&str; 6] = [
-    "secrets",
-    "configmaps",
-    "namespaces",
-    "leases",
-    "clusterversions",
-    "networks",
-];
+const WELL_KNOWN: [&str; 6] =
+    ["secrets", "configmaps", "namespaces", "leases", "clusterversions", "networks"];
 
 pub(super) fn assert_granted(args: &str, used: &BTreeSet<AuditedAccess>) {
     let granted = granted(args);
@@ -235,17 +172,13 @@ fn is_unsimulated_list(grant: &AuditedAccess) -> bool {
 fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
     assert_listed(args.split(' ').next().unwrap_or_default(), used);
     let granted = granted_for_run(args);
-    let missing = used
-        .iter()
-        .filter(|request| !granted.iter().any(|grant| allows(grant, request)));
-    let mut faults: Vec<String> = missing
-        .map(|request| format!("missing: {}", describe(request)))
-        .collect();
+    let missing = used.iter().filter(|request| !granted.iter().any(|grant| allows(grant, request)));
+    let mut faults: Vec<String> =
+        missing.map(|request| format!("missing: {}", describe(request))).collect();
     for grant in &granted {
         let described = describe(grant);
-        let is_excused = NEEDED_ELSEWHERE
-            .iter()
-            .any(|(beginning, _)| described.starts_with(beginning));
+        let is_excused =
+            NEEDED_ELSEWHERE.iter().any(|(beginning, _)| described.starts_with(beginning));
         // A migration reads a single node only if that may be silent, or its watch is behind.
         let is_migration = ["sdn-to-ovn", "ovn-to-sdn", "kuryr-to-ovn"]
             .iter()
@@ -259,9 +192,8 @@ fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
         {
             faults.push(format!("unused: {described}"));
         }
-        let is_well_known = WELL_KNOWN
-            .iter()
-            .any(|kind| grant.resource.split('.').next() == Some(kind));
+        let is_well_known =
+            WELL_KNOWN.iter().any(|kind| grant.resource.split('.').next() == Some(kind));
         if is_well_known
             && grant.name.is_none()
             && ["get", "patch", "delete"].contains(&grant.verb.as_str())
@@ -269,11 +201,7 @@ fn compare(args: &str, used: &BTreeSet<AuditedAccess>) {
             faults.push(format!("without a name: {described}"));
         }
     }
-    assert!(
-        faults.is_empty(),
-        "windlass rbac {args}\n{}",
-        faults.join("\n")
-    );
+    assert!(faults.is_empty(), "windlass rbac {args}\n{}", faults.join("\n"));
 }
 
 /// The accesses made by a complete run.
@@ -283,10 +211,7 @@ async fn used(
     input: Value,
     approvals: &[&str],
 ) -> BTreeSet<AuditedAccess> {
-    let shape = ClusterShape {
-        timing: short_timing(),
-        ..shape
-    };
+    let shape = ClusterShape { timing: short_timing(), ..shape };
     let cluster = TestCluster::new(workflow, shape, Scenario::calm());
     used_on(&cluster, &input, approvals).await
 }
@@ -301,15 +226,11 @@ async fn used_on(
     cluster.assert_completed();
     let mut used = cluster.sim.audit().accesses();
     // The simulated server picks the verb by what a command does; a real one may require either.
-    for command in used
-        .clone()
-        .iter()
-        .filter(|access| access.resource == "pods/exec")
-    {
-        used.extend(["get", "create"].map(|verb| AuditedAccess {
-            verb: verb.to_owned(),
-            ..command.clone()
-        }));
+    for command in used.clone().iter().filter(|access| access.resource == "pods/exec") {
+        used.extend(
+            ["get", "create"]
+                .map(|verb| AuditedAccess { verb: verb.to_owned(), ..command.clone() }),
+        );
     }
     used
 }
@@ -368,12 +289,7 @@ async fn the_role_for_an_enforced_pause_matches_usage() {
     eus["terms"]["canary"] = Value::Null;
     eus["terms"]["no_enforce_pause"] = json!(false);
     eus["terms"]["enforce_pause"] = json!(true);
-    let gates = [
-        "ack-hop-1",
-        "ack-hop-2",
-        "release-pool-infra",
-        "release-pool-worker",
-    ];
+    let gates = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"];
     // As in a plan of an earlier release, and as in a new one.
     let earlier = TestCluster::new("eus-update", quick(), Scenario::calm()).without_defaults();
     let mut both = used_on(&earlier, &eus, &gates).await;
@@ -389,16 +305,8 @@ async fn the_roles_for_backups_and_pulls_match_usage() {
     eus["terms"]["windows"]["slots"][0]["until"] = json!("05:00");
     eus["terms"]["etcd_backup"] = json!({});
     eus["terms"]["prepull"] = json!(true);
-    let gates = [
-        "ack-hop-1",
-        "ack-hop-2",
-        "release-pool-infra",
-        "release-pool-worker",
-    ];
-    let shape = ClusterShape {
-        timing: short_timing(),
-        ..lean().with_version("4.20.8")
-    };
+    let gates = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"];
+    let shape = ClusterShape { timing: short_timing(), ..lean().with_version("4.20.8") };
     let cluster = TestCluster::new("eus-update", shape, Scenario::calm());
     crate::update::prepull::run_release_image_on_worker(&cluster);
     let used = used_on(&cluster, &eus, &gates).await;
@@ -411,12 +319,7 @@ async fn the_role_for_rhel_nodes_matches_usage() {
         json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 60, "terms": settings()});
     eus["terms"]["canary"] = Value::Null;
     eus["terms"]["rhel"] = json!({"inventory": "/hosts"});
-    let gates = [
-        "ack-hop-1",
-        "ack-hop-2",
-        "release-pool-infra",
-        "release-pool-worker",
-    ];
+    let gates = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"];
     let used = used(lean().with_rhel(), "eus-update", eus, &gates).await;
     compare("eus-update --with rhel,secrets", &used);
 }
@@ -445,23 +348,14 @@ async fn the_role_for_operators_matches_usage() {
 #[tokio::test(start_paused = true)]
 async fn membership_change_roles_match_usage() {
     for (workflow, input) in [
-        (
-            "ovn-central-replace",
-            json!({"node": "control-plane-2", "with": "worker-0"}),
-        ),
+        ("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0"})),
         ("ovn-central-remove", json!({"node": "control-plane-2"})),
         ("ovn-central-add", json!({"node": "worker-0"})),
     ] {
         let mut all = BTreeSet::new();
         for version in ["1.11.0", "1.13.2"] {
-            let kube_ovn = KubeOvnShape {
-                version: version.to_owned(),
-                ..KubeOvnShape::default()
-            };
-            let shape = ClusterShape {
-                kube_ovn: Some(kube_ovn),
-                ..lean()
-            };
+            let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
+            let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..lean() };
             all.extend(used(shape, workflow, input.clone(), &["kick-control-plane-2"]).await);
         }
         compare(workflow, &all);
@@ -470,14 +364,8 @@ async fn membership_change_roles_match_usage() {
 
 #[tokio::test(start_paused = true)]
 async fn the_roles_follow_kube_ovn_into_its_namespace() {
-    let kube_ovn = KubeOvnShape {
-        namespace: "fabric".to_owned(),
-        ..KubeOvnShape::default()
-    };
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..lean()
-    };
+    let kube_ovn = KubeOvnShape { namespace: "fabric".to_owned(), ..KubeOvnShape::default() };
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..lean() };
     let mut all = used(
         shape,
         "ovn-central-remove",
@@ -495,58 +383,27 @@ async fn the_roles_follow_kube_ovn_into_its_namespace() {
         name: None,
     };
     assert!(all.remove(&search));
-    all.insert(AuditedAccess {
-        name: Some("ovn-central".to_owned()),
-        ..search
-    });
+    all.insert(AuditedAccess { name: Some("ovn-central".to_owned()), ..search });
     compare("ovn-central-remove --kube-ovn-namespace fabric", &all);
 }
 
-const MIGRATION_GATES: [&str; 5] = [
-    "adopt",
-    "etcd-backup",
-    "prepare-nodes",
-    "switch-network",
-    "clean-up-kuryr",
-];
+const MIGRATION_GATES: [&str; 5] =
+    ["adopt", "etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"];
 
 #[tokio::test(start_paused = true)]
 async fn migration_roles_match_usage() {
-    let on = |network| ClusterShape {
-        network,
-        egress: true,
-        ..lean()
-    };
+    let on = |network| ClusterShape { network, egress: true, ..lean() };
     // Egress IPs that are left behind allow rounds.
     let in_rounds = json!({"features": {"egress_ip": false}});
-    let mut all = used(
-        on(NetworkPlugin::Sdn),
-        "sdn-to-ovn",
-        in_rounds.clone(),
-        &MIGRATION_GATES,
-    )
-    .await;
+    let mut all =
+        used(on(NetworkPlugin::Sdn), "sdn-to-ovn", in_rounds.clone(), &MIGRATION_GATES).await;
     compare("sdn-to-ovn", &all);
     // An already finished migration, inspected for adoption.
-    all.extend(
-        used(
-            lean(),
-            "sdn-to-ovn",
-            json!({"adopt": true}),
-            &MIGRATION_GATES,
-        )
-        .await,
-    );
+    all.extend(used(lean(), "sdn-to-ovn", json!({"adopt": true}), &MIGRATION_GATES).await);
     compare("sdn-to-ovn --with adopt-procedure", &all);
     compare(
         "ovn-to-sdn",
-        &used(
-            on(NetworkPlugin::Ovn),
-            "ovn-to-sdn",
-            json!({}),
-            &MIGRATION_GATES,
-        )
-        .await,
+        &used(on(NetworkPlugin::Ovn), "ovn-to-sdn", json!({}), &MIGRATION_GATES).await,
     );
     let live = used(
         on(NetworkPlugin::Sdn),
@@ -557,8 +414,7 @@ async fn migration_roles_match_usage() {
     .await;
     let granted = granted("sdn-to-ovn --with live");
     assert_eq!(
-        live.iter()
-            .find(|request| !granted.iter().any(|grant| allows(grant, request))),
+        live.iter().find(|request| !granted.iter().any(|grant| allows(grant, request))),
         None
     );
     assert!(
@@ -574,13 +430,7 @@ async fn migration_roles_match_usage() {
     let by_ssh = json!({"reboot_by": {"ssh": {"user": "core"}}, "features": in_rounds["features"]});
     compare(
         "sdn-to-ovn --with ssh",
-        &used(
-            on(NetworkPlugin::Sdn),
-            "sdn-to-ovn",
-            by_ssh,
-            &MIGRATION_GATES,
-        )
-        .await,
+        &used(on(NetworkPlugin::Sdn), "sdn-to-ovn", by_ssh, &MIGRATION_GATES).await,
     );
 }
 
@@ -602,11 +452,7 @@ async fn kuryr_migration_roles_match_usage() {
 
 /// The real CLI's accesses to a served cluster, including its plan and lease.
 async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
-    let served = Fixture::default()
-        .beginning_now()
-        .speed(1500.0)
-        .served()
-        .await;
+    let served = Fixture::default().beginning_now().speed(1500.0).served().await;
     let mut command = served.command(&served.path("journal"));
     expect_exit(command.args(args.split(' ')), 0).await;
     let mut used = served.sim.audit().accesses();
@@ -618,15 +464,8 @@ async fn used_by_command(args: &str) -> BTreeSet<AuditedAccess> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn command_roles_match_usage() {
-    compare(
-        "snapshot --with secrets",
-        &used_by_command("snapshot").await,
-    );
-    assert!(
-        granted("snapshot")
-            .iter()
-            .all(|one| one.verb == "get" || one.verb == "list")
-    );
+    compare("snapshot --with secrets", &used_by_command("snapshot").await);
+    assert!(granted("snapshot").iter().all(|one| one.verb == "get" || one.verb == "list"));
     let used = used_by_command("start cluster-update --to latest --yes --replica none").await;
     compare("cluster-update --with alerts,secrets", &used);
     assert!(
@@ -642,10 +481,7 @@ async fn command_roles_match_usage() {
 #[test]
 fn workflows_share_no_role_and_secrets_have_their_own() {
     let mut names = BTreeSet::new();
-    for workflow in windlass_workflows::CATALOGUE
-        .iter()
-        .map(|known| known.name)
-        .chain(["snapshot"])
+    for workflow in windlass_workflows::CATALOGUE.iter().map(|known| known.name).chain(["snapshot"])
     {
         let secrets = granted(workflow).into_iter();
         let secrets = secrets.filter(|one| one.resource == "secrets");
@@ -661,10 +497,7 @@ fn workflows_share_no_role_and_secrets_have_their_own() {
             .filter(|object| object["rules"].is_array())
         {
             let name = text(&role["metadata"]["name"]);
-            assert!(
-                names.insert(format!("{}/{name}", role["metadata"]["namespace"])),
-                "{role}"
-            );
+            assert!(names.insert(format!("{}/{name}", role["metadata"]["namespace"])), "{role}");
             assert_eq!(
                 role["rules"].to_string().contains("\"secrets\""),
                 name.ends_with("-secrets") || name == format!("windlass-{workflow}-mirror"),
@@ -692,10 +525,7 @@ fn the_default_roles_allow_the_default_safeguards() {
     ] {
         assert!(granted.iter().any(|it| it == right), "{right}");
     }
-    assert_ne!(
-        roles("ovn-central-add"),
-        roles("ovn-central-add --with alerts")
-    );
+    assert_ne!(roles("ovn-central-add"), roles("ovn-central-add --with alerts"));
 }
 
 /// Catches: a role is left without its binding, or the output without bindings changes.
@@ -708,53 +538,31 @@ fn every_role_is_bound_to_its_subject() {
             .output()
             .expect("the command runs");
         let objects: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        (
-            objects,
-            String::from_utf8_lossy(&output.stderr).into_owned(),
-        )
+        (objects, String::from_utf8_lossy(&output.stderr).into_owned())
     };
     let (roles, hint) = print(&[]);
     assert!(hint.contains("--to-user"), "{hint}");
-    let (bound, hint) = print(&[
-        "--to-user",
-        "ana",
-        "--to-group",
-        "sre",
-        "--to-serviceaccount",
-        "ops:windlass",
-    ]);
-    assert_eq!(
-        (&bound[..roles.len()], hint.contains("--to-user")),
-        (&roles[..], false)
-    );
+    let (bound, hint) =
+        print(&["--to-user", "ana", "--to-group", "sre", "--to-serviceaccount", "ops:windlass"]);
+    assert_eq!((&bound[..roles.len()], hint.contains("--to-user")), (&roles[..], false));
     let subjects = json!([
         {"apiGroup": "rbac.authorization.k8s.io", "kind": "User", "name": "ana"},
         {"apiGroup": "rbac.authorization.k8s.io", "kind": "Group", "name": "sre"},
         {"kind": "ServiceAccount", "name": "windlass", "namespace": "ops"},
     ]);
     let mut bindings = bound[roles.len()..].iter();
-    for role in roles
-        .iter()
-        .filter(|it| text(&it["kind"]).ends_with("Role"))
-    {
+    for role in roles.iter().filter(|it| text(&it["kind"]).ends_with("Role")) {
         for subject in subjects.as_array().unwrap() {
             let binding = bindings.next().unwrap();
             assert_eq!(binding["kind"], format!("{}Binding", text(&role["kind"])));
-            assert_eq!(
-                binding["metadata"]["namespace"],
-                role["metadata"]["namespace"]
-            );
+            assert_eq!(binding["metadata"]["namespace"], role["metadata"]["namespace"]);
             assert_eq!(binding["roleRef"]["kind"], role["kind"]);
             assert_eq!(binding["roleRef"]["name"], role["metadata"]["name"]);
             assert_eq!(binding["subjects"], json!([subject]));
         }
     }
     assert_eq!(bindings.next(), None);
-    assert!(
-        print(&["--to-serviceaccount", "windlass"])
-            .1
-            .contains("NAMESPACE:NAME")
-    );
+    assert!(print(&["--to-serviceaccount", "windlass"]).1.contains("NAMESPACE:NAME"));
 }
 
 /// Catches: `oc apply` replaces an object of the same name, and takes rights from its first holder.
@@ -774,10 +582,7 @@ fn roles_for_another_person_or_cluster_replace_nothing() {
         for object in roles(args) {
             let name = text(&object["metadata"]["name"]);
             assert!(!name.contains(['/', '%']), "{name}");
-            let place = format!(
-                "{} {} {name}",
-                object["kind"], object["metadata"]["namespace"]
-            );
+            let place = format!("{} {} {name}", object["kind"], object["metadata"]["namespace"]);
             let first = applied.entry(place).or_insert_with(|| object.clone());
             assert_eq!(*first, object, "{args}");
         }

@@ -31,12 +31,7 @@ fn assert_read_alike_without_activities(plan: &Plan) {
     }
     let old: Plan = serde_json::from_value(stored).unwrap();
     let meaning = |step: &PlannedStep| {
-        let kinds = [
-            step.is_gate(),
-            step.is_hop(),
-            step.is_in_rounds(),
-            step.is_of_hook(),
-        ];
+        let kinds = [step.is_gate(), step.is_hop(), step.is_in_rounds(), step.is_of_hook()];
         (kinds, step.pool.clone(), step.window_to.clone())
     };
     for (old, new) in old.steps.iter().zip(&plan.steps) {

@@ -63,9 +63,7 @@ fn writes(name: &str) -> Vec<AuditRecord> {
     let writes = text
         .lines()
         .map(|line| serde_json::from_str::<AuditRecord>(line).expect("an audit record a line"));
-    writes
-        .filter(|write| write.code < 300 && !write.path.contains("selfsubject"))
-        .collect()
+    writes.filter(|write| write.code < 300 && !write.path.contains("selfsubject")).collect()
 }
 
 /// Preconditions refer to object versions that only the original cluster had.
@@ -98,16 +96,8 @@ async fn write_again(cluster: &TestCluster, writes: Vec<AuditRecord>) {
             .uri(&write.path)
             .header("content-type", content)
             .body(body);
-        let output = client
-            .request::<Value>(request.expect("it is a request"))
-            .await;
-        assert!(
-            output.is_ok(),
-            "{} {} at {}: {output:?}",
-            write.verb,
-            write.path,
-            write.at
-        );
+        let output = client.request::<Value>(request.expect("it is a request")).await;
+        assert!(output.is_ok(), "{} {} at {}: {output:?}", write.verb, write.path, write.at);
     }
 }
 
@@ -123,10 +113,7 @@ fn copy_of_log(name: &str, to: &Path) {
 
 fn history(dir: &Path) -> Vec<Record> {
     let reader = JournalReader::open(dir).expect("the journal is there");
-    reader
-        .records()
-        .map(|record| record.expect("it is intact"))
-        .collect()
+    reader.records().map(|record| record.expect("it is intact")).collect()
 }
 
 /// Delay before a killed worker restarts.
@@ -134,10 +121,7 @@ const WHILE: Duration = Duration::from_secs(60);
 
 fn cluster_of(name: &str) -> TestCluster {
     let InitialState { at, seed, pools } = began(name);
-    let mut shape = ClusterShape {
-        seed,
-        ..ClusterShape::default()
-    };
+    let mut shape = ClusterShape { seed, ..ClusterShape::default() };
     if let Some(pools) = pools {
         shape = shape.with_pools(&pools).expect("they are pools");
     }
@@ -161,19 +145,12 @@ async fn resumed(
     cluster.sim.clock().sleep_until(last + WHILE).await;
     let journal = DiskJournal::open(dir.path(), cluster.clock(), JournalOptions::default());
     let journal: Box<dyn Journal> = Box::new(journal.expect("it opens"));
-    let first = first.map(|what| Request {
-        run: left[0].run,
-        by: "ana".to_owned(),
-        reason: None,
-        what,
-    });
+    let first =
+        first.map(|what| Request { run: left[0].run, by: "ana".to_owned(), reason: None, what });
     let (driven, ()) = tokio::join!(cluster.drive(journal, first, None), act(&cluster));
     driven.expect("the worker runs");
     let whole = history(dir.path());
-    assert!(
-        whole.starts_with(&left),
-        "nothing that was recorded is changed"
-    );
+    assert!(whole.starts_with(&left), "nothing that was recorded is changed");
     (cluster, before, whole)
 }
 
@@ -211,10 +188,7 @@ fn a_run_that_0_7_left_with_its_pool_open_closes_that_and_completes() {
         let cluster = cluster_of(name);
         let before = ClusterBaseline::of(&cluster.sim);
         let mut made = writes(name);
-        let unpause = made
-            .iter()
-            .rposition(|it| it.body[1]["path"] == "/spec/paused")
-            .unwrap();
+        let unpause = made.iter().rposition(|it| it.body[1]["path"] == "/spec/paused").unwrap();
         made.truncate(unpause + 1);
         let mut left = history(&corpus(name));
         left.retain(|it| it.at.to_datetime() <= made[unpause].at);
@@ -225,13 +199,11 @@ fn a_run_that_0_7_left_with_its_pool_open_closes_that_and_completes() {
         assert!(!paused_pools(cluster.sim.store())["worker"]);
 
         let journal = MemoryJournal::truncated(&left, left.len());
-        let (driven, ()) = tokio::join!(
-            cluster.drive(Box::new(journal.reopen()), None, None),
-            async {
+        let (driven, ()) =
+            tokio::join!(cluster.drive(Box::new(journal.reopen()), None, None), async {
                 cluster.sim.clock().sleep(WHILE).await;
                 assert!(paused_pools(cluster.sim.store())["worker"]);
-            }
-        );
+            });
         driven.unwrap();
         let whole = journal.records();
         assert_completed(name, &cluster, &before, &whole, true);
@@ -247,12 +219,7 @@ fn a_run_that_0_7_planned_without_windows_unpauses_its_pool_whole() {
         let terms = json!({"rounds": false});
         let input =
             json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": terms});
-        let gates = [
-            "ack-hop-1",
-            "ack-hop-2",
-            "release-pool-infra",
-            "release-pool-worker",
-        ];
+        let gates = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"];
         let gates = gates.map(str::to_owned);
         tokio::select! {
             () = cluster.run(&input, &gates) => panic!("it has ended: {:?}", cluster.ending()),
@@ -273,10 +240,7 @@ fn a_run_that_a_cordon_has_parked_completes_beside_it() {
         assert!(matches!(end, Some(Event::RunCompleted { .. })), "{end:?}");
         let mut rebooted = rebooted_workers(&cluster.sim);
         rebooted.sort();
-        assert_eq!(
-            rebooted,
-            ["infra-0", "infra-1", "worker-0", "worker-1", "worker-2"]
-        );
+        assert_eq!(rebooted, ["infra-0", "infra-1", "worker-0", "worker-1", "worker-2"]);
         let node = cluster.sim.store().get(&NODES, None, "infra-0").unwrap();
         assert_eq!(node["spec"]["unschedulable"], true);
     });
@@ -291,10 +255,7 @@ fn assert_completed(
     repeats_pauses: bool,
 ) {
     let end = whole.last().map(|record| &record.event);
-    assert!(
-        matches!(end, Some(Event::RunCompleted { .. })),
-        "{name}: {end:?}"
-    );
+    assert!(matches!(end, Some(Event::RunCompleted { .. })), "{name}: {end:?}");
     let violations = [
         before.check_update(&cluster.sim, &["4.17.11", "4.18.5"]),
         before.check_reverted(&cluster.sim),
@@ -323,11 +284,7 @@ fn each_was_killed_half_way() {
             .filter(|write| write.body.to_string().contains("desiredUpdate"))
             .count();
         assert!((1..=2).contains(&asked), "{asked} updates were asked for");
-        assert!(
-            history(&corpus(name))
-                .iter()
-                .all(|record| !record.event.ends_run())
-        );
+        assert!(history(&corpus(name)).iter().all(|record| !record.event.ends_run()));
     }
 }
 
@@ -337,10 +294,7 @@ fn a_run_of_each_release_reboots_no_worker_after_a_cancel() {
         on_paused_time(async {
             let (cluster, _, whole) = resumed(name, Some(Action::Cancel), async |_| {}).await;
             let end = whole.last().map(|record| &record.event);
-            assert!(
-                matches!(end, Some(Event::RunCancelled { .. })),
-                "{name}: {end:?}"
-            );
+            assert!(matches!(end, Some(Event::RunCancelled { .. })), "{name}: {end:?}");
             cluster.sim.clock().sleep(24 * 60 * WHILE).await;
             assert_eq!(rebooted_workers(&cluster.sim), [""; 0], "{name}");
         });

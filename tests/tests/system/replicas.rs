@@ -21,11 +21,7 @@ const SPEED: f64 = 3_000.0;
 
 /// A cluster, two shares, and a run with these flags that waits for its first approval.
 async fn waiting_run(flags: &[&str]) -> ServedCluster {
-    let served = Fixture::of(quick())
-        .beginning_now()
-        .speed(SPEED)
-        .served()
-        .await;
+    let served = Fixture::of(quick()).beginning_now().speed(SPEED).served().await;
     for share in ["one", "two"] {
         std::fs::create_dir(served.path(share)).expect("a folder can be made");
     }
@@ -64,9 +60,7 @@ async fn expect_exit_on(
     args: &[&str],
 ) -> String {
     command::expect_exit(
-        command_on(served.home(), "journal", kubeconfig)
-            .env_remove("WINDLASS_JOURNAL")
-            .args(args),
+        command_on(served.home(), "journal", kubeconfig).env_remove("WINDLASS_JOURNAL").args(args),
         code,
     )
     .await
@@ -98,10 +92,7 @@ async fn in_cluster(served: &ServedCluster) -> (bool, usize) {
 }
 
 async fn in_cluster_of(served: &ServedCluster, kubeconfig: &str) -> (bool, usize) {
-    let connection = Connection {
-        kubeconfig: Some(served.path(kubeconfig)),
-        context: None,
-    };
+    let connection = Connection { kubeconfig: Some(served.path(kubeconfig)), context: None };
     let cluster = Cluster::connect_with(&connection, Settings::default())
         .await
         .expect("the cluster is there");
@@ -109,19 +100,13 @@ async fn in_cluster_of(served: &ServedCluster, kubeconfig: &str) -> (bool, usize
 }
 
 fn is_free(served: &ServedCluster) -> bool {
-    let lease = served
-        .sim
-        .store()
-        .get(&LEASES, Some("windlass"), "windlass")
-        .expect("it was taken");
+    let lease =
+        served.sim.store().get(&LEASES, Some("windlass"), "windlass").expect("it was taken");
     lease["spec"]["holderIdentity"] == ""
 }
 
 fn required_and_count(copies: &[ReplicaCopy]) -> (bool, usize) {
-    (
-        copies.iter().any(|copy| copy.required),
-        copies.iter().map(|copy| copy.open.len()).sum(),
-    )
+    (copies.iter().any(|copy| copy.required), copies.iter().map(|copy| copy.open.len()).sum())
 }
 
 fn moved(from: &Path, to: &Path) {
@@ -147,16 +132,8 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
         "refused": false,
     });
     assert_eq!(object, expect);
-    expect_exit(
-        &served,
-        3,
-        &["resume", "--replica", "two", "--replica-required"],
-    )
-    .await;
-    assert_eq!(
-        (in_share(&served, "one"), in_share(&served, "two")),
-        ((false, 1), (true, 1))
-    );
+    expect_exit(&served, 3, &["resume", "--replica", "two", "--replica-required"]).await;
+    assert_eq!((in_share(&served, "one"), in_share(&served, "two")), ((false, 1), (true, 1)));
     moved(&served.path("two"), &served.path("away"));
     for place in ["cluster", "one", "none"] {
         let output = expect_exit(&served, 1, &["resume", "--replica", place]).await;
@@ -179,20 +156,9 @@ async fn old_replica_is_not_authoritative_after_a_switch() {
     }
     assert_eq!(in_cluster(&served).await, (false, 0));
     moved(&served.path("away"), &served.path("two"));
-    expect_exit(
-        &served,
-        3,
-        &["resume", "--replica", "cluster", "--replica-required"],
-    )
-    .await;
-    assert_eq!(
-        (in_share(&served, "two"), in_cluster(&served).await),
-        ((false, 1), (true, 1))
-    );
-    assert_eq!(
-        replica_status(&served).await.0,
-        "cluster, required: up to date"
-    );
+    expect_exit(&served, 3, &["resume", "--replica", "cluster", "--replica-required"]).await;
+    assert_eq!((in_share(&served, "two"), in_cluster(&served).await), ((false, 1), (true, 1)));
+    assert_eq!(replica_status(&served).await.0, "cluster, required: up to date");
     // The replica and its settings are remembered.
     expect_exit(&served, 3, &["resume"]).await;
     assert_eq!(in_cluster(&served).await, (true, 1));
@@ -234,10 +200,7 @@ async fn a_run_that_waits_for_a_lost_replica_says_so_and_can_be_cancelled() {
     expect_exit(&served, 0, &["approve", "latest", "ack-hop-2"]).await;
     let cancel_when_held_up = async {
         let held_up = "Held up: no change begins until the required replica works";
-        while !expect_exit(&served, 0, &["explain"])
-            .await
-            .contains(held_up)
-        {}
+        while !expect_exit(&served, 0, &["explain"]).await.contains(held_up) {}
         expect_exit(&served, 0, &["cancel", "--reason", "gone"]).await;
     };
     let both = async { tokio::join!(expect_exit(&served, 1, &["resume"]), cancel_when_held_up) };
@@ -251,33 +214,19 @@ async fn a_run_that_waits_for_a_lost_replica_says_so_and_can_be_cancelled() {
 async fn none_disables_the_replica() {
     for place in ["one", "cluster"] {
         let served = waiting_run(&["--replica", place, "--replica-required"]).await;
-        let output = expect_exit(
-            &served,
-            2,
-            &["resume", "--replica", "none", "--replica-required"],
-        )
-        .await;
-        assert!(
-            output.contains("--replica-required needs a replica"),
-            "{output}"
-        );
+        let output =
+            expect_exit(&served, 2, &["resume", "--replica", "none", "--replica-required"]).await;
+        assert!(output.contains("--replica-required needs a replica"), "{output}");
         expect_exit(&served, 3, &["resume", "--replica", "none"]).await;
-        let vouches = if place == "one" {
-            in_share(&served, "one").0
-        } else {
-            in_cluster(&served).await.0
-        };
+        let vouches =
+            if place == "one" { in_share(&served, "one").0 } else { in_cluster(&served).await.0 };
         assert!(
             !vouches
                 && !served.path("journal/mirror.json").exists()
                 && !served.path("none").exists(),
             "{place}"
         );
-        assert_eq!(
-            replica_status(&served).await,
-            (String::new(), Value::Null),
-            "{place}"
-        );
+        assert_eq!(replica_status(&served).await, (String::new(), Value::Null), "{place}");
         expect_exit(&served, 3, &["resume"]).await;
         assert_eq!(replica_status(&served).await.1, Value::Null, "{place}");
     }
@@ -296,45 +245,30 @@ async fn status_reports_replica_lag_and_its_cause() {
     let (row, object) = replica_status(&served).await;
     assert!(row.contains(": 1 record behind for "), "{row}");
     assert_eq!(
-        (
-            &object["behind"],
-            &object["error"],
-            object["since"].is_string()
-        ),
+        (&object["behind"], &object["error"], object["since"].is_string()),
         (&json!(1), &Value::Null, true)
     );
     moved(&served.path("one"), &served.path("away"));
     let output = expect_exit(&served, 3, &["resume"]).await;
-    assert!(
-        output.contains("there is no such directory; it will be updated later"),
-        "{output}"
-    );
+    assert!(output.contains("there is no such directory; it will be updated later"), "{output}");
     let (row, object) = replica_status(&served).await;
     assert!(
         row.contains(" records behind for ") && row.ends_with(": there is no such directory"),
         "{row}"
     );
-    assert!(
-        object["behind"].as_u64().is_some_and(|behind| behind > 1),
-        "{object}"
-    );
+    assert!(object["behind"].as_u64().is_some_and(|behind| behind > 1), "{object}");
     assert_eq!(object["error"], "there is no such directory");
     moved(&served.path("away"), &served.path("one"));
     expect_exit(&served, 3, &["resume"]).await;
     let (row, object) = replica_status(&served).await;
     assert!(row.ends_with(": up to date"), "{row}");
-    assert_eq!(
-        (&object["behind"], &object["error"]),
-        (&json!(0), &Value::Null)
-    );
+    assert_eq!((&object["behind"], &object["error"]), (&json!(0), &Value::Null));
 }
 
 /// A killed runner stays the lease's holder. So may a live one of a copy of its journal.
 async fn notes_are_replicated_after_a_crash(served: &ServedCluster) {
     let writes = served.sim.audit().records();
-    let holders = writes
-        .iter()
-        .filter_map(|it| it.body["spec"]["holderIdentity"].as_str());
+    let holders = writes.iter().filter_map(|it| it.body["spec"]["holderIdentity"].as_str());
     let own = holders.max_by_key(|it| it.len()).expect("it was taken");
     for (holder, warns) in [(format!("copy-{own}"), true), (own.to_owned(), false)] {
         let take = |lease: &mut Value| lease["spec"]["holderIdentity"] = json!(holder);
@@ -355,38 +289,19 @@ async fn in_cluster_replica_without_permission_is_refused_or_lags() {
         ..Match::default()
     };
     served.sim.faults().add(FaultScript {
-        api: vec![ApiFault {
-            on,
-            when: FaultTrigger::default(),
-            effect: FaultEffect::Forbidden,
-        }],
+        api: vec![ApiFault { on, when: FaultTrigger::default(), effect: FaultEffect::Forbidden }],
     });
     let missing = "permission missing: list secrets in namespace windlass";
     let output = expect_exit(&served, 1, &["resume", "--replica", "cluster"]).await;
     let next = "next: `windlass rbac WORKFLOW` prints the roles that this login needs";
-    assert!(
-        output.contains(missing) && output.contains(next) && is_free(&served),
-        "{output}"
-    );
+    assert!(output.contains(missing) && output.contains(next) && is_free(&served), "{output}");
     let output = expect_exit(&served, 3, &["resume"]).await;
-    assert!(
-        output.contains(missing) && output.contains("it will be updated later"),
-        "{output}"
-    );
+    assert!(output.contains(missing) && output.contains("it will be updated later"), "{output}");
     let (row, object) = replica_status(&served).await;
-    assert!(
-        row.starts_with("cluster: ") && row.contains(missing),
-        "{row}"
-    );
-    assert!(
-        object["behind"].as_u64().is_some_and(|behind| behind > 0),
-        "{object}"
-    );
+    assert!(row.starts_with("cluster: ") && row.contains(missing), "{row}");
+    assert!(object["behind"].as_u64().is_some_and(|behind| behind > 0), "{object}");
     let output = expect_exit(&served, 1, &["adopt", "--from", "cluster"]).await;
-    assert!(
-        output.contains(missing) && output.contains(next),
-        "{output}"
-    );
+    assert!(output.contains(missing) && output.contains(next), "{output}");
     served.sim.faults().clear();
     expect_exit(&served, 3, &["resume"]).await;
     notes_are_replicated_after_a_crash(&served).await;
@@ -418,14 +333,8 @@ async fn journal_restored_from_backup_catches_up_from_its_replica() {
             "{place}: {output}"
         );
         let history = expect_exit(&served, 0, &["history", "latest"]).await;
-        assert!(
-            history.contains("this is not in the copy"),
-            "{place}: {history}"
-        );
-        assert!(
-            replica_status(&served).await.0.ends_with(": up to date"),
-            "{place}"
-        );
+        assert!(history.contains("this is not in the copy"), "{place}: {history}");
+        assert!(replica_status(&served).await.0.ends_with(": up to date"), "{place}");
     }
 }
 
@@ -454,12 +363,9 @@ async fn a_restored_journal_gets_the_end_of_a_cancelled_run_from_its_replica() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_cluster_replicates_only_its_own_runs() {
     let served = waiting_run(&["--replica", "cluster", "--replica-required"]).await;
-    let other = Sim::start(
-        quick_with_seed(2),
-        Scenario::calm(),
-        SimClock::new(chrono::Utc::now(), SPEED),
-    )
-    .expect("a shape");
+    let other =
+        Sim::start(quick_with_seed(2), Scenario::calm(), SimClock::new(chrono::Utc::now(), SPEED))
+            .expect("a shape");
     let _server = serve(&other, &served.path("sim2")).await;
     assert_ne!(other.cluster_id(), served.sim.cluster_id());
     let on_other =
@@ -467,10 +373,7 @@ async fn each_cluster_replicates_only_its_own_runs() {
     // Remembered and still required; the first cluster's replica is untouched.
     start(&served, "sim2/kubeconfig", &[]).await;
     assert_eq!(
-        (
-            in_cluster(&served).await,
-            in_cluster_of(&served, "sim2/kubeconfig").await
-        ),
+        (in_cluster(&served).await, in_cluster_of(&served, "sim2/kubeconfig").await),
         ((true, 1), (true, 1))
     );
     let runs: Value = serde_json::from_str(&expect_exit(&served, 0, &["list", "-o", "json"]).await)
@@ -483,10 +386,7 @@ async fn each_cluster_replicates_only_its_own_runs() {
     // Switch replicas here. The other cluster's stays authoritative until a worker connects there.
     on_other(3, &["resume", "--replica", "one"]).await;
     assert_eq!(
-        (
-            in_cluster(&served).await,
-            in_cluster_of(&served, "sim2/kubeconfig").await
-        ),
+        (in_cluster(&served).await, in_cluster_of(&served, "sim2/kubeconfig").await),
         ((true, 1), (false, 1))
     );
     on_other(3, &["resume", "--replica", "none"]).await;

@@ -4,16 +4,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const SUBJECTS: [&str; 8] = [
-    "update",
-    "operators",
-    "network",
-    "kuryr",
-    "ovn-central",
-    "hosted",
-    "mirror",
-    "vsphere",
-];
+const SUBJECTS: [&str; 8] =
+    ["update", "operators", "network", "kuryr", "ovn-central", "hosted", "mirror", "vsphere"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
@@ -25,9 +17,7 @@ fn text_of(path: &Path) -> String {
         return fs::read_to_string(path).expect("it is readable");
     }
     let entries = fs::read_dir(path).expect("it is readable");
-    entries
-        .map(|entry| text_of(&entry.expect("it is readable").path()))
-        .collect()
+    entries.map(|entry| text_of(&entry.expect("it is readable").path())).collect()
 }
 
 /// The pairs of a subject and another one that its room imports.
@@ -75,10 +65,8 @@ fn the_simulator_has_one_seam_between_subjects() {
 
 #[test]
 fn workflows_use_only_the_stated_subjects() {
-    let found = imports(
-        |subject| format!("workflows/src/{}", subject.replace('-', "_")),
-        names_module,
-    );
+    let found =
+        imports(|subject| format!("workflows/src/{}", subject.replace('-', "_")), names_module);
     let stated = [
         ("hosted", "mirror"),
         ("hosted", "operators"),

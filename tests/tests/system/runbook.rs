@@ -34,13 +34,7 @@ async fn plan(workflow: &'static str, shape: ClusterShape, input: Value) -> Resu
         .locating(move |_, _| vec![known.clone()]);
     let input = WorkflowInput::read(workflow, &Json::of(&input)?)?;
     let prepared = runner.planner(&access).await?.plan(input, true).await?;
-    Ok(Planned {
-        runner,
-        access,
-        prepared,
-        _cluster: cluster,
-        _dir: dir,
-    })
+    Ok(Planned { runner, access, prepared, _cluster: cluster, _dir: dir })
 }
 
 async fn plan_update(terms: Value) -> Result<Planned> {
@@ -51,10 +45,8 @@ async fn plan_update(terms: Value) -> Result<Planned> {
 impl Planned {
     /// The steps that are left once a step with this summary has begun.
     async fn rest_at(&self, wanted: &str) -> Result<String> {
-        let options = StartOptions {
-            approvals: self.prepared.plan.gates(),
-            ..StartOptions::default()
-        };
+        let options =
+            StartOptions { approvals: self.prepared.plan.gates(), ..StartOptions::default() };
         let starter = self.runner.starter(&self.access).await?;
         let (_, driver) = starter.start(&self.prepared, options).await?;
         let active = driver.into_session()?.drive(GatePolicy::Stop)?;
@@ -124,10 +116,7 @@ async fn the_rest_of_a_run_takes_over_and_repeats_no_request() -> Result<()> {
     let mut terms = short_nights();
     terms["tickets"] = json!(true);
     terms["windows"]["slots"][0]["days"] = json!(["mon", "tue", "wed", "thu", "fri", "sat", "sun"]);
-    let rest = plan_update(terms)
-        .await?
-        .rest_at("follow the nodes of pool infra")
-        .await?;
+    let rest = plan_update(terms).await?.rest_at("follow the nodes of pool infra").await?;
     assert_steps(
         &rest,
         &[
@@ -149,12 +138,7 @@ async fn the_rest_of_a_run_takes_over_and_repeats_no_request() -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn the_rest_of_a_migration_keeps_the_boot_ids_of_the_run() -> Result<()> {
-    let planned = plan(
-        "sdn-to-ovn",
-        windlass_tests::migration::to_ovn().shape,
-        json!({}),
-    )
-    .await?;
+    let planned = plan("sdn-to-ovn", windlass_tests::migration::to_ovn().shape, json!({})).await?;
     let runbook = &planned.prepared.runbook;
     assert_eq!(runbook.unprinted(), [0_usize; 0]);
     assert_steps(
@@ -176,25 +160,13 @@ async fn the_rest_of_a_migration_keeps_the_boot_ids_of_the_run() -> Result<()> {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_is_kicked_after_its_gate_and_the_backups() -> Result<()> {
-    let shape = ClusterShape {
-        kube_ovn: Some(KubeOvnShape::default()),
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
     let input = json!({"node": "control-plane-1", "with": "worker-0"});
-    let runbook = plan("ovn-central-replace", shape, input)
-        .await?
-        .prepared
-        .runbook;
+    let runbook = plan("ovn-central-replace", shape, input).await?.prepared.runbook;
     assert_eq!(runbook.unprinted(), [0_usize; 0]);
     assert_steps(
         &runbook.markdown(),
-        &[
-            "gate kick-",
-            "keep ovnsb_db.db",
-            "kick nb",
-            "await members_agree nb",
-            "kick sb",
-        ],
+        &["gate kick-", "keep ovnsb_db.db", "kick nb", "await members_agree nb", "kick sb"],
     );
     Ok(())
 }
@@ -202,22 +174,18 @@ async fn a_member_is_kicked_after_its_gate_and_the_backups() -> Result<()> {
 /// Catches: the kick after a join waits for nothing; a change that is half made waits.
 #[tokio::test(start_paused = true)]
 async fn only_the_first_write_of_a_join_or_a_removal_waits() -> Result<()> {
-    for (add_first, expect) in [
-        (false, "may_begin kick kick"),
-        (true, "may_begin may_begin kick kick"),
-    ] {
-        let shape = ClusterShape {
-            kube_ovn: Some(KubeOvnShape::default()),
-            ..ClusterShape::default()
-        };
+    for (add_first, expect) in
+        [(false, "may_begin kick kick"), (true, "may_begin may_begin kick kick")]
+    {
+        let shape =
+            ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
         let input = json!({"node": "control-plane-1", "with": "worker-0", "add_first": add_first});
         let planned = plan("ovn-central-replace", shape, input).await?;
         let markdown = planned.prepared.runbook.markdown();
         let steps = markdown.split_once("## Steps").unwrap_or_default().1;
         let commands = steps.lines().filter_map(|it| it.split_whitespace().next());
-        let commands: Vec<&str> = commands
-            .filter(|it| ["may_begin", "kick"].contains(it))
-            .collect();
+        let commands: Vec<&str> =
+            commands.filter(|it| ["may_begin", "kick"].contains(it)).collect();
         assert_eq!(commands.join(" "), expect);
     }
     Ok(())

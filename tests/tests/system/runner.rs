@@ -27,10 +27,7 @@ async fn an_interrupted_run_resumes_and_completes() {
     let runner = Runner::new(Some(dir.path().join("journal")), |_| {});
 
     assert_plan_reads_once(&runner, &access, &cluster).await;
-    let worker = start_update(&runner, &access)
-        .await
-        .drive(GatePolicy::Stop)
-        .unwrap();
+    let worker = start_update(&runner, &access).await.drive(GatePolicy::Stop).unwrap();
     stop_at_first_change(&worker).await;
     let interrupted = worker.finish().await.unwrap().remove(0);
     assert!(interrupted.ended.is_none() && !interrupted.held.is_empty());
@@ -38,24 +35,14 @@ async fn an_interrupted_run_resumes_and_completes() {
     #[cfg(target_os = "linux")]
     assert_status_reads_once(&runner).await;
 
-    let refusal = runner
-        .starter(&access)
-        .await
-        .err()
-        .expect("the open run blocks a new one");
+    let refusal = runner.starter(&access).await.err().expect("the open run blocks a new one");
     assert_eq!(refusal.kind, FailureClass::NeedsPerson, "{refusal}");
 
     let options = ResumeOptions::default();
     let Resumed::Ready(session) = runner.resume(&access, &options).await.unwrap() else {
         panic!("the run should be ready to continue");
     };
-    let resumed = session
-        .drive(GatePolicy::Stop)
-        .unwrap()
-        .finish()
-        .await
-        .unwrap()
-        .remove(0);
+    let resumed = session.drive(GatePolicy::Stop).unwrap().finish().await.unwrap().remove(0);
     assert_eq!(resumed.run, interrupted.run);
     assert_eq!(RunStatus::of(&resumed), RunStatus::Completed, "{resumed:?}");
     let violations = baseline.check_update(&cluster.sim, &["4.17.11", "4.18.5"]);
@@ -91,19 +78,9 @@ async fn assert_plan_reads_once(runner: &Runner, access: &ClusterAccess, cluster
 
 async fn start_update(runner: &Runner, access: &ClusterAccess) -> Session {
     let starter = runner.starter(access).await.expect("the cluster is free");
-    let prepared = starter
-        .planner()
-        .plan(input(), true)
-        .await
-        .expect("the update can be planned");
-    let options = StartOptions {
-        approvals: prepared.plan.gates(),
-        ..StartOptions::default()
-    };
-    let (_, driver) = starter
-        .start(&prepared, options)
-        .await
-        .expect("the run starts");
+    let prepared = starter.planner().plan(input(), true).await.expect("the update can be planned");
+    let options = StartOptions { approvals: prepared.plan.gates(), ..StartOptions::default() };
+    let (_, driver) = starter.start(&prepared, options).await.expect("the run starts");
     driver.into_session().expect("no other worker runs")
 }
 
@@ -115,10 +92,7 @@ async fn assert_status_reads_once(runner: &Runner) {
         let count = text.lines().find_map(|it| it.strip_prefix("rchar: "));
         count.and_then(|it| it.parse().ok()).expect("it is a count")
     };
-    let log = runner
-        .journal_dir()
-        .expect("it has one")
-        .join("log/00000001.seg");
+    let log = runner.journal_dir().expect("it has one").join("log/00000001.seg");
     let size = std::fs::metadata(log).expect("the run is recorded").len();
     let runner = runner.reading_once();
     let before = bytes_read();
@@ -153,12 +127,7 @@ async fn shared_activities_are_registered_once() {
 async fn a_worker_that_closes_its_socket_unanswered_counts_as_gone() {
     let served = windlass_tests::served::Served::new();
     let dir = served.journal();
-    served.succeed(&[
-        "rehearse",
-        "cluster-update",
-        "--journal",
-        dir.to_str().unwrap(),
-    ]);
+    served.succeed(&["rehearse", "cluster-update", "--journal", dir.to_str().unwrap()]);
     std::fs::remove_file(dir.join("worker.sock")).unwrap();
     let listener = tokio::net::UnixListener::bind(dir.join("worker.sock")).unwrap();
     let exiting = async move {

@@ -6,20 +6,12 @@ use windlass_sim::shape::{PoolShape, Timing};
 
 /// The default nodes and timings, with only the platform's pods.
 pub(crate) fn lean() -> ClusterShape {
-    ClusterShape {
-        workloads_per_node: 0,
-        ..ClusterShape::default()
-    }
+    ClusterShape { workloads_per_node: 0, ..ClusterShape::default() }
 }
 
 /// Operators and nodes that update in minutes.
 pub(crate) fn short_timing() -> Timing {
-    Timing {
-        operators_minutes: 5.0,
-        write_minutes: 0.3,
-        reboot_minutes: 1.0,
-        ..Timing::default()
-    }
+    Timing { operators_minutes: 5.0, write_minutes: 0.3, reboot_minutes: 1.0, ..Timing::default() }
 }
 
 /// Has the default pools, and so the same steps and gates. An EUS update takes a third as long.

@@ -23,15 +23,8 @@ async fn start(shape: ClusterShape) -> ServedCluster {
 }
 
 async fn start_at(shape: ClusterShape, speed: f64) -> ServedCluster {
-    let now = shape
-        .copied
-        .as_ref()
-        .map_or_else(Utc::now, |copied| copied.taken);
-    Fixture::of(shape)
-        .beginning_at(now)
-        .speed(speed)
-        .listening()
-        .await
+    let now = shape.copied.as_ref().map_or_else(Utc::now, |copied| copied.taken);
+    Fixture::of(shape).beginning_at(now).speed(speed).listening().await
 }
 
 async fn windlass(served: &ServedCluster, args: &[&str]) -> Output {
@@ -41,22 +34,14 @@ async fn windlass(served: &ServedCluster, args: &[&str]) -> Output {
 /// Takes a snapshot and returns its path.
 async fn take_snapshot(served: &ServedCluster) -> Result<PathBuf> {
     let output = windlass(served, &["snapshot"]).await;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let path = served.path("cluster.yaml");
     std::fs::write(&path, &output.stdout)?;
     Ok(path)
 }
 
 async fn plan(served: &ServedCluster) -> Result<Value> {
-    let output = windlass(
-        served,
-        &["plan", "eus-update", "--to", "4.18", "-o", "json"],
-    )
-    .await;
+    let output = windlass(served, &["plan", "eus-update", "--to", "4.18", "-o", "json"]).await;
     serde_json::from_slice(&output.stdout)
         .with_context(|| String::from_utf8_lossy(&output.stderr).into_owned())
 }
@@ -88,25 +73,16 @@ fn plant(store: &Store) -> Result<()> {
 }
 
 fn text<'a>(object: &'a Value, at: &str) -> &'a str {
-    object
-        .pointer(at)
-        .and_then(Value::as_str)
-        .unwrap_or_default()
+    object.pointer(at).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// Some fields of all objects of a kind, in order.
 fn fields(store: &Store, resource: &ResourceType, paths: &[&str]) -> Vec<Vec<Value>> {
     let fields = |object: &Value| {
-        paths
-            .iter()
-            .map(|path| object.pointer(path).cloned().unwrap_or_default())
-            .collect()
+        paths.iter().map(|path| object.pointer(path).cloned().unwrap_or_default()).collect()
     };
-    let mut all: Vec<Vec<Value>> = store
-        .list(resource)
-        .iter()
-        .map(|object| fields(object))
-        .collect();
+    let mut all: Vec<Vec<Value>> =
+        store.list(resource).iter().map(|object| fields(object)).collect();
     all.sort_by_key(|fields| json!(fields).to_string());
     all
 }
@@ -126,10 +102,7 @@ fn steps_from_the_first(plan: &Value) -> Vec<Value> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
-    let mut shape = ClusterShape {
-        seed: 5,
-        ..ClusterShape::default()
-    };
+    let mut shape = ClusterShape { seed: 5, ..ClusterShape::default() };
     shape.pools[0].max_unavailable = "50%".to_owned();
     let real = start(shape).await;
     plant(real.sim.store())?;
@@ -178,15 +151,7 @@ async fn cluster_round_trips_through_its_snapshot() -> Result<()> {
             "/metadata/ownerReferences/0/kind",
         ],
     );
-    same(
-        &PDBS,
-        &[
-            "/metadata/namespace",
-            "/metadata/name",
-            "/spec",
-            "/status/disruptionsAllowed",
-        ],
-    );
+    same(&PDBS, &["/metadata/namespace", "/metadata/name", "/spec", "/status/disruptionsAllowed"]);
     same(&MACHINEHEALTHCHECKS, &["/metadata/name", "/spec"]);
     let one = plan(&real).await?;
     let other = plan(&copy).await?;
@@ -205,16 +170,7 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
     let from = path.to_string_lossy();
     let output = windlass(
         &real,
-        &[
-            "rehearse",
-            "--from",
-            &from,
-            "--faults",
-            "F7",
-            "eus-update",
-            "-o",
-            "json",
-        ],
+        &["rehearse", "--from", &from, "--faults", "F7", "eus-update", "-o", "json"],
     )
     .await;
     let talk = String::from_utf8_lossy(&output.stderr);
@@ -228,10 +184,7 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
     let rebooted = report["reboots"].as_object().context("reboots by node")?;
     let nodes: Vec<String> = real.sim.reboot_counts().into_keys().collect();
     assert_eq!(rebooted.keys().cloned().collect::<Vec<_>>(), nodes);
-    assert!(
-        talk.contains("note: the update graph is not in the snapshot"),
-        "{talk}"
-    );
+    assert!(talk.contains("note: the update graph is not in the snapshot"), "{talk}");
     Ok(())
 }
 
@@ -239,12 +192,7 @@ async fn a_large_cluster_is_rehearsed_from_its_snapshot() -> Result<()> {
 async fn in_the_middle_of_an_update() -> Result<ServedCluster> {
     let version = "4.16.21-rc.1".to_owned();
     let channel = "eus-4.18".to_owned();
-    let mut shape = ClusterShape {
-        seed: 2,
-        version,
-        channel,
-        ..ClusterShape::default()
-    };
+    let mut shape = ClusterShape { seed: 2, version, channel, ..ClusterShape::default() };
     shape.timing.operators_minutes = 5.0;
     shape.pools[1].paused = true;
     let served = start_at(shape, 900.0).await;
@@ -258,12 +206,9 @@ async fn in_the_middle_of_an_update() -> Result<ServedCluster> {
             .context("the release")
     };
     let update = json!({ "version": "4.17.11", "image": release("4.17.11")? });
-    served
-        .sim
-        .store()
-        .modify(&CLUSTERVERSIONS, None, "version", |version| {
-            version["spec"]["desiredUpdate"] = update;
-        })?;
+    served.sim.store().modify(&CLUSTERVERSIONS, None, "version", |version| {
+        version["spec"]["desiredUpdate"] = update;
+    })?;
     let worker_drains = || {
         served.sim.store().list(&NODES).iter().any(|node| {
             text(node, "/metadata/name").starts_with("worker-")
@@ -284,62 +229,32 @@ async fn a_snapshot_taken_during_an_update_starts_with_the_control_plane_done() 
     let real = in_the_middle_of_an_update().await?;
     let path = take_snapshot(&real).await?;
     let mut taken = SnapshotFile::load(&path)?;
-    for version in taken
-        .objects
-        .iter_mut()
-        .filter(|object| object["kind"] == "ClusterVersion")
-    {
+    for version in taken.objects.iter_mut().filter(|object| object["kind"] == "ClusterVersion") {
         // The control plane's part may be over before the snapshot.
         version["status"]["history"][0]["state"] = json!("Partial");
         version["spec"]["overrides"] =
             json!([{ "kind": "Deployment", "name": "x", "namespace": "y", "unmanaged": false }]);
     }
     assert!(
-        taken
-            .notes()
-            .iter()
-            .any(|note| note.contains("starts with 4.17.11 installed")),
+        taken.notes().iter().any(|note| note.contains("starts with 4.17.11 installed")),
         "{:?}",
         taken.notes()
     );
-    let sim = Sim::start(
-        taken.shape(7),
-        Scenario::calm(),
-        SimClock::new(Utc::now(), 1.0),
-    )?;
-    let version = sim
-        .store()
-        .get(&CLUSTERVERSIONS, None, "version")
-        .context("the version")?;
-    assert_eq!(
-        version["status"]["observedGeneration"],
-        version["metadata"]["generation"]
-    );
+    let sim = Sim::start(taken.shape(7), Scenario::calm(), SimClock::new(Utc::now(), 1.0))?;
+    let version = sim.store().get(&CLUSTERVERSIONS, None, "version").context("the version")?;
+    assert_eq!(version["status"]["observedGeneration"], version["metadata"]["generation"]);
     assert_eq!(version["spec"]["clusterID"], real.sim.cluster_id());
     assert_eq!(version["status"]["history"][0]["state"], "Completed");
-    assert_eq!(
-        version["status"]["history"][0]["version"],
-        version["status"]["desired"]["version"]
-    );
-    let pool = |name: &str| {
-        sim.store()
-            .get(&MACHINECONFIGPOOLS, None, name)
-            .expect("a pool")
-    };
+    assert_eq!(version["status"]["history"][0]["version"], version["status"]["desired"]["version"]);
+    let pool = |name: &str| sim.store().get(&MACHINECONFIGPOOLS, None, name).expect("a pool");
     let settled = |name: &str| {
         pool(name)["status"]["configuration"]["name"] == pool(name)["spec"]["configuration"]["name"]
     };
-    assert!(
-        settled("master") && !settled("infra"),
-        "the paused pool keeps its release"
-    );
+    assert!(settled("master") && !settled("infra"), "the paused pool keeps its release");
     for node in sim.store().list(&NODES) {
         let name = text(&node, "/metadata/name");
         let kubelet = text(&node, "/status/nodeInfo/kubeletVersion");
-        assert!(
-            node["spec"]["unschedulable"].is_null(),
-            "{name} is cordoned"
-        );
+        assert!(node["spec"]["unschedulable"].is_null(), "{name} is cordoned");
         // How many workers were done depends on the moment of the snapshot.
         if name.starts_with("worker-") {
             continue;
@@ -364,31 +279,16 @@ async fn a_cluster_of_any_id_is_rehearsed_from_its_snapshot() -> Result<()> {
     let path = take_snapshot(&real).await?;
     let output = windlass(
         &real,
-        &[
-            "rehearse",
-            "--from",
-            &path.to_string_lossy(),
-            "cluster-update",
-            "--to",
-            "latest",
-        ],
+        &["rehearse", "--from", &path.to_string_lossy(), "cluster-update", "--to", "latest"],
     )
     .await;
-    assert_eq!(
-        output.status.code(),
-        Some(0),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
 
 fn assert_refused(path: &Path, content: &str, expect: &[&str]) {
     std::fs::write(path, content).expect("a writable file");
-    let error = SnapshotFile::load(path)
-        .map(|_| ())
-        .expect_err("it is refused")
-        .to_string();
+    let error = SnapshotFile::load(path).map(|_| ()).expect_err("it is refused").to_string();
     assert!(expect.iter().all(|part| error.contains(part)), "{error}");
 }
 
@@ -399,10 +299,7 @@ fn assert_required_objects(path: &Path, good: &Value) {
         ("Node", "its pool master has no nodes"),
     ] {
         let mut value = good.clone();
-        value["objects"]
-            .as_array_mut()
-            .expect("a list")
-            .retain(|o| o["kind"] != kind);
+        value["objects"].as_array_mut().expect("a list").retain(|o| o["kind"] != kind);
         assert_refused(path, &value.to_string(), &[expect]);
     }
 }
@@ -424,21 +321,14 @@ async fn invalid_snapshot_is_refused_with_the_error_location() -> Result<()> {
         &["it has no objects", "windlass snapshot > FILE"],
     );
     check("windlass: cluster-snapshot\nobjects: [}\n", &["line 2"]);
-    check(
-        &edited(&|v| v["windlass"] = json!("cluster")),
-        &["not \"cluster-snapshot\""],
-    );
+    check(&edited(&|v| v["windlass"] = json!("cluster")), &["not \"cluster-snapshot\""]);
     check(
         &edited(&|v| v["format"] = json!(7)),
         &["it has format 7, but this windlass supports format 1"],
     );
     check(
         &edited(&|v| {
-            drop(
-                v["objects"][3]["metadata"]
-                    .as_object_mut()
-                    .map(|m| m.remove("name")),
-            );
+            drop(v["objects"][3]["metadata"].as_object_mut().map(|m| m.remove("name")));
         }),
         &["objects[3]", "metadata.name"],
     );

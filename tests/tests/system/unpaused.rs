@@ -58,10 +58,7 @@ fn an_update_ends_without_a_gate_if_people_have_gone_beyond_its_target() {
         die_in(&cluster, "await-control-plane", &input, &[]).await;
         cluster.sim.clock().sleep(minutes(240)).await;
         let updated = version();
-        let mut offers = updated["status"]["availableUpdates"]
-            .as_array()
-            .unwrap()
-            .iter();
+        let mut offers = updated["status"]["availableUpdates"].as_array().unwrap().iter();
         let next = offers.find(|it| it["version"] == "4.16.25").unwrap();
         let request = json!({"version": next["version"], "image": next["image"]});
         let path = "/apis/config.openshift.io/v1/clusterversions/version";
@@ -82,18 +79,11 @@ fn an_update_ends_without_a_gate_if_people_have_gone_beyond_its_target() {
 async fn reboot_through_nova(cluster: &TestCluster, nodes: &[&str]) {
     let cloud = || "openstack".to_owned();
     let boots = cluster.run_alone(ReadBoots {}, drop).await.unwrap();
-    let read = ReadServers {
-        cloud: cloud(),
-        boots,
-    };
+    let read = ReadServers { cloud: cloud(), boots };
     let servers = cluster.run_alone(read, drop).await.unwrap();
     for host in [servers.workers, servers.control_plane].concat() {
         if nodes.contains(&host.node.as_str()) {
-            let reboot = RebootServer {
-                cloud: cloud(),
-                host,
-                plugin: None,
-            };
+            let reboot = RebootServer { cloud: cloud(), host, plugin: None };
             cluster.run_alone(reboot, drop).await.unwrap();
         }
     }
@@ -104,20 +94,12 @@ async fn reboot_through_nova(cluster: &TestCluster, nodes: &[&str]) {
 fn a_migration_reboots_only_the_nodes_that_people_have_left() {
     let half = &["worker-0", "master-1"][..];
     let all = &["worker-0", "worker-1", "master-0", "master-1", "master-2"][..];
-    for (proof, nodes) in [
-        (to_ovn(), half),
-        (by_openstack(to_ovn()), half),
-        (by_ssh(to_sdn()), all),
-    ] {
+    for (proof, nodes) in
+        [(to_ovn(), half), (by_openstack(to_ovn()), half), (by_ssh(to_sdn()), all)]
+    {
         on_paused_time(async {
             let cluster = cluster_for(&proof);
-            die_in(
-                &cluster,
-                "switch-network-plugin",
-                &proof.input,
-                &proof.approvals,
-            )
-            .await;
+            die_in(&cluster, "switch-network-plugin", &proof.input, &proof.approvals).await;
             cluster.sim.clock().sleep(minutes(10)).await;
             if cluster.sim.openstack().is_some() {
                 reboot_through_nova(&cluster, nodes).await;
@@ -145,19 +127,13 @@ fn steps_refuse_to_work_against_the_active_plugin() {
         let boots = cluster.run_alone(ReadBoots {}, drop).await.unwrap();
         let arm = json!({"boot": boots.workers[0], "at": 0, "unit": "u", "plugin": plugin});
         let arm: ArmReboot = serde_json::from_value(arm).unwrap();
-        let read = ReadServers {
-            cloud: "openstack".to_owned(),
-            boots,
-        };
+        let read = ReadServers { cloud: "openstack".to_owned(), boots };
         let reboot = RebootServer {
             host: read.foreseen().workers.remove(0),
             cloud: read.cloud,
             plugin: Some(plugin),
         };
-        let find = FindRebooted {
-            plugin,
-            by: RebootMethod::Daemon,
-        };
+        let find = FindRebooted { plugin, by: RebootMethod::Daemon };
         let prepare: PrepareMigration = serde_json::from_value(json!({"to": active})).unwrap();
         let name = active.namespace().to_owned();
         let namespace = cluster.sim.store().get(&NAMESPACES, None, &name).unwrap();
@@ -172,11 +148,7 @@ fn steps_refuse_to_work_against_the_active_plugin() {
         ] {
             assert!(is_final(&error), "{error}");
         }
-        let switch = SwitchPlugin {
-            from: plugin,
-            to: active,
-            cluster_network: Vec::new(),
-        };
+        let switch = SwitchPlugin { from: plugin, to: active, cluster_network: Vec::new() };
         let switched = cluster.run_alone(switch, drop).await.unwrap();
         assert!(wrote_nothing(&json!(switched)));
         assert_eq!(cluster.effects(), [""; 0]);

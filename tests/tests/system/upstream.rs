@@ -48,17 +48,13 @@ fn spans(text: &str) -> impl Iterator<Item = &str> {
 /// Whether a source file defines an item of this name.
 fn defines(source: &str, item: &str) -> bool {
     const KEYWORDS: [&str; 7] = ["fn", "struct", "enum", "const", "static", "trait", "type"];
-    let code = source
-        .lines()
-        .filter(|line| !line.trim_start().starts_with("//"));
+    let code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
     code.into_iter().any(|line| {
         let words: Vec<&str> = line
             .split(|c: char| !c.is_alphanumeric() && c != '_')
             .filter(|word| !word.is_empty())
             .collect();
-        words
-            .windows(2)
-            .any(|pair| KEYWORDS.contains(&pair[0]) && pair[1] == item)
+        words.windows(2).any(|pair| KEYWORDS.contains(&pair[0]) && pair[1] == item)
     })
 }
 
@@ -69,11 +65,7 @@ fn missing(row: &Row) -> Vec<String> {
     for span in spans(&row.code) {
         if span.contains('/') {
             source = std::fs::read_to_string(root().join(span)).ok();
-            wrong.extend(
-                source
-                    .is_none()
-                    .then(|| format!("{}: there is no file {span}", row.id)),
-            );
+            wrong.extend(source.is_none().then(|| format!("{}: there is no file {span}", row.id)));
         } else if source.as_ref().is_some_and(|source| !defines(source, span)) {
             wrong.push(format!("{}: no item {span} in its file", row.id));
         }
@@ -87,10 +79,7 @@ fn missing(row: &Row) -> Vec<String> {
 fn sources(dir: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(dir)? {
         let path = entry?.path();
-        let name = path
-            .file_name()
-            .and_then(|name| name.to_str())
-            .unwrap_or_default();
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let is_build_output = name == "target" && dir.join("Cargo.toml").exists();
         if path.is_dir() && !is_build_output && !name.starts_with('.') {
             sources(&path, found)?;
@@ -111,17 +100,11 @@ fn is_row_id(text: &str) -> bool {
 /// The rows that a comment names after `upstream:`, separated by commas.
 fn named(line: &str) -> impl Iterator<Item = &str> {
     let comment = line.trim_start().strip_prefix("//").unwrap_or_default();
-    let list = comment
-        .split_once("upstream: ")
-        .map_or("", |(_, list)| list);
+    let list = comment.split_once("upstream: ").map_or("", |(_, list)| list);
     let ids = list.split(", ").map(|part| {
-        part.trim_start_matches('`')
-            .split([' ', '`', ')', ';'])
-            .next()
-            .unwrap_or_default()
+        part.trim_start_matches('`').split([' ', '`', ')', ';']).next().unwrap_or_default()
     });
-    ids.map(|id| id.trim_end_matches('.'))
-        .take_while(|id| is_row_id(id))
+    ids.map(|id| id.trim_end_matches('.')).take_while(|id| is_row_id(id))
 }
 
 /// Whether a text names a version, a date or a commit. The name of a branch is none of them.
@@ -134,9 +117,7 @@ fn names_a_release(text: &str) -> bool {
     let is_date = |word: &str| word.len() == 10 && is_numbers(word, '-');
     let is_hash = |word: &str| word.len() >= 7 && word.chars().all(|c| c.is_ascii_hexdigit());
     words.iter().any(|word| is_version(word) || is_date(word))
-        || words
-            .windows(2)
-            .any(|pair| pair[0] == "commit" && is_hash(pair[1]))
+        || words.windows(2).any(|pair| pair[0] == "commit" && is_hash(pair[1]))
 }
 
 /// Whether a cell is `read: RELEASES` or `read: RELEASES; run: RELEASES`.
@@ -157,9 +138,7 @@ fn is_evidence(cell: &str) -> bool {
 fn each_row_says_which_releases_were_read_or_run() -> Result<()> {
     let rows = rows(&page()?)?;
     let wrong = rows.iter().filter(|row| !is_evidence(&row.evidence));
-    let wrong: Vec<String> = wrong
-        .map(|row| format!("{}: {}", row.id, row.evidence))
-        .collect();
+    let wrong: Vec<String> = wrong.map(|row| format!("{}: {}", row.id, row.evidence)).collect();
     assert!(
         wrong.is_empty(),
         "write \"read: 4.14 to 4.23\" or \"read: all; run: 4.20\"; without releases, name a \
@@ -202,10 +181,7 @@ fn row_ids_are_unique_and_sources_are_linked() -> Result<()> {
     let page = page()?;
     let mut ids = BTreeSet::new();
     for row in rows(&page)? {
-        let source = row
-            .upstream
-            .split_once(']')
-            .map_or("", |(source, _)| source);
+        let source = row.upstream.split_once(']').map_or("", |(source, _)| source);
         assert!(
             source.starts_with('[') && page.contains(&format!("\n{source}]: https://")),
             "{}: no linked source",
@@ -224,11 +200,8 @@ fn each_row_that_a_comment_names_exists() -> Result<()> {
     sources(&root(), &mut files)?;
     for path in &files {
         let source = std::fs::read_to_string(path)?;
-        let unknown: Vec<&str> = source
-            .lines()
-            .flat_map(named)
-            .filter(|id| !ids.contains(*id))
-            .collect();
+        let unknown: Vec<&str> =
+            source.lines().flat_map(named).filter(|id| !ids.contains(*id)).collect();
         assert!(
             unknown.is_empty(),
             "{}: docs/dev/upstream.md has no row {}",

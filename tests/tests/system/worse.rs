@@ -23,10 +23,7 @@ async fn wait(cluster: &TestCluster, minutes: u64) {
 }
 
 fn scenario(api: Value) -> Scenario {
-    Scenario {
-        api: serde_json::from_value(api).expect("they are faults"),
-        ..Scenario::calm()
-    }
+    Scenario { api: serde_json::from_value(api).expect("they are faults"), ..Scenario::calm() }
 }
 
 /// Six workers that take ten minutes each, and `shop/cart` with so many replicas and no PDB.
@@ -71,13 +68,9 @@ fn protect() -> Value {
 
 fn ready_carts(cluster: &TestCluster) -> usize {
     let pods = cluster.sim.store().list(&PODS);
-    let carts = pods
-        .iter()
-        .filter(|it| it["metadata"]["namespace"] == "shop");
+    let carts = pods.iter().filter(|it| it["metadata"]["namespace"] == "shop");
     let running = carts.map(|it| &it["status"]["containerStatuses"][0]);
-    running
-        .filter(|it| it["ready"] == true && it["restartCount"] == 0)
-        .count()
+    running.filter(|it| it["ready"] == true && it["restartCount"] == 0).count()
 }
 
 fn rebooted_workers(cluster: &TestCluster) -> usize {
@@ -135,11 +128,7 @@ fn a_protected_workload_keeps_pods_on_old_nodes() {
     for (replicas, has_rounds, kept) in [(6, true, 2), (6, false, 2), (2, true, 1)] {
         on_paused_time(async {
             let cluster = six_workers(replicas, Scenario::calm()).await;
-            let input = if has_rounds {
-                in_rounds(&protect())
-            } else {
-                at_once(&protect())
-            };
+            let input = if has_rounds { in_rounds(&protect()) } else { at_once(&protect()) };
             fail_cart(&cluster, "crash");
             cluster.run(&input, &approvals()).await;
             let gate = assert_asks_about(&cluster, "Deployment shop/cart");
@@ -164,10 +153,7 @@ fn any_other_workload_is_named_and_the_run_goes_on_until_its_last_pod() {
         assert!(outcome(&cluster).ends_with("; 1 workload is worse than before"));
         let lines = worse(&cluster);
         assert!(lines[0].starts_with("Deployment shop/cart: 0 of 6 pods ready since worker-"));
-        assert!(
-            lines[0].ends_with(" was updated (CrashLoopBackOff)"),
-            "{lines:?}"
-        );
+        assert!(lines[0].ends_with(" was updated (CrashLoopBackOff)"), "{lines:?}");
         let log = log(&cluster);
         let named = log.find("worse than before: Deployment shop/cart");
         assert!(named.is_some() && named < log.rfind("worker-"), "{log}");
@@ -177,10 +163,7 @@ fn any_other_workload_is_named_and_the_run_goes_on_until_its_last_pod() {
 /// Catches: the drains take an application whose pods never come back for a single replica.
 #[test]
 fn a_workload_whose_pods_are_refused_keeps_its_last_one_until_a_person_decides() {
-    for (how, reason) in [
-        ("not-admitted", "(FailedCreate)"),
-        ("refused", "(SysctlForbidden)"),
-    ] {
+    for (how, reason) in [("not-admitted", "(FailedCreate)"), ("refused", "(SysctlForbidden)")] {
         on_paused_time(async {
             let cluster = six_workers(3, Scenario::calm()).await;
             let fault = json!({"kind": "pods-fail", "workload": "shop/cart", "how": how});
@@ -298,12 +281,7 @@ fn a_workload_that_the_hop_has_broken_holds_the_next_hop_until_it_heals() {
         disturb(&cluster, fault);
         wait(&cluster, 2).await;
         let input = json!({"target": "4.18", "channel": "eus-4.18", "pause_days": 30});
-        let gates = [
-            "ack-hop-1",
-            "ack-hop-2",
-            "release-pool-worker",
-            "release-pool-infra",
-        ];
+        let gates = ["ack-hop-1", "ack-hop-2", "release-pool-worker", "release-pool-infra"];
         let gates = gates.map(str::to_owned);
         let kill_a_node = async {
             while !awaits(&cluster, "way_back") {
@@ -435,10 +413,7 @@ fn without_the_right_to_list_owners_a_run_says_so_and_compares_the_pods() {
         assert!(json!(read)["added"].is_array());
         let warnings = Vec::from_iter(read.changes.found.warnings.into_values());
         assert_eq!(warnings.len(), 1);
-        assert!(
-            warnings[0].contains("may not list replicasets"),
-            "{warnings:?}"
-        );
+        assert!(warnings[0].contains("may not list replicasets"), "{warnings:?}");
     });
 }
 
@@ -455,11 +430,8 @@ fn without_the_right_to_list_pods_a_run_warns_once_and_protect_blocks_its_plan()
         let mut comparison = Comparison::new(WorkloadSettings::default(), Place::Watched);
         let mut warnings = 0;
         for _ in 0..2 {
-            let step = FindWorkloads {
-                comparison: comparison.clone(),
-                awaits: None,
-                must_read: false,
-            };
+            let step =
+                FindWorkloads { comparison: comparison.clone(), awaits: None, must_read: false };
             let read = cluster.run_alone(step, drop).await.unwrap().unwrap();
             warnings += read.changes.found.warnings.len();
             comparison.take_in(read);
@@ -485,10 +457,7 @@ fn a_client_that_crashes_after_the_run_has_patched_it_is_named() {
         disturb(&cluster, fault);
         cluster.run(&json!({"node": "worker-0"}), &[]).await;
         let result = outcome(&cluster);
-        assert!(
-            result.contains("1 workload is worse than before"),
-            "{result}"
-        );
+        assert!(result.contains("1 workload is worse than before"), "{result}");
         let line = &worse(&cluster)[0];
         assert!(line.contains("kube-ovn-controller"), "{line}");
         assert!(line.contains("since its rollout"), "{line}");

@@ -63,21 +63,12 @@ impl FleetHistory {
     pub fn apply(&mut self, record: &Record) {
         let now = record.at;
         match &record.event {
-            Event::ActivityScheduled {
-                command,
-                activity,
-                input,
-                ..
-            } => {
+            Event::ActivityScheduled { command, activity, input, .. } => {
                 let step = self.scheduled(activity, input, now);
                 self.steps.extend(step.map(|step| (*command, step)));
             }
-            Event::ActivityCompleted {
-                command, output, ..
-            }
-            | Event::StepMarkedDone {
-                command, output, ..
-            } => {
+            Event::ActivityCompleted { command, output, .. }
+            | Event::StepMarkedDone { command, output, .. } => {
                 if let Some((index, step)) = self.steps.remove(command)
                     && let Some(event) = self.completed(index, step, output)
                 {
@@ -94,17 +85,13 @@ impl FleetHistory {
                     self.progress.apply(index, event, now);
                 }
             }
-            Event::SignalReceived {
-                signal, payload, ..
-            } if signal == CLUSTER_SIGNAL => {
+            Event::SignalReceived { signal, payload, .. } if signal == CLUSTER_SIGNAL => {
                 if let Ok(wanted) = payload.to() {
                     // The workflow also passes over an override that does not apply.
                     drop(self.progress.apply_override(&wanted, now));
                 }
             }
-            Event::SignalReceived {
-                signal, payload, ..
-            } if signal == CALENDARS_SIGNAL => {
+            Event::SignalReceived { signal, payload, .. } if signal == CALENDARS_SIGNAL => {
                 for group in payload.to::<FleetCalendars>().unwrap_or_default().groups {
                     for cluster in group.clusters {
                         let given = self.calendars.entry(cluster).or_default();
@@ -118,9 +105,9 @@ impl FleetHistory {
                 self.progress.accept_failures();
             }
             Event::GateApproved { gate, .. } => self.answered(gate, MemberEvent::Approved, now),
-            Event::GateRejected {
-                gate, by, reason, ..
-            } => self.answered(gate, MemberEvent::rejected(by, reason.as_deref()), now),
+            Event::GateRejected { gate, by, reason, .. } => {
+                self.answered(gate, MemberEvent::rejected(by, reason.as_deref()), now)
+            }
             _ => {}
         }
     }

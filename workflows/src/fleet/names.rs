@@ -37,14 +37,8 @@ mod tests {
     #[test]
     fn only_the_names_of_oc_login_are_shortened() {
         for (name, short) in [
-            (
-                "default/api-prod-1-example-com:6443/ana",
-                "prod-1-example-com",
-            ),
-            (
-                "shop/api-eu-example-com:443/kube:admin",
-                "eu-example-com:443",
-            ),
+            ("default/api-prod-1-example-com:6443/ana", "prod-1-example-com"),
+            ("shop/api-eu-example-com:443/kube:admin", "eu-example-com:443"),
             ("clusters/prod-1", "clusters/prod-1"),
             ("eu/prod/1", "eu/prod/1"),
             ("api-1", "api-1"),
@@ -56,10 +50,7 @@ mod tests {
     #[test]
     fn a_gate_of_the_fleet_is_no_gate_of_a_cluster() {
         let name = member_gate("release-pool-worker", "admin@east");
-        assert_eq!(
-            split_member_gate(&name),
-            Some(("release-pool-worker", "admin@east"))
-        );
+        assert_eq!(split_member_gate(&name), Some(("release-pool-worker", "admin@east")));
         assert_eq!(split_member_gate("changed-admin@east-1a2b3c4d"), None);
         assert_eq!(split_member_gate("wave-prod"), None);
     }

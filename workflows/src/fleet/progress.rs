@@ -196,11 +196,7 @@ impl FleetProgress {
                 reached: Milestone::Nothing,
             }));
         }
-        Self {
-            input,
-            members,
-            approved_waves: Vec::new(),
-        }
+        Self { input, members, approved_waves: Vec::new() }
     }
 
     /// Adopted runs take their places at once, whatever their wave. Returns their clusters.
@@ -301,10 +297,7 @@ impl FleetProgress {
                 }
             }
             MemberEvent::Rejected(by) => {
-                member.fail(
-                    &format!("not started: its changed plan was rejected by {by}"),
-                    now,
-                );
+                member.fail(&format!("not started: its changed plan was rejected by {by}"), now);
             }
             MemberEvent::End(ChildEnd::Worse(summary)) => {
                 member.worse = Some(shortened(&summary));
@@ -320,11 +313,8 @@ impl FleetProgress {
                 member.enter(soaking, now);
             }
             MemberEvent::End(ChildEnd::Outage(outage)) => {
-                member.reached = if member.is_outdated {
-                    Milestone::Nothing
-                } else {
-                    Milestone::RunCompleted
-                };
+                member.reached =
+                    if member.is_outdated { Milestone::Nothing } else { Milestone::RunCompleted };
                 member.completed_at = Some(now);
                 member.fail(&format!("its run has left an outage: {outage}"), now);
             }
@@ -419,9 +409,8 @@ impl FleetProgress {
         now: Timestamp,
     ) -> Result<usize, String> {
         let name = &wanted.cluster;
-        let index = self
-            .position(name)
-            .ok_or_else(|| format!("the fleet has no cluster {name}"))?;
+        let index =
+            self.position(name).ok_or_else(|| format!("the fleet has no cluster {name}"))?;
         let resumed = match self.members[index].reached {
             Milestone::Nothing => MemberState::Pending,
             Milestone::RunOpen => self.running(index, now),
@@ -433,14 +422,11 @@ impl FleetProgress {
             (ClusterAction::Skip, MemberState::Skipped { .. }) => {
                 return Err(format!("cluster {name} is already skipped"));
             }
-            (ClusterAction::Skip, _) => MemberState::Skipped {
-                by: wanted.by.clone(),
-                reason: shortened(&wanted.reason),
-            },
+            (ClusterAction::Skip, _) => {
+                MemberState::Skipped { by: wanted.by.clone(), reason: shortened(&wanted.reason) }
+            }
             (ClusterAction::Retry, _) if member.is_being_cancelled() => {
-                return Err(format!(
-                    "the run of cluster {name} is still being cancelled"
-                ));
+                return Err(format!("the run of cluster {name} is still being cancelled"));
             }
             (ClusterAction::Retry, MemberState::Failed { .. } | MemberState::Skipped { .. }) => {
                 member.withdrawal = None;
@@ -491,9 +477,7 @@ impl FleetProgress {
     fn soaking(&self, index: usize, now: Timestamp) -> MemberState {
         match self.input.strategy.min_success_seconds {
             0 => self.soaked(index),
-            seconds => MemberState::Soaking {
-                until: now.plus(Duration::from_secs(seconds)),
-            },
+            seconds => MemberState::Soaking { until: now.plus(Duration::from_secs(seconds)) },
         }
     }
 }
@@ -538,10 +522,8 @@ impl MemberProgress {
     }
 
     pub(super) fn is_being_cancelled(&self) -> bool {
-        let was_cancelled = matches!(
-            self.withdrawal,
-            Some(Withdrawal::Cancelled | Withdrawal::Stopped)
-        );
+        let was_cancelled =
+            matches!(self.withdrawal, Some(Withdrawal::Cancelled | Withdrawal::Stopped));
         was_cancelled && self.open_run().is_some()
     }
 

@@ -159,9 +159,7 @@ pub(super) fn result(progress: &FleetProgress) -> Result<FleetReport, String> {
     };
     for member in &progress.members {
         let worse = member.worse.iter();
-        report
-            .worse
-            .extend(worse.map(|summary| format!("{}: {summary}", member.name)));
+        report.worse.extend(worse.map(|summary| format!("{}: {summary}", member.name)));
         if let Some(line) = skip_line(member) {
             report.skipped.push(line);
         } else {
@@ -184,12 +182,8 @@ pub(super) fn outcome(progress: &FleetProgress) -> String {
     let skipped = count(|state| matches!(state, MemberState::Skipped { .. }));
     if skipped > 0 {
         let members = progress.members.iter().filter(|one| one.is_skipped());
-        let begun = members.filter(|one| {
-            matches!(
-                one.withdrawal,
-                Some(Withdrawal::Stopped | Withdrawal::GoesOn)
-            )
-        });
+        let begun = members
+            .filter(|one| matches!(one.withdrawal, Some(Withdrawal::Stopped | Withdrawal::GoesOn)));
         let but = match listed(begun.map(|one| one.name.clone()), ", ").as_str() {
             "" => String::new(),
             names => format!(" (but started: {names})"),
@@ -222,10 +216,7 @@ fn skip_line(member: &MemberProgress) -> Option<String> {
     let failure = member.last_failure.as_ref();
     let before = failure.map_or_else(String::new, |why| format!(" (before: {why})"));
     let name = &member.name;
-    Some(format!(
-        "{name}:{SKIPPED_BY}{by}: {reason}{before}{}",
-        withdrawal(member)
-    ))
+    Some(format!("{name}:{SKIPPED_BY}{by}: {reason}{before}{}", withdrawal(member)))
 }
 
 fn withdrawal(member: &MemberProgress) -> &'static str {

@@ -292,22 +292,12 @@ impl FleetRun {
             || decision == FleetDecision::Finish
                 && !self.steps.is_empty()
                 && self.ctx.patched(Patch::OutlastChildren.id());
-        let goes_on = matches!(
-            decision,
-            FleetDecision::Start(_) | FleetDecision::AskForWave(_)
-        );
+        let goes_on = matches!(decision, FleetDecision::Start(_) | FleetDecision::AskForWave(_));
         let is_held = !must_wait
             && goes_on
             && is_wave_held(&self.progress)
             && self.ctx.patched_onward(Patch::OverdueHoldsWave.id());
-        if must_wait
-            || is_held
-                && self
-                    .progress
-                    .members
-                    .iter()
-                    .any(MemberProgress::is_under_way)
-        {
+        if must_wait || is_held && self.progress.members.iter().any(MemberProgress::is_under_way) {
             FleetDecision::Wait
         } else if is_held {
             FleetDecision::AskAboutFailures
@@ -326,9 +316,8 @@ impl FleetRun {
     /// After a rejection: cancels the open runs, and waits until all have ended.
     async fn withdraw_children(&mut self) -> WorkflowResult<()> {
         let members = &self.progress.members;
-        let open: Vec<usize> = (0..members.len())
-            .filter(|index| members[*index].open_run().is_some())
-            .collect();
+        let open: Vec<usize> =
+            (0..members.len()).filter(|index| members[*index].open_run().is_some()).collect();
         if open.is_empty() || !self.ctx.patched(Patch::WithdrawChildren.id()) {
             return Ok(());
         }
@@ -411,8 +400,7 @@ impl FleetRun {
         }
         // A failure sends the blocked clusters back to the queue.
         let members = &self.progress.members;
-        self.steps
-            .retain(|index, _| members[*index].state != MemberState::Pending);
+        self.steps.retain(|index, _| members[*index].state != MemberState::Pending);
     }
 
     /// The sender has checked it. One that has become pointless since then changes nothing.
@@ -425,17 +413,14 @@ impl FleetRun {
             // A patch for each run, so that a fleet with an earlier build's skip gets it too.
             if wanted.action == ClusterAction::Skip
                 && let Some(run) = self.progress.members[index].open_run()
-                && self
-                    .ctx
-                    .patched(&format!("{}-{run:#}", Patch::WithdrawSkippedRun.id()))
+                && self.ctx.patched(&format!("{}-{run:#}", Patch::WithdrawSkippedRun.id()))
             {
                 self.withdraw(index);
             } else {
                 self.take_next_step(index);
             }
             // Its text lists the failures as they were.
-            self.gate
-                .take_if(|(asked, _)| *asked == FleetDecision::AskAboutFailures);
+            self.gate.take_if(|(asked, _)| *asked == FleetDecision::AskAboutFailures);
         }
     }
 
@@ -452,10 +437,8 @@ impl FleetRun {
     fn unfinished_start(&self, index: usize) -> Option<CancelChild> {
         let member = &self.progress.members[index];
         let run = member.run?;
-        (member.state == MemberState::Starting).then(|| CancelChild {
-            cluster: member.name.clone(),
-            run,
-        })
+        (member.state == MemberState::Starting)
+            .then(|| CancelChild { cluster: member.name.clone(), run })
     }
 
     fn take_next_step(&mut self, index: usize) {
@@ -520,9 +503,7 @@ impl FleetRun {
     /// Polls in a fixed order, as `ctx.race` does.
     fn poll_news(&mut self, cx: &mut Context<'_>) -> Poll<WorkflowResult<FleetNews>> {
         let ctx = &self.ctx;
-        let overrides = self
-            .overrides
-            .get_or_insert_with(|| Box::pin(next_override(ctx.clone())));
+        let overrides = self.overrides.get_or_insert_with(|| Box::pin(next_override(ctx.clone())));
         if let Poll::Ready(wanted) = overrides.as_mut().poll(cx) {
             self.overrides = None;
             return Poll::Ready(wanted.map(FleetNews::Override));
@@ -604,11 +585,7 @@ async fn await_child(
     run: RunId,
     deadline: Option<Timestamp>,
 ) -> WorkflowResult<MemberEvent> {
-    let wait = AwaitChild {
-        cluster,
-        run,
-        deadline,
-    };
+    let wait = AwaitChild { cluster, run, deadline };
     ctx.run(wait).timeout(RUN_LIMIT).await.map(MemberEvent::End)
 }
 
@@ -644,10 +621,7 @@ async fn cancel_child(
     cluster: String,
     run: RunId,
 ) -> WorkflowResult<MemberEvent> {
-    let cancel = CancelChild {
-        cluster: cluster.clone(),
-        run,
-    };
+    let cancel = CancelChild { cluster: cluster.clone(), run };
     match MemberEvent::cancelled(ctx.run(cancel).await?) {
         Some(event) => Ok(event),
         None => await_child(ctx, cluster, run, None).await,

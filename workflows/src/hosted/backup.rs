@@ -58,9 +58,7 @@ pub(crate) const HOSTED_BACKUP: Declaration = Declaration {
             hosted::backup::{CheckBackup, ListPausedObjects, UnpauseObjects},
             hosted::etcd::{CheckEtcd},
         })],
-        &[Activities::Conditional(
-            cards! { hosted::backup::{PauseAgain} },
-        )],
+        &[Activities::Conditional(cards! { hosted::backup::{PauseAgain} })],
     ],
     scope: RoleScope::Hosted,
     input: InputForm::Hosted,
@@ -77,12 +75,8 @@ async fn hosted_backup(run: Run, input: HostedBackup) -> WorkflowResult<HostedBa
     let run = HostedRun::new(run, &input.settings);
     let cluster = &run.cluster;
     let scope = Latest::default();
-    let window = run.disruption(
-        "backup",
-        "back up the hosted cluster",
-        BACKUP_P90,
-        Exception::Harmless,
-    );
+    let window =
+        run.disruption("backup", "back up the hosted cluster", BACKUP_P90, Exception::Harmless);
     if input.etcd_only {
         window.ready(Basis::Nothing).await?;
         return save_etcd(&run).await;
@@ -120,11 +114,7 @@ async fn hosted_backup(run: Run, input: HostedBackup) -> WorkflowResult<HostedBa
         "The {evidence}. To restore it: windlass start hosted-restore --cluster {cluster} --from \
          {backup}"
     ));
-    Ok(HostedBackedUp {
-        backup,
-        evidence: vec![evidence],
-        follow_up,
-    })
+    Ok(HostedBackedUp { backup, evidence: vec![evidence], follow_up })
 }
 
 async fn save_etcd(run: &HostedRun) -> WorkflowResult<HostedBackedUp> {
@@ -141,9 +131,7 @@ async fn check(run: &HostedRun) -> WorkflowResult<BackupScope> {
     run.status("checking OADP and etcd");
     let (scope, findings) = read(run).await?;
     run.settings.require(run, &findings)?;
-    run.settings
-        .refuse_interference(run, HostedChange::Backup)
-        .await?;
+    run.settings.refuse_interference(run, HostedChange::Backup).await?;
     Ok(scope)
 }
 
@@ -152,9 +140,7 @@ async fn read(run: &HostedRun) -> WorkflowResult<(BackupScope, PlanFindings)> {
     let cluster = run.target();
     let mut survey = run.step(CheckBackup { cluster }).await?;
     let cluster = run.target();
-    survey
-        .findings
-        .merge(run.step(CheckEtcd { cluster }).await?.findings);
+    survey.findings.merge(run.step(CheckEtcd { cluster }).await?.findings);
     Ok((survey.scope, survey.findings))
 }
 
@@ -229,10 +215,8 @@ async fn clear_plugin_pause(
     // The gate `unpause-NAME` opens when OADP's plugin has left a hosted cluster paused.
     match run.ask(gate, question).await {
         Ok(_) => {
-            let unpause = UnpauseObjects {
-                cluster: cluster.clone(),
-                scope: UnpauseScope::Only(left),
-            };
+            let unpause =
+                UnpauseObjects { cluster: cluster.clone(), scope: UnpauseScope::Only(left) };
             run.step(unpause).await?;
         }
         Err(WorkflowError::Rejected { .. }) => follow_up.push(format!("Still paused: {listed}.")),

@@ -96,9 +96,7 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
     let from = input.from.as_deref();
     let first = check(&run, from).await?;
     let question = question(&run.cluster, &first);
-    let guards = run.checks_of(HostedWork::EtcdRestore {
-        from: input.from.clone(),
-    });
+    let guards = run.checks_of(HostedWork::EtcdRestore { from: input.from.clone() });
     run.recheck_by_day(&guards);
     // Approving `restore-etcd` stops the API servers for a restore.
     run.ask("restore-etcd", question).await?;
@@ -114,12 +112,7 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
         Ok(())
     };
     let outage = run
-        .disruption(
-            "etcd-restore",
-            "restore etcd",
-            RESTORE_P90,
-            Exception::Repair,
-        )
+        .disruption("etcd-restore", "restore etcd", RESTORE_P90, Exception::Repair)
         .checking(check_again)
         .relying_on(&[Rank::HostedPause], || pause_operator(&run));
 
@@ -128,10 +121,7 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
     let stopped = run.stop(&writers(), Some(&outage)).await?;
     run.end_rechecks();
     let _finishing = run.finishing();
-    let restore = Restore {
-        run: run.clone(),
-        report: report.get(),
-    };
+    let restore = Restore { run: run.clone(), report: report.get() };
     let restored = run.through_pause(async {
         run.stop(&[etcd()], None).await?;
         let old = restore.inspect_volumes().await?;
@@ -145,25 +135,16 @@ async fn hosted_etcd_restore(run: Run, input: HostedEtcdRestore) -> WorkflowResu
     let (old, source, staged, evidence) = restored.await?;
 
     // The point of no return. A pause holds it, since a cancel can still put the old data back.
-    restore
-        .resume_writers(&staged, &stopped, &old, &evidence)
-        .await?;
+    restore.resume_writers(&staged, &stopped, &old, &evidence).await?;
     let restart = restore.restart_on_restored_data(&staged, &source);
     let follow_up = run.through_pause(restart).await?;
-    Ok(EtcdRestored {
-        source,
-        revision: staged.revision,
-        evidence,
-        follow_up,
-    })
+    Ok(EtcdRestored { source, revision: staged.revision, evidence, follow_up })
 }
 
 async fn check(run: &HostedRun, from: Option<&str>) -> WorkflowResult<EtcdRestoreReport> {
     let (report, findings) = read(run, from).await?;
     run.settings.require(run, &findings)?;
-    run.settings
-        .refuse_interference(run, HostedChange::EtcdRepair)
-        .await?;
+    run.settings.refuse_interference(run, HostedChange::EtcdRepair).await?;
     Ok(report)
 }
 
@@ -171,10 +152,8 @@ async fn read(
     run: &HostedRun,
     from: Option<&str>,
 ) -> WorkflowResult<(EtcdRestoreReport, PlanFindings)> {
-    let check = CheckEtcdRestore {
-        cluster: run.settings.cluster.clone(),
-        from: from.map(str::to_owned),
-    };
+    let check =
+        CheckEtcdRestore { cluster: run.settings.cluster.clone(), from: from.map(str::to_owned) };
     let report = run.step(check).await?;
     let findings = report.findings.clone();
     Ok((report, findings))
@@ -278,10 +257,8 @@ impl Restore {
             )));
         };
         self.approve_gap(best, old).await?;
-        let copy = CopyEtcdDatabase {
-            volumes: self.report.volumes.clone(),
-            member: best.member.clone(),
-        };
+        let copy =
+            CopyEtcdDatabase { volumes: self.report.volumes.clone(), member: best.member.clone() };
         let file = self.step("copy", copy).await?;
         let from = format!("the volume of {} (copied to {})", best.member, file.path);
         Ok((file, from))
@@ -324,10 +301,7 @@ impl Restore {
             staged = self.step(&format!("stage-{member}"), stage).await?;
         }
         for member in &self.report.volumes.members {
-            let swap = SwapEtcdData {
-                volumes: volumes(),
-                member: member.clone(),
-            };
+            let swap = SwapEtcdData { volumes: volumes(), member: member.clone() };
             self.step(&format!("swap-{member}"), swap).await?;
         }
         self.remove_pods().await?;
@@ -349,8 +323,7 @@ impl Restore {
             run.step(run.scale(&etcd(), members)).await?;
         }
         run.revert_one(&key).await?;
-        run.retry_or_ask("etcd-whole", |_| self.await_restored(staged))
-            .await
+        run.retry_or_ask("etcd-whole", |_| self.await_restored(staged)).await
     }
 
     /// Waits until etcd is healthy, and disarms an alarm that the file has brought back. No wait of
@@ -374,10 +347,7 @@ impl Restore {
     }
 
     fn healthy(&self, staged: &StagedData) -> AwaitEtcdHealthy {
-        AwaitEtcdHealthy {
-            cluster: self.run.target(),
-            min_revision: staged.revision + staged.bump,
-        }
+        AwaitEtcdHealthy { cluster: self.run.target(), min_revision: staged.revision + staged.bump }
     }
 
     /// It waits for no window: the API is down.

@@ -10,9 +10,8 @@ use super::steps::HostedRun;
 use crate::activities::{Activities, cards};
 use crate::run::Run;
 
-pub(super) const ACTIVITIES: &[Activities] = &[Activities::Always(
-    cards! { hosted::etcd::{AwaitEtcdRepair, AwaitEtcdHealthy} },
-)];
+pub(super) const ACTIVITIES: &[Activities] =
+    &[Activities::Always(cards! { hosted::etcd::{AwaitEtcdRepair, AwaitEtcdHealthy} })];
 
 pub(super) async fn await_repair(run: &HostedRun) -> WorkflowResult<String> {
     let cluster = run.target();

@@ -98,10 +98,7 @@ async fn hosted_pool_replace(
     run.forget(Rank::HostedNode);
     run.settle(&unfinished);
     evidence.extend(drained);
-    let text = format!(
-        "the deletion of node pool {}, which can't be undone",
-        input.pool
-    );
+    let text = format!("the deletion of node pool {}, which can't be undone", input.pool);
     run.name_request_at_end("deletion", |_| text);
     evidence.push(replacement.await_old_pool_gone().await?);
     run.settle_request("deletion");
@@ -171,16 +168,9 @@ impl PoolReplacement<'_> {
     }
 
     fn checks_of(&self, name: &str, kind: RolloutStep) -> HostedChecks {
-        let step = CheckedStep {
-            name: name.to_owned(),
-            kind,
-            excused: self.found.down.names(),
-        };
-        let checks = RolloutChecks {
-            with_api: true,
-            changes: ConfigChanges::default(),
-            steps: vec![step],
-        };
+        let step = CheckedStep { name: name.to_owned(), kind, excused: self.found.down.names() };
+        let checks =
+            RolloutChecks { with_api: true, changes: ConfigChanges::default(), steps: vec![step] };
         self.run.checks_of(HostedWork::Rollout(Box::new(checks)))
     }
 
@@ -236,10 +226,7 @@ impl PoolReplacement<'_> {
         run.status(format!("wave {number}: {what}"));
         let subject = self.checks_of(
             &name,
-            RolloutStep::Drain {
-                pool: self.input.pool.clone(),
-                successor: self.found.new.clone(),
-            },
+            RolloutStep::Drain { pool: self.input.pool.clone(), successor: self.found.new.clone() },
         );
         run.recheck_by_day(&subject);
         // Approving `drain-wave-N` drains a group of the old pool's nodes.
@@ -257,22 +244,15 @@ impl PoolReplacement<'_> {
                 rounds.set(0);
             }
             rounds.set(rounds.get() + 1);
-            run.await_healthy_for(&subject, self.health(), &health)
-                .await
-                .map(drop)
+            run.await_healthy_for(&subject, self.health(), &health).await.map(drop)
         };
         let needs = p90(DrainHostedNodes::TIME);
-        let disruption = run
-            .disruption(&name, &what, needs, &subject)
-            .checking(check);
+        let disruption = run.disruption(&name, &what, needs, &subject).checking(check);
         let clearance = disruption.ready(Basis::Nothing).await?;
         for node in to_cordon {
             self.cordon(node).await?;
         }
-        let drain = DrainHostedNodes {
-            cluster: self.run.target(),
-            nodes: wave.to_vec(),
-        };
+        let drain = DrainHostedNodes { cluster: self.run.target(), nodes: wave.to_vec() };
         let drain = run.step(drain).starts(&clearance).interruptible();
         drain.or_ask(&name).await
     }
@@ -293,11 +273,7 @@ impl PoolReplacement<'_> {
 
     fn wave_question(&self, number: u32, nodes: &[&str]) -> String {
         let HostedPoolReplace { pool, name, .. } = self.input;
-        let cordon = if number == 1 {
-            " All its nodes are cordoned first."
-        } else {
-            ""
-        };
+        let cordon = if number == 1 { " All its nodes are cordoned first." } else { "" };
         format!(
             "Drain {} of node pool {pool}?\nNode pool {name} is ready for the pods.{cordon} Data in \
              emptyDir volumes is lost.\nApprove to start. Rejecting ends the run: the nodes are \

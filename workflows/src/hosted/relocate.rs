@@ -103,15 +103,12 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
     run.note_rollout_of_plane();
     run.caveat = " (reverted only if the run ends before the target starts)";
     let survey = Latest::new(check(&run, &input).await?);
-    let subject = run.checks_of(HostedWork::Move {
-        to_context: input.to_context.clone(),
-    });
+    let subject = run.checks_of(HostedWork::Move { to_context: input.to_context.clone() });
     run.recheck_by_day(&subject);
     approve_outage(&run, &input).await?;
     let check_again = |_| async {
         survey.set(if run.rechecks() {
-            run.recheck_and_read(&subject, || read(&run, &input))
-                .await?
+            run.recheck_and_read(&subject, || read(&run, &input)).await?
         } else {
             check(&run, &input).await?
         });
@@ -157,10 +154,7 @@ async fn hosted_move(run: Run, input: HostedMove) -> WorkflowResult<HostedMoved>
     }
     drop(finishing);
     moving.forget_source().await?;
-    Ok(HostedMoved {
-        evidence,
-        follow_up,
-    })
+    Ok(HostedMoved { evidence, follow_up })
 }
 
 async fn check(run: &HostedRun, input: &HostedMove) -> WorkflowResult<MoveSurvey> {
@@ -168,12 +162,8 @@ async fn check(run: &HostedRun, input: &HostedMove) -> WorkflowResult<MoveSurvey
     let (survey, findings) = read(run, input).await?;
     let settings = &run.settings;
     settings.require(run, &findings)?;
-    settings
-        .refuse_interference(run, HostedChange::Removal)
-        .await?;
-    settings
-        .refuse_interference_on(run, survey.target.clone(), HostedChange::Arrival)
-        .await?;
+    settings.refuse_interference(run, HostedChange::Removal).await?;
+    settings.refuse_interference_on(run, survey.target.clone(), HostedChange::Arrival).await?;
     if run.patched(Patch::Interference) {
         let cluster = run.target();
         settings.require(run, &run.step(FindChangingMachines { cluster }).await?)?;
@@ -183,10 +173,8 @@ async fn check(run: &HostedRun, input: &HostedMove) -> WorkflowResult<MoveSurvey
 
 /// The reads of [`check`] that a plan lists.
 async fn read(run: &HostedRun, input: &HostedMove) -> WorkflowResult<(MoveSurvey, PlanFindings)> {
-    let check = CheckMove {
-        cluster: input.settings.target(),
-        to_context: input.to_context.clone(),
-    };
+    let check =
+        CheckMove { cluster: input.settings.target(), to_context: input.to_context.clone() };
     let mut survey = run.step(check).await?;
     let mut findings = std::mem::take(&mut survey.findings);
     let cluster = run.target();
@@ -214,9 +202,7 @@ fn say_on_going_back(run: &HostedRun, names: Option<String>) {
             run.note(started);
         }
         if let Some(names) = names {
-            run.note(format!(
-                "If you moved these DNS names, move them back: {names}."
-            ));
+            run.note(format!("If you moved these DNS names, move them back: {names}."));
         }
         Ok(Reverted::Done)
     });
@@ -233,10 +219,7 @@ impl Move {
     async fn back_up_behind_fence(&self) -> WorkflowResult<(CheckSourceFence, String)> {
         let run = &self.run;
         let source = &self.run.cluster;
-        let mut fence = CheckSourceFence {
-            source: source.clone(),
-            since: None,
-        };
+        let mut fence = CheckSourceFence { source: source.clone(), since: None };
         fence.since = Some(run.step(fence.clone()).await?);
         let scope = self.survey.scope.clone();
         let backup = velero::take_backup(run, source, scope, KEEP_BACKUP.as_secs(), None).await?;
@@ -249,10 +232,7 @@ impl Move {
         let run = &self.run;
         let target = &self.survey.target;
         let backup = object_name(&target.name, run.run_id());
-        let synced = AwaitBackupSynced {
-            target: target.clone(),
-            backup: backup.clone(),
-        };
+        let synced = AwaitBackupSynced { target: target.clone(), backup: backup.clone() };
         run.step(synced).await?;
         let text = format!(
             "{target} is a paused copy that shares its machines with the source. Do not unpause \
@@ -265,9 +245,7 @@ impl Move {
         let mut parts = vec![
             RestorePart::Cluster,
             RestorePart::References,
-            RestorePart::ControlPlane {
-                machines_exist: true,
-            },
+            RestorePart::ControlPlane { machines_exist: true },
         ];
         // An agent whose ClusterDeployment is missing would be unbound.
         parts.extend(self.survey.hosts.clone().map(RestorePart::Hosts));
@@ -302,12 +280,8 @@ impl Move {
         let is_routed = |name: &&str| self.survey.routed_names.iter().any(|one| one == name);
         let (automatic, manual): (Vec<&str>, Vec<&str>) =
             names.partition(|name| self.is_on_aws() && is_routed(name));
-        let manual = (!manual.is_empty()).then(|| {
-            format!(
-                "First point these DNS names at the target: {}.",
-                manual.join(", ")
-            )
-        });
+        let manual = (!manual.is_empty())
+            .then(|| format!("First point these DNS names at the target: {}.", manual.join(", ")));
         let automatic = (!automatic.is_empty()).then(|| {
             format!(
                 "The run deletes the source's routes, so that external-dns moves these names: \
@@ -315,11 +289,7 @@ impl Move {
                 automatic.join(", ")
             )
         });
-        let how = manual
-            .into_iter()
-            .chain(automatic)
-            .collect::<Vec<_>>()
-            .join("\n");
+        let how = manual.into_iter().chain(automatic).collect::<Vec<_>>().join("\n");
         format!(
             "Start {target}? Its etcd is restored and healthy, and the source is stopped. After \
              this, the source must never run again.\n{how}\nThe target's addresses: {} get \
@@ -351,9 +321,7 @@ impl Move {
     async fn fence_copy(self) -> WorkflowResult<Reverted> {
         let run = &self.run;
         let target = &self.survey.target;
-        let check = run.step(CheckCopyStopped {
-            target: target.clone(),
-        });
+        let check = run.step(CheckCopyStopped { target: target.clone() });
         let is_stopped = match check.fail_when_exhausted().await {
             Ok(is_stopped) => is_stopped,
             Err(WorkflowError::Cancelled) => return Err(WorkflowError::Cancelled),
@@ -369,9 +337,7 @@ impl Move {
         };
         if !is_stopped {
             self.retire_source()?;
-            run.note(format!(
-                "The source stays stopped, because {target} may have started."
-            ));
+            run.note(format!("The source stays stopped, because {target} may have started."));
         }
         Ok(Reverted::Done)
     }
@@ -383,9 +349,7 @@ impl Move {
             return Ok(Reverted::Left);
         }
         run.status("deleting the copy on the target");
-        let discard = run.step(DiscardCopy {
-            target: survey.target,
-        });
+        let discard = run.step(DiscardCopy { target: survey.target });
         match discard.fail_when_exhausted().await {
             Ok(_) => Ok(Reverted::Done),
             Err(WorkflowError::Cancelled) => Err(WorkflowError::Cancelled),
@@ -442,9 +406,7 @@ impl Move {
              days.",
             self.run.cluster
         );
-        let subject = run.checks_of(HostedWork::SourceRemoval {
-            target: target.clone(),
-        });
+        let subject = run.checks_of(HostedWork::SourceRemoval { target: target.clone() });
         run.recheck_by_day(&subject);
         // Approving `forget-source` deletes the old control plane.
         let approval = run.ask("forget-source", question).await?;
@@ -488,10 +450,7 @@ impl Move {
             listed => listed?,
         };
         for pod in pods {
-            let restart = RestartNetworkPod {
-                cluster: cluster(),
-                pod,
-            };
+            let restart = RestartNetworkPod { cluster: cluster(), pod };
             run.step(restart).or_ask("network-pod").await?;
         }
         Ok(None)

@@ -80,10 +80,7 @@ async fn hosted_restart(run: Run, input: HostedRestart) -> WorkflowResult<Hosted
     };
     let restart = restart.ready(basis).await?;
     let evidence = restart_control_plane(&run, Some(&restart)).await?;
-    Ok(HostedRestartReport {
-        cluster: input.settings.cluster,
-        evidence: vec![evidence],
-    })
+    Ok(HostedRestartReport { cluster: input.settings.cluster, evidence: vec![evidence] })
 }
 
 /// Returns whether the control plane has single replicas.
@@ -92,9 +89,7 @@ async fn check(run: &HostedRun) -> WorkflowResult<bool> {
     let cluster = run.target();
     let mut found = run.step(CheckHostedRestart { cluster }).await?;
     run.require_with_etcd(&mut found.findings).await?;
-    run.settings
-        .refuse_interference(run, HostedChange::Restart)
-        .await?;
+    run.settings.refuse_interference(run, HostedChange::Restart).await?;
     Ok(found.single_replica)
 }
 

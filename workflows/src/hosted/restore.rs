@@ -81,23 +81,14 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
     if approved.is_unfinished() {
         run.finish_earlier_work();
     }
-    let guards = run.checks_of(HostedWork::Restore {
-        backup: input.from.clone(),
-    });
+    let guards = run.checks_of(HostedWork::Restore { backup: input.from.clone() });
     run.recheck_by_day(&guards);
     let approval = approve(&run, &input, &approved).await?;
     let latest = Latest::new(approved.clone());
     let outage = run
-        .disruption(
-            "restore",
-            "restore the hosted cluster",
-            RESTORE_P90,
-            Exception::Repair,
-        )
+        .disruption("restore", "restore the hosted cluster", RESTORE_P90, Exception::Repair)
         .checking(|_| async {
-            check_again(&run, &input, &approved, &guards)
-                .await
-                .map(|now| latest.set(now))
+            check_again(&run, &input, &approved, &guards).await.map(|now| latest.set(now))
         });
     let outage = outage.ready(Basis::Nothing).await?;
     // A later check may find the run's own pauses.
@@ -125,18 +116,14 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
             && run.patched(Patch::DeletionLiftsPauses)
         {
             let cluster = run.target();
-            run.step(LiftDeletionPauses { cluster, uid })
-                .or_ask("pauses")
-                .await?;
+            run.step(LiftDeletionPauses { cluster, uid }).or_ask("pauses").await?;
         }
         velero::await_removed(&run, &cluster).await?;
 
         let parts = vec![
             RestorePart::Cluster,
             RestorePart::References,
-            RestorePart::ControlPlane {
-                machines_exist: false,
-            },
+            RestorePart::ControlPlane { machines_exist: false },
         ];
         let mut evidence =
             velero::restore_paused(&run, &cluster, &input.from, parts, &paused).await?;
@@ -157,10 +144,7 @@ async fn hosted_restore(run: Run, input: HostedRestore) -> WorkflowResult<Hosted
             let again = run.step(PauseAgain { cluster, lifted });
             follow_up.extend(again.or_ask("pauses").await?);
         }
-        Ok(HostedRestored {
-            evidence,
-            follow_up,
-        })
+        Ok(HostedRestored { evidence, follow_up })
     })
     .await
 }
@@ -185,10 +169,7 @@ async fn compare_address(
     if has_new_nodes || !run.patched(Patch::ApiAddress) {
         return Ok(None);
     }
-    let compare = AwaitApiAddress {
-        cluster: run.target(),
-        called: survey.hosts_call.clone(),
-    };
+    let compare = AwaitApiAddress { cluster: run.target(), called: survey.hosts_call.clone() };
     run.step(compare).or_ask("address").await.map(Some)
 }
 
@@ -196,18 +177,12 @@ async fn check(run: &Run, input: &HostedRestore) -> WorkflowResult<RestoreSurvey
     run.status("checking the backup");
     let (survey, findings) = read(run, input).await?;
     input.settings.require(run, &findings)?;
-    input
-        .settings
-        .refuse_interference(run, HostedChange::Removal)
-        .await?;
+    input.settings.refuse_interference(run, HostedChange::Removal).await?;
     Ok(survey)
 }
 
 async fn read(run: &Run, input: &HostedRestore) -> WorkflowResult<(RestoreSurvey, PlanFindings)> {
-    let check = CheckRestore {
-        cluster: input.settings.target(),
-        backup: input.from.clone(),
-    };
+    let check = CheckRestore { cluster: input.settings.target(), backup: input.from.clone() };
     let mut survey = run.step(check).await?;
     let findings = std::mem::take(&mut survey.findings);
     Ok((survey, findings))
@@ -314,20 +289,14 @@ async fn remove(
             delete.starts(outage).await.map(drop)
         }
         HostedRemoval::Teardown { uid } => {
-            let teardown = TearDownHosted {
-                cluster,
-                uid,
-                keeps_namespace: true,
-            };
+            let teardown = TearDownHosted { cluster, uid, keeps_namespace: true };
             // One that has failed half-way goes on at once.
             let step = |tries| {
                 let step = run.step(teardown.clone()).approved(approval);
                 step.starts_if((tries == 0).then_some(outage)).finishes()
             };
             let stopped = controllers();
-            run.while_stopped(&stopped, "teardown", step)
-                .await
-                .map(drop)
+            run.while_stopped(&stopped, "teardown", step).await.map(drop)
         }
     }
 }

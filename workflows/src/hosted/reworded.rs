@@ -9,7 +9,5 @@ pub(super) const IF_SILENT: &str = ". If its node is silent, make sure that the 
                                     add --force --grace-period=0";
 
 pub(crate) fn as_released(change: &str) -> String {
-    change
-        .replace(MAY_BE_MOVED, "is moved to")
-        .replace(IF_SILENT, "")
+    change.replace(MAY_BE_MOVED, "is moved to").replace(IF_SILENT, "")
 }

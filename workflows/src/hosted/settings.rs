@@ -78,8 +78,7 @@ impl HostedSettings {
         run: &Run,
         change: HostedChange,
     ) -> WorkflowResult<()> {
-        self.refuse_interference_on(run, self.target(), change)
-            .await
+        self.refuse_interference_on(run, self.target(), change).await
     }
 
     /// The same on either management cluster.

@@ -63,9 +63,7 @@ impl HostedRun {
         precondition: impl Into<Precondition>,
     ) -> Disruption<'_> {
         let windows = self.settings.windows.as_ref();
-        self.run
-            .disruption(name, what, precondition)
-            .within(windows, needs)
+        self.run.disruption(name, what, precondition).within(windows, needs)
     }
 
     /// Checks etcd too, and fails if anything blocks.
@@ -108,10 +106,7 @@ impl<T: Clone> Latest<T> {
     }
 
     pub(super) fn get(&self) -> T {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
 

@@ -25,10 +25,7 @@ impl HostedRun {
     /// stopped. A pause with an end is made indefinite, so that it can't run out midway.
     pub(super) async fn pause(&self, with_pools: bool) -> WorkflowResult<()> {
         self.request_pause(with_pools).await?;
-        let wait = AwaitHostedPause {
-            cluster: self.cluster.clone(),
-            paused: true,
-        };
+        let wait = AwaitHostedPause { cluster: self.cluster.clone(), paused: true };
         self.step(wait).or_ask("pause").await.map(drop)
     }
 
@@ -70,10 +67,7 @@ impl HostedRun {
     ) -> WorkflowResult<Vec<(PlaneWorkload, i32)>> {
         let cluster = &self.cluster;
         let caveat = self.caveat;
-        let read = ReadPlaneReplicas {
-            cluster: cluster.clone(),
-            workloads: workloads.to_vec(),
-        };
+        let read = ReadPlaneReplicas { cluster: cluster.clone(), workloads: workloads.to_vec() };
         let found = self.step(read).await?;
         let running = found.iter().filter(|(_, prior)| *prior > 0);
         for (index, (workload, prior)) in running.enumerate() {
@@ -192,22 +186,13 @@ impl HostedRun {
     fn set_pause(&self, pool: Option<String>, until: Option<&str>) -> SetHostedPause {
         let cluster = self.target();
         let until = until.map(str::to_owned);
-        SetHostedPause {
-            cluster,
-            pool,
-            until,
-        }
+        SetHostedPause { cluster, pool, until }
     }
 
     pub(super) fn scale(&self, workload: &PlaneWorkload, replicas: i32) -> ScalePlaneWorkload {
         let cluster = self.target();
         let workload = workload.clone();
-        ScalePlaneWorkload {
-            cluster,
-            workload,
-            replicas,
-            yields_since: None,
-        }
+        ScalePlaneWorkload { cluster, workload, replicas, yields_since: None }
     }
 
     pub(super) fn replicas_key(&self, workload: &PlaneWorkload) -> String {

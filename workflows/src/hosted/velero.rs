@@ -17,9 +17,8 @@ use crate::activities::{Activities, cards};
 use crate::patch::Patch;
 use crate::run::{Clearance, Run};
 
-pub(super) const BACKUP_ACTIVITIES: &[Activities] = &[Activities::Always(
-    cards! { hosted::backup::{AwaitBackup, CreateBackup} },
-)];
+pub(super) const BACKUP_ACTIVITIES: &[Activities] =
+    &[Activities::Always(cards! { hosted::backup::{AwaitBackup, CreateBackup} })];
 
 pub(super) const RESTORE_ACTIVITIES: &[Activities] = &[Activities::Always(cards! {
     hosted::backup::{UnpauseObjects},
@@ -38,12 +37,7 @@ pub(super) async fn take_backup(
 ) -> WorkflowResult<String> {
     run.status(format!("backing up {cluster}"));
     let name = object_name(&cluster.name, run.run_id());
-    let create = CreateBackup {
-        cluster: cluster.clone(),
-        name: name.clone(),
-        scope,
-        keep_seconds,
-    };
+    let create = CreateBackup { cluster: cluster.clone(), name: name.clone(), scope, keep_seconds };
     run.step(create).starts_if(disruption).await?;
     let text = format!(
         "backup {name} may still run, and older plugins then pause and unpause hosted clusters. To \
@@ -100,21 +94,13 @@ pub(super) async fn resume(
 ) -> WorkflowResult<String> {
     run.status(format!("starting {cluster}"));
     let pools_paused = scope == UnpauseScope::ExceptPools;
-    let unpause = UnpauseObjects {
-        cluster: cluster.clone(),
-        scope,
-    };
+    let unpause = UnpauseObjects { cluster: cluster.clone(), scope };
     run.step(unpause).or_ask("unpause").await?;
-    let wait = AwaitHostedServing {
-        cluster: cluster.clone(),
-        pools_paused,
-    };
+    let wait = AwaitHostedServing { cluster: cluster.clone(), pools_paused };
     run.step(wait).or_ask("available").await
 }
 
 pub(super) async fn await_removed(run: &Run, cluster: &HostedRef) -> WorkflowResult<String> {
     let cluster = cluster.clone();
-    run.step(AwaitHostedRemoved { cluster })
-        .or_ask("removed")
-        .await
+    run.step(AwaitHostedRemoved { cluster }).or_ask("removed").await
 }

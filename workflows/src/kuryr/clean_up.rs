@@ -43,12 +43,7 @@ impl<'a> CleanUp<'a> {
         let question = question(cloud, &inventory);
         // Approving `clean-up-kuryr` deletes Kuryr's finalizers, namespace and cloud resources.
         let approval = run.ask_with_news(CLEAN_UP_GATE, question, news.as_slice());
-        Ok(Self {
-            run,
-            cloud: cloud.to_owned(),
-            approval: approval.await?,
-            inventory,
-        })
+        Ok(Self { run, cloud: cloud.to_owned(), approval: approval.await?, inventory })
     }
 
     /// The first write and the first deletion wait until the `checks` pass. The rest is under way.
@@ -62,8 +57,7 @@ impl<'a> CleanUp<'a> {
         first.after_recheck(checks).await?;
         let gateway = run.step(DeleteGatewayService {}).in_window(checks);
         gateway.or_ask("gateway-service").await?;
-        self.delete_all(CloudKind::LoadBalancer, &self.inventory.balancers)
-            .await?;
+        self.delete_all(CloudKind::LoadBalancer, &self.inventory.balancers).await?;
         self.remove_finalizers(Finalized::LoadBalancers).await
     }
 
@@ -94,10 +88,7 @@ impl<'a> CleanUp<'a> {
                 name: trunk.name.clone(),
                 ports: trunk.ports.clone(),
             });
-            remove
-                .in_window(Exception::UnderWay)
-                .or_ask(format!("trunk-{}", trunk.id))
-                .await?;
+            remove.in_window(Exception::UnderWay).or_ask(format!("trunk-{}", trunk.id)).await?;
         }
         Ok(())
     }
@@ -107,16 +98,11 @@ impl<'a> CleanUp<'a> {
         for net in &inventory.networks {
             self.delete_network(net).await?;
         }
-        self.delete_all(CloudKind::SecurityGroup, &inventory.groups)
-            .await?;
-        self.delete_all(CloudKind::SubnetPool, &inventory.pools)
-            .await?;
+        self.delete_all(CloudKind::SecurityGroup, &inventory.groups).await?;
+        self.delete_all(CloudKind::SubnetPool, &inventory.pools).await?;
         let cloud = self.cloud.clone();
-        let swept = run
-            .step(SweepKuryr { cloud })
-            .in_window(Exception::UnderWay)
-            .or_ask("sweep")
-            .await?;
+        let swept =
+            run.step(SweepKuryr { cloud }).in_window(Exception::UnderWay).or_ask("sweep").await?;
         run.add_evidence(swept.evidence);
         self.remove_finalizers(Finalized::Networks).await
     }
@@ -163,10 +149,7 @@ impl<'a> CleanUp<'a> {
             name: net.name.clone(),
             ports: net.ports.len(),
         });
-        ports
-            .in_window(Exception::UnderWay)
-            .or_ask(format!("ports-{}", net.id))
-            .await?;
+        ports.in_window(Exception::UnderWay).or_ask(format!("ports-{}", net.id)).await?;
         if let Some(router) = &self.inventory.router {
             for subnet in &net.subnets {
                 let detach = run.step(DetachSubnet {
@@ -176,10 +159,7 @@ impl<'a> CleanUp<'a> {
                     subnet: subnet.clone(),
                     network: net.id.clone(),
                 });
-                detach
-                    .in_window(Exception::UnderWay)
-                    .or_ask(format!("subnet-{subnet}"))
-                    .await?;
+                detach.in_window(Exception::UnderWay).or_ask(format!("subnet-{subnet}")).await?;
             }
         }
         let network = self.delete(CloudKind::Network, &net.id, &net.name);

@@ -20,13 +20,7 @@ pub(crate) fn warnings(inventory: &KuryrInventory) -> Vec<String> {
     let will_move = |one: &ExposedService| {
         one.source == AddressSource::Allocated && one.before.is_some() && one.after.is_none()
     };
-    lines.extend(
-        remains
-            .exposed
-            .iter()
-            .any(will_move)
-            .then(|| HOW_TO_KEEP.to_owned()),
-    );
+    lines.extend(remains.exposed.iter().any(will_move).then(|| HOW_TO_KEEP.to_owned()));
     lines.push(format!(
         "Kuryr has {} with the tag {}; the gate {CLEAN_UP_GATE} lists them again before they are \
          deleted",
@@ -64,18 +58,12 @@ pub(super) fn follow_up(cloud: &str, remains: &KuryrRemains) -> Vec<String> {
             lines.push(service.to_string());
             continue;
         }
-        let had = service
-            .before
-            .as_ref()
-            .map_or_default(|address| format!(" (it had {address})"));
+        let had = service.before.as_ref().map_or_default(|address| format!(" (it had {address})"));
         lines.push(format!(
             "service {} has no working external address{had}. To see why:",
             service.name
         ));
-        lines.push(format!(
-            "  oc describe service -n {}",
-            join(service.name.split('/'))
-        ));
+        lines.push(format!("  oc describe service -n {}", join(service.name.split('/'))));
     }
     for ip in &remains.floating_ips {
         lines.push(format!(
@@ -89,64 +77,43 @@ pub(super) fn follow_up(cloud: &str, remains: &KuryrRemains) -> Vec<String> {
         lines.push(format!(
             "security group {group} still admits Kuryr's address ranges. To remove those rules:"
         ));
-        lines.push(format!(
-            "{openstack} security group rule delete {}",
-            join(rules)
-        ));
+        lines.push(format!("{openstack} security group rule delete {}", join(rules)));
     }
     lines
 }
 
 fn not_deleted(inventory: &KuryrInventory) -> Vec<String> {
-    let KuryrRemains {
-        floating_ips,
-        rules,
-        ..
-    } = &inventory.remains;
+    let KuryrRemains { floating_ips, rules, .. } = &inventory.remains;
     let mut lines: Vec<String> = floating_ips
         .iter()
         .map(|ip| format!("floating IP {} ({}) stays allocated", ip.id, ip.name))
         .collect();
     if !rules.is_empty() {
-        let groups: Vec<String> = rules
-            .iter()
-            .map(|(group, rules)| format!("{} in {group}", rules.len()))
-            .collect();
+        let groups: Vec<String> =
+            rules.iter().map(|(group, rules)| format!("{} in {group}", rules.len())).collect();
         lines.push(format!(
             "Kuryr's security group rules stay ({}); the run ends with the commands to remove them",
             groups.join(", ")
         ));
     }
-    lines.extend(
-        router_stays(inventory)
-            .into_iter()
-            .chain(left_alone(inventory)),
-    );
+    lines.extend(router_stays(inventory).into_iter().chain(left_alone(inventory)));
     lines
 }
 
 /// The router, if only Kuryr uses it.
 pub(super) fn router_to_delete(inventory: &KuryrInventory) -> Option<CloudObjectRef> {
     let router = inventory.router.as_ref()?;
-    router.stays.is_none().then(|| CloudObjectRef {
-        id: router.id.clone(),
-        name: router.name.clone(),
-    })
+    router
+        .stays
+        .is_none()
+        .then(|| CloudObjectRef { id: router.id.clone(), name: router.name.clone() })
 }
 
 pub(super) fn router_stays(inventory: &KuryrInventory) -> Option<String> {
     let router = inventory.router.as_ref()?;
-    Some(format!(
-        "router {} ({}) stays: {}",
-        router.id,
-        router.name,
-        router.stays.as_ref()?
-    ))
+    Some(format!("router {} ({}) stays: {}", router.id, router.name, router.stays.as_ref()?))
 }
 
 pub(super) fn left_alone(inventory: &KuryrInventory) -> impl Iterator<Item = String> {
-    inventory
-        .not_ours
-        .iter()
-        .map(|line| format!("{line}; it is not deleted"))
+    inventory.not_ours.iter().map(|line| format!("{line}; it is not deleted"))
 }

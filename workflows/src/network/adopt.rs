@@ -24,8 +24,7 @@ pub(crate) async fn catch_up(migration: &Migration<'_>) -> WorkflowResult<Option
     let found = approve_findings(migration).await?;
     let run = migration.run;
     let is_in_outage = found.step == Some(MigrationStep::Switched);
-    run.through_pause_if(is_in_outage, migration.check_sizes())
-        .await?;
+    run.through_pause_if(is_in_outage, migration.check_sizes()).await?;
     let Some(step) = found.step.filter(|step| *step != MigrationStep::Done) else {
         if run.patched(Patch::FinishedMigrationsResumeChecks) {
             pause_health_checks(run, Reboots::Over).await?;

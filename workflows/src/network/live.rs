@@ -29,9 +29,7 @@ pub(super) async fn migrate(migration: &Migration<'_>) -> WorkflowResult<Network
         let approval = approve(migration, &found).await?;
         back_up_and_start(migration, &approval).await?
     };
-    migration
-        .run
-        .note_own_rollout(migration.to.namespace(), &[]);
+    migration.run.note_own_rollout(migration.to.namespace(), &[]);
     follow_phases(migration, &found).await?;
     migration.verify_nodes_migrated().await?;
 

@@ -58,10 +58,7 @@ pub(crate) const ACTIVITIES: &[Activities] = &[
     }),
     Activities::Optional(Purpose::Hosts, cards! { network::reboot::{ArmReboot} }),
     // A retry of the preparation runs it too. Before the switch, the main role covers its reads.
-    Activities::Optional(
-        Purpose::AdoptProcedure,
-        cards! { network::infer::{InferStep} },
-    ),
+    Activities::Optional(Purpose::AdoptProcedure, cards! { network::infer::{InferStep} }),
 ];
 
 /// The key that records an unfinished migration as pending.
@@ -77,11 +74,8 @@ pub struct NetworkMigrated {
 
 impl From<NetworkMigration> for Options {
     fn from(input: NetworkMigration) -> Self {
-        let mut options = Self::new(
-            input.windows.clone(),
-            input.accepted_checks.clone(),
-            input.extras.clone(),
-        );
+        let mut options =
+            Self::new(input.windows.clone(), input.accepted_checks.clone(), input.extras.clone());
         match &input.reboot_by {
             RebootMethod::Daemon if input.live => {}
             RebootMethod::Daemon => options.roles.push(Purpose::Hosts),

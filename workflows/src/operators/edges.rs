@@ -21,10 +21,7 @@ impl ApprovedSlot<'_> {
         let run = self.operators.run;
         for target in targets {
             let Target { id, channel, .. } = target;
-            run.status(format!(
-                "operators {}: {id} to {}",
-                self.slot, target.to.version
-            ));
+            run.status(format!("operators {}: {id} to {}", self.slot, target.to.version));
             let has_new_channel = *channel != target.old_channel;
             if id.is_extension() {
                 let text = format!(
@@ -43,8 +40,7 @@ impl ApprovedSlot<'_> {
                 self.start_in_time(set).await?;
             }
             if has_new_channel {
-                self.operators
-                    .changed(format!("the channel of {id}"), channel);
+                self.operators.changed(format!("the channel of {id}"), channel);
             }
         }
         let outcome = match targets {
@@ -64,8 +60,7 @@ impl ApprovedSlot<'_> {
         run.settle_request(REQUEST);
         if run.step(PinExtension(target.clone())).await? {
             let field = format!("the version of {}", target.id);
-            self.operators
-                .changed(field, &target.to.version.to_string());
+            self.operators.changed(field, &target.to.version.to_string());
         }
         Ok(Outcome::Done)
     }
@@ -147,11 +142,7 @@ impl ApprovedSlot<'_> {
         plan: PlanRef,
         unexpected: Vec<String>,
     ) -> WorkflowResult<Option<Outcome>> {
-        let times = self
-            .surprises
-            .times_seen
-            .entry(unexpected.clone())
-            .or_default();
+        let times = self.surprises.times_seen.entry(unexpected.clone()).or_default();
         *times += 1;
         let times = *times;
         if unexpected.is_empty() || times == 2 {
@@ -173,10 +164,7 @@ impl ApprovedSlot<'_> {
     async fn wake(&self, namespaces: Vec<String>) -> WorkflowResult<Vec<String>> {
         self.operators.progress.get().wakes += 1;
         let number = self.operators.progress.get().wakes;
-        self.operators
-            .run
-            .step(WakeOlm { namespaces, number })
-            .await
+        self.operators.run.step(WakeOlm { namespaces, number }).await
     }
 
     fn report(&self, superseded: &[String]) -> Outcome {

@@ -34,16 +34,8 @@ pub(crate) async fn forecast(
         pause.because("the catalogs to settle").await?;
         forecast = run.step(read.clone()).await?;
     }
-    let blockers = [
-        forecast.findings.blockers(accepted),
-        drift(&forecast, planned),
-    ]
-    .concat();
-    if blockers.is_empty() {
-        Ok(forecast)
-    } else {
-        Err(WorkflowError::Failed(blockers.join("; ")))
-    }
+    let blockers = [forecast.findings.blockers(accepted), drift(&forecast, planned)].concat();
+    if blockers.is_empty() { Ok(forecast) } else { Err(WorkflowError::Failed(blockers.join("; "))) }
 }
 
 fn drift(forecast: &Forecast, planned: &BTreeMap<String, String>) -> Vec<String> {

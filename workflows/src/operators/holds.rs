@@ -44,9 +44,7 @@ impl Operators<'_> {
         for hold in holds.left.into_iter().chain(holds.needed) {
             if !self.is_held(&hold) {
                 self.record(&hold)?;
-                self.run
-                    .make_and_keep(hold.key(), self.holding(hold))
-                    .await?;
+                self.run.make_and_keep(hold.key(), self.holding(hold)).await?;
             }
         }
         Ok(())
@@ -65,8 +63,7 @@ impl Operators<'_> {
         let change = Change::new(&hold.key(), hold.describe(), Rank::Operators);
         let progress = self.progress.clone();
         let hold = hold.clone();
-        self.run
-            .change(change, move |run| release(run, progress, hold))
+        self.run.change(change, move |run| release(run, progress, hold))
     }
 
     /// The products whose setting is held.
@@ -96,14 +93,10 @@ impl Operators<'_> {
     pub(super) fn changed(&self, field: String, value: &str) {
         self.progress.get().lasting.insert(field, value.to_owned());
         let progress = self.progress.clone();
-        self.run
-            .on_end("lasting-changes", Rank::Advice, |run| async move {
-                progress
-                    .lasting()
-                    .into_iter()
-                    .for_each(|line| run.note(line));
-                Ok(Reverted::Done)
-            });
+        self.run.on_end("lasting-changes", Rank::Advice, |run| async move {
+            progress.lasting().into_iter().for_each(|line| run.note(line));
+            Ok(Reverted::Done)
+        });
     }
 
     /// What is left to a person.
@@ -125,10 +118,7 @@ impl Progress {
 /// A hold stays on record if its end would start an update, or move workloads.
 async fn release(run: Run, progress: Progress, hold: OperatorHold) -> WorkflowResult<Reverted> {
     let is_catalog_moving = progress.get().is_catalog_moving;
-    let release = ReleaseOperator {
-        hold: hold.clone(),
-        current_at: progress.get().current_at,
-    };
+    let release = ReleaseOperator { hold: hold.clone(), current_at: progress.get().current_at };
     let why = if matches!(hold, OperatorHold::Setting(_)) {
         Some("putting it back may restart workloads".to_owned())
     } else if is_catalog_moving {

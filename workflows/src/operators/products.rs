@@ -28,8 +28,7 @@ impl Operators<'_> {
     /// Comes after the pools, so that these drains are within the run and its accounts.
     pub(crate) async fn await_deferred_drains(&self) -> WorkflowResult<()> {
         for operator in self.ours().filter(|it| it.rule.drains) {
-            self.await_product(operator, operator.rule.before.clone())
-                .await?;
+            self.await_product(operator, operator.rule.before.clone()).await?;
         }
         Ok(())
     }
@@ -60,11 +59,7 @@ impl Operators<'_> {
         let text =
             format!("the update of the VMs, which migrate at any hour; see `{LIST_OUTDATED}`");
         run.name_request_at_end("migrations", |_| text);
-        match run
-            .step(AwaitVmMigrations { expected })
-            .fail_when_exhausted()
-            .await
-        {
+        match run.step(AwaitVmMigrations { expected }).fail_when_exhausted().await {
             Err(failure @ WorkflowError::Activity { .. }) => {
                 run.notice(format!("{failure}\nsee `{LIST_OUTDATED}`"));
             }

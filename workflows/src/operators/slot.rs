@@ -106,10 +106,7 @@ impl Operators<'_> {
         let precondition = precondition(&name);
         precondition.watch_by_day(self.run);
         // Approving `operators-before` or `operators-hop-N` updates the operators, which can't be undone.
-        let approval = self
-            .run
-            .ask_with_news(&name, question.clone(), &news)
-            .await?;
+        let approval = self.run.ask_with_news(&name, question.clone(), &news).await?;
         let checked = name.clone();
         let disruption = self.disruption(slot, &name, targets.as_deref(), precondition);
         let disruption = disruption.checking(move |_| check(checked.clone()));
@@ -135,19 +132,15 @@ impl Operators<'_> {
         targets: Option<&[Target]>,
         precondition: Precondition,
     ) -> Disruption<'_> {
-        let due = self
-            .ours()
-            .filter(|it| it.moves.get(slot.number).is_some_and(|it| it.is_due));
+        let due = self.ours().filter(|it| it.moves.get(slot.number).is_some_and(|it| it.is_due));
         let times = due.map(|it| it.rule.edge_time());
         let times = times.chain([edge_time(targets.unwrap_or_default())]);
         let lead = targets.map_or(p90(Spread::POD_ROLLOUT), |_| Duration::ZERO);
-        (self
-            .run
-            .disruption(name, format!("update the operators {slot}"), precondition))
-        .of_kind(StageKind::Operators)
-        .within(self.windows, times.map(p90).max().unwrap_or_default())
-        .with_lead(lead)
-        .in_rounds()
+        (self.run.disruption(name, format!("update the operators {slot}"), precondition))
+            .of_kind(StageKind::Operators)
+            .within(self.windows, times.map(p90).max().unwrap_or_default())
+            .with_lead(lead)
+            .in_rounds()
     }
 
     fn question(&self, slot: Slot, targets: &[Target], warning: &str) -> String {
@@ -162,20 +155,13 @@ impl Operators<'_> {
             };
             let target = targets.iter().find(|it| it.id == operator.id);
             let now = target.map(|it| format!("; now {} to {}", it.from.version, it.to.version));
-            let restarts = operator
-                .rule
-                .restarts
-                .as_ref()
-                .map(|it| format!("; restarts {it}"));
+            let restarts = operator.rule.restarts.as_ref().map(|it| format!("; restarts {it}"));
             line.extend(now.into_iter().chain(restarts));
             lines.push(line);
         }
         let moves = self.catalog_moves(slot).into_iter();
         lines.extend(moves.map(|it| format!("catalog {} gets the image {}", it.id, it.image)));
-        let settings = self
-            .held_settings()
-            .into_iter()
-            .filter(|_| slot.next.is_none());
+        let settings = self.held_settings().into_iter().filter(|_| slot.next.is_none());
         lines.extend(settings.map(|(_, hold)| format!("{hold} is put back at the end")));
         let when = match self.windows {
             Some(_) => {
@@ -195,15 +181,10 @@ impl Operators<'_> {
         let earlier = self.forecast.slots.iter().take(slot.number);
         let earlier: Vec<&Slot> = earlier.collect();
         let moves = |catalog: &CatalogForecast| {
-            let last = earlier
-                .iter()
-                .rev()
-                .find_map(|it| catalog.images.get(&it.at));
+            let last = earlier.iter().rev().find_map(|it| catalog.images.get(&it.at));
             let image = catalog.images.get(&slot.at)?;
-            (image != last.unwrap_or(&catalog.image)).then(|| MoveCatalog {
-                id: catalog.id.clone(),
-                image: image.clone(),
-            })
+            (image != last.unwrap_or(&catalog.image))
+                .then(|| MoveCatalog { id: catalog.id.clone(), image: image.clone() })
         };
         self.forecast.catalogs.iter().filter_map(moves).collect()
     }
@@ -211,11 +192,8 @@ impl Operators<'_> {
     /// Those that the run's operators come from.
     pub(super) fn catalogs(&self) -> Vec<CatalogId> {
         let is_used = |id: &CatalogId| {
-            self.ours().any(|it| {
-                it.catalog
-                    .as_ref()
-                    .map_or(id.namespace.is_empty(), |own| own == id)
-            })
+            self.ours()
+                .any(|it| it.catalog.as_ref().map_or(id.namespace.is_empty(), |own| own == id))
         };
         let all = self.forecast.catalogs.iter();
         let used = all.filter(|it| !it.images.is_empty() || is_used(&it.id));
@@ -225,15 +203,9 @@ impl Operators<'_> {
     async fn pin(&self, slot: Slot, name: &str) -> WorkflowResult<Pinned> {
         let catalogs = self.catalogs();
         let moved = self.catalog_moves(slot);
-        self.run
-            .step(AwaitCatalogs { catalogs, moved })
-            .or_ask(name)
-            .await?;
+        self.run.step(AwaitCatalogs { catalogs, moved }).or_ask(name).await?;
         self.progress.get().is_catalog_moving = false;
-        self.run
-            .step(self.forecast.pin(slot.number))
-            .or_ask(name)
-            .await
+        self.run.step(self.forecast.pin(slot.number)).or_ask(name).await
     }
 }
 
@@ -274,10 +246,7 @@ impl ApprovedSlot<'_> {
                 Ok(Outcome::Done) => break,
                 Ok(Outcome::PinAgain) => {}
                 Err(error) => {
-                    operators
-                        .run
-                        .ask_to_retry(&self.name, &mut asked, error)
-                        .await?;
+                    operators.run.ask_to_retry(&self.name, &mut asked, error).await?;
                 }
             }
         }
@@ -296,10 +265,7 @@ impl ApprovedSlot<'_> {
             operators.progress.get().is_catalog_moving = true;
             let start = |_| self.start_in_time(catalog.clone());
             operators.run.retry_or_ask(&self.name, start).await?;
-            operators.changed(
-                format!("the image of catalog {}", catalog.id),
-                &catalog.image,
-            );
+            operators.changed(format!("the image of catalog {}", catalog.id), &catalog.image);
         }
         Ok(())
     }
@@ -314,9 +280,7 @@ impl ApprovedSlot<'_> {
         self.ask_about(news).await?;
         for target in &mut targets {
             let earlier = unfinished.iter().find(|it| it.id == target.id);
-            target
-                .expected
-                .extend(earlier.iter().flat_map(|it| it.expected.clone()));
+            target.expected.extend(earlier.iter().flat_map(|it| it.expected.clone()));
         }
         unfinished.retain(|it| targets.iter().all(|target| target.id != it.id));
         for target in &mut unfinished {
@@ -330,9 +294,7 @@ impl ApprovedSlot<'_> {
         news.retain(|line| !self.news.contains(line));
         if !news.is_empty() {
             let run = self.operators.run;
-            self.approval = run
-                .ask_with_news(&self.name, self.question.clone(), &news)
-                .await?;
+            self.approval = run.ask_with_news(&self.name, self.question.clone(), &news).await?;
             self.news.extend(news);
         }
         Ok(())
@@ -378,13 +340,9 @@ impl ApprovedSlot<'_> {
         for (operator, hold) in operators.held_settings() {
             self.turn_to(operator.rule.edge_time()).await?;
             let key = hold.key();
-            let restore = ReleaseOperator {
-                hold,
-                current_at: None,
-            };
+            let restore = ReleaseOperator { hold, current_at: None };
             run.stop_keeping(&key);
-            run.retry_or_ask(&self.name, |_| self.start_in_time(restore.clone()))
-                .await?;
+            run.retry_or_ask(&self.name, |_| self.start_in_time(restore.clone())).await?;
             run.settle(&key);
             if operator.id.package == VIRTUALIZATION {
                 operators.await_migrations().await?;

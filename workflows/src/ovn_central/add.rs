@@ -13,11 +13,7 @@ use crate::run::Run;
 
 /// Adds a member.
 pub async fn ovn_central_add(run: Run, input: OvnCentralAdd) -> WorkflowResult<CentralChanged> {
-    let change = CheckCentral {
-        remove: None,
-        add: Some(input.node.clone()),
-        add_first: false,
-    };
+    let change = CheckCentral { remove: None, add: Some(input.node.clone()), add_first: false };
     let mut central = Central::preflight(&run, &input.settings, change).await?;
     central.approve_new_node_selector_if_needed().await?;
     let new = central.joining(&input.node)?;
@@ -46,15 +42,12 @@ impl Central<'_> {
         } else {
             None
         };
-        self.run
-            .status(format!("adding {} to ovn-central", new.node));
+        self.run.status(format!("adding {} to ovn-central", new.node));
         let run = self.run;
         let join = async {
             self.label_before_switch(&self.node_ips).await?;
             self.label(&new.node, true).await?;
-            self.set_members(&name, &members)
-                .starts_if(change.as_ref())
-                .await
+            self.set_members(&name, &members).starts_if(change.as_ref()).await
         };
         run.through_pause_if(change.is_none(), join).await?;
         drop(change);
@@ -71,10 +64,7 @@ impl Central<'_> {
 
     pub(super) fn joining(&self, node: &NodeName) -> WorkflowResult<Host> {
         let no_address = || WorkflowError::Failed("the node to add has no address".to_owned());
-        Ok(Host {
-            node: node.clone(),
-            address: self.found.joining.ok_or_else(no_address)?,
-        })
+        Ok(Host { node: node.clone(), address: self.found.joining.ok_or_else(no_address)? })
     }
 }
 
@@ -82,11 +72,7 @@ impl Central<'_> {
 pub struct OvnCentralAdd {
     /// The node that joins.
     pub node: NodeName,
-    #[serde(
-        rename = "terms",
-        default,
-        skip_serializing_if = "CentralSettings::is_default"
-    )]
+    #[serde(rename = "terms", default, skip_serializing_if = "CentralSettings::is_default")]
     pub settings: CentralSettings,
 }
 

@@ -19,15 +19,10 @@ pub(super) async fn update_client(
 ) -> WorkflowResult<Vec<String>> {
     let workload = &client.name;
     run.status(format!("updating the database addresses of {workload}"));
-    let set = run.step(SetDatabaseAddresses {
-        client: client.clone(),
-        addresses: addresses.to_vec(),
-    });
+    let set =
+        run.step(SetDatabaseAddresses { client: client.clone(), addresses: addresses.to_vec() });
     set.or_ask(format!("tell-{workload}-{name}")).await?;
-    let wait = run.step(AwaitClient {
-        client: client.clone(),
-        addresses: addresses.to_vec(),
-    });
+    let wait = run.step(AwaitClient { client: client.clone(), addresses: addresses.to_vec() });
     let rolled = wait.or_ask(format!("await-{workload}-{name}")).await?;
     let advice = |pod: &String| format!("add a node, or lower the replicas of {workload}: {pod}");
     let mut notes: Vec<String> = rolled.unplaced.iter().map(advice).collect();
@@ -37,10 +32,7 @@ pub(super) async fn update_client(
     }
     // Older versions don't restart their pods, and a dead node stalls newer ones. Go node by node,
     // because a restart interrupts that node's traffic.
-    let stale = run.step(ListStalePods {
-        client: client.clone(),
-        addresses: addresses.to_vec(),
-    });
+    let stale = run.step(ListStalePods { client: client.clone(), addresses: addresses.to_vec() });
     for pod in stale.await? {
         let gate = format!("restart-{workload}-{}-{name}", pod.node);
         let client = client.clone();

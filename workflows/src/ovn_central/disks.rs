@@ -77,18 +77,13 @@ impl Central<'_> {
     }
 
     fn note_look(&self, host: &Host, is_moved: bool) {
-        *self.joining_look() = Some(JoiningLook {
-            host: host.clone(),
-            at: self.run.now(),
-            is_moved,
-        });
+        *self.joining_look() =
+            Some(JoiningLook { host: host.clone(), at: self.run.now(), is_moved });
     }
 
     /// Never held across an await.
     fn joining_look(&self) -> MutexGuard<'_, Option<JoiningLook>> {
-        self.last_look
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.last_look.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Closed Raft ports stop the run. So do old files, unless it may move them. Returns whether
@@ -148,9 +143,7 @@ impl Central<'_> {
         });
         let found = look.or_ask(format!("look-{node}")).await?;
         if let Some(why) = &found.untested {
-            run.add_evidence(format!(
-                "the Raft ports were not checked from {node}: {why}"
-            ));
+            run.add_evidence(format!("the Raft ports were not checked from {node}: {why}"));
         }
         Ok(found)
     }
@@ -190,10 +183,7 @@ impl Central<'_> {
         let host = Host { node, address };
         // Pods can't reach a machine that is not a node.
         let moved = if old.gone && matches!(self.access(), HostAccess::Pod { .. }) {
-            DirectoryMoved {
-                is_gone: true,
-                ..DirectoryMoved::default()
-            }
+            DirectoryMoved { is_gone: true, ..DirectoryMoved::default() }
         } else if self.wanted.add.as_ref() == Some(&old.node) {
             self.move_files_or_ask(&host).await?
         } else {
@@ -261,9 +251,7 @@ impl Central<'_> {
         });
         let moved = aside.or_ask(format!("directory-{node}")).await?;
         if let Some(to) = &moved.to {
-            run.add_evidence(format!(
-                "the databases of {node} were moved to {to} on its disk"
-            ));
+            run.add_evidence(format!("the databases of {node} were moved to {to} on its disk"));
         }
         Ok(moved)
     }

@@ -50,11 +50,7 @@ impl Central<'_> {
         let Some(label) = self.placement.label().cloned() else {
             return Ok(());
         };
-        let step = self.run.step(LabelNode {
-            node: node.clone(),
-            central,
-            label,
-        });
+        let step = self.run.step(LabelNode { node: node.clone(), central, label });
         let verb = if central { "label" } else { "unlabel" };
         let change = change.take();
         let step = step.or_ask(format!("{verb}-{node}"));

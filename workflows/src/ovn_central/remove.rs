@@ -22,11 +22,7 @@ pub async fn ovn_central_remove(
     run: Run,
     input: OvnCentralRemove,
 ) -> WorkflowResult<CentralChanged> {
-    let change = CheckCentral {
-        remove: Some(input.node),
-        add: None,
-        add_first: false,
-    };
+    let change = CheckCentral { remove: Some(input.node), add: None, add_first: false };
     let mut central = Central::preflight(&run, &input.settings, change).await?;
     central.approve_new_node_selector_if_needed().await?;
     let old = central.leaving()?;
@@ -124,8 +120,7 @@ impl Central<'_> {
         let node = &old.node;
         run.status(format!("removing {node} from the deployment"));
         if !old.gone {
-            run.through_pause_if(change.is_none(), self.label_first(node, false, change))
-                .await?;
+            run.through_pause_if(change.is_none(), self.label_first(node, false, change)).await?;
         }
         let delete = run.step(RemoveCentralPod {
             node: node.clone(),
@@ -167,11 +162,7 @@ impl Central<'_> {
 pub struct OvnCentralRemove {
     /// The leaving node, or the member's address if its node is gone.
     pub node: NodeName,
-    #[serde(
-        rename = "terms",
-        default,
-        skip_serializing_if = "CentralSettings::is_default"
-    )]
+    #[serde(rename = "terms", default, skip_serializing_if = "CentralSettings::is_default")]
     pub settings: CentralSettings,
 }
 
@@ -194,9 +185,7 @@ fn question(leaving: &Leaving, along: &[Leaving], rest: usize) -> String {
         let part = if server.leads { ", its leader" } else { "" };
         format!(
             "{} of the {} database{part}",
-            server
-                .id
-                .map_or_else(|| server.short.clone(), |id| id.to_string()),
+            server.id.map_or_else(|| server.short.clone(), |id| id.to_string()),
             server.database
         )
     });

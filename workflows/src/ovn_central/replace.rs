@@ -52,11 +52,7 @@ pub struct OvnCentralReplace {
     /// below three members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub add_first: bool,
-    #[serde(
-        rename = "terms",
-        default,
-        skip_serializing_if = "CentralSettings::is_default"
-    )]
+    #[serde(rename = "terms", default, skip_serializing_if = "CentralSettings::is_default")]
     pub settings: CentralSettings,
 }
 

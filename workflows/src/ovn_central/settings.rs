@@ -108,16 +108,11 @@ impl Pins {
             }
         };
         let joining = |pins: &Self| {
-            pins.joining
-                .map_or_else(|| "none".to_owned(), |address| address.to_string())
+            pins.joining.map_or_else(|| "none".to_owned(), |address| address.to_string())
         };
         differs("the image", self.image.clone(), now.image.clone());
         differs("NODE_IPS", list(&self.node_ips), list(&now.node_ips));
-        differs(
-            "the servers that leave",
-            self.leaving.join(", "),
-            now.leaving.join(", "),
-        );
+        differs("the servers that leave", self.leaving.join(", "), now.leaving.join(", "));
         differs("the address that joins", joining(self), joining(now));
         if let (Some(planned), Some(found)) = (&self.installation, &now.installation) {
             differs("the installation", planned.to_string(), found.to_string());
@@ -137,10 +132,8 @@ impl Pins {
         let Some((_, cluster, voters)) = found else {
             return "absent".to_owned();
         };
-        let cluster = cluster.map_or_else(
-            || "no cluster".to_owned(),
-            |cluster| format!("cluster {cluster}"),
-        );
+        let cluster =
+            cluster.map_or_else(|| "no cluster".to_owned(), |cluster| format!("cluster {cluster}"));
         format!("{cluster} of {}", list(voters))
     }
 }

@@ -97,14 +97,9 @@ impl ChangeOutline {
     }
 
     fn of_changes(changes: &[WaitingChange]) -> Self {
-        let spared = changes
-            .iter()
-            .filter(|it| it.is_unread || it.reboots < it.waiting);
+        let spared = changes.iter().filter(|it| it.is_unread || it.reboots < it.waiting);
         Self {
-            abridged: changes
-                .iter()
-                .map(|it| (line(it), line(&it.abridged())))
-                .collect(),
+            abridged: changes.iter().map(|it| (line(it), line(&it.abridged()))).collect(),
             spared_pools: spared.map(|it| it.pool.to_string()).collect(),
             caveat: if changes.iter().any(|it| it.is_unread) {
                 " at most"
@@ -179,10 +174,7 @@ fn options_of_hops(settings: &UpdateSettings) -> Vec<&'static str> {
         ("--prepull", settings.prepull),
         ("--accept-risk", !settings.accepted_risks.is_empty()),
         ("--upstream", settings.upstream.is_some()),
-        (
-            "--credentials-manifests",
-            credentials.manifests_dir.is_some(),
-        ),
+        ("--credentials-manifests", credentials.manifests_dir.is_some()),
         ("--credentials-commands", credentials.use_commands),
     ];
     let given = given.into_iter().filter(|(_, is_given)| *is_given);
@@ -232,10 +224,7 @@ mod tests {
 
     #[test]
     fn news_name_the_changes() {
-        let scope = |line: &str| PlanScope {
-            lines: vec![line.to_owned()],
-            ..PlanScope::default()
-        };
+        let scope = |line: &str| PlanScope { lines: vec![line.to_owned()], ..PlanScope::default() };
         let plan = Plan {
             workflow: CLUSTER_UPDATE.to_owned(),
             facts: vec!["changes: worker: file /a".to_owned()],

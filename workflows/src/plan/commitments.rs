@@ -114,8 +114,5 @@ fn summed_up(steps: &[(usize, &PlannedStep)]) -> Option<Commitment> {
     } else {
         format!("{verb} {action} ({})", remarks.join("; "))
     };
-    Some(Commitment {
-        first_step: *first_step,
-        does,
-    })
+    Some(Commitment { first_step: *first_step, does })
 }

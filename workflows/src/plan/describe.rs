@@ -110,28 +110,12 @@ fn warnings(sources: &PlanSources<'_>) -> Vec<String> {
     let line = |check: &Check| check.line().replace("rbac WORKFLOW", &roles);
     let mut warnings: Vec<String> = preflight.warnings().map(line).collect();
     if let (Some(central), None) = (&sources.draft.central, preflight.blockers().next()) {
-        warnings.extend(
-            central
-                .upgrade_advice()
-                .map(|it| format!("afterwards {it}")),
-        );
+        warnings.extend(central.upgrade_advice().map(|it| format!("afterwards {it}")));
     }
-    warnings.extend(
-        sources
-            .draft
-            .kuryr
-            .iter()
-            .flat_map(crate::kuryr::report::warnings),
-    );
+    warnings.extend(sources.draft.kuryr.iter().flat_map(crate::kuryr::report::warnings));
     warnings.extend(sources.notes.iter().cloned());
-    warnings.extend(from_results::<ResolvePath, _>(
-        sources,
-        |path: UpdatePath| path.notes,
-    ));
-    warnings.extend(from_results::<ResolveTarget, _>(
-        sources,
-        |target: UpdateTarget| target.notes,
-    ));
+    warnings.extend(from_results::<ResolvePath, _>(sources, |path: UpdatePath| path.notes));
+    warnings.extend(from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| target.notes));
     warnings.extend(changes::unused_options(sources));
     warnings.extend(super::rhel::warning(sources));
     warnings.extend(super::guard::weaker_promise(sources));
@@ -172,10 +156,7 @@ fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
         .filter_map(|(_, result)| Some(result.as_ref().err()?.to_string()));
     let unfinished = sources.draft.nights.iter().filter_map(|nights| {
         let refusal = nights.refusal.as_ref()?;
-        Some(format!(
-            "the rest of pool {}: {refusal}",
-            nights.pool().name
-        ))
+        Some(format!("the rest of pool {}: {refusal}", nights.pool().name))
     });
     let help = if reboots_nodes(sources) && sources.draft.migration.is_none() {
         format!(
@@ -188,11 +169,7 @@ fn never_fits(sources: &PlanSources<'_>) -> Vec<String> {
     } else {
         "or use a longer window".to_owned()
     };
-    refused
-        .chain(unfinished)
-        .map(|message| format!("{message}, {help}"))
-        .take(1)
-        .collect()
+    refused.chain(unfinished).map(|message| format!("{message}, {help}")).take(1).collect()
 }
 
 /// Deadlines that get too close before the run's expected end.
@@ -223,30 +200,21 @@ fn near_deadlines(sources: &PlanSources<'_>) -> Vec<String> {
 /// the outline instead.
 fn facts(sources: &PlanSources<'_>) -> Vec<String> {
     let mut facts = from_results::<ResolvePath, _>(sources, |path: UpdatePath| of_path(&path));
-    facts.extend(from_results::<ResolveTarget, _>(
-        sources,
-        |target: UpdateTarget| {
-            if let Some(waiting) = &target.changes {
-                let facts = changes::facts(waiting).into_iter();
-                return facts
-                    .map(|(label, text)| format!("{label}: {text}"))
-                    .collect();
-            }
-            let mut lines = vec![
-                format!("from {} ({})", target.from.version, target.from.digest()),
-                format!(
-                    "to {} ({})",
-                    target.release.title(),
-                    target.release.digest()
-                ),
-                format!("edges read from {}", target.source),
-            ];
-            let describe =
-                |risk: &Risk| format!("risk {}, {}: {}", risk.name, risk.standing(), risk.message);
-            lines.extend(target.risks.iter().map(describe));
-            lines
-        },
-    ));
+    facts.extend(from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| {
+        if let Some(waiting) = &target.changes {
+            let facts = changes::facts(waiting).into_iter();
+            return facts.map(|(label, text)| format!("{label}: {text}")).collect();
+        }
+        let mut lines = vec![
+            format!("from {} ({})", target.from.version, target.from.digest()),
+            format!("to {} ({})", target.release.title(), target.release.digest()),
+            format!("edges read from {}", target.source),
+        ];
+        let describe =
+            |risk: &Risk| format!("risk {}, {}: {}", risk.name, risk.standing(), risk.message);
+        lines.extend(target.risks.iter().map(describe));
+        lines
+    }));
     let found = sources.draft.findings.facts.iter();
     facts.extend(found.map(|(label, text)| format!("{label}: {text}")));
     facts.extend(sources.draft.central.iter().flat_map(of_central));
@@ -260,36 +228,23 @@ fn facts(sources: &PlanSources<'_>) -> Vec<String> {
             );
             facts.extend(outage(sources).map(of_outage));
         }
-        None => facts.extend(from_results::<ListPools, _>(
-            sources,
-            |pools: Vec<PoolState>| pools.iter().map(of_pool).collect(),
-        )),
+        None => facts.extend(from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| {
+            pools.iter().map(of_pool).collect()
+        })),
     }
     facts.extend(sources.draft.lanes.as_ref().map(Lanes::describe));
     facts.extend(
-        sources
-            .inventory
-            .objection
-            .iter()
-            .map(|objection| format!("not upgradeable: {objection}")),
+        sources.inventory.objection.iter().map(|objection| format!("not upgradeable: {objection}")),
     );
     facts.extend(
-        sources
-            .inventory
-            .conditional
-            .iter()
-            .map(|update| format!("offered with risks: {update}")),
+        sources.inventory.conditional.iter().map(|update| format!("offered with risks: {update}")),
     );
     facts
 }
 
 /// Part of [`facts`], so its wording must not change either.
 fn of_path(path: &UpdatePath) -> Vec<String> {
-    let mut lines = vec![format!(
-        "from {} ({})",
-        path.from.version,
-        path.from.digest()
-    )];
+    let mut lines = vec![format!("from {} ({})", path.from.version, path.from.digest())];
     lines.extend(path.hops.iter().map(|hop| match &hop.release {
         Some(release) => format!("to {} ({})", release.version, release.digest()),
         None => format!("to {} (pinned right before its hop)", hop.minor),
@@ -302,13 +257,8 @@ fn of_path(path: &UpdatePath) -> Vec<String> {
 /// An adopted migration's progress, with the evidence.
 pub(super) fn of_adoption(adoption: &Inferred) -> Vec<String> {
     let seen = adoption.evidence.iter().map(|line| format!("seen: {line}"));
-    seen.chain(
-        adoption
-            .done
-            .iter()
-            .map(|line| format!("done, and not done again: {line}")),
-    )
-    .collect()
+    seen.chain(adoption.done.iter().map(|line| format!("done, and not done again: {line}")))
+        .collect()
 }
 
 fn of_pool(pool: &PoolState) -> String {
@@ -340,16 +290,12 @@ pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
         .version
         .as_ref()
         .map_or_else(|| "of no known version".to_owned(), ToString::to_string);
-    let mut lines = vec![format!(
-        "ovn-central {version}, NODE_IPS {}",
-        list(&central.node_ips)
-    )];
+    let mut lines = vec![format!("ovn-central {version}, NODE_IPS {}", list(&central.node_ips))];
     lines.extend(report.installation.iter().map(ToString::to_string));
     for raft in &central.databases {
-        let cluster = raft.cluster.map_or_else(
-            || "of no cluster".to_owned(),
-            |cluster| format!("of cluster {cluster}"),
-        );
+        let cluster = raft
+            .cluster
+            .map_or_else(|| "of no cluster".to_owned(), |cluster| format!("of cluster {cluster}"));
         let mut voters: Vec<_> = raft.voters().collect();
         voters.sort_by_key(|server| server.address);
         let each = voters.iter().map(|server| match server.id {
@@ -362,17 +308,8 @@ pub(super) fn of_central(report: &CentralReport) -> Vec<String> {
             each.collect::<Vec<_>>().join(", ")
         ));
     }
-    lines.extend(
-        report
-            .all_leaving()
-            .map(|leaving| format!("leaves: {}", leaving.describe())),
-    );
-    lines.extend(
-        report
-            .joining
-            .iter()
-            .map(|address| format!("joins: {address}")),
-    );
+    lines.extend(report.all_leaving().map(|leaving| format!("leaves: {}", leaving.describe())));
+    lines.extend(report.joining.iter().map(|address| format!("joins: {address}")));
     lines
 }
 
@@ -420,21 +357,14 @@ fn placements(sources: &PlanSources<'_>) -> Vec<PlacedStep> {
         {
             // A step that waits is placed again when its window opens; the last placement wins.
             placed.retain(|known: &PlacedStep| known.step != find.step);
-            placed.push(PlacedStep {
-                step: find.step,
-                placement,
-            });
+            placed.push(PlacedStep { step: find.step, placement });
         }
     }
     if let Some(lanes) = &sources.draft.lanes {
         placed.retain(|known| known.step != lanes.work());
     }
     for nights in &sources.draft.nights {
-        let step = sources
-            .draft
-            .options
-            .settings
-            .rollout_of(&nights.pool().name);
+        let step = sources.draft.options.settings.rollout_of(&nights.pool().name);
         placed.retain(|known| known.step != step);
         placed.extend(nights.windows.iter().map(|(placement, nodes)| PlacedStep {
             step: format!(

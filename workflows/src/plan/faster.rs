@@ -102,9 +102,7 @@ impl Schedules<'_> {
         // First one limit for all pools, since the widest decides how many nodes are down at once.
         let capped = |cap: u32| {
             let all = allowed.iter();
-            all.fold(RaisedPools::new(), |raised, (pool, most)| {
-                with(raised, pool, cap.min(*most))
-            })
+            all.fold(RaisedPools::new(), |raised, (pool, most)| with(raised, pool, cap.min(*most)))
         };
         let highest = allowed.values().copied().max().unwrap_or(1);
         let mut raised = (1..=highest).map(capped).find(reaches)?;
@@ -136,11 +134,7 @@ impl<'a> Proposal<'a> {
         lanes: Option<&'a Lanes>,
     ) -> Option<Self> {
         let planned = timeline.planned_windows()?;
-        let given = Schedules {
-            timeline,
-            headroom,
-            lanes: timeline.lanes,
-        };
+        let given = Schedules { timeline, headroom, lanes: timeline.lanes };
         let has_room = |pool: &PoolState| {
             (headroom.get(pool.name.as_str())).is_some_and(|it| it.has_room_beside)
         };
@@ -179,17 +173,13 @@ impl<'a> Proposal<'a> {
         let sizes: Vec<String> = (sizes.iter().map(|(pool, it)| format!("{pool}={it}"))).collect();
         let sizes = format!("--max-unavailable {}", sizes.join(","));
         let sizes = (!self.raised.is_empty()).then_some(sizes.as_str());
-        let words = sizes
-            .into_iter()
-            .chain(self.adds_lanes().then_some("--side-by-side"));
+        let words = sizes.into_iter().chain(self.adds_lanes().then_some("--side-by-side"));
         words.collect::<Vec<_>>().join(" ")
     }
 
     /// How many nodes are then down at once.
     fn most_down(&self) -> u32 {
-        let Schedules {
-            timeline, lanes, ..
-        } = self.schedules;
+        let Schedules { timeline, lanes, .. } = self.schedules;
         let pools: Vec<PoolState> = timeline.pools().map(|it| it.pool.clone()).collect();
         let widest = self.raised.values().copied().max().unwrap_or(0);
         let together = lanes.map(|it| widest.max(most_down(&it.main)) + most_down(&it.side));
@@ -197,9 +187,7 @@ impl<'a> Proposal<'a> {
     }
 
     fn lines(&self) -> Vec<(&'static str, String)> {
-        let Self {
-            planned, fewest, ..
-        } = *self;
+        let Self { planned, fewest, .. } = *self;
         let windows = if fewest == 1 { "window" } else { "windows" };
         let with_luck = self.schedules.timeline.windows_with_quick_hops();
         let gain = if fewest >= planned {
@@ -218,10 +206,7 @@ impl<'a> Proposal<'a> {
         });
         let why = "their pods have room, PDBs hold, and replicas without a PDB keep a ready pod";
         vec![
-            (
-                "faster",
-                format!("{options} {gain}; up to {down} nodes are then down at once"),
-            ),
+            ("faster", format!("{options} {gain}; up to {down} nodes are then down at once")),
             ("faster", why.to_owned()),
             (
                 SAFETY_FACT,

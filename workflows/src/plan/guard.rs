@@ -34,7 +34,5 @@ pub(super) fn weaker_promise(sources: &PlanSources<'_>) -> Option<String> {
         None => (format!("before {POLICIES_SINCE}"), String::new()),
     };
     let why = why.replace("WORKFLOW", sources.workflow);
-    Some(format!(
-        "pause: {when}, all nodes of a pool reboot if others unpause it{why}"
-    ))
+    Some(format!("pause: {when}, all nodes of a pool reboot if others unpause it{why}"))
 }

@@ -30,8 +30,7 @@ pub(super) fn on_failure(draft: &Draft) -> Vec<(String, String)> {
     let hooks = draft.options.extras.hooks.all.iter();
     let line = |it: &Hook| format!("{HOOK}{}: {}", it.name, it.work.action.describe());
     let due = hooks.filter(|hook| hook.point == HookPoint::Failure);
-    due.map(|hook| ("on failure".to_owned(), line(hook)))
-        .collect()
+    due.map(|hook| ("on failure".to_owned(), line(hook))).collect()
 }
 
 /// A warning for each hook, or stage of a hook, that the run does not come to.

@@ -42,10 +42,8 @@ pub(super) fn compare(sources: &PlanSources<'_>, planned_seconds: u64) -> Vec<Mi
         return Vec::new();
     };
     // Both roll the pools out once. Then offline has its outage, and live a second rollout.
-    let outage = outage(sources).map_or(
-        Spread::REBOOT_ALL.p50_seconds + 2 * Spread::RECONCILE.p50_seconds,
-        |(p50, _)| p50,
-    );
+    let outage = outage(sources)
+        .map_or(Spread::REBOOT_ALL.p50_seconds + 2 * Spread::RECONCILE.p50_seconds, |(p50, _)| p50);
     let rollout = side_by_side(sources.estimates, &report.pools).p50_seconds;
     let only_live = rollout + 2 * Spread::DAEMON_ROLLOUT.p50_seconds;
     // Rounds take one pool after another. A cluster that would lose egress IPs has none.
@@ -92,15 +90,9 @@ pub(super) fn describe(ways: &[MigrationMethod]) -> Vec<(&'static str, String)> 
             format!("outage {}", time(method.outage_seconds))
         };
         let planned = if method.planned { " (this plan)" } else { "" };
-        lines.push((
-            method.name,
-            format!("about {}, {outage}{planned}", time(method.p50_seconds)),
-        ));
+        lines.push((method.name, format!("about {}, {outage}{planned}", time(method.p50_seconds))));
         lines.extend(
-            method
-                .blockers
-                .iter()
-                .map(|blocker| (method.name, format!("blocked: {blocker}"))),
+            method.blockers.iter().map(|blocker| (method.name, format!("blocked: {blocker}"))),
         );
     }
     let advice = match (better.name, better.planned) {
@@ -129,20 +121,10 @@ pub(super) fn reboots_per_node(sources: &PlanSources<'_>) -> Option<usize> {
     input.filter(|input| !input.adopt)?;
     let at_once = activities::<AwaitReboots>(sources).count();
     let rollouts = activities::<AwaitPool>(sources)
-        .filter(|asked| {
-            asked
-                .input
-                .to()
-                .is_ok_and(|wait: AwaitPool| wait.pool == *pool)
-        })
+        .filter(|asked| asked.input.to().is_ok_and(|wait: AwaitPool| wait.pool == *pool))
         .count();
     let live = activities::<AwaitLivePhase>(sources)
-        .filter(|asked| {
-            asked
-                .input
-                .to()
-                .is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots())
-        })
+        .filter(|asked| asked.input.to().is_ok_and(|wait: AwaitLivePhase| wait.phase.reboots()))
         .count();
     let mut checks = sources.draft.preflight.checks.iter();
     let for_proxy = usize::from(checks.any(|check| check.id == PROXY_CHECK));

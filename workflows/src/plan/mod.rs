@@ -135,10 +135,7 @@ impl Plan {
 
     /// As the builds made it whose digests covered no pool's target.
     fn without_targets(&self) -> Self {
-        Self {
-            scope: self.scope.without_targets(),
-            ..self.clone()
-        }
+        Self { scope: self.scope.without_targets(), ..self.clone() }
     }
 
     fn covered(&self) -> Vec<String> {
@@ -151,14 +148,7 @@ impl Plan {
     pub fn exact_digest(&self) -> String {
         let steps: Vec<_> = self
             .own_steps()
-            .map(|step| {
-                (
-                    step.released_summary(),
-                    step.class,
-                    &step.gate,
-                    &step.requests,
-                )
-            })
+            .map(|step| (step.released_summary(), step.class, &step.gate, &step.requests))
             .collect();
         let restores: Vec<String> = self.restores.iter().map(|it| as_released(it)).collect();
         let content = (
@@ -200,10 +190,8 @@ impl Plan {
     pub fn drift(&self, now: &Self) -> Vec<String> {
         let mut lines = Vec::new();
         if self.cluster != now.cluster {
-            lines.push(format!(
-                "the plan is for cluster {}, this is {}",
-                self.cluster, now.cluster
-            ));
+            lines
+                .push(format!("the plan is for cluster {}, this is {}", self.cluster, now.cluster));
         }
         if !self.scope.is_empty() {
             let covered = if self.scope.has_targets() {
@@ -219,17 +207,10 @@ impl Plan {
         }
         lines.extend(changed(&self.facts, &now.facts));
         lines.extend(moved_nodes(&self.nodes, &now.nodes));
-        let steps = |plan: &Self| {
-            plan.own_steps()
-                .map(PlannedStep::describe)
-                .collect::<Vec<_>>()
-        };
+        let steps = |plan: &Self| plan.own_steps().map(PlannedStep::describe).collect::<Vec<_>>();
         lines.extend(changed(&steps(self), &steps(now)));
         lines.extend(self.own_steps().flat_map(|step| {
-            let same = now
-                .steps
-                .iter()
-                .find(|other| other.describe() == step.describe());
+            let same = now.steps.iter().find(|other| other.describe() == step.describe());
             same.map_or_default(|other| changed(&step.requests, &other.requests))
         }));
         lines.extend(changed(&self.blockers, &now.blockers));
@@ -255,14 +236,8 @@ fn short_digest(content: &impl Serialize) -> String {
 fn changed(before: &[String], now: &[String]) -> Vec<String> {
     let old: BTreeSet<_> = before.iter().collect();
     let new: BTreeSet<_> = now.iter().collect();
-    let gone = before
-        .iter()
-        .filter(|line| !new.contains(line))
-        .map(|line| format!("- {line}"));
-    let added = now
-        .iter()
-        .filter(|line| !old.contains(line))
-        .map(|line| format!("+ {line}"));
+    let gone = before.iter().filter(|line| !new.contains(line)).map(|line| format!("- {line}"));
+    let added = now.iter().filter(|line| !old.contains(line)).map(|line| format!("+ {line}"));
     gone.chain(added).collect()
 }
 
@@ -274,9 +249,7 @@ fn moved_nodes(
         pools
             .iter()
             .flat_map(|(pool, nodes)| {
-                nodes
-                    .iter()
-                    .map(move |node| format!("node {node} of pool {pool}"))
+                nodes.iter().map(move |node| format!("node {node} of pool {pool}"))
             })
             .collect()
     };
@@ -300,11 +273,8 @@ mod tests {
             workflow: "eus-update".to_owned(),
             cluster: "c1".to_owned(),
             facts: vec!["from 4.16.20".to_owned(), "to 4.17.9".to_owned()],
-            nodes: [(
-                "worker".to_owned(),
-                vec!["worker-0".to_owned(), "worker-1".to_owned()],
-            )]
-            .into(),
+            nodes: [("worker".to_owned(), vec!["worker-0".to_owned(), "worker-1".to_owned()])]
+                .into(),
             steps: vec![
                 step("pause pool worker", Effect::Declare),
                 step("unpause pool worker", Effect::Irreversible),
@@ -327,42 +297,23 @@ mod tests {
             assert_eq!(before.digest == now.digest, expect.is_empty());
         };
         check(&|_| {}, &[]);
-        check(
-            &|now| now.facts[1] = "to 4.17.11".to_owned(),
-            &["- to 4.17.9", "+ to 4.17.11"],
-        );
+        check(&|now| now.facts[1] = "to 4.17.11".to_owned(), &["- to 4.17.9", "+ to 4.17.11"]);
         check(
             &|now| {
-                now.nodes
-                    .entry("worker".to_owned())
-                    .or_default()
-                    .push("worker-2".to_owned());
+                now.nodes.entry("worker".to_owned()).or_default().push("worker-2".to_owned());
             },
             &["+ node worker-2 of pool worker"],
         );
-        check(
-            &|now| drop(now.steps.remove(0)),
-            &["- pause pool worker (declare)"],
-        );
-        check(
-            &|now| now.steps[0].requests.push("PATCH /a".to_owned()),
-            &["+ PATCH /a"],
-        );
+        check(&|now| drop(now.steps.remove(0)), &["- pause pool worker (declare)"]);
+        check(&|now| now.steps[0].requests.push("PATCH /a".to_owned()), &["+ PATCH /a"]);
         check(
             &|now| {
-                now.blockers
-                    .push("pools: pool worker is degraded".to_owned());
+                now.blockers.push("pools: pool worker is degraded".to_owned());
             },
             &["+ pools: pool worker is degraded"],
         );
-        check(
-            &|now| now.input_digest = "j".to_owned(),
-            &["the arguments differ"],
-        );
-        check(
-            &|now| now.cluster = "c2".to_owned(),
-            &["the plan is for cluster c1, this is c2"],
-        );
+        check(&|now| now.input_digest = "j".to_owned(), &["the arguments differ"]);
+        check(&|now| now.cluster = "c2".to_owned(), &["the plan is for cluster c1, this is c2"]);
     }
 
     #[test]
@@ -387,8 +338,7 @@ mod tests {
         let mut now = plan();
         now.steps[0].expected_at = Some(Timestamp::from_micros(5));
         now.steps[0].p90_seconds = 7;
-        now.warnings
-            .push("node worker-1 has DiskPressure".to_owned());
+        now.warnings.push("node worker-1 has DiskPressure".to_owned());
         assert_eq!(before.digest, now.digest_of_content());
     }
 

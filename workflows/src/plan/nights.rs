@@ -71,11 +71,7 @@ impl PoolRounds {
         begins: Timestamp,
         later: Option<LaterNeeds>,
     ) -> PlacedRounds {
-        let mut placed = PlacedRounds {
-            windows: Vec::new(),
-            ends: begins,
-            refusal: None,
-        };
+        let mut placed = PlacedRounds { windows: Vec::new(), ends: begins, refusal: None };
         let Some(calendar) = calendar else {
             placed.ends = begins.plus(self.node * self.count);
             return placed;
@@ -94,10 +90,9 @@ impl PoolRounds {
                 (ROUND_CHECKS, CHECKS)
             };
             let placement = match calendar.place(from, needs_at(done, from) + reserve) {
-                Ok(placement) => Placement {
-                    latest_start: placement.latest_start.plus(reserve),
-                    ..placement
-                },
+                Ok(placement) => {
+                    Placement { latest_start: placement.latest_start.plus(reserve), ..placement }
+                }
                 Err(refusal) => {
                     placed.refusal = Some(refusal);
                     break;
@@ -133,11 +128,7 @@ pub(super) struct PoolWork {
 impl PoolWork {
     /// With median times.
     pub(super) fn of(settings: &UpdateSettings, pool: PoolState, has_rhel: bool) -> Self {
-        Self {
-            pool,
-            has_rhel,
-            node: Duration::from_secs(settings.estimates().node.p50_seconds),
-        }
+        Self { pool, has_rhel, node: Duration::from_secs(settings.estimates().node.p50_seconds) }
     }
 
     fn slots(&self) -> u32 {
@@ -196,11 +187,7 @@ impl Nights {
         let playbook = settings.playbook_needs() * u32::from(work.has_rhel);
         let needs = settings.round_needs(work.pool.nodes).plus(playbook);
         let (node, slots) = (work.node, work.slots());
-        let rounds = PoolRounds {
-            count: work.rounds(),
-            node,
-            needs: needs.at_first(),
-        };
+        let rounds = PoolRounds { count: work.rounds(), node, needs: needs.at_first() };
         let later = LaterNeeds {
             rounds: u32::try_from(ENOUGH).map_or(u32::MAX, |it| it.div_ceil(slots)),
             not_before: other_ends,
@@ -214,12 +201,7 @@ impl Nights {
             windows.push((placement, nodes));
             left -= nodes;
         }
-        Self {
-            work,
-            ends: placed.ends,
-            windows,
-            refusal: placed.refusal,
-        }
+        Self { work, ends: placed.ends, windows, refusal: placed.refusal }
     }
 
     pub(super) fn pool(&self) -> &PoolState {
@@ -236,16 +218,9 @@ mod tests {
     #[test]
     fn rounds_take_their_time_without_windows_too() {
         let node = Duration::from_secs(300);
-        let rounds = PoolRounds {
-            count: 30,
-            node,
-            needs: node,
-        };
+        let rounds = PoolRounds { count: 30, node, needs: node };
         let begins = Timestamp::from_micros(0);
-        assert_eq!(
-            rounds.place(None, begins, None).ends.since(begins),
-            node * 30
-        );
+        assert_eq!(rounds.place(None, begins, None).ends.since(begins), node * 30);
     }
 
     /// Nodes take 18 minutes. The estimate reserves 29 for a round, and five nodes make that 22½.

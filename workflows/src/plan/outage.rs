@@ -26,9 +26,7 @@ struct Exposure<'a> {
 pub(super) fn fact(sources: &PlanSources<'_>, plan: &Plan, reboots: usize) -> Option<String> {
     let listed = from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop();
     let pools = listed.filter(|_| reboots > 0).unwrap_or_default();
-    let workers: u32 = (pools.iter().filter(|pool| !pool.required))
-        .map(|pool| pool.nodes)
-        .sum();
+    let workers: u32 = (pools.iter().filter(|pool| !pool.required)).map(|pool| pool.nodes).sum();
     describe(Exposure {
         workflow: sources.workflow,
         network: outage(sources),
@@ -77,35 +75,20 @@ mod tests {
     fn each_workflow_and_topology_with_an_outage_says_what_is_down() {
         let of = |workflow: &'static str, edit: fn(&mut Exposure<'static>)| {
             assert!(CATALOGUE.iter().any(|it| it.name == workflow), "{workflow}");
-            let mut exposure = Exposure {
-                workflow,
-                ..Exposure::default()
-            };
+            let mut exposure = Exposure { workflow, ..Exposure::default() };
             edit(&mut exposure);
             describe(exposure).unwrap_or_default()
         };
         for (said, part) in [
             (of("hosted-restore", |_| {}), "hosted API is down"),
-            (
-                of("hosted-move", |it| it.asks_about_outage = true),
-                "on the target",
-            ),
-            (
-                of("hosted-update", |it| it.asks_about_outage = true),
-                "one replica",
-            ),
+            (of("hosted-move", |it| it.asks_about_outage = true), "on the target"),
+            (of("hosted-update", |it| it.asks_about_outage = true), "one replica"),
             (
                 of("eus-update", |it| it.reboots_single_node = true),
                 "its API and all workloads are down",
             ),
-            (
-                of("cluster-update", |it| it.reboots_only_worker = true),
-                "one worker node",
-            ),
-            (
-                of("sdn-to-ovn", |it| it.network = Some((61, 600))),
-                "about 2 min (P90 10 min)",
-            ),
+            (of("cluster-update", |it| it.reboots_only_worker = true), "one worker node"),
+            (of("sdn-to-ovn", |it| it.network = Some((61, 600))), "about 2 min (P90 10 min)"),
         ] {
             assert!(said.contains(part), "{part}: {said}");
         }

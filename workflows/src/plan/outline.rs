@@ -97,10 +97,7 @@ pub struct Outline {
     pub changes: ChangeOutline,
 }
 
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(number: &u64) -> bool {
     *number == 0
 }
@@ -125,18 +122,11 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     let path = from_results::<ResolvePath, _>(sources, |path: UpdatePath| vec![path]).pop();
     let target =
         from_results::<ResolveTarget, _>(sources, |target: UpdateTarget| vec![target]).pop();
-    let from = path
-        .as_ref()
-        .map(|path| &path.from)
-        .or(target.as_ref().map(|target| &target.from));
+    let from = path.as_ref().map(|path| &path.from).or(target.as_ref().map(|target| &target.from));
     let (p50_seconds, p90_seconds) = work(sources);
     let canaries = from_results::<ChooseWaves, _>(sources, |waves: Waves| {
         let of = |wave: Wave| Canary {
-            nodes: wave
-                .nodes
-                .iter()
-                .map(|node| node.name.to_string())
-                .collect(),
+            nodes: wave.nodes.iter().map(|node| node.name.to_string()).collect(),
             wave: wave.name,
         };
         waves.waves.into_iter().map(of).collect()
@@ -148,11 +138,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
     closes.sort_unstable();
     closes.dedup();
     // A calendar that never closes has no windows to count.
-    closes.retain(|_| {
-        plan.calendar
-            .as_ref()
-            .is_some_and(|it| !it.is_always_open())
-    });
+    closes.retain(|_| plan.calendar.as_ref().is_some_and(|it| !it.is_always_open()));
     let paused = pause(sources.draft.steps()).filter(|_| plan.calendar.is_some());
     let outline = Outline {
         windows: closes.len() as u64,
@@ -161,9 +147,7 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         cluster_name: None,
         hosted_cluster: sources.draft.options.hosted.clone().map(String::from),
         from: from.map(Release::title),
-        updates: activities::<AwaitControlPlane>(sources)
-            .filter_map(updated_to)
-            .collect(),
+        updates: activities::<AwaitControlPlane>(sources).filter_map(updated_to).collect(),
         nodes_rebooted: nodes_rebooted(sources),
         drains_every_node: activities::<AddRules>(sources)
             .any(|asked| asked.input.to().is_ok_and(|add: AddRules| add.may_drain)),
@@ -172,14 +156,11 @@ pub fn outline(sources: &PlanSources<'_>, plan: &Plan) -> Outline {
         p90_seconds,
         ends: plan.ends(),
         canaries,
-        facts: [
-            facts(sources, path.as_ref(), target.as_ref()),
-            methods::describe(&ways),
-        ]
-        .concat()
-        .into_iter()
-        .map(|(label, text)| (label.to_owned(), text))
-        .collect(),
+        facts: [facts(sources, path.as_ref(), target.as_ref()), methods::describe(&ways)]
+            .concat()
+            .into_iter()
+            .map(|(label, text)| (label.to_owned(), text))
+            .collect(),
         ways,
         changes: ChangeOutline::of(sources),
         parts: parts(sources, &plan.steps),
@@ -247,11 +228,7 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
             .iter()
             .chain(&adoption.unrendered)
             .filter(|pool| pool.waits_for_update());
-        return adoption
-            .left
-            .all()
-            .count()
-            .max(paused.map(|pool| pool.nodes as usize).sum());
+        return adoption.left.all().count().max(paused.map(|pool| pool.nodes as usize).sum());
     }
     if let Some(waiting) = changes::waiting(sources) {
         return waiting.iter().map(|change| change.reboots as usize).sum();
@@ -260,15 +237,12 @@ fn nodes_rebooted(sources: &PlanSources<'_>) -> usize {
     let mut pools = from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools])
         .pop()
         .unwrap_or_default();
-    let waited_for: Vec<_> = activities::<AwaitPool>(sources)
-        .filter_map(|asked| asked.input.to().ok())
-        .collect();
+    let waited_for: Vec<_> =
+        activities::<AwaitPool>(sources).filter_map(|asked| asked.input.to().ok()).collect();
     pools.retain(|pool| {
         updates && pool.required
             || (sources.draft.nights.iter()).any(|nights| nights.pool().name == pool.name)
-            || waited_for
-                .iter()
-                .any(|wait: &AwaitPool| wait.pool == pool.name)
+            || waited_for.iter().any(|wait: &AwaitPool| wait.pool == pool.name)
     });
     let mut rhel = super::rhel::nodes(sources);
     rhel.retain(|node| !updates && pools.iter().all(|pool| pool.name != node.pool));
@@ -286,15 +260,8 @@ fn deletions(sources: &PlanSources<'_>) -> Vec<String> {
     };
     let mut lines = vec![deletion.to_string()];
     for drain in &sources.draft.findings.drains {
-        for it in drain
-            .blockers
-            .iter()
-            .filter(|it| it.cause == BlockCause::Deleted)
-        {
-            lines.push(format!(
-                "expected: {}/{} on {}",
-                it.namespace, it.pod, drain.node
-            ));
+        for it in drain.blockers.iter().filter(|it| it.cause == BlockCause::Deleted) {
+            lines.push(format!("expected: {}/{} on {}", it.namespace, it.pod, drain.node));
         }
     }
     lines
@@ -307,35 +274,13 @@ fn facts(
 ) -> Vec<(&'static str, String)> {
     let mut facts = release_facts(path, target);
     facts.extend(
-        sources
-            .draft
-            .central
-            .iter()
-            .flat_map(of_central)
-            .map(|line| ("ovn-central", line)),
+        sources.draft.central.iter().flat_map(of_central).map(|line| ("ovn-central", line)),
     );
-    facts.extend(
-        sources
-            .draft
-            .adoption
-            .iter()
-            .flat_map(of_adoption)
-            .map(|line| ("found", line)),
-    );
-    let migrated = sources
-        .draft
-        .migration
-        .as_ref()
-        .map(|migration| migration.pools.clone());
+    facts.extend(sources.draft.adoption.iter().flat_map(of_adoption).map(|line| ("found", line)));
+    let migrated = sources.draft.migration.as_ref().map(|migration| migration.pools.clone());
     let listed =
         || from_results::<ListPools, _>(sources, |pools: Vec<PoolState>| vec![pools]).pop();
-    facts.extend(
-        migrated
-            .or_else(listed)
-            .iter()
-            .flatten()
-            .map(|pool| ("pools", of_pool(pool))),
-    );
+    facts.extend(migrated.or_else(listed).iter().flatten().map(|pool| ("pools", of_pool(pool))));
     facts.extend((sources.draft.lanes.iter()).map(|it| ("together", it.describe())));
     facts.extend(super::rhel::fact(sources));
     let workloads = sources.draft.options.extras.workloads.describe();
@@ -380,12 +325,11 @@ fn release_facts(
             format!("{}, then {}", target.from.title(), target.release.title()),
         ));
         facts.push(("update graph", target.source.clone()));
-        facts.extend(target.risks.iter().map(|risk| {
-            (
-                "risk",
-                format!("{}, {}: {}", risk.name, risk.standing(), risk.message),
-            )
-        }));
+        facts.extend(
+            target.risks.iter().map(|risk| {
+                ("risk", format!("{}, {}: {}", risk.name, risk.standing(), risk.message))
+            }),
+        );
     }
     facts
 }
@@ -394,10 +338,7 @@ fn of_pool(pool: &PoolState) -> String {
     match pool.nodes {
         0 => format!("{}: no nodes", pool.name),
         1 => format!("{}: 1 node", pool.name),
-        nodes => format!(
-            "{}: {nodes} nodes, {} at a time",
-            pool.name, pool.max_unavailable
-        ),
+        nodes => format!("{}: {nodes} nodes, {} at a time", pool.name, pool.max_unavailable),
     }
 }
 
@@ -411,10 +352,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
     else {
         return Vec::new();
     };
-    if !steps
-        .iter()
-        .any(|(_, asked)| asked.is_some_and(|asked| updated_to(asked).is_some()))
-    {
+    if !steps.iter().any(|(_, asked)| asked.is_some_and(|asked| updated_to(asked).is_some())) {
         return Vec::new();
     }
     let mut parts = Vec::new();
@@ -423,10 +361,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
         .iter()
         .rposition(|(step, asked)| step.class != Effect::Observe && !asked.is_some_and(is_hook))
     {
-        parts.push(PlanSection {
-            title: "prepare".to_owned(),
-            first_step,
-        });
+        parts.push(PlanSection { title: "prepare".to_owned(), first_step });
         first_step = last + 1;
     }
     for (place, (_, asked)) in steps.iter().enumerate().skip(first_step) {
@@ -438,17 +373,12 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
             parts.push(PlanSection { title, first_step });
         }
         let belongs = |(step, asked): &&(&PlannedStep, Option<&ActivityRequest>)| {
-            step.gate
-                .as_ref()
-                .is_some_and(|gate| gate.starts_with("layered-"))
+            step.gate.as_ref().is_some_and(|gate| gate.starts_with("layered-"))
                 || asked.is_some_and(ends_stage)
                 || asked.is_some_and(|asked| {
                     is::<AwaitWaveHealthy>(asked)
                         || resumes_hosted(asked)
-                        || asked
-                            .input
-                            .to()
-                            .is_ok_and(|it: SetMaxUnavailable| it.value.is_none())
+                        || asked.input.to().is_ok_and(|it: SetMaxUnavailable| it.value.is_none())
                             && is::<SetMaxUnavailable>(asked)
                         || sources.draft.options.settings.rounds
                             && (is::<ResumeHealthCheck>(asked)
@@ -458,10 +388,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
         first_step = place + 1 + steps[place + 1..].iter().take_while(belongs).count();
     }
     if first_step < steps.len() {
-        parts.push(PlanSection {
-            title: "finish".to_owned(),
-            first_step,
-        });
+        parts.push(PlanSection { title: "finish".to_owned(), first_step });
     }
     parts
 }
@@ -469,10 +396,7 @@ fn parts(sources: &PlanSources<'_>, steps: &[PlannedStep]) -> Vec<PlanSection> {
 fn resumes_hosted(asked: &ActivityRequest) -> bool {
     is::<InHosted<ResumeNodeHealthCheck>>(asked)
         || is::<SetPoolHealthCheck>(asked)
-            && asked
-                .input
-                .to()
-                .is_ok_and(|set: SetPoolHealthCheck| !set.paused)
+            && asked.input.to().is_ok_and(|set: SetPoolHealthCheck| !set.paused)
 }
 
 const RHEL: &str = "RHEL nodes";
@@ -487,10 +411,7 @@ fn ended_by(asked: &ActivityRequest) -> Option<String> {
     } else if is::<AwaitPool>(asked) {
         Some(format!("pool {}", asked.input.to::<AwaitPool>().ok()?.pool))
     } else if is::<ReturnPool>(asked) {
-        Some(format!(
-            "pool {}",
-            asked.input.to::<ReturnPool>().ok()?.pool
-        ))
+        Some(format!("pool {}", asked.input.to::<ReturnPool>().ok()?.pool))
     } else if is::<ReturnRhelNode>(asked) || is::<AwaitPlaybook>(asked) {
         Some(RHEL.to_owned())
     } else if is::<AwaitNodePool>(asked) {

@@ -27,10 +27,7 @@ pub(super) struct SideBySide {
 }
 
 impl SideBySide {
-    pub(super) const NONE: Self = Self {
-        slowest: Spread::ZERO,
-        overlap: Spread::ZERO,
-    };
+    pub(super) const NONE: Self = Self { slowest: Spread::ZERO, overlap: Spread::ZERO };
 
     /// The median time by which the next step of a migration prolongs it.
     pub(super) fn add(&mut self, asked: &ActivityRequest, spread: Spread) -> u64 {
@@ -74,10 +71,7 @@ pub(super) fn placed_rollouts(draft: &Draft) -> Vec<PlacedRollout> {
             continue;
         };
         if is::<FindWindow>(asked) {
-            let found = result
-                .as_ref()
-                .ok()
-                .and_then(|it| it.to::<Placement>().ok());
+            let found = result.as_ref().ok().and_then(|it| it.to::<Placement>().ok());
             close = found.map(|it| it.window.ends);
         }
         let is_phase = is::<AwaitLivePhase>(asked);
@@ -92,11 +86,7 @@ pub(super) fn placed_rollouts(draft: &Draft) -> Vec<PlacedRollout> {
             close,
             begins,
             ends: timed.ends,
-            p90: if is_phase {
-                so_far + own
-            } else {
-                so_far.max(own)
-            },
+            p90: if is_phase { so_far + own } else { so_far.max(own) },
         });
     }
     placed

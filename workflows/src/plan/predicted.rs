@@ -29,11 +29,7 @@ pub(super) fn names_peer(input: &Value) -> bool {
 
 /// `None` for another activity.
 pub(super) fn input<A: ClusterActivity>(asked: &ActivityRequest) -> Option<A> {
-    if is::<A>(asked) {
-        asked.input.to().ok()
-    } else {
-        None
-    }
+    if is::<A>(asked) { asked.input.to().ok() } else { None }
 }
 
 /// An activity's predicted results, in order.

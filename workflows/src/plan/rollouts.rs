@@ -91,11 +91,7 @@ impl<'a> PlannedRollouts<'a> {
         let is_hidden = self.hidden.contains(&seen.pool);
         let mut after = PoolProgress { waiting: 0, ..seen };
         after.under_way.clear();
-        Some(RolledPool {
-            after,
-            takes: ends.since(now),
-            is_hidden,
-        })
+        Some(RolledPool { after, takes: ends.since(now), is_hidden })
     }
 
     fn place_lanes(&mut self, now: Timestamp, side_pools: &[PoolName]) {

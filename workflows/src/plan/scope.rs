@@ -119,10 +119,7 @@ impl PlanScope {
         plan: &Plan,
         listed: &[(usize, &ActivityRequest)],
     ) -> Self {
-        let mut scope = Self {
-            options: digest_of_options(sources.input),
-            ..Self::default()
-        };
+        let mut scope = Self { options: digest_of_options(sources.input), ..Self::default() };
         // How often a hook runs depends on the time. The options cover the hooks.
         let writes = listed
             .iter()
@@ -164,11 +161,7 @@ impl PlanScope {
     }
 
     fn add_release(&mut self, release: &Release) {
-        self.add(format!(
-            "{RELEASE}{} ({})",
-            release.version,
-            release.digest()
-        ));
+        self.add(format!("{RELEASE}{} ({})", release.version, release.digest()));
     }
 
     fn add_releases(&mut self, sources: &PlanSources<'_>) {
@@ -215,10 +208,7 @@ impl PlanScope {
     fn add_pools(&mut self, sources: &PlanSources<'_>) {
         let draft = sources.draft;
         let migrated = draft.migration.iter().flat_map(|it| it.pools.clone());
-        for pool in results::<ListPools>(&draft.dry_run)
-            .flatten()
-            .chain(migrated)
-        {
+        for pool in results::<ListPools>(&draft.dry_run).flatten().chain(migrated) {
             let name = &pool.name;
             let at_once = &pool.max_unavailable;
             self.add(format!("pool {name}, {at_once} at a time"));
@@ -400,20 +390,14 @@ mod tests {
         assert_eq!(scope(2).news(&scope(1)), [""; 0]);
         assert_eq!(PlanScope::default().news(&scope(2)), [""; 0]);
         let news = scope(1).news(&scope(2)).concat();
-        assert!(
-            news.contains("2 at a time, but was approved for 1"),
-            "{news}"
-        );
+        assert!(news.contains("2 at a time, but was approved for 1"), "{news}");
     }
 
     #[test]
     fn another_target_is_news_unless_the_approval_covers_none() {
         let [old, new] = ["a", "b"].map(|it| format!("{TARGET}worker: {it}"));
         let plan = |lines: &[&str]| {
-            let mut plan = Plan {
-                scope: scope(lines, 4),
-                ..Plan::default()
-            };
+            let mut plan = Plan { scope: scope(lines, 4), ..Plan::default() };
             plan.digest = plan.digest_of_content();
             plan
         };
@@ -439,10 +423,7 @@ mod tests {
         assert_eq!(name("release-pool-worker"), "release-pool-worker");
         assert_eq!(rest.name_of_gate(&whole, "ack-hop-1"), None);
         let newer = scope(&[EUS[1], "release 4.18 (pinned before its hop)"], 4);
-        assert_eq!(
-            whole.name_of_gate(&newer, "ack-hop-1").unwrap(),
-            "ack-hop-2"
-        );
+        assert_eq!(whole.name_of_gate(&newer, "ack-hop-1").unwrap(), "ack-hop-2");
         let beyond = [EUS[2], "release 4.19.3 (d)", "release 4.20.1 (e)"];
         for other in [scope(&beyond, 4), scope(&beyond[..2], 4)] {
             assert_eq!(whole.name_of_gate(&other, "ack-hop-1"), None);

@@ -68,9 +68,8 @@ pub(super) fn has_no_hops(sources: &PlanSources<'_>) -> bool {
 
 /// Whether a plan lists it.
 pub fn is_step(asked: &ActivityRequest) -> bool {
-    let short_read = ["read-", "list-", "find-"]
-        .iter()
-        .any(|prefix| asked.activity.starts_with(prefix));
+    let short_read =
+        ["read-", "list-", "find-"].iter().any(|prefix| asked.activity.starts_with(prefix));
     !(short_read && asked.class == Effect::Observe)
 }
 

@@ -30,10 +30,7 @@ pub(super) fn steps<'a>(
                 expected_at: Some(timed.begins),
                 ..PlannedStep::new(format!("gate {gate}"), "")
             }),
-            DryRunStep::Activity {
-                asked,
-                result: Ok(output),
-            } if is::<FindWindow>(asked) => {
+            DryRunStep::Activity { asked, result: Ok(output) } if is::<FindWindow>(asked) => {
                 let wait = wait_for_window(timed.begins, asked, output);
                 // A step that waited is placed once more when its window opens.
                 steps.extend(

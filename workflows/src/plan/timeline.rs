@@ -57,12 +57,7 @@ impl<'a> RunTimeline<'a> {
             }
             parts.push(part);
         }
-        Some(Self {
-            settings,
-            begins,
-            parts,
-            lanes: draft.lanes.as_ref(),
-        })
+        Some(Self { settings, begins, parts, lanes: draft.lanes.as_ref() })
     }
 
     /// The pools that roll in rounds.

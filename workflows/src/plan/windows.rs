@@ -24,11 +24,7 @@ impl WindowFinder {
         find: &FindWindow,
         now: Timestamp,
     ) -> Result<Placement, ActivityError> {
-        if self
-            .last
-            .as_ref()
-            .is_none_or(|(step, _)| *step != find.step)
-        {
+        if self.last.as_ref().is_none_or(|(step, _)| *step != find.step) {
             self.missed_after_seconds.clear();
         }
         // In the first window that it missed, other steps may have come before its checks.
@@ -36,10 +32,8 @@ impl WindowFinder {
         if let Some(checks) = misses.iter().min()
             && misses.len() > 1
         {
-            let with_checks = FindWindow {
-                need_seconds: find.need_seconds + checks,
-                ..find.clone()
-            };
+            let with_checks =
+                FindWindow { need_seconds: find.need_seconds + checks, ..find.clone() };
             with_checks.place(now)?;
         }
         let placement = find.place(now)?;

@@ -52,10 +52,7 @@ pub(super) struct AlertState {
 
 impl AlertState {
     pub(super) fn new(run_began: Timestamp) -> Self {
-        Self {
-            run_began,
-            ..Self::default()
-        }
+        Self { run_began, ..Self::default() }
     }
 }
 
@@ -79,8 +76,7 @@ impl Run {
         };
         let was_checked = std::mem::replace(&mut self.state().alerts.is_checked, true);
         if !was_checked && (settings.reads() || settings.silence.is_some()) {
-            self.step_or_warn(FindAlerts { settings }, not_checked)
-                .await?;
+            self.step_or_warn(FindAlerts { settings }, not_checked).await?;
         }
         let mut settles = self.state().alerts.has_disturbed;
         while let Some(find) = self.find_blocking(name, settles) {
@@ -99,8 +95,7 @@ impl Run {
                  step only, and checks for others. Rejecting ends the run.",
                 news.join("\n- ")
             );
-            self.ask_with_news(&format!("alerts-{name}"), question, &news)
-                .await?;
+            self.ask_with_news(&format!("alerts-{name}"), question, &news).await?;
             let mut approved = self.approved_alerts(name);
             approved.extend(found.into_iter().map(|it| it.subject));
             self.state().alerts.approved = (name.to_owned(), approved);
@@ -236,11 +231,7 @@ impl Run {
         let at = self.now();
         let alerts = &mut self.state().alerts;
         alerts.is_disturbing = false;
-        alerts.baseline = Some(Baseline {
-            at,
-            firing,
-            ..baseline
-        });
+        alerts.baseline = Some(Baseline { at, firing, ..baseline });
         Ok(())
     }
 

@@ -35,9 +35,7 @@ impl Disruption<'_> {
             return Ok(Chance::NotBefore(undated));
         }
         if let Some(freeze) = run.freeze_within(self.needs) {
-            return Ok(Chance::NotBefore(
-                freeze.until.map_or(undated, Timestamp::from),
-            ));
+            return Ok(Chance::NotBefore(freeze.until.map_or(undated, Timestamp::from)));
         }
         if !shared.is_past(run) && !shared.is_rescheduled(run) {
             return Ok(Chance::Now(shared));
@@ -66,22 +64,13 @@ impl Disruption<'_> {
 
 impl Run {
     pub(crate) fn word(&self) -> WordOnTime {
-        WordOnTime {
-            revision: self.revision(),
-            is_paused: self.is_paused_after(0),
-        }
+        WordOnTime { revision: self.revision(), is_paused: self.is_paused_after(0) }
     }
 
     /// Waits until it has changed. This is no command, so use it only in a race with one.
     pub(crate) async fn word_after(&self, seen: WordOnTime) {
         // The workflow is polled after each pause and each signal.
-        std::future::poll_fn(|_| {
-            if self.word() == seen {
-                Poll::Pending
-            } else {
-                Poll::Ready(())
-            }
-        })
-        .await;
+        std::future::poll_fn(|_| if self.word() == seen { Poll::Pending } else { Poll::Ready(()) })
+            .await;
     }
 }

@@ -26,14 +26,8 @@ pub const ASKS_AGAIN_AFTER: Duration = Duration::from_hours(24);
 
 /// The checks whose findings the cluster itself waits for in a hop, and what would end that wait.
 const HOLD_UP_HOPS: [(&str, &str); 2] = [
-    (
-        "operators",
-        "the new release cures the operator: a hop needs every operator",
-    ),
-    (
-        "budgets",
-        "someone relaxes the PDB: a hop drains the control-plane nodes",
-    ),
+    ("operators", "the new release cures the operator: a hop needs every operator"),
+    ("budgets", "someone relaxes the PDB: a hop drains the control-plane nodes"),
 ];
 
 #[derive(Default)]
@@ -178,11 +172,7 @@ impl Run {
         let mut has_any = false;
         for signal in signals.iter().skip(seen) {
             // The engine has dealt with a gate that was still to come.
-            if let Ok(WithdrawnApproval {
-                gate,
-                is_passed: true,
-                ..
-            }) = signal.to()
+            if let Ok(WithdrawnApproval { gate, is_passed: true, .. }) = signal.to()
                 && gate.starts_with(DESPITE_GATE)
             {
                 self.undo_answer(&gate);
@@ -201,21 +191,11 @@ impl Run {
 
     fn undo_answer(&self, gate: &str) {
         // Without a runner, the answer and its withdrawal arrive together.
-        let is_unread = self
-            .state()
-            .despite
-            .open
-            .as_ref()
-            .is_some_and(|it| it.name == gate);
+        let is_unread = self.state().despite.open.as_ref().is_some_and(|it| it.name == gate);
         if is_unread {
             self.close_despite_gate();
         }
-        let findings = self
-            .state()
-            .despite
-            .answered
-            .remove(gate)
-            .unwrap_or_default();
+        let findings = self.state().despite.answered.remove(gate).unwrap_or_default();
         let mut reopened = AcceptedFindings::new();
         for Obstacle { key, .. } in &findings {
             self.state().despite.rejected.remove(key);

@@ -60,11 +60,7 @@ impl Run {
     ) -> Disruption<'_> {
         Disruption {
             run: self,
-            stage: Stage {
-                kind: StageKind::Step,
-                name: name.into(),
-                what: what.into(),
-            },
+            stage: Stage { kind: StageKind::Step, name: name.into(), what: what.into() },
             is_own_stage: true,
             lead: Duration::ZERO,
             relies_on: None,

@@ -231,11 +231,7 @@ impl Run {
 
     fn record_undo(&self, text: &str, prior: impl Serialize, undo: HookStep) -> WorkflowResult<()> {
         let HookContext { hook, step, .. } = &undo.context;
-        let change = Change::new(
-            &key_of(hook, step),
-            format!("{HOOK}{hook}: {text}"),
-            Rank::Hook,
-        );
+        let change = Change::new(&key_of(hook, step), format!("{HOOK}{hook}: {text}"), Rank::Hook);
         self.change(change.with_prior(prior), |run| async move {
             if let Some(note) = run.why_it_stays(&undo) {
                 run.note(note);
@@ -260,13 +256,9 @@ impl Run {
         if let Some(why) = stay_because {
             Some(format!("The hook {hook} stays in force: {why}."))
         } else if is_patch && self.has_left(Rank::Pool) {
-            Some(format!(
-                "The patch of hook {hook} stays in force, because pools stay paused."
-            ))
+            Some(format!("The patch of hook {hook} stays in force, because pools stay paused."))
         } else if is_patch && self.extras.hooks.left_patches.contains_key(hook) {
-            Some(format!(
-                "The patch of hook {hook} stays in force, as an earlier run left it."
-            ))
+            Some(format!("The patch of hook {hook} stays in force, as an earlier run left it."))
         } else {
             None
         }
@@ -356,9 +348,7 @@ impl Run {
             let is_left = matches!(outcome, Err(WorkflowError::Cancelled));
             if is_left && self.patched_onward(Patch::RequestsAreNamed) {
                 let command = job.stop_command(hook);
-                self.note(format!(
-                    "The Job of hook {hook} may go on. To stop it: {command}"
-                ));
+                self.note(format!("The Job of hook {hook} may go on. To stop it: {command}"));
             }
         }
         match self.send(step, HookTask::ReleaseJob).await {
@@ -384,10 +374,7 @@ impl Run {
             }
             let why = "the object had these values already, so they stay; if an earlier run left \
                        them, `windlass leftovers` says how to revert them";
-            return Ok(HookOutput {
-                unfinished: Some(why.to_owned()),
-                ..HookOutput::default()
-            });
+            return Ok(HookOutput { unfinished: Some(why.to_owned()), ..HookOutput::default() });
         }
         self.record_patch(patch, step, &prior)?;
         let output = self.send(step, HookTask::Patch(prior.clone())).await?;
@@ -406,10 +393,7 @@ impl Run {
         if step.context.step == WHOLE_RUN && !step.is_rehearsal && patch.can_be_kept(all) {
             let hook = step.context.hook.clone();
             let patch = patch.clone();
-            self.keep(
-                key_of(&hook, WHOLE_RUN),
-                &KeepHookPatch { hook, patch, prior },
-            );
+            self.keep(key_of(&hook, WHOLE_RUN), &KeepHookPatch { hook, patch, prior });
         }
     }
 
@@ -427,10 +411,7 @@ impl Run {
 
     /// Runs one step. A cancellation stops it only if it is new work.
     async fn send(&self, step: &HookStep, task: HookTask) -> WorkflowResult<HookOutput> {
-        let step = HookStep {
-            task,
-            ..step.clone()
-        };
+        let step = HookStep { task, ..step.clone() };
         let is_new_work = step.is_new_work();
         let is_job = matches!(step.work.action, HookAction::Job(_));
         for _ in 0..MAX_CANCELLED_CALLS {

@@ -60,11 +60,7 @@ impl From<Exception> for Precondition {
 
 impl<S: RecheckSubject> From<&S> for Precondition {
     fn from(subject: &S) -> Self {
-        let intent = if subject.is_repair() {
-            Intent::Repair
-        } else {
-            Intent::Work
-        };
+        let intent = if subject.is_repair() { Intent::Repair } else { Intent::Work };
         Self(Some(Arc::new(subject.clone())), intent)
     }
 }
@@ -141,9 +137,7 @@ impl Precondition {
         run: &Run,
     ) -> WorkflowResult<Option<Rechecked>> {
         let now = run.now();
-        let fresh = self
-            .passed_at(run)
-            .filter(|at| now.since(*at) <= CHECKS_HOLD);
+        let fresh = self.passed_at(run).filter(|at| now.since(*at) <= CHECKS_HOLD);
         self.recheck_unless_passed(run, fresh.unwrap_or(now)).await
     }
 

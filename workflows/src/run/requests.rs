@@ -40,9 +40,11 @@ impl Run {
         name: &str,
         text: impl FnOnce(&Run) -> String + Clone + Send + Sync + 'static,
     ) {
-        self.on_end(&key(name), Rank::Advice, |run| async move {
-            Ok(run.note_request(&text(&run)))
-        });
+        self.on_end(
+            &key(name),
+            Rank::Advice,
+            |run| async move { Ok(run.note_request(&text(&run))) },
+        );
     }
 
     /// The controller has carried it out, or it was never made.

@@ -7,9 +7,8 @@ use super::{NEWS, Run};
 use crate::activities::{Activities, cards};
 use crate::calendar::{self, CALENDAR_SIGNAL, CalendarChange};
 
-pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(
-    cards! { windows::{FindClose, FindMoreTime} },
-)];
+pub(crate) const ACTIVITIES: &[Activities] =
+    &[Activities::Conditional(cards! { windows::{FindClose, FindMoreTime} })];
 
 #[derive(Default)]
 pub(super) struct Changes {
@@ -93,10 +92,7 @@ impl Run {
         };
         let mut lifted = accepted.blackouts.clone();
         lifted.retain(|blackout| !wanted.blackouts.contains(blackout));
-        let compare = FindMoreTime {
-            accepted,
-            wanted: wanted.clone(),
-        };
+        let compare = FindMoreTime { accepted, wanted: wanted.clone() };
         let Some(first) = self.step(compare).await? else {
             return Ok(true);
         };
@@ -115,8 +111,7 @@ impl Run {
             listed("Its blackouts", &wanted.blackouts)
         );
         // The gate `calendar-N` opens when a changed calendar gives the run more time.
-        self.ask_unless_rescheduled(Gate::new(name, question), is_answered, number)
-            .await
+        self.ask_unless_rescheduled(Gate::new(name, question), is_answered, number).await
     }
 
     /// Waits at a gate that closes by itself when the calendar has had more than `changes`. Returns

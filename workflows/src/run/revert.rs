@@ -86,10 +86,7 @@ impl Rank {
         use Rank::{MachineHealthCheck, NodeHealthCheck, Pool, Wave};
         if matches!(self, Pool | Wave | MachineHealthCheck | NodeHealthCheck) {
             keys.sort_by(|a, b| a.split('/').cmp(b.split('/')));
-        } else if matches!(
-            self,
-            Self::EtcdData | Self::Replicas | Self::HostedPause | Self::Hook
-        ) {
+        } else if matches!(self, Self::EtcdData | Self::Replicas | Self::HostedPause | Self::Hook) {
             keys.reverse();
         }
     }
@@ -107,24 +104,12 @@ pub(crate) struct Change<P> {
 
 impl Change<()> {
     pub(crate) fn new(key: &str, text: String, rank: Rank) -> Self {
-        Self {
-            key: key.to_owned(),
-            text,
-            prior: (),
-            rank,
-        }
+        Self { key: key.to_owned(), text, prior: (), rank }
     }
 
     pub(crate) fn with_prior<P>(self, prior: P) -> Change<P> {
-        let Self {
-            key, text, rank, ..
-        } = self;
-        Change {
-            key,
-            text,
-            prior,
-            rank,
-        }
+        let Self { key, text, rank, .. } = self;
+        Change { key, text, prior, rank }
     }
 }
 
@@ -187,9 +172,7 @@ impl Run {
         change: Change<impl Serialize>,
         undo: impl ClusterActivity,
     ) -> WorkflowResult<()> {
-        self.change(change, |run| async move {
-            run.undo(undo).await.map(|_| Reverted::Done)
-        })
+        self.change(change, |run| async move { run.undo(undo).await.map(|_| Reverted::Done) })
     }
 
     /// Runs the step of a revert, and reports what that leaves to others.
@@ -220,8 +203,7 @@ impl Run {
 
     pub(crate) fn own_pauses(&self, pool: &PoolName) -> Option<OwnPauses> {
         let taken_over = self.state().taken_pauses.get(pool).cloned();
-        self.patched_onward(Patch::LaterPausesStay)
-            .then_some(OwnPauses { taken_over })
+        self.patched_onward(Patch::LaterPausesStay).then_some(OwnPauses { taken_over })
     }
 
     /// Makes a change that the run relies on. If another actor undoes it, the worker records that
@@ -298,10 +280,7 @@ impl Run {
     }
 
     pub(crate) fn has_pending(&self, ranks: &[Rank]) -> bool {
-        self.state()
-            .reverts
-            .iter()
-            .any(|it| ranks.contains(&it.rank))
+        self.state().reverts.iter().any(|it| ranks.contains(&it.rank))
     }
 
     /// The keys of a rank that have not been reverted, in the order in which they will be.
@@ -327,9 +306,7 @@ impl Run {
     }
 
     pub(crate) async fn revert_one(&self, key: &str) -> WorkflowResult<()> {
-        let found = (self.state().reverts.iter())
-            .find(|revert| revert.key == key)
-            .cloned();
+        let found = (self.state().reverts.iter()).find(|revert| revert.key == key).cloned();
         let Some(revert) = found else {
             return Ok(());
         };

@@ -23,10 +23,7 @@ impl Revision {
 
 impl Run {
     pub(super) fn revision(&self) -> Revision {
-        Revision {
-            calendar: self.calendar_changes(),
-            freezes: self.unread(STOPS_SIGNAL).len(),
-        }
+        Revision { calendar: self.calendar_changes(), freezes: self.unread(STOPS_SIGNAL).len() }
     }
 
     /// Waits until the calendar or the freezes have changed. Use it only in a race with a command.

@@ -32,9 +32,8 @@ use crate::activities::{Activities, cards};
 use crate::patch::Patch;
 
 /// A run does without their permissions, so no role or preflight derives from this list.
-pub(crate) const ACTIVITIES: &[Activities] = &[Activities::Conditional(
-    cards! { openshift::workloads::{FindWorkloads, WatchWorkloads} },
-)];
+pub(crate) const ACTIVITIES: &[Activities] =
+    &[Activities::Conditional(cards! { openshift::workloads::{FindWorkloads, WatchWorkloads} })];
 
 /// A disruption lists all pods again after so long a rest, and in any case after so long. That comes
 /// to once in a window.
@@ -374,17 +373,9 @@ impl Run {
             let _listing = Listing::begin(self);
             let must_read = may_ask && self.extras.workloads.must_read();
             let comparison = self.state().worse.comparison.clone();
-            let step = self.step(FindWorkloads {
-                comparison,
-                awaits,
-                must_read,
-            });
+            let step = self.step(FindWorkloads { comparison, awaits, must_read });
             let step = step.fail_when_exhausted();
-            let outcome = if must_read {
-                step.or_ask(WORKLOAD_CHECK).await
-            } else {
-                step.await
-            };
+            let outcome = if must_read { step.or_ask(WORKLOAD_CHECK).await } else { step.await };
             match outcome {
                 Ok(Some(read)) => {
                     let state = &mut self.state().worse;

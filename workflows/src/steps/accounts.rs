@@ -23,22 +23,14 @@ pub const UNASKED_SIGNAL: &str = "nodes-unasked";
 
 /// What the watches of an update have found, if the event records that.
 pub fn news_in(event: &Event) -> Option<Undone> {
-    let news = |key: &str, what| Undone {
-        key: key.to_owned(),
-        what,
-    };
+    let news = |key: &str, what| Undone { key: key.to_owned(), what };
     let unasked = |json: &Json| Some(news(UNASKED_SIGNAL, json.to::<Unasked>().ok()?.what));
-    if let Event::ActivityScheduled {
-        activity, input, ..
-    } = event
+    if let Event::ActivityScheduled { activity, input, .. } = event
         && activity == ReportUnasked::NAME.as_str()
     {
         return unasked(input);
     }
-    let Event::SignalReceived {
-        signal, payload, ..
-    } = event
-    else {
+    let Event::SignalReceived { signal, payload, .. } = event else {
         return None;
     };
     match signal.as_str() {
@@ -68,10 +60,7 @@ struct State {
 
 impl Accounts {
     pub(crate) fn new(run: &Run) -> Self {
-        Self {
-            run: run.clone(),
-            state: Arc::default(),
-        }
+        Self { run: run.clone(), state: Arc::default() }
     }
 
     pub(crate) async fn begin(&self, opened: Opened) -> WorkflowResult<()> {
@@ -82,14 +71,13 @@ impl Accounts {
         }
         // The run owns this closure, which must not own the run.
         let state = self.state.clone();
-        self.run
-            .on_end(UNASKED_SIGNAL, Rank::Accounts, |run| async move {
-                let accounts = Self { run, state };
-                accounts.state().is_ending = true;
-                accounts.settle().await?;
-                accounts.run.stop_keeping(UNASKED_SIGNAL);
-                Ok(Reverted::Done)
-            });
+        self.run.on_end(UNASKED_SIGNAL, Rank::Accounts, |run| async move {
+            let accounts = Self { run, state };
+            accounts.state().is_ending = true;
+            accounts.settle().await?;
+            accounts.run.stop_keeping(UNASKED_SIGNAL);
+            Ok(Reverted::Done)
+        });
         Ok(())
     }
 
@@ -144,10 +132,7 @@ impl Accounts {
         before: &PoolProgress,
         after: &PoolProgress,
     ) -> WorkflowResult<()> {
-        let chosen = after
-            .under_way
-            .keys()
-            .filter(|it| !before.under_way.contains_key(it));
+        let chosen = after.under_way.keys().filter(|it| !before.under_way.contains_key(it));
         let has_seen_all = after.waiting as usize + chosen.count() == before.waiting as usize;
         if has_seen_all && after.target == before.target {
             self.note_round(after, after.under_way.len());
@@ -161,11 +146,8 @@ impl Accounts {
             for node in seen.under_way.keys() {
                 ledger.note_sent(node, &seen.target);
             }
-            ledger.opened = Opened::Round {
-                pool: seen.pool.clone(),
-                target: seen.target.clone(),
-                taken,
-            };
+            ledger.opened =
+                Opened::Round { pool: seen.pool.clone(), target: seen.target.clone(), taken };
         });
     }
 

@@ -119,13 +119,9 @@ fn take_over_and_resume(run: &Run) -> Boxed<'_, bool> {
             return resume_if_nodes_rest(run).await;
         }
         // If nodes are still under way at the unpause, a later pause must find them at any step too.
-        run.lift_while_waiting(Hindrance {
-            is_left: true,
-            ..hindrance(Reboots::Over)
-        });
+        run.lift_while_waiting(Hindrance { is_left: true, ..hindrance(Reboots::Over) });
         let _own_steps = run.block_rest();
-        run.as_revert(Box::pin(pause_each(run, Reboots::Over)))
-            .await?;
+        run.as_revert(Box::pin(pause_each(run, Reboots::Over))).await?;
         resume_if_nodes_rest(run).await
     })
 }
@@ -200,10 +196,7 @@ pub(crate) async fn resume_left_health_checks(run: &Run) -> WorkflowResult<()> {
 pub(crate) fn leave_health_checks(run: &Run, why: &str) {
     run.settle(PENDING_REBOOTS);
     let keys = RANKS.map(|rank| run.leave(rank));
-    let names = keys
-        .iter()
-        .flatten()
-        .filter_map(|key| key.split('/').nth(1));
+    let names = keys.iter().flatten().filter_map(|key| key.split('/').nth(1));
     match names.collect::<Vec<_>>().join(", ").as_str() {
         "" => run.note(why),
         names => run.note(format!("{why} ({names})")),
@@ -234,15 +227,7 @@ async fn spare_rebooting_nodes(run: Run) -> WorkflowResult<Reverted> {
 /// Whether this change is the pause of a machine or node health check, also of a hosted cluster.
 pub fn is_health_check_pause(key: &str) -> bool {
     let parts: Vec<&str> = key.split('/').collect();
-    matches!(
-        parts[..],
-        [
-            ..,
-            "machine-health-check" | "node-health-check",
-            _,
-            "paused"
-        ]
-    )
+    matches!(parts[..], [.., "machine-health-check" | "node-health-check", _, "paused"])
 }
 
 fn machine_check_key(name: &HealthCheckName) -> String {
@@ -297,13 +282,7 @@ async fn pause_check(
 ) -> WorkflowResult<()> {
     record()?;
     let mut step = run.step(pause.clone()).into_future();
-    let resumed = poll_fn(|_| {
-        if is_pending(run, key) {
-            Poll::Pending
-        } else {
-            Poll::Ready(())
-        }
-    });
+    let resumed = poll_fn(|_| if is_pending(run, key) { Poll::Pending } else { Poll::Ready(()) });
     let ended = match run.race(&mut step, resumed).await {
         Either::First(paused) if is_pending(run, key) => {
             return paused.map(|_| run.keep_unless_stopped(key.to_owned(), pause));

@@ -16,8 +16,7 @@ pub(crate) async fn cordon(run: &Run, node: &NodeName) -> WorkflowResult<()> {
     let key = cordon_key(node);
     let change = Change::new(&key, cordon_text(node), Rank::Cordon);
     run.change_undone_by(change, UncordonNode { node: node.clone() })?;
-    run.make_and_keep(key, CordonNode { node: node.clone() })
-        .await
+    run.make_and_keep(key, CordonNode { node: node.clone() }).await
 }
 
 /// Evicts all its pods, which starts the disruption. Fails as a step does if some stay.
@@ -26,11 +25,7 @@ pub(crate) async fn drain(
     node: &NodeName,
     clearance: &Clearance<'_>,
 ) -> WorkflowResult<()> {
-    let drain = DrainNode {
-        node: node.clone(),
-        limit_minutes: DRAIN_MINUTES,
-        evicts_bare: true,
-    };
+    let drain = DrainNode { node: node.clone(), limit_minutes: DRAIN_MINUTES, evicts_bare: true };
     let summary = drain.summary();
     let drained = run.step(drain).starts(clearance).interruptible().await?;
     if !drained.is_blocked {

@@ -76,9 +76,7 @@ pub(crate) fn hold_pool(
     run.change(change, move |run| async move {
         if found_paused && run.patched(Patch::FoundPausedStaysPaused) {
             run.settle(&pool_key(&pool));
-            run.note(format!(
-                "Pool {pool} is still paused, as it was before this run."
-            ));
+            run.note(format!("Pool {pool} is still paused, as it was before this run."));
             return Ok(Reverted::Left);
         }
         Ok(match run.undo(return_pool(&run, &pool)).await? {
@@ -149,23 +147,14 @@ pub(crate) fn hold_size(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
         "maxUnavailable of pool {pool} is changed. To put it back by hand: oc edit mcp/{pool}; \
          its annotation {CHANGED} has the earlier value"
     );
-    let back = SetMaxUnavailable {
-        pool: pool.clone(),
-        value: None,
-    };
-    run.change_undone_by(
-        Change::new(&size_key(pool), text, Rank::MaxUnavailable),
-        back,
-    )
+    let back = SetMaxUnavailable { pool: pool.clone(), value: None };
+    run.change_undone_by(Change::new(&size_key(pool), text, Rank::MaxUnavailable), back)
 }
 
 /// Gives a pool a `maxUnavailable` for its rollout, and keeps others from raising it.
 pub(crate) async fn resize_pool(run: &Run, pool: &PoolName, value: &str) -> WorkflowResult<()> {
     hold_size(run, pool)?;
-    let resize = SetMaxUnavailable {
-        pool: pool.clone(),
-        value: Some(value.to_owned()),
-    };
+    let resize = SetMaxUnavailable { pool: pool.clone(), value: Some(value.to_owned()) };
     let step = run.step(resize.clone());
     step.or_ask(format!("rollout-{pool}")).await?;
     run.keep(size_key(pool), &resize);
@@ -190,10 +179,7 @@ pub(crate) async fn close_pool(run: &Run, pool: &PoolState) -> WorkflowResult<()
 }
 
 fn pause(pool: &PoolState) -> PausePool {
-    PausePool {
-        pool: pool.name.clone(),
-        even_required: false,
-    }
+    PausePool { pool: pool.name.clone(), even_required: false }
 }
 
 /// These pools are unpaused, and roll until the request [`UNPAUSE`] is settled.
@@ -241,9 +227,7 @@ pub(crate) fn can_be_paused(pool: &PoolState) -> bool {
 /// Whether the only node is a control-plane node.
 pub(crate) fn is_single_node(pools: &[PoolState]) -> bool {
     let mut with_nodes = pools.iter().filter(|pool| pool.nodes > 0);
-    with_nodes
-        .next()
-        .is_some_and(|pool| pool.name.as_str() == MASTER && pool.nodes == 1)
+    with_nodes.next().is_some_and(|pool| pool.name.as_str() == MASTER && pool.nodes == 1)
         && with_nodes.next().is_none()
 }
 
@@ -259,10 +243,9 @@ pub fn paused_pool(key: &str) -> Option<&str> {
 pub(crate) fn pool_text(pool: &PoolState) -> String {
     let PoolState { name, pause, .. } = pool;
     let found = match pause {
-        Some(PoolPause { by, since }) => format!(
-            " (by {by} since {})",
-            since.to_datetime().format("%Y-%m-%d %H:%M UTC")
-        ),
+        Some(PoolPause { by, since }) => {
+            format!(" (by {by} since {})", since.to_datetime().format("%Y-%m-%d %H:%M UTC"))
+        }
         None if pool.paused => " (since before this run)".to_owned(),
         None => String::new(),
     };
@@ -304,10 +287,8 @@ mod tests {
             pool("infra", 3, false),
             pool("empty", 0, false),
         ];
-        let changes: Vec<PoolName> = pools_to_pause(pools)
-            .into_iter()
-            .map(|pool| pool.name)
-            .collect();
+        let changes: Vec<PoolName> =
+            pools_to_pause(pools).into_iter().map(|pool| pool.name).collect();
         assert_eq!(changes, ["infra".into(), "worker".into()]);
     }
 }

@@ -89,11 +89,7 @@ impl<'r, 'c> Rounds<'r, 'c> {
         clearance: &'r Clearance<'c>,
         pools: Vec<RollingPool<'r>>,
     ) -> Self {
-        Self {
-            run,
-            clearance,
-            pools,
-        }
+        Self { run, clearance, pools }
     }
 
     /// Runs the hooks, and pauses the health checks.
@@ -139,10 +135,7 @@ impl<'r, 'c> Rounds<'r, 'c> {
     /// The index of the first pool in each lane that passes the test.
     fn first_in_lanes(&self, test: fn(&RollingPool<'r>) -> bool) -> Vec<usize> {
         let first = |lane| (self.pools.iter()).position(|it| it.lane == lane && test(it));
-        [Lane::Main, Lane::Side]
-            .into_iter()
-            .filter_map(first)
-            .collect()
+        [Lane::Main, Lane::Side].into_iter().filter_map(first).collect()
     }
 
     /// The pools whose turn it is in their lanes.
@@ -388,10 +381,7 @@ mod tests {
 
     #[test]
     fn a_few_nodes_only_raise_the_estimate_and_five_replace_it() {
-        let estimates = Estimates {
-            node: Spread::minutes(18, 28),
-            ..Estimates::default()
-        };
+        let estimates = Estimates { node: Spread::minutes(18, 28), ..Estimates::default() };
         let needs = RoundNeeds::new(&estimates, Some(4 * 3600), 10);
         for (took, expected) in [
             (&[][..], 30),

@@ -80,11 +80,7 @@ impl Rollout<'_> {
     ) -> WorkflowResult<()> {
         let run = self.workers.run;
         let settings = self.workers.settings;
-        let OverduePod {
-            pod,
-            since,
-            grace_seconds,
-        } = overdue;
+        let OverduePod { pod, since, grace_seconds } = overdue;
         watch.since = since;
         watch.held_back = None;
         let is_checked = run.patched_onward(Patch::DeletionsAreChecked);
@@ -125,10 +121,8 @@ impl Rollout<'_> {
             return Ok(());
         }
         let clearance = disruption.ready(basis).await?;
-        let step = run.step(DeleteBlockingPod {
-            deletion: watch.deletion.clone(),
-            pod: pod.clone(),
-        });
+        let step =
+            run.step(DeleteBlockingPod { deletion: watch.deletion.clone(), pod: pod.clone() });
         let step = step.approved(&self.approval).starts(&clearance);
         let (outcome, may_have_begun) = step.fail_when_exhausted().traced().await;
         let line = match outcome {

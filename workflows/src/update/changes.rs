@@ -65,12 +65,7 @@ impl Changes {
         found: Vec<WaitingChange>,
         settings: &UpdateSettings,
     ) -> Self {
-        Self {
-            planned,
-            found,
-            keeps_paused: settings.keep_paused,
-            endings: Mutex::default(),
-        }
+        Self { planned, found, keeps_paused: settings.keep_paused, endings: Mutex::default() }
     }
 
     /// Whether the run also finishes an update that was stopped.
@@ -92,10 +87,7 @@ impl Changes {
         if !settings.left_paused.is_empty() && !self.found.iter().any(is_untouched) {
             return Ok(Vec::new());
         }
-        let choose = ChooseWaves {
-            spec: spec.clone(),
-            starts_paused: true,
-        };
+        let choose = ChooseWaves { spec: spec.clone(), starts_paused: true };
         canary::form(run, choose).await
     }
 
@@ -134,11 +126,7 @@ impl Changes {
             let pool = wave.source.clone();
             let key = format!("{KEPT_SOURCE}{pool}");
             run.on_end(&key, Rank::Wave, |run| async move {
-                let keep = SettlePool {
-                    own: run.own_pauses(&pool),
-                    pool,
-                    is_kept: true,
-                };
+                let keep = SettlePool { own: run.own_pauses(&pool), pool, is_kept: true };
                 run.step(keep).await.map(|_| Reverted::Done)
             });
         }
@@ -195,10 +183,7 @@ impl Changes {
     ) -> WorkflowResult<ChangeAtGate> {
         let planned = |name: &PoolName| self.planned.iter().find(|it| it.pool == *name);
         let planned = planned(pool).or_else(|| planned(&wave?.source));
-        let find = FindWaitingChange {
-            pool: pool.clone(),
-            target: target.clone(),
-        };
+        let find = FindWaitingChange { pool: pool.clone(), target: target.clone() };
         let found = run.step(find).or_ask(format!("rollout-{pool}")).await?;
         // Only a dry run has no target.
         let is_dry_run = target.as_str().is_empty();
@@ -264,11 +249,7 @@ pub(super) async fn settle(
 ) -> WorkflowResult<PoolReturned> {
     let key = pool_key(pool);
     let is_kept = ending == PoolEnding::Keep;
-    let step = run.step(SettlePool {
-        pool: pool.clone(),
-        is_kept,
-        own: run.own_pauses(pool),
-    });
+    let step = run.step(SettlePool { pool: pool.clone(), is_kept, own: run.own_pauses(pool) });
     let step = step.lifts(key.clone());
     let returned = match gate {
         Some(gate) => step.or_ask(gate).await?,

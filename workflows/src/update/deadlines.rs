@@ -26,34 +26,22 @@ const UNLIMITED: RetryPolicy = RetryPolicy {
 pub(super) async fn watch(run: &Run, paused: &[PausedPool]) {
     let mut shown = BTreeSet::new();
     loop {
-        let deadlines = match run
-            .step(ReadDeadlines {
-                paused: paused.to_vec(),
-            })
-            .retry(UNLIMITED)
-            .await
-        {
-            Ok(deadlines) => deadlines,
-            // Failed reads are retried in the next round.
-            Err(WorkflowError::Activity { .. }) => Vec::new(),
-            Err(_) => return,
-        };
+        let deadlines =
+            match run.step(ReadDeadlines { paused: paused.to_vec() }).retry(UNLIMITED).await {
+                Ok(deadlines) => deadlines,
+                // Failed reads are retried in the next round.
+                Err(WorkflowError::Activity { .. }) => Vec::new(),
+                Err(_) => return,
+            };
         let now = run.now();
-        for deadline in deadlines
-            .iter()
-            .filter(|deadline| deadline.escalate_at() <= now)
-        {
+        for deadline in deadlines.iter().filter(|deadline| deadline.escalate_at() <= now) {
             if shown.insert(deadline.what.clone())
                 && request_approval(run, deadline, shown.len()).await.is_err()
             {
                 return;
             }
         }
-        if run
-            .sleep_until(next_check(&deadlines, run.now()))
-            .because(DEADLINE_CHECK)
-            .await
-            .is_err()
+        if run.sleep_until(next_check(&deadlines, run.now())).because(DEADLINE_CHECK).await.is_err()
         {
             return;
         }
@@ -76,22 +64,13 @@ async fn request_approval(
         deadline.consequence
     );
     // The gate `deadline-N` opens when a deadline is a week away.
-    match run
-        .ask_beside_work(format!("deadline-{number}"), question)
-        .await
-    {
+    match run.ask_beside_work(format!("deadline-{number}"), question).await {
         Ok(_) | Err(WorkflowError::Rejected { .. }) => Ok(()),
         Err(other) => Err(other),
     }
 }
 
 fn next_check(deadlines: &[Deadline], now: Timestamp) -> Timestamp {
-    let ahead = deadlines
-        .iter()
-        .map(Deadline::escalate_at)
-        .filter(|at| *at > now);
-    ahead
-        .min()
-        .unwrap_or_else(|| now.plus(RECHECK_INTERVAL))
-        .min(now.plus(RECHECK_INTERVAL))
+    let ahead = deadlines.iter().map(Deadline::escalate_at).filter(|at| *at > now);
+    ahead.min().unwrap_or_else(|| now.plus(RECHECK_INTERVAL)).min(now.plus(RECHECK_INTERVAL))
 }

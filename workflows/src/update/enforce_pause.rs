@@ -44,15 +44,9 @@ pub(super) async fn enforce_pause(
              oc annotate mcp --all {HELD_BY}-; oc delete \
              validatingadmissionpolicybinding,validatingadmissionpolicy {POLICY}"
     );
-    let change = Change::new(
-        &format!("admission-policy/{POLICY}"),
-        text,
-        Rank::PausePolicy,
-    );
+    let change = Change::new(&format!("admission-policy/{POLICY}"), text, Rank::PausePolicy);
     run.change_undone_by(change, DeletePausePolicy {})?;
-    run.step(EnforcePause { pools })
-        .or_ask("enforce-pause")
-        .await
+    run.step(EnforcePause { pools }).or_ask("enforce-pause").await
 }
 
 /// Lets the run's own unpause of this pool through.

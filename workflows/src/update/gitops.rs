@@ -90,12 +90,9 @@ pub(crate) async fn confirm_commit(
             found.evidence
         );
         // The gate `commit-version` opens when a GitOps tool is about to manage the ClusterVersion again.
-        run.ask_with_news("commit-version", question, &changes)
-            .await?;
+        run.ask_with_news("commit-version", question, &changes).await?;
         if settings.guards_cluster {
-            run.sleep(CACHED_COMMIT)
-                .because("the GitOps tool to see the commit")
-                .await?;
+            run.sleep(CACHED_COMMIT).because("the GitOps tool to see the commit").await?;
         }
     }
     run.settle(FREEZE);
@@ -108,20 +105,13 @@ pub(crate) async fn confirm_commit(
 }
 
 fn accepts_reconcilers(settings: &UpdateSettings) -> bool {
-    settings
-        .accepted_checks
-        .iter()
-        .any(|one| one.check == "reconcilers")
+    settings.accepted_checks.iter().any(|one| one.check == "reconcilers")
 }
 
 fn lasting_changes(found: &ManagedVersion) -> Vec<String> {
-    let ManagedVersion {
-        release, channel, ..
-    } = found;
-    let mut changes = vec![format!(
-        "clusterversion spec.desiredUpdate: {} ({})",
-        release.version, release.image
-    )];
+    let ManagedVersion { release, channel, .. } = found;
+    let mut changes =
+        vec![format!("clusterversion spec.desiredUpdate: {} ({})", release.version, release.image)];
     if !channel.is_empty() {
         changes.push(format!("clusterversion spec.channel: {channel}"));
     }

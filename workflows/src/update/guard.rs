@@ -57,10 +57,7 @@ pub(super) async fn set_up_guard(run: &Run, pools: Vec<PoolName>) -> WorkflowRes
     run.change(Change::new(&key, text, Rank::Guard), |run| async move {
         lift_guard(&run).await.map(|()| Reverted::Done)
     })?;
-    let guard = GuardPools {
-        pools,
-        only_adds: false,
-    };
+    let guard = GuardPools { pools, only_adds: false };
     run.step(guard).or_ask(GATE).await?;
     run.watch(LIFTED_SIGNAL, &WatchGuard {});
     Ok(())
@@ -70,10 +67,7 @@ pub(super) async fn set_up_guard(run: &Run, pools: Vec<PoolName>) -> WorkflowRes
 pub(super) async fn note_when_lifted(run: &Run) -> WorkflowResult<()> {
     run.more_unread(LIFTED_SIGNAL, 0).await;
     run.stop_keeping(LIFTED_SIGNAL);
-    let what = run
-        .unread(LIFTED_SIGNAL)
-        .pop()
-        .and_then(|it| it.to::<String>().ok());
+    let what = run.unread(LIFTED_SIGNAL).pop().and_then(|it| it.to::<String>().ok());
     if let Some(what) = what.filter(|_| is_guarded(run)) {
         // A record keeps its first text.
         run.mark_reverted(guard_key());
@@ -86,10 +80,7 @@ pub(super) async fn note_when_lifted(run: &Run) -> WorkflowResult<()> {
 /// Adds a pool that the run has paused since.
 pub(super) async fn guard_too(run: &Run, pool: &PoolName) -> WorkflowResult<()> {
     if is_guarded(run) {
-        let guard = GuardPools {
-            pools: vec![pool.clone()],
-            only_adds: true,
-        };
+        let guard = GuardPools { pools: vec![pool.clone()], only_adds: true };
         run.step(guard).or_ask(GATE).await?;
     }
     Ok(())

@@ -37,10 +37,7 @@ impl Lanes {
 
     /// The same lanes, with these values of `maxUnavailable`.
     pub(crate) fn resized(&self, sizes: &PoolSizes) -> Self {
-        Self {
-            main: resized(sizes, self.main.clone()),
-            side: resized(sizes, self.side.clone()),
-        }
+        Self { main: resized(sizes, self.main.clone()), side: resized(sizes, self.side.clone()) }
     }
 
     /// How many nodes may be down at once, in both lanes together.
@@ -88,11 +85,7 @@ mod tests {
 
     #[test]
     fn the_total_is_that_of_the_widest_pool_in_each_lane() {
-        let pools = [
-            ("infra", 3, "1"),
-            ("storage", 6, "2"),
-            ("worker", 40, "10%"),
-        ];
+        let pools = [("infra", 3, "1"), ("storage", 6, "2"), ("worker", 40, "10%")];
         let pools = pools.map(|(name, nodes, slots)| PoolState {
             nodes,
             max_unavailable: slots.to_owned(),

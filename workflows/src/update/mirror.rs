@@ -29,12 +29,7 @@ impl<'a> Mirror<'a> {
         hops: &'a [Hop],
         preflight: &PreflightOutcome,
     ) -> WorkflowResult<Self> {
-        let mut mirror = Self {
-            run,
-            settings,
-            hops,
-            found: None,
-        };
+        let mut mirror = Self { run, settings, hops, found: None };
         if preflight.asks_mirror {
             let found = run.step(FindMirrored::of(hops, &settings.registry)).await?;
             let report = found.findings.report(&settings.accepted_checks);
@@ -56,15 +51,11 @@ impl<'a> Mirror<'a> {
             return Ok(());
         };
         let mut find = FindMirrored::of(self.hops, &self.settings.registry);
-        find.releases
-            .retain(|later| next.is_some_and(|it| later.version > it.version));
+        find.releases.retain(|later| next.is_some_and(|it| later.version > it.version));
         // Each is asked for before its own hop.
         find.unpinned.clear();
         find.releases.splice(..0, next.cloned());
-        let again = FindPruned {
-            find,
-            accepted: self.settings.accepted_checks.clone(),
-        };
+        let again = FindPruned { find, accepted: self.settings.accepted_checks.clone() };
         check_again(self.run, name, again, first).await
     }
 }

@@ -41,12 +41,7 @@ impl KnownPools {
     pub(super) fn add(&self, run: &Run, pools: &[PoolState]) {
         if let Some(known) = &mut *self.get() {
             known.extend(pools.iter().map(|pool| pool.name.clone()));
-            run.keep(
-                KEY,
-                &PauseNewPools {
-                    known: known.clone(),
-                },
-            );
+            run.keep(KEY, &PauseNewPools { known: known.clone() });
         }
     }
 
@@ -75,9 +70,7 @@ impl KnownPools {
     }
 
     pub(super) fn lacks(&self, pool: &PoolState) -> bool {
-        self.get()
-            .as_ref()
-            .is_some_and(|known| !known.contains(&pool.name))
+        self.get().as_ref().is_some_and(|known| !known.contains(&pool.name))
     }
 
     fn get(&self) -> MutexGuard<'_, Option<BTreeSet<PoolName>>> {

@@ -46,11 +46,8 @@ impl From<UpdateSettings> for Options {
         if let Some(goal) = &settings.vsphere_hardware {
             local.vcenters(goal);
         }
-        if let Some(CredentialsSpec {
-            manifests_dir: Some(dir),
-            use_commands,
-            ccoctl_arguments,
-        }) = settings.credentials
+        if let Some(CredentialsSpec { manifests_dir: Some(dir), use_commands, ccoctl_arguments }) =
+            settings.credentials
         {
             let dir = quote(dir);
             local.add(format!("read the credential manifests in {dir}"));
@@ -59,9 +56,8 @@ impl From<UpdateSettings> for Options {
             }
             if use_commands && !ccoctl_arguments.is_empty() {
                 let arguments = join(ccoctl_arguments);
-                local.add(format!(
-                    "run ccoctl {arguments} with your cloud login, writing to {dir}"
-                ));
+                local
+                    .add(format!("run ccoctl {arguments} with your cloud login, writing to {dir}"));
             }
         }
         options

@@ -312,10 +312,7 @@ impl UpdateSettings {
             (!self.probes.is_empty(), "--probes"),
             (self.rhel.is_some(), "RHEL nodes"),
             (self.vsphere_hardware.is_some(), "--vsphere-hardware"),
-            (
-                self.delete_blocking_pods.is_some(),
-                "--delete-blocking-pods",
-            ),
+            (self.delete_blocking_pods.is_some(), "--delete-blocking-pods"),
         ]
         .into_iter()
         .find_map(|(applies, what)| applies.then_some(what))
@@ -323,11 +320,7 @@ impl UpdateSettings {
 
     /// What a pool's rollout is called, as in "the window to …".
     pub(crate) fn rollout_of(&self, pool: &PoolName) -> String {
-        let verb = if self.chooses_nodes {
-            "update"
-        } else {
-            "unpause"
-        };
+        let verb = if self.chooses_nodes { "update" } else { "unpause" };
         format!("{verb} pool {pool}")
     }
 }
@@ -354,10 +347,7 @@ mod tests {
         let earlier: UpdateSettings = serde_json::from_value(earlier).unwrap();
         let given = json!({"etcd_backup": {"dir": "new"}});
         let mut settings: UpdateSettings = serde_json::from_value(given).unwrap();
-        let expected = UpdateSettings {
-            prepull: true,
-            ..settings.clone()
-        };
+        let expected = UpdateSettings { prepull: true, ..settings.clone() };
         assert_eq!(settings.inherit(&earlier), [InheritedOption::Prepull]);
         assert_eq!(settings, expected);
     }
@@ -375,10 +365,7 @@ mod tests {
             (hook("window"), None),
             (hook("pool"), Some("hooks around a pool or a step")),
             (hook("step"), Some("hooks around a pool or a step")),
-            (
-                json!({"probes": {"prometheus": {"url": "https://a"}}}),
-                Some("--probes"),
-            ),
+            (json!({"probes": {"prometheus": {"url": "https://a"}}}), Some("--probes")),
             (json!({"rhel": {}}), Some("RHEL nodes")),
         ] {
             let settings: UpdateSettings = serde_json::from_value(given).unwrap();
@@ -408,19 +395,10 @@ mod tests {
             )
         };
         let before = check(&settings, day_before);
-        assert_eq!(
-            before.prometheus.as_ref(),
-            settings.probes.prometheus.as_ref()
-        );
+        assert_eq!(before.prometheus.as_ref(), settings.probes.prometheus.as_ref());
         assert!(before.prometheus.is_some() && before.longest_step.is_some());
-        assert_eq!(
-            (before.window_seconds, before.blackout.as_deref()),
-            (Some(28800), None)
-        );
-        assert_eq!(
-            check(&settings, noon).blackout.as_deref(),
-            Some("2026-12-24 (shops)")
-        );
+        assert_eq!((before.window_seconds, before.blackout.as_deref()), (Some(28800), None));
+        assert_eq!(check(&settings, noon).blackout.as_deref(), Some("2026-12-24 (shops)"));
         let plain = check(&UpdateSettings::default(), noon);
         assert_eq!(plain, Preflight::new("4.18".parse().unwrap(), 14));
     }

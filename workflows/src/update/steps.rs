@@ -165,14 +165,8 @@ pub(crate) async fn preflight(run: &Run, checks: Preflight) -> WorkflowResult<Pr
 
 /// Names the command that continues the update, should the run end with pools still paused.
 pub(crate) fn note_continuation_at_end(run: &Run, settings: &UpdateSettings, command: &str) {
-    let graphs = settings
-        .graphs
-        .iter()
-        .map(|file| ["--graph", file.as_str()]);
-    let files = graphs
-        .chain(settings.registry.options())
-        .flatten()
-        .map(quote);
+    let graphs = settings.graphs.iter().map(|file| ["--graph", file.as_str()]);
+    let files = graphs.chain(settings.registry.options()).flatten().map(quote);
     let command = files.fold(command.to_owned(), |line, word| format!("{line} {word}"));
     run.on_end("continue", Rank::Advice, |run| async move {
         if run.has_left(Rank::Pool) {
@@ -189,10 +183,7 @@ pub(crate) async fn set_channel(
     channel: Option<&Channel>,
 ) -> WorkflowResult<()> {
     if let Some(url) = settings.upstream.clone() {
-        let upstream = SetUpstream {
-            url: Some(url),
-            seen: None,
-        };
+        let upstream = SetUpstream { url: Some(url), seen: None };
         run.step(upstream).await?;
     }
     if let Some(channel) = channel.cloned() {
@@ -210,16 +201,7 @@ pub(crate) async fn form_canary_waves(
         return canary::take_over(run, left).await.map(|()| left.clone());
     }
     match settings.canary.clone() {
-        Some(spec) => {
-            canary::form(
-                run,
-                ChooseWaves {
-                    spec,
-                    starts_paused: false,
-                },
-            )
-            .await
-        }
+        Some(spec) => canary::form(run, ChooseWaves { spec, starts_paused: false }).await,
         None => Ok(Vec::new()),
     }
 }

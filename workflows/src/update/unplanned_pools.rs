@@ -25,12 +25,7 @@ pub(super) struct UnplannedPools<'a> {
 
 impl<'a> UnplannedPools<'a> {
     pub(super) fn new(run: &'a Run, left_paused: &'a [PoolName]) -> Self {
-        Self {
-            run,
-            left_paused,
-            known: KnownPools::default(),
-            paused: Mutex::default(),
-        }
+        Self { run, left_paused, known: KnownPools::default(), paused: Mutex::default() }
     }
 
     /// Pauses every pool that the run does not hold yet. A hop does so after its hooks, which may
@@ -97,10 +92,7 @@ impl<'a> UnplannedPools<'a> {
     /// The same for the pools without nodes. The guard would exempt them otherwise, and a node that
     /// joins one would depend on its pause alone.
     pub(super) fn adopt_left_empty(&self, listed: &[PoolState]) -> WorkflowResult<()> {
-        for pool in listed
-            .iter()
-            .filter(|pool| can_be_paused(pool) && pool.nodes == 0)
-        {
+        for pool in listed.iter().filter(|pool| can_be_paused(pool) && pool.nodes == 0) {
             let is_left = self.left_paused.contains(&pool.name) || pool.is_paused_by_us();
             if pool.paused && is_left && self.run.patched_onward(Patch::LeftEmptyPools) {
                 adopt_pool(self.run, pool)?;

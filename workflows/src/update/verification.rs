@@ -73,12 +73,7 @@ impl Update<'_> {
         pools: &[PoolState],
         waves: &[Wave],
     ) -> WorkflowResult<UpdateReport> {
-        let Self {
-            run,
-            settings,
-            route,
-            ..
-        } = *self;
+        let Self { run, settings, route, .. } = *self;
         self.operators.await_deferred_drains().await?;
         let release = through.last().unwrap_or(route.from);
         let verified = self.await_verified(release).await?;

@@ -18,15 +18,7 @@ impl Update<'_> {
     /// Continues an update that stopped with the control plane at its target, or rolls the changes
     /// that wait.
     pub(super) async fn finish_paused_pools(&self) -> WorkflowResult<UpdateReport> {
-        let Self {
-            run,
-            settings,
-            route,
-            safeguards,
-            slots,
-            workers,
-            ..
-        } = *self;
+        let Self { run, settings, route, safeguards, slots, workers, .. } = *self;
         run.status("finding the pools that are still behind");
         let left_waves = run.step(FindLeftWaves {}).await?;
         let mut formed = Vec::new();
@@ -43,9 +35,7 @@ impl Update<'_> {
             changes.mark_waiting(&mut listed, &formed);
             changes.keep_pauses_at_end(run, &waves);
         }
-        let pools = safeguards
-            .take_over_pools(&listed, route.from, &waves)
-            .await?;
+        let pools = safeguards.take_over_pools(&listed, route.from, &waves).await?;
         let all = pools_to_pause(settings.resized(listed));
         if let Some(changes) = route.changes {
             changes.hold_until_all_are_done(run, &pools, &waves);

@@ -60,10 +60,7 @@ pub(crate) const VSPHERE_HARDWARE: Declaration = Declaration {
     },
     goal: Some(|input| {
         let VsphereHardware { settings, goal } = input.to()?;
-        Ok(Goal::Hardware {
-            goal,
-            accepted_checks: settings.accepted_checks,
-        })
+        Ok(Goal::Hardware { goal, accepted_checks: settings.accepted_checks })
     }),
     drives: None,
     inherits_from: None,
@@ -122,10 +119,7 @@ async fn upgrade_nodes(
         when.unwrap_or_default()
     );
     let checks_for = |turn: usize| {
-        let later = nodes[turn + 1..]
-            .iter()
-            .chain(after)
-            .map(|it| &it.boot.node);
+        let later = nodes[turn + 1..].iter().chain(after).map(|it| &it.boot.node);
         let next = &nodes[turn].boot;
         HardwareChecks::new(&input.goal, &next.node, next.control_plane, later)
     };
@@ -133,13 +127,7 @@ async fn upgrade_nodes(
     // Approving `upgrade-control-plane` or `upgrade-workers` upgrades the virtual hardware of those VMs.
     let approval = &run.ask(format!("upgrade-{group}"), question).await?;
     for (turn, planned) in nodes.iter().enumerate() {
-        let upgrade = NodeUpgrade {
-            run,
-            input,
-            approval,
-            planned,
-            checks: checks_for(turn),
-        };
+        let upgrade = NodeUpgrade { run, input, approval, planned, checks: checks_for(turn) };
         upgrade.run().await?;
     }
     Ok(())
@@ -182,8 +170,7 @@ async fn upgrade_template(
         vm.vcenter, vm.id
     );
     let attempt = |_| async move {
-        run.await_window_of::<UpgradeTemplate>(Exception::Harmless)
-            .await?;
+        run.await_window_of::<UpgradeTemplate>(Exception::Harmless).await?;
         if template.is_marked {
             let change = Change::new(key, text.clone(), Rank::Hardware);
             run.change_undone_by(change, RestoreTemplate(template.clone()))?;
@@ -215,10 +202,7 @@ async fn verify(
     if !found.nodes.is_empty() {
         verify_health(run, input).await?;
         // Nodes that have joined since the start came from the old templates.
-        let find = FindOldVms {
-            goal: goal.clone(),
-            pool: None,
-        };
+        let find = FindOldVms { goal: goal.clone(), pool: None };
         old = run.step(find).or_ask("final-verification").await?;
     }
     let nodes = found.nodes.len();

@@ -40,10 +40,7 @@ pub(crate) async fn schedule_hardware(
     let Some(goal) = goal else {
         return Ok(());
     };
-    let find = FindOldVms {
-        goal: goal.clone(),
-        pool: Some(PoolName::new(pool)),
-    };
+    let find = FindOldVms { goal: goal.clone(), pool: Some(PoolName::new(pool)) };
     let Some(mut old) = or_notice(run, run.step(find)).await? else {
         return Ok(());
     };
@@ -81,25 +78,16 @@ pub(crate) async fn verify_hardware(
     let Some(goal) = goal else {
         return Ok(None);
     };
-    let find = FindOldVms {
-        goal: goal.clone(),
-        pool: None,
-    };
+    let find = FindOldVms { goal: goal.clone(), pool: None };
     let Some(old) = or_notice(run, run.step(find)).await? else {
         return Ok(Some(format!("To verify the hardware: {}", command(goal))));
     };
     let rest = left_over(goal, &old).unwrap_or_else(|| {
         let version = goal.version;
-        let what = if run.patched(Patch::HardwareOfFoundVms) {
-            "VM that was found"
-        } else {
-            "node"
-        };
+        let what =
+            if run.patched(Patch::HardwareOfFoundVms) { "VM that was found" } else { "node" };
         run.add_evidence(format!("no {what} is below hardware version {version}"));
-        format!(
-            "To upgrade the hardware of the templates: {}",
-            command(goal)
-        )
+        format!("To upgrade the hardware of the templates: {}", command(goal))
     });
     Ok(Some(rest))
 }

@@ -38,16 +38,13 @@ pub(super) fn not_accepted(version: &ClusterVersion, release: &Release) -> Optio
     let ReleaseRejection { outlook, cause } = refusal(refused);
     let (what, concern) = match outlook {
         RejectionOutlook::Passes => ("is not accepted yet", Concern::Waiting),
-        RejectionOutlook::Retried => (
-            "is not accepted yet, the cluster is retrying",
-            Concern::Broken,
-        ),
+        RejectionOutlook::Retried => {
+            ("is not accepted yet, the cluster is retrying", Concern::Broken)
+        }
         RejectionOutlook::Final => ("is refused so far", Concern::Broken),
     };
     let reason = Reason::waiting(UPDATE, format!("{what}: {cause}"));
-    Some(Verdict::not_yet(
-        reason.since(refused.since()).graded(concern),
-    ))
+    Some(Verdict::not_yet(reason.since(refused.since()).graded(concern)))
 }
 
 /// Times how long a request stays unaccepted, from our first look: the cluster dates neither a
@@ -59,10 +56,7 @@ pub struct UpdateAcceptance {
 
 impl UpdateAcceptance {
     pub fn new(at_least: Duration) -> Self {
-        Self {
-            since: None,
-            at_least,
-        }
+        Self { since: None, at_least }
     }
 
     /// The failure, once the cluster has had its time.
@@ -120,10 +114,8 @@ mod tests {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| {
             version.metadata.generation = Some(100);
-            version.spec.desired_update = Some(DesiredUpdate {
-                image: release("4.17.9").image,
-                ..DesiredUpdate::default()
-            });
+            version.spec.desired_update =
+                Some(DesiredUpdate { image: release("4.17.9").image, ..DesiredUpdate::default() });
             if let Some((of, minute, reason, cause)) = refused {
                 let message = format!("image={:?} {cause}", release(of).image);
                 let mut status = condition("ReleaseAccepted", Status::False, &message);

@@ -32,9 +32,8 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
     };
     let rolled_out = |operator: &&ClusterOperator| operator.rolled_out() == Some(wanted.as_str());
     let operators = || snapshot.release_operators();
-    let behind: Vec<&ClusterOperator> = operators()
-        .filter(|operator| !rolled_out(operator))
-        .collect();
+    let behind: Vec<&ClusterOperator> =
+        operators().filter(|operator| !rolled_out(operator)).collect();
     // During the update, report only unhealthy operators, not those awaiting their turn.
     let under_way = !reasons.is_empty();
     for operator in operators() {
@@ -48,11 +47,7 @@ pub fn control_plane_done(snapshot: &Snapshot, release: &Release) -> Verdict {
         reasons.extend(troubles);
     }
     if let [first, ..] = behind.as_slice() {
-        let (verb, among) = if behind.len() == 1 {
-            ("is", ":")
-        } else {
-            ("are", ", among them")
-        };
+        let (verb, among) = if behind.len() == 1 { ("is", ":") } else { ("are", ", among them") };
         let what = format!("{verb} not at {wanted} yet{among} {}", first.name());
         reasons.push(Reason::waiting(
             format!("{} of {} operators", behind.len(), operators().count()),
@@ -117,10 +112,7 @@ fn not_ours(version: &ClusterVersion, release: &Release) -> Option<Verdict> {
         other.trim(),
         wish(release)
     );
-    Some(Verdict::Failed {
-        code: "retargeted",
-        message,
-    })
+    Some(Verdict::Failed { code: "retargeted", message })
 }
 
 fn wish(release: &Release) -> String {
@@ -133,11 +125,7 @@ fn wish(release: &Release) -> String {
 
 fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
     let mut reasons = Vec::new();
-    let head = version
-        .status
-        .history
-        .first()
-        .filter(|head| head.image == release.image);
+    let head = version.status.history.first().filter(|head| head.image == release.image);
     let progressing = version.condition("Progressing");
     let since = head.and_then(|head| head.started_time).map(Timestamp::from);
     match head {
@@ -162,32 +150,19 @@ fn progress_of(version: &ClusterVersion, release: &Release) -> Vec<Reason> {
     let failing = failing.filter(|it| !(is_complete && echoes_operators(it)));
     if let Some(failing) = failing.filter(|failing| failing.status == Status::True) {
         let what = format!("is failing: {}", failing.explanation());
-        reasons.push(
-            Reason::waiting(UPDATE, what)
-                .since(failing.since())
-                .graded(Concern::Broken),
-        );
+        reasons.push(Reason::waiting(UPDATE, what).since(failing.since()).graded(Concern::Broken));
     }
     if let Some(slow) = failing.filter(|failing| {
         failing.status == Status::Unknown && failing.reason == "SlowClusterOperator"
     }) {
         let what = format!("waits for a slow operator: {}", slow.explanation());
-        reasons.push(
-            Reason::waiting(UPDATE, what)
-                .since(slow.since())
-                .graded(Concern::Slow),
-        );
+        reasons.push(Reason::waiting(UPDATE, what).since(slow.since()).graded(Concern::Slow));
     }
-    if let Some(refused) = version
-        .condition("ReleaseAccepted")
-        .filter(|accepted| accepted.status != Status::True)
+    if let Some(refused) =
+        version.condition("ReleaseAccepted").filter(|accepted| accepted.status != Status::True)
     {
         let what = format!("is no longer accepted: {}", refused.explanation());
-        reasons.push(
-            Reason::waiting(UPDATE, what)
-                .since(refused.since())
-                .graded(Concern::Broken),
-        );
+        reasons.push(Reason::waiting(UPDATE, what).since(refused.since()).graded(Concern::Broken));
     }
     reasons
 }
@@ -206,10 +181,7 @@ mod tests {
         let mut snapshot = healthy();
         updated_to(&mut snapshot, &release("4.17.9"));
         edit(&mut snapshot);
-        assert_eq!(
-            control_plane_done(&snapshot, &release("4.17.9")).to_string(),
-            expect
-        );
+        assert_eq!(control_plane_done(&snapshot, &release("4.17.9")).to_string(), expect);
     }
 
     fn report_progress(
@@ -220,10 +192,7 @@ mod tests {
         message: &str,
     ) {
         version(snapshot, |version| {
-            version
-                .status
-                .conditions
-                .retain(|condition| condition.kind != kind);
+            version.status.conditions.retain(|condition| condition.kind != kind);
             let mut condition = condition(kind, status, message);
             condition.reason = reason.to_owned();
             version.status.conditions.push(condition);
@@ -240,10 +209,7 @@ mod tests {
 
     #[test]
     fn done_is_version_operators_and_master_pool() {
-        check(
-            |_| {},
-            "4.17.9 applied: 4 operators and pool master are up to date",
-        );
+        check(|_| {}, "4.17.9 applied: 4 operators and pool master are up to date");
     }
 
     #[test]
@@ -329,14 +295,8 @@ mod tests {
                     .insert("aro".to_owned(), std::sync::Arc::new(aro));
             }
         };
-        check(
-            with_aro(true),
-            "4.17.9 applied: 4 operators and pool master are up to date",
-        );
-        check(
-            with_aro(false),
-            "4.17.9 applied: 4 operators and pool master are up to date",
-        );
+        check(with_aro(true), "4.17.9 applied: 4 operators and pool master are up to date");
+        check(with_aro(false), "4.17.9 applied: 4 operators and pool master are up to date");
     }
 
     /// upstream: arbiter-required-for-upgrade
@@ -348,11 +308,7 @@ mod tests {
                 arbiter.metadata.name = Some("arbiter".to_owned());
                 let label = "operator.machineconfiguration.openshift.io/required-for-upgrade";
                 arbiter.metadata.labels = Some([(label.to_owned(), String::new())].into());
-                arbiter
-                    .spec
-                    .node_selector
-                    .get_or_insert_default()
-                    .match_labels =
+                arbiter.spec.node_selector.get_or_insert_default().match_labels =
                     [("node-role.kubernetes.io/arbiter".to_owned(), String::new())].into();
                 edit(&mut arbiter);
                 std::sync::Arc::make_mut(&mut snapshot.pools)
@@ -423,10 +379,8 @@ mod tests {
         check(
             |snapshot| {
                 version(snapshot, |version| {
-                    version.spec.desired_update = Some(DesiredUpdate {
-                        version: "4.17.10".to_owned(),
-                        ..Default::default()
-                    });
+                    version.spec.desired_update =
+                        Some(DesiredUpdate { version: "4.17.10".to_owned(), ..Default::default() });
                 });
             },
             &format!(

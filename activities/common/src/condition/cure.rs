@@ -104,11 +104,7 @@ pub(super) fn daemon_cure(node: &Node) -> String {
         on_host("touch /run/machine-config-daemon-force")
     );
     let restore = |what: &str| {
-        let why = if is_pending {
-            "; its update waits for that, and is not the cause"
-        } else {
-            ""
-        };
+        let why = if is_pending { "; its update waits for that, and is not the cause" } else { "" };
         format!(
             "restore {what} on the node{why}; or have the daemon write all files again, {force}"
         )
@@ -288,10 +284,7 @@ pub(super) fn left_drain_request(node: &Node) -> Option<Reason> {
         Reason::waiting(subject(node), what)
             .since(node.cordoned_at())
             .graded(Concern::Broken)
-            .remedy(format!(
-                "withdraw it: {}",
-                annotate(node, DESIRED_DRAIN, &uncordon)
-            ))
+            .remedy(format!("withdraw it: {}", annotate(node, DESIRED_DRAIN, &uncordon)))
     })
 }
 

@@ -127,19 +127,9 @@ mod tests {
             (vec![CHOSEN, DRAINING, DRAINED], True, true, fails),
             (vec![DRAINING, DRAINED], True, true, fails),
             (vec![CHOSEN, DRAINING, TIMED_OUT], True, true, blocked),
-            (
-                vec![CHOSEN, DRAINING, DRAINED, TIMED_OUT],
-                True,
-                true,
-                goes_on,
-            ),
+            (vec![CHOSEN, DRAINING, DRAINED, TIMED_OUT], True, true, goes_on),
             (vec![CHOSEN, DRAINING, DRAINED], Unknown, true, goes_on),
-            (
-                vec![CHOSEN, DRAINING, DRAINED, REBOOTING],
-                True,
-                true,
-                reboots,
-            ),
+            (vec![CHOSEN, DRAINING, DRAINED, REBOOTING], True, true, reboots),
         ] {
             let snapshot = degraded(&annotations, ready);
             let node = &snapshot.nodes["worker-0"];

@@ -76,16 +76,10 @@ impl fmt::Display for BlockedEvictions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let pods = named("pod", &self.pods);
         match self.budgets.as_slice() {
-            [budget] => write!(
-                f,
-                "PDB {budget} allows no eviction of {pods} ({})",
-                self.state
-            ),
-            several => write!(
-                f,
-                "PDBs {} all cover {pods}, so every eviction fails",
-                several.join(", ")
-            ),
+            [budget] => write!(f, "PDB {budget} allows no eviction of {pods} ({})", self.state),
+            several => {
+                write!(f, "PDBs {} all cover {pods}, so every eviction fails", several.join(", "))
+            }
         }
     }
 }
@@ -104,14 +98,8 @@ pub fn held_together(drains: &[(&NodeName, &BlockedEvictions, Timestamp)]) -> Op
     let (first, held, _) = drains.first()?;
     let since = drains.iter().map(|(_, _, since)| *since).min()?;
     let nodes: Vec<String> = drains.iter().map(|(node, _, _)| node.to_string()).collect();
-    let pods = drains
-        .iter()
-        .flat_map(|(_, held, _)| held.pods.iter().cloned())
-        .collect();
-    let all = BlockedEvictions {
-        pods,
-        ..(*held).clone()
-    };
+    let pods = drains.iter().flat_map(|(_, held, _)| held.pods.iter().cloned()).collect();
+    let all = BlockedEvictions { pods, ..(*held).clone() };
     let concern = Concern::BlockedDrain((*first).clone());
     Some(
         all.reason(named("node", &nodes), "do")
@@ -142,14 +130,11 @@ pub fn evictions(
         |held: &BlockedEvictions| held.is_lifted || moved_at.is_some() && !held.for_ever;
     let lifting = held.iter().any(may_yield).then_some(yields_by);
     held.retain(|held| !may_yield(held) || yields_by <= now);
-    let late = left
-        .iter()
-        .filter(|pod| deadline(pod).is_some_and(|at| at <= now));
+    let late = left.iter().filter(|pod| deadline(pod).is_some_and(|at| at <= now));
     let late: Vec<&Pod> = late.copied().collect();
     let held_pods = held.iter().flat_map(|held| held.pods.iter().cloned());
-    let mut blockers: Vec<String> = held_pods
-        .chain(late.iter().map(|pod| full_name(*pod)))
-        .collect();
+    let mut blockers: Vec<String> =
+        held_pods.chain(late.iter().map(|pod| full_name(*pod))).collect();
     let usual_until = since.plus(USUAL_HOLD);
     let is_usual = |held: &BlockedEvictions| !held.for_ever && now < usual_until;
     let usual_until = held.iter().any(is_usual).then_some(usual_until);
@@ -160,20 +145,12 @@ pub fn evictions(
     let times = ending.chain(lifting).chain(slow_at).chain(stalls_at);
     let look_again_at = times.chain(usual_until).filter(|at| *at > now).min();
     let subject = || SubjectKind::Node.named(node);
-    let causes = held
-        .iter()
-        .map(|held| held.reason(subject(), "does"))
-        .chain(stuck(subject(), &late));
+    let causes =
+        held.iter().map(|held| held.reason(subject(), "does")).chain(stuck(subject(), &late));
     let is_lasting = !late.is_empty() || held.iter().any(|held| held.for_ever);
-    let blocked_since = if is_lasting {
-        since
-    } else {
-        moved_at.unwrap_or(since)
-    };
+    let blocked_since = if is_lasting { since } else { moved_at.unwrap_or(since) };
     let graded = |reason: Reason| {
-        reason
-            .since(Some(blocked_since))
-            .graded(Concern::BlockedDrain(node.clone()))
+        reason.since(Some(blocked_since)).graded(Concern::BlockedDrain(node.clone()))
     };
     let causes = causes.map(|reason| reason.yielding(!is_lasting));
     let mut reasons: Vec<Reason> = causes.map(graded).collect();
@@ -223,10 +200,7 @@ pub fn namespaces_left<'a>(node: &NodeName, pods: &'a [Pod]) -> Vec<&'a str> {
 fn unmigrated(subject: String, pod: &Pod) -> Option<(String, Reason)> {
     let machine = machine_of(pod).filter(|_| pod.runs())?;
     let namespace = pod.namespace_name();
-    let cause = format!(
-        "VM {namespace}/{machine} has not migrated (pod {})",
-        pod.name()
-    );
+    let cause = format!("VM {namespace}/{machine} has not migrated (pod {})", pod.name());
     let reason = Reason::waiting(subject, Symptom::NoDrain.because(cause))
         .look(state_command(Some(BudgetOperator::KubeVirt), namespace))
         .remedy(BudgetOperator::KubeVirt.advice());
@@ -323,22 +297,12 @@ mod tests {
     }
 
     fn look(pods: &[Pod], budgets: &[Budget], minutes: i64) -> Evictions {
-        evictions(
-            &NodeName::new("worker-0"),
-            at(-minutes),
-            None,
-            pods,
-            budgets,
-            at(0),
-        )
+        evictions(&NodeName::new("worker-0"), at(-minutes), None, pods, budgets, at(0))
     }
 
     fn assert_reasons(pods: &[Pod], budgets: &[Budget], minutes: i64, expect: &[&str]) {
         let reasons = look(pods, budgets, minutes).reasons;
-        assert_eq!(
-            reasons.iter().map(ToString::to_string).collect::<Vec<_>>(),
-            expect
-        );
+        assert_eq!(reasons.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
     }
 
     #[test]
@@ -371,19 +335,15 @@ mod tests {
             &[cart(), pod("log-1", "log", "DaemonSet")],
             &[budget("cart", 0, 2)],
             2,
-            &[
-                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
-                 shop/cart-1 (2 healthy, 2 required) (since 2026-03-01 11:58:00Z)",
-            ],
+            &["!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+                 shop/cart-1 (2 healthy, 2 required) (since 2026-03-01 11:58:00Z)"],
         );
         assert_reasons(
             &[cart()],
             &[budget("cart", 0, 3)],
             1,
-            &[
-                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
-                 shop/cart-1 (3 healthy, 2 required) (since 2026-03-01 11:59:00Z)",
-            ],
+            &["!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+                 shop/cart-1 (3 healthy, 2 required) (since 2026-03-01 11:59:00Z)"],
         );
         let mut uncounted = budget("cart", 0, 0);
         uncounted.status.expected_pods = 0;
@@ -398,32 +358,21 @@ mod tests {
             &[cart()],
             &[uncounted],
             1,
-            &[
-                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+            &["!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
                  shop/cart-1 (it can't count its pods: found no controllers for pod \"cart-1\") \
-                 (since 2026-03-01 11:59:00Z)",
-            ],
+                 (since 2026-03-01 11:59:00Z)"],
         );
         assert_reasons(
             &[cart()],
             &[budget("a", 1, 3), budget("b", 1, 3)],
             1,
-            &[
-                "!! node worker-0 does not drain: PDBs shop/a, shop/b all cover pod shop/cart-1, \
-                 so every eviction fails (since 2026-03-01 11:59:00Z)",
-            ],
+            &["!! node worker-0 does not drain: PDBs shop/a, shop/b all cover pod shop/cart-1, \
+                 so every eviction fails (since 2026-03-01 11:59:00Z)"],
         );
-        let many: Vec<Pod> = (1..=5)
-            .map(|number| pod(&format!("cart-{number}"), "cart", "ReplicaSet"))
-            .collect();
-        let lines = look(&many, &[budget("cart", 0, 2)], 2)
-            .reasons
-            .remove(0)
-            .what;
-        assert!(
-            lines.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"),
-            "{lines}"
-        );
+        let many: Vec<Pod> =
+            (1..=5).map(|number| pod(&format!("cart-{number}"), "cart", "ReplicaSet")).collect();
+        let lines = look(&many, &[budget("cart", 0, 2)], 2).reasons.remove(0).what;
+        assert!(lines.contains("pods shop/cart-1, shop/cart-2, shop/cart-3 and 2 more"), "{lines}");
     }
 
     #[test]
@@ -446,11 +395,9 @@ mod tests {
             &[pod("cart-1", "cart", "ReplicaSet")],
             &[limitless],
             1,
-            &[
-                "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
+            &["!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
                  shop/cart-1 (it can't count its pods: expectedPods is 0) (since 2026-03-01 \
-                 11:59:00Z)",
-            ],
+                 11:59:00Z)"],
         );
     }
 
@@ -476,14 +423,8 @@ mod tests {
         let found = look(&pods, &[], 10);
         assert_eq!(found.blockers, ["shop/launcher"]);
         let reason = &found.reasons[0];
-        assert_eq!(
-            reason.what,
-            "does not drain: VM shop/vm-0 has not migrated (pod launcher)"
-        );
-        assert_eq!(
-            reason.look.as_deref(),
-            Some("oc -n shop get vmim,pods -o wide")
-        );
+        assert_eq!(reason.what, "does not drain: VM shop/vm-0 has not migrated (pod launcher)");
+        assert_eq!(reason.look.as_deref(), Some("oc -n shop get vmim,pods -o wide"));
         let moving = evictions(&"worker-0".into(), at(-30), Some(at(-9)), &pods, &[], at(0));
         assert!(moving.blockers.is_empty());
     }
@@ -496,10 +437,8 @@ mod tests {
             &[cart()],
             &[],
             11,
-            &[
-                "slow: node worker-0 drains slowly: pod shop/cart-1 is still on it (since \
-                 2026-03-01 11:49:00Z)",
-            ],
+            &["slow: node worker-0 drains slowly: pod shop/cart-1 is still on it (since \
+                 2026-03-01 11:49:00Z)"],
         );
     }
 
@@ -507,10 +446,7 @@ mod tests {
     fn stuck_terminating_pod_is_reported_with_its_finalizers() {
         let check = |pod: Pod, expect: Option<&str>, again: Option<Timestamp>| {
             let found = look(&[pod], &[], 8);
-            assert_eq!(
-                found.reasons.first().map(|reason| reason.what.as_str()),
-                expect
-            );
+            assert_eq!(found.reasons.first().map(|reason| reason.what.as_str()), expect);
             assert_eq!(found.look_again_at, again);
         };
         check(ending("cart-1", 4, &[]), None, Some(at(1)));
@@ -526,10 +462,7 @@ mod tests {
 
     #[test]
     fn each_cause_has_a_line_a_diagnostic_command_and_a_remedy() {
-        let pods = [
-            pod("cart-1", "cart", "ReplicaSet"),
-            ending("till-1", 9, &[]),
-        ];
+        let pods = [pod("cart-1", "cart", "ReplicaSet"), ending("till-1", 9, &[])];
         let pods = pods.map(|mut pod| {
             if pod.metadata.name.as_deref() == Some("till-1") {
                 pod.metadata.labels = None;
@@ -538,19 +471,10 @@ mod tests {
         });
         let found = look(&pods, &[budget("cart", 0, 2)], 8);
         let seen = |reason: &Reason| {
-            (
-                reason.look.clone().unwrap_or_default(),
-                reason.remedy.clone().unwrap_or_default(),
-            )
+            (reason.look.clone().unwrap_or_default(), reason.remedy.clone().unwrap_or_default())
         };
         let (looks, remedies): (Vec<_>, Vec<_>) = found.reasons.iter().map(seen).unzip();
-        assert_eq!(
-            looks,
-            [
-                "oc -n shop get pdb,pods -o wide",
-                "oc -n shop describe pod till-1"
-            ]
-        );
+        assert_eq!(looks, ["oc -n shop get pdb,pods -o wide", "oc -n shop describe pod till-1"]);
         assert!(
             remedies[0].contains("relax the PDB (oc -n shop edit pdb cart)")
                 && remedies[1].contains("finalizer"),
@@ -575,19 +499,12 @@ mod tests {
             elsewhere,
             pod("cart-2", "cart", "ReplicaSet"),
         ];
-        assert_eq!(
-            namespaces_left(&NodeName::new("worker-0"), &pods),
-            ["bank", "shop"]
-        );
+        assert_eq!(namespaces_left(&NodeName::new("worker-0"), &pods), ["bank", "shop"]);
     }
 
     #[test]
     fn the_obstacle_is_read_from_a_reason() {
-        let held = look(
-            &[pod("cart-1", "cart", "ReplicaSet")],
-            &[budget("cart", 0, 2)],
-            2,
-        );
+        let held = look(&[pod("cart-1", "cart", "ReplicaSet")], &[budget("cart", 0, 2)], 2);
         let late = look(&[ending("cart-1", 6, &[])], &[], 10);
         for (found, released, obstacle) in [
             (held, "does not drain: PDB", DrainObstacle::Budget),

@@ -99,13 +99,8 @@ impl HealthFinding {
 }
 
 /// Without one of these, a reboot can cost the cluster its API, or pods their successors.
-const CORE_OPERATORS: [&str; 5] = [
-    "etcd",
-    "kube-apiserver",
-    "kube-controller-manager",
-    "kube-scheduler",
-    "openshift-apiserver",
-];
+const CORE_OPERATORS: [&str; 5] =
+    ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "openshift-apiserver"];
 
 /// The symptom of an operator that [`misses_a_node`]. It is not `degraded`, so that to accept it
 /// excuses no other fault of that operator.
@@ -128,9 +123,7 @@ pub fn findings(
     accepted: &AcceptedFindings,
 ) -> Vec<HealthFinding> {
     let nodes = snapshot.restless_nodes();
-    let nodes: Vec<_> = nodes
-        .filter_map(|node| of_node(node, snapshot.now, next))
-        .collect();
+    let nodes: Vec<_> = nodes.filter_map(|node| of_node(node, snapshot.now, next)).collect();
     let has_accepted_node = nodes.iter().any(|it| it.is_covered_by(accepted));
 
     let mut found = missing(snapshot);
@@ -178,13 +171,8 @@ pub fn misses_only(operator: &ClusterOperator, nodes: usize) -> bool {
 
 /// The most nodes on which one of the network operator's DaemonSets lacks its pod.
 fn awaited_nodes(network: &ClusterOperator) -> Option<usize> {
-    let counts = network
-        .holds("Progressing")?
-        .whole_message()
-        .split("(awaiting ");
-    counts
-        .filter_map(|it| it.split_once(" nodes)")?.0.parse().ok())
-        .max()
+    let counts = network.holds("Progressing")?.whole_message().split("(awaiting ");
+    counts.filter_map(|it| it.split_once(" nodes)")?.0.parse().ok()).max()
 }
 
 /// The key under which a worker that is down is accepted.
@@ -300,11 +288,7 @@ fn of_pool(snapshot: &Snapshot, pool: &MachineConfigPool, next: &NextStep) -> Ve
 
 /// The nodes for which the next pool's controller would choose none.
 fn without_slot(snapshot: &Snapshot, next: &NextStep) -> Vec<HealthFinding> {
-    let NextStep::Pool {
-        pool,
-        max_unavailable,
-    } = next
-    else {
+    let NextStep::Pool { pool, max_unavailable } = next else {
         return Vec::new();
     };
     let Some(mut pool) = snapshot.pool(pool).cloned() else {
@@ -314,9 +298,7 @@ fn without_slot(snapshot: &Snapshot, next: &NextStep) -> Vec<HealthFinding> {
         pool.spec.max_unavailable = Some(IntOrString::String(value.clone()));
     }
     let nodes = Round::of(snapshot, &pool).standstill().into_iter();
-    nodes
-        .map(|reason| HealthFinding::new("pools", "no-slot", reason, Bearing::Holds))
-        .collect()
+    nodes.map(|reason| HealthFinding::new("pools", "no-slot", reason, Bearing::Holds)).collect()
 }
 
 fn of_version(snapshot: &Snapshot, next: &NextStep) -> Vec<HealthFinding> {
@@ -330,12 +312,7 @@ fn of_version(snapshot: &Snapshot, next: &NextStep) -> Vec<HealthFinding> {
         }
         let what = format!("is {symptom}: {}", condition.explanation());
         let reason = Reason::waiting("the cluster version", what).since(condition.since());
-        found.push(HealthFinding::new(
-            "version",
-            symptom,
-            reason,
-            Bearing::Holds,
-        ));
+        found.push(HealthFinding::new("version", symptom, reason, Bearing::Holds));
     }
     found
 }
@@ -344,9 +321,9 @@ fn of_version(snapshot: &Snapshot, next: &NextStep) -> Vec<HealthFinding> {
 /// upstream: failing-echoes-operators
 pub fn echoes_operators(failing: &Condition) -> bool {
     match failing.whole_message().split_once("\n* ") {
-        Some((_, errors)) if failing.reason == "MultipleErrors" => errors
-            .split("\n* ")
-            .all(|error| error.starts_with("Cluster operator")),
+        Some((_, errors)) if failing.reason == "MultipleErrors" => {
+            errors.split("\n* ").all(|error| error.starts_with("Cluster operator"))
+        }
         _ => failing.reason.starts_with("ClusterOperator"),
     }
 }
@@ -387,9 +364,7 @@ fn ceph_details(ceph: &CephCluster) -> String {
         return String::new();
     }
     details.sort_by_key(|(_, it)| it.severity == "HEALTH_WARN");
-    let lines = details
-        .iter()
-        .map(|(code, it)| format!("{code}: {}", it.message));
+    let lines = details.iter().map(|(code, it)| format!("{code}: {}", it.message));
     let lines: Vec<String> = lines.collect();
     format!(" ({})", list::entries(&lines, 3).join("; "))
 }

@@ -20,16 +20,9 @@ pub fn nodes_healthy(snapshot: &Snapshot) -> Verdict {
     if snapshot.nodes.is_empty() {
         return Verdict::not_yet(Reason::waiting("the cluster", "shows no nodes"));
     }
-    let reasons = snapshot
-        .nodes
-        .values()
-        .filter_map(|node| not_settled(node))
-        .collect();
+    let reasons = snapshot.nodes.values().filter_map(|node| not_settled(node)).collect();
     Verdict::from_reasons(reasons, || {
-        format!(
-            "{} nodes ready, schedulable and settled",
-            snapshot.nodes.len()
-        )
+        format!("{} nodes ready, schedulable and settled", snapshot.nodes.len())
     })
 }
 
@@ -38,10 +31,7 @@ pub(super) fn not_settled(node: &Node) -> Option<Reason> {
         return None;
     }
     if is_scaled_down(node) {
-        return Some(Reason::waiting(
-            subject(node),
-            "is being removed by the autoscaler",
-        ));
+        return Some(Reason::waiting(subject(node), "is being removed by the autoscaler"));
     }
     // Everything else on a Windows node is managed by its own operator.
     if node.is_windows() {
@@ -101,16 +91,10 @@ pub fn not_ready(node: &Node) -> Option<Reason> {
     match node.condition("Ready") {
         Some(ready) if ready.status == Status::True => None,
         Some(ready) => Some(
-            Reason::waiting(
-                subject(node),
-                format!("is not ready: {}", ready.explanation()),
-            )
-            .since(ready.since()),
+            Reason::waiting(subject(node), format!("is not ready: {}", ready.explanation()))
+                .since(ready.since()),
         ),
-        None => Some(Reason::waiting(
-            subject(node),
-            "does not report whether it is ready",
-        )),
+        None => Some(Reason::waiting(subject(node), "does not report whether it is ready")),
     }
 }
 
@@ -131,10 +115,9 @@ pub fn configuring(node: &Node) -> Option<Reason> {
         }
         _ if is_failing(node) => Some(failure(node)),
         "Done" if !node.has_other_target() => left_drain_request(node),
-        "Done" if current == desired => Some(Reason::waiting(
-            subject(node),
-            "has not started to move to another image",
-        )),
+        "Done" if current == desired => {
+            Some(Reason::waiting(subject(node), "has not started to move to another image"))
+        }
         "Done" if current.is_empty() => Some(Reason::waiting(
             subject(node),
             "has no configuration yet; the machine-config daemon is setting it up",
@@ -143,10 +126,9 @@ pub fn configuring(node: &Node) -> Option<Reason> {
             subject(node),
             format!("has not started to move from {current} to {desired}"),
         )),
-        _ if node.is_rebooting() => Some(Reason::waiting(
-            subject(node),
-            format!("is rebooting into {desired}"),
-        )),
+        _ if node.is_rebooting() => {
+            Some(Reason::waiting(subject(node), format!("is rebooting into {desired}")))
+        }
         _ if node.is_degraded() => Some(Reason::waiting(
             subject(node),
             format!("is moving to {desired}, after an earlier failure"),
@@ -156,10 +138,7 @@ pub fn configuring(node: &Node) -> Option<Reason> {
                 Reason::waiting(subject(node), "is being drained").since(node.cordoned_at());
             Some(drained.graded(Concern::Draining(NodeName::new(node.name()))))
         }
-        "" => Some(Reason::waiting(
-            subject(node),
-            "is not managed by a machine-config daemon yet",
-        )),
+        "" => Some(Reason::waiting(subject(node), "is not managed by a machine-config daemon yet")),
         state => Some(Reason::waiting(
             subject(node),
             format!("is moving to {desired} ({})", state.to_lowercase()),
@@ -206,10 +185,8 @@ mod tests {
         let annotate = |key: &'static str, value: &'static str| {
             move |node: &mut Node| {
                 let annotations = node.metadata.annotations.get_or_insert_default();
-                annotations.insert(
-                    format!("machineconfiguration.openshift.io/{key}"),
-                    value.to_owned(),
-                );
+                annotations
+                    .insert(format!("machineconfiguration.openshift.io/{key}"), value.to_owned());
             }
         };
         check(&|_| {}, "5 nodes ready, schedulable and settled");
@@ -223,10 +200,7 @@ mod tests {
             "node worker-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
              10:00:00Z)",
         );
-        check(
-            &crate::testing::scale_down,
-            "node worker-1 is being removed by the autoscaler",
-        );
+        check(&crate::testing::scale_down, "node worker-1 is being removed by the autoscaler");
         check(
             &|node| node.status.conditions.clear(),
             "node worker-1 does not report whether it is ready",
@@ -277,10 +251,7 @@ mod tests {
             );
         };
         check(&|_| {}, "5 nodes ready, schedulable and settled");
-        check(
-            &|node| node.spec.unschedulable = true,
-            "5 nodes ready, schedulable and settled",
-        );
+        check(&|node| node.spec.unschedulable = true, "5 nodes ready, schedulable and settled");
         check(
             &|node| node.status.conditions[0].status = Status::False,
             "node worker-1 is not ready: kubelet is posting ready status (since 2026-03-01 \
@@ -294,17 +265,12 @@ mod tests {
             let mut snapshot = healthy();
             snapshot.draining_since =
                 std::sync::Arc::new([("worker-0".to_owned(), at(-minutes))].into());
-            let blocked: Vec<String> = drains_blocked(&snapshot)
-                .iter()
-                .map(ToString::to_string)
-                .collect();
+            let blocked: Vec<String> =
+                drains_blocked(&snapshot).iter().map(ToString::to_string).collect();
             assert_eq!(blocked, expect);
         };
         check(9, &[]);
-        check(
-            11,
-            &["!! node worker-0 does not drain (since 2026-03-01 11:49:00Z)"],
-        );
+        check(11, &["!! node worker-0 does not drain (since 2026-03-01 11:49:00Z)"]);
     }
 
     #[test]

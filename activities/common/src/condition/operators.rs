@@ -40,9 +40,7 @@ pub fn objections(snapshot: &Snapshot) -> Vec<Reason> {
         let subject = SubjectKind::Operator.named(operator.name());
         objection(subject, operator.condition("Upgradeable"))
     });
-    let sum = snapshot
-        .version()
-        .and_then(|it| it.condition("Upgradeable"));
+    let sum = snapshot.version().and_then(|it| it.condition("Upgradeable"));
     (operators.chain(objection(SUM.to_owned(), sum))).collect()
 }
 
@@ -56,21 +54,10 @@ pub fn operator_troubles(operator: &ClusterOperator, now: Timestamp) -> Vec<Reas
 
 /// Whether an operator is progressing, or does not report that condition.
 pub fn operator_progress(operator: &ClusterOperator, now: Timestamp) -> Option<Reason> {
-    let rollout = if operator.name() == "machine-config" {
-        MACHINE_CONFIG_LIMIT
-    } else {
-        ROLLOUT_LIMIT
-    };
+    let rollout =
+        if operator.name() == "machine-config" { MACHINE_CONFIG_LIMIT } else { ROLLOUT_LIMIT };
     let what = Symptom::Progressing.words();
-    trouble(
-        operator,
-        now,
-        "Progressing",
-        Status::False,
-        what,
-        rollout,
-        Duration::MAX,
-    )
+    trouble(operator, now, "Progressing", Status::False, what, rollout, Duration::MAX)
 }
 
 /// Whether an operator is unavailable or degraded, each with that word.
@@ -79,20 +66,8 @@ pub fn operator_faults(
     now: Timestamp,
 ) -> impl Iterator<Item = (&'static str, Reason)> {
     let faults = [
-        (
-            "unavailable",
-            "Available",
-            Status::True,
-            "is not available",
-            UNAVAILABLE_LIMIT,
-        ),
-        (
-            "degraded",
-            "Degraded",
-            Status::False,
-            Symptom::Degraded.words(),
-            DEGRADED_LIMIT,
-        ),
+        ("unavailable", "Available", Status::True, "is not available", UNAVAILABLE_LIMIT),
+        ("degraded", "Degraded", Status::False, Symptom::Degraded.words(), DEGRADED_LIMIT),
     ];
     faults
         .into_iter()
@@ -124,10 +99,7 @@ fn trouble(
 ) -> Option<Reason> {
     let subject = || SubjectKind::Operator.named(operator.name());
     let Some(condition) = operator.condition(kind) else {
-        return Some(Reason::waiting(
-            subject(),
-            format!("does not report {kind}"),
-        ));
+        return Some(Reason::waiting(subject(), format!("does not report {kind}")));
     };
     if condition.status == good {
         return None;
@@ -157,12 +129,7 @@ mod tests {
         let check = |kind: &str, status: Status, minutes_ago: i64, expect: &str| {
             let mut snapshot = healthy();
             operator(&mut snapshot, "dns", |dns| {
-                let condition = dns
-                    .status
-                    .conditions
-                    .iter_mut()
-                    .find(|c| c.kind == kind)
-                    .unwrap();
+                let condition = dns.status.conditions.iter_mut().find(|c| c.kind == kind).unwrap();
                 condition.status = status;
                 condition.message = "pods are missing".to_owned();
                 condition.last_transition_time = Some(at(-minutes_ago).to_datetime());
@@ -251,11 +218,7 @@ mod tests {
         for (cause, degraded, expect) in [
             (DAEMON, Status::True, &["degraded"][..]),
             (DAEMON, Status::False, &["unavailable"]),
-            (
-                "RenderConfigFailed",
-                Status::True,
-                &["unavailable", "degraded"],
-            ),
+            ("RenderConfigFailed", Status::True, &["unavailable", "degraded"]),
         ] {
             let mut snapshot = healthy();
             operator(&mut snapshot, "machine-config", |it| {

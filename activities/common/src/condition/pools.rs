@@ -44,11 +44,7 @@ pub fn pool_rolled_out(
     if !round.is_done() || !is_status_frozen(pool) {
         reasons.extend(unfinished(pool));
     }
-    reasons.extend(
-        nodes
-            .iter()
-            .filter_map(|node| not_ready(node).or_else(|| configuring(node))),
-    );
+    reasons.extend(nodes.iter().filter_map(|node| not_ready(node).or_else(|| configuring(node))));
     reasons.extend(waiting_for_their_turn(snapshot, &round));
     reasons.extend(round.standstill());
     reasons.extend(super::drains_blocked(snapshot).into_iter().filter(|blocked| {
@@ -58,11 +54,7 @@ pub fn pool_rolled_out(
         return Verdict::from_reasons(reasons, || format!("pool {name} has no nodes"));
     }
     Verdict::from_reasons(reasons, || {
-        format!(
-            "pool {name}: {} nodes at {}",
-            pool.status.machine_count,
-            target(pool)
-        )
+        format!("pool {name}: {} nodes at {}", pool.status.machine_count, target(pool))
     })
 }
 
@@ -74,23 +66,16 @@ pub fn pool_troubles(pool: &MachineConfigPool) -> Vec<Reason> {
         .filter(|it| it.kind.ends_with("Degraded") && it.status == Status::True))
     .min_by_key(|it| (it.kind == "Degraded", it.kind != "RenderDegraded"));
     let reason = degraded.map(|condition| {
-        Reason::waiting(
-            subject(pool),
-            format!("is degraded: {}", condition.explanation()),
-        )
-        .since(condition.since())
-        .graded(Concern::Broken)
+        Reason::waiting(subject(pool), format!("is degraded: {}", condition.explanation()))
+            .since(condition.since())
+            .graded(Concern::Broken)
     });
     reason.into_iter().collect()
 }
 
 /// The configuration that all nodes of a pool have.
 pub fn rolled_out_config(pool: &MachineConfigPool) -> &str {
-    if is_status_frozen(pool) {
-        target(pool)
-    } else {
-        &pool.status.configuration.name
-    }
+    if is_status_frozen(pool) { target(pool) } else { &pool.status.configuration.name }
 }
 
 /// Whether all nodes of a worker pool are updated, and one is cordoned or not ready. The pool then
@@ -113,10 +98,7 @@ fn not_started(pool: &MachineConfigPool, was: Option<&RenderedConfig>) -> Option
         ));
     }
     if target(pool).is_empty() {
-        return Some(Reason::waiting(
-            subject,
-            "has no rendered configuration yet",
-        ));
+        return Some(Reason::waiting(subject, "has no rendered configuration yet"));
     }
     was.filter(|was| was.as_str() == target(pool)).map(|was| {
         Reason::waiting(
@@ -143,11 +125,8 @@ pub(super) fn unfinished(pool: &MachineConfigPool) -> Option<Reason> {
         .or_else(|| pool.condition("Updated"))
         .and_then(windlass_cluster::views::Condition::since);
     (!whole || !settled).then(|| {
-        Reason::waiting(
-            subject(pool),
-            format!("is moving to {}: {counts}", target(pool)),
-        )
-        .since(since)
+        Reason::waiting(subject(pool), format!("is moving to {}: {counts}", target(pool)))
+            .since(since)
     })
 }
 
@@ -209,28 +188,18 @@ mod tests {
             pool.status.configuration.name = "rendered-worker-r1".to_owned();
         });
         for name in ["worker-0", "worker-1"] {
-            move_to(
-                snapshot,
-                name,
-                "rendered-worker-r1",
-                "rendered-worker-r1",
-                "Done",
-            );
+            move_to(snapshot, name, "rendered-worker-r1", "rendered-worker-r1", "Done");
         }
     }
 
     fn move_to(snapshot: &mut Snapshot, name: &str, current: &str, desired: &str, state: &str) {
         node(snapshot, name, |node| {
             let annotations = node.metadata.annotations.get_or_insert_default();
-            for (key, value) in [
-                ("currentConfig", current),
-                ("desiredConfig", desired),
-                ("state", state),
-            ] {
-                annotations.insert(
-                    format!("machineconfiguration.openshift.io/{key}"),
-                    value.to_owned(),
-                );
+            for (key, value) in
+                [("currentConfig", current), ("desiredConfig", desired), ("state", state)]
+            {
+                annotations
+                    .insert(format!("machineconfiguration.openshift.io/{key}"), value.to_owned());
             }
         });
     }
@@ -299,9 +268,7 @@ mod tests {
                 at_target(snapshot);
                 pool(snapshot, "worker", |pool| {
                     let reason = "Node worker-1 is reporting: \"unexpected on-disk state\"";
-                    pool.status
-                        .conditions
-                        .push(condition("NodeDegraded", Status::True, reason));
+                    pool.status.conditions.push(condition("NodeDegraded", Status::True, reason));
                 });
             },
             "!! pool worker is degraded: Node worker-1 is reporting: \"unexpected on-disk state\" \
@@ -324,17 +291,10 @@ mod tests {
             at_target(snapshot);
             let since = windlass_cluster::testing::fixtures::at(-15);
             snapshot.draining_since = std::sync::Arc::new(
-                [
-                    ("worker-0".to_owned(), since),
-                    ("master-0".to_owned(), since),
-                ]
-                .into(),
+                [("worker-0".to_owned(), since), ("master-0".to_owned(), since)].into(),
             );
         };
-        check(
-            blocked,
-            "!! node worker-0 does not drain (since 2026-03-01 11:45:00Z)",
-        );
+        check(blocked, "!! node worker-0 does not drain (since 2026-03-01 11:45:00Z)");
     }
 
     #[test]
@@ -365,11 +325,8 @@ mod tests {
         });
         let mut infra = snapshot.pool(&"worker".into()).unwrap().clone();
         infra.metadata.name = Some("infra".to_owned());
-        infra
-            .spec
-            .node_selector
-            .get_or_insert_default()
-            .match_labels = [("node-role.kubernetes.io/infra".to_owned(), String::new())].into();
+        infra.spec.node_selector.get_or_insert_default().match_labels =
+            [("node-role.kubernetes.io/infra".to_owned(), String::new())].into();
         std::sync::Arc::make_mut(&mut snapshot.pools)
             .insert("infra".to_owned(), std::sync::Arc::new(infra));
         for name in ["worker-1", "master-0"] {
@@ -410,10 +367,7 @@ mod tests {
                 pool.status.unavailable_machine_count = 1;
             });
             let verdict = pool_rolled_out(&snapshot, &"worker".into(), None);
-            let grave = verdict
-                .reasons()
-                .iter()
-                .filter(|it| it.concern < Concern::Odd);
+            let grave = verdict.reasons().iter().filter(|it| it.concern < Concern::Odd);
             let shown =
                 grave.map(|it| format!("{} {}", it.what, it.remedy.as_deref().unwrap_or("-")));
             assert_eq!(shown.collect::<Vec<_>>(), expect);

@@ -23,8 +23,7 @@ impl SubjectKind {
     /// The inverse of [`Self::named`].
     pub fn read(subject: &str) -> Option<(Self, &str)> {
         let all = [Self::Node, Self::Pool, Self::Operator, Self::Machine];
-        all.into_iter()
-            .find_map(|kind| Some((kind, kind.name_in(subject)?)))
+        all.into_iter().find_map(|kind| Some((kind, kind.name_in(subject)?)))
     }
 
     /// `None` for a subject of another kind.

@@ -28,10 +28,7 @@ const UNVERIFIED: &str = "either the release has no signature, or the signature 
 
 /// Interprets the `ReleaseAccepted` condition of a rejected release.
 pub fn refusal(accepted: &Condition) -> ReleaseRejection {
-    let whole = |outlook| ReleaseRejection {
-        outlook,
-        cause: accepted.explanation().to_owned(),
-    };
+    let whole = |outlook| ReleaseRejection { outlook, cause: accepted.explanation().to_owned() };
     match accepted.reason.as_str() {
         "PreconditionChecks" => worst(&preconditions(accepted.whole_message()))
             .unwrap_or_else(|| whole(RejectionOutlook::Retried)),
@@ -71,27 +68,19 @@ fn preconditions(message: &str) -> Vec<UnmetPrecondition<'_>> {
 }
 
 fn worst(unmet: &[UnmetPrecondition<'_>]) -> Option<ReleaseRejection> {
-    unmet
-        .iter()
-        .filter_map(judged)
-        .max_by_key(|refusal| refusal.outlook)
+    unmet.iter().filter_map(judged).max_by_key(|refusal| refusal.outlook)
 }
 
 /// Classifies a precondition; `None` for warnings, which appear in the same list.
 fn judged(unmet: &UnmetPrecondition<'_>) -> Option<ReleaseRejection> {
-    let UnmetPrecondition {
-        name,
-        reason,
-        message,
-    } = unmet;
+    let UnmetPrecondition { name, reason, message } = unmet;
     let message = excerpt(message);
     let plain = format!("{reason}: {message}");
     let (outlook, cause) = match (*name, *reason) {
         ("ClusterVersionRecommendedUpdate", _) => return None,
-        ("EtcdRecentBackup", "UpgradeBackupFailed") => (
-            RejectionOutlook::Retried,
-            format!("the etcd backup failed: {message}"),
-        ),
+        ("EtcdRecentBackup", "UpgradeBackupFailed") => {
+            (RejectionOutlook::Retried, format!("the etcd backup failed: {message}"))
+        }
         ("EtcdRecentBackup", _) => (
             RejectionOutlook::Passes,
             format!("the cluster is taking an etcd backup first: {message}"),
@@ -116,13 +105,7 @@ mod tests {
             message: message.to_owned(),
             ..Condition::default()
         };
-        assert_eq!(
-            refusal(&accepted),
-            ReleaseRejection {
-                outlook,
-                cause: cause.to_owned()
-            }
-        );
+        assert_eq!(refusal(&accepted), ReleaseRejection { outlook, cause: cause.to_owned() });
     }
 
     fn unmet(name: &str, reason: &str, message: &str) -> String {
@@ -181,22 +164,14 @@ mod tests {
             RejectionOutlook::Final,
             acknowledge,
         );
-        let failed = unmet(
-            "EtcdRecentBackup",
-            "UpgradeBackupFailed",
-            "RecentBackup: pod failed",
-        );
+        let failed = unmet("EtcdRecentBackup", "UpgradeBackupFailed", "RecentBackup: pod failed");
         check(
             "PreconditionChecks",
             &preconditions_failed(&failed),
             RejectionOutlook::Retried,
             "the etcd backup failed: RecentBackup: pod failed",
         );
-        let in_progress = unmet(
-            "ClusterVersionUpgradeable",
-            "UpdateInProgress",
-            "see Progressing",
-        );
+        let in_progress = unmet("ClusterVersionUpgradeable", "UpdateInProgress", "see Progressing");
         check(
             "PreconditionChecks",
             &preconditions_failed(&in_progress),
@@ -207,12 +182,7 @@ mod tests {
 
     #[test]
     fn other_rejections_are_retried_unless_the_release_is_wrong() {
-        check(
-            "PreconditionChecks",
-            "something new",
-            RejectionOutlook::Retried,
-            "something new",
-        );
+        check("PreconditionChecks", "something new", RejectionOutlook::Retried, "something new");
         let away = "Retrieving payload failed version=\"4.13.9\" image=\"r@sha256:1\" \
              failure=Unable to download and prepare the update: context deadline exceeded";
         check("RetrievePayload", away, RejectionOutlook::Retried, away);

@@ -132,11 +132,7 @@ impl WaitReport {
     /// `reasons` must already be sorted.
     pub fn of(reasons: &[Reason]) -> Self {
         let findings = reasons.iter().take(FINDINGS).map(Finding::of).collect();
-        Self {
-            findings,
-            more: reasons.len().saturating_sub(FINDINGS),
-            ..Self::default()
-        }
+        Self { findings, more: reasons.len().saturating_sub(FINDINGS), ..Self::default() }
     }
 }
 
@@ -251,23 +247,13 @@ fn rollout(snapshot: &Snapshot, pool: &MachineConfigPool, reasons: &[Reason]) ->
         .take(NODES)
         .map(|(_, node)| of_node(snapshot, node, target, reasons))
         .collect();
-    PoolRollout {
-        pool: pool.name().to_owned(),
-        total,
-        updated,
-        waiting,
-        nodes,
-    }
+    PoolRollout { pool: pool.name().to_owned(), total, updated, waiting, nodes }
 }
 
 fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (NodePhase, Option<Timestamp>) {
     if node.is_at_rest() {
         return (
-            if node.current_config() == target {
-                NodePhase::Updated
-            } else {
-                NodePhase::Waiting
-            },
+            if node.current_config() == target { NodePhase::Updated } else { NodePhase::Waiting },
             None,
         );
     }
@@ -276,11 +262,7 @@ fn phase_of(snapshot: &Snapshot, node: &Node, target: &str) -> (NodePhase, Optio
     match not_ready(node) {
         _ if node.is_draining() => (
             NodePhase::Draining,
-            snapshot
-                .draining_since
-                .get(name)
-                .copied()
-                .or_else(|| node.cordoned_at()),
+            snapshot.draining_since.get(name).copied().or_else(|| node.cordoned_at()),
         ),
         away if node.is_joining() => (NodePhase::Joining, away.and_then(|it| it.since)),
         Some(away) if !moves(node) => (NodePhase::NotReady, away.since),
@@ -296,10 +278,7 @@ fn of_node(snapshot: &Snapshot, node: &Node, target: &str, reasons: &[Reason]) -
     let name = node.name();
     let (phase, since) = phase_of(snapshot, node, target);
     let is_about = |reason: &&Reason| SubjectKind::Node.name_in(&reason.subject) == Some(name);
-    let trouble = reasons
-        .iter()
-        .filter(is_about)
-        .find(|reason| reason.concern < Concern::Odd);
+    let trouble = reasons.iter().filter(is_about).find(|reason| reason.concern < Concern::Odd);
     NodeRollout {
         name: name.to_owned(),
         phase,
@@ -323,22 +302,10 @@ mod tests {
             let report = WaitReport::of(&[reason]);
             assert_eq!(report.findings[0].look.as_deref(), look, "{report:?}");
         };
-        check(
-            Reason::waiting("node a", "is not ready"),
-            Some("oc describe node a"),
-        );
-        check(
-            Reason::waiting("operator dns", "is degraded"),
-            Some("oc describe co dns"),
-        );
-        check(
-            Reason::waiting("the update", "is failing"),
-            Some("oc adm upgrade"),
-        );
-        check(
-            Reason::waiting("3 of 4 operators", "are not there yet"),
-            None,
-        );
+        check(Reason::waiting("node a", "is not ready"), Some("oc describe node a"));
+        check(Reason::waiting("operator dns", "is degraded"), Some("oc describe co dns"));
+        check(Reason::waiting("the update", "is failing"), Some("oc adm upgrade"));
+        check(Reason::waiting("3 of 4 operators", "are not there yet"), None);
         check(
             Reason::waiting("node a", "does not drain").look("oc get pdb".to_owned()),
             Some("oc get pdb"),
@@ -376,27 +343,15 @@ mod tests {
         pool(&mut snapshot, "master", |pool| {
             pool.spec.configuration.name = "r1".to_owned();
         });
-        annotate(
-            &mut snapshot,
-            "master-0",
-            &[("currentConfig", "r1"), ("desiredConfig", "r1")],
-        );
-        annotate(
-            &mut snapshot,
-            "master-1",
-            &[("desiredConfig", "r1"), ("state", "Working")],
-        );
+        annotate(&mut snapshot, "master-0", &[("currentConfig", "r1"), ("desiredConfig", "r1")]);
+        annotate(&mut snapshot, "master-1", &[("desiredConfig", "r1"), ("state", "Working")]);
         node(&mut snapshot, "master-1", |node| {
             node.status.conditions[0].status = Status::Unknown;
         });
         annotate(
             &mut snapshot,
             "worker-1",
-            &[
-                ("desiredConfig", "r1"),
-                ("desiredDrain", "drain-r1"),
-                ("state", "Working"),
-            ],
+            &[("desiredConfig", "r1"), ("desiredDrain", "drain-r1"), ("state", "Working")],
         );
         snapshot.draining_since = std::sync::Arc::new([("worker-1".to_owned(), at(-9))].into());
         let blocked = Reason::waiting("node worker-1", "does not drain: PDB")
@@ -415,22 +370,12 @@ mod tests {
         let found = rollouts(&snapshot, &[blocked]);
         assert_eq!(
             seen(&found[0]),
-            [
-                r#"master-1 Rebooting "-""#,
-                r#"master-2 Waiting "-""#,
-                r#"master-0 Updated "-""#
-            ]
+            [r#"master-1 Rebooting "-""#, r#"master-2 Waiting "-""#, r#"master-0 Updated "-""#]
         );
-        assert_eq!(
-            (found[0].total, found[0].updated, found[0].waiting),
-            (3, 1, 1)
-        );
+        assert_eq!((found[0].total, found[0].updated, found[0].waiting), (3, 1, 1));
         assert_eq!(
             seen(&found[1]),
-            [
-                r#"worker-1 Draining "does not drain: PDB""#,
-                r#"worker-0 Waiting "-""#
-            ]
+            [r#"worker-1 Draining "does not drain: PDB""#, r#"worker-0 Waiting "-""#]
         );
         assert_eq!(found[1].nodes[0].since, Some(at(-9)));
         pool(&mut snapshot, "worker", |pool| pool.spec.paused = true);
@@ -463,10 +408,7 @@ mod tests {
             (Concern::Waiting, "a b"),
         ] {
             assert_eq!(Severity::read(released), (Severity::of(&concern), "a b"));
-            assert_eq!(
-                Reason::waiting("a", "b").graded(concern).to_string(),
-                released
-            );
+            assert_eq!(Reason::waiting("a", "b").graded(concern).to_string(), released);
         }
     }
 }

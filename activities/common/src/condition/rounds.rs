@@ -320,16 +320,10 @@ fn hold_up(node: &Node, pool: &MachineConfigPool, now: Timestamp, effect: &str) 
     if is_new(node, now) {
         return Reason::waiting(subject(node), "is joining");
     }
-    let other_ways = if node.is_control_plane() {
-        ""
-    } else {
-        "; or remove the node, or cancel the run"
-    };
+    let other_ways =
+        if node.is_control_plane() { "" } else { "; or remove the node, or cancel the run" };
     if let Some(cordon) = held_by_cordon(node, effect) {
-        let uncordon = format!(
-            "find out why, then `oc adm uncordon {}`",
-            quote(node.name())
-        );
+        let uncordon = format!("find out why, then `oc adm uncordon {}`", quote(node.name()));
         let cure = way_back(node, pool).unwrap_or(uncordon);
         return cordon.remedy(format!("{cure}{other_ways}"));
     }
@@ -350,11 +344,7 @@ fn hold_up(node: &Node, pool: &MachineConfigPool, now: Timestamp, effect: &str) 
     };
     let cure = way_back(node, pool).unwrap_or(cure);
     // The cure for a silent node has its own other way.
-    let other_ways = if node.silence().is_some() {
-        ""
-    } else {
-        other_ways
-    };
+    let other_ways = if node.silence().is_some() { "" } else { other_ways };
     Reason::waiting(subject(node), format!("{what}: {effect}"))
         .since(cause.and_then(Condition::since))
         .remedy(format!("{cure}{other_ways}"))
@@ -470,10 +460,7 @@ mod tests {
         question(&Round {
             snapshot: &snapshot,
             pool: &pool,
-            nodes: PoolNodes {
-                groups: Vec::new(),
-                ungrouped: vec![node; 500],
-            },
+            nodes: PoolNodes { groups: Vec::new(), ungrouped: vec![node; 500] },
             under_way: vec![node; under_way],
             lost: Vec::new(),
             out_of_service: vec![node; out_of_service],

@@ -19,10 +19,7 @@ const MAY_RETURN: Duration = Duration::from_mins(5);
 
 /// Like [`SilentNode::check`], for the role of an update, which may list nodes but not get them.
 pub async fn find_silence(cluster: &Cluster, name: &str) -> Result<Option<SilentNode>, CallError> {
-    let query = Query {
-        fields: Some(format!("metadata.name={name}")),
-        ..Query::default()
-    };
+    let query = Query { fields: Some(format!("metadata.name={name}")), ..Query::default() };
     let nodes: Vec<Node> = cluster.list(&query).await?;
     let node = nodes.iter().find(|node| node.name() == name);
     Ok(node.and_then(SilentNode::of))

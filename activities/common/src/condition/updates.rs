@@ -40,10 +40,7 @@ pub fn updates_retrieved(
              set it with `oc adm upgrade channel {channel}`, then retry",
             version.spec.channel
         );
-        return Verdict::Failed {
-            code: CHANNEL_CHANGED,
-            message,
-        };
+        return Verdict::Failed { code: CHANNEL_CHANGED, message };
     }
     if let Some(verdict) = not_retrieved(version) {
         return verdict;
@@ -60,23 +57,16 @@ pub fn updates_retrieved(
     let already = |wanted: &&Release| version.status.desired.image == wanted.image;
     match offers.filter(|wanted| !already(wanted)) {
         Some(wanted)
-            if !version
-                .acceptable(accepted)
-                .any(|release| release.image == wanted.image) =>
+            if !version.acceptable(accepted).any(|release| release.image == wanted.image) =>
         {
             Verdict::not_yet(
                 Reason::waiting(UPDATE_LIST, not_offered(version, wanted, accepted))
                     .graded(Concern::Slow),
             )
         }
-        Some(wanted) => Verdict::Met {
-            evidence: format!("{channel} offers {}", wanted.title()),
-        },
+        Some(wanted) => Verdict::Met { evidence: format!("{channel} offers {}", wanted.title()) },
         None => Verdict::Met {
-            evidence: format!(
-                "{channel} offers {} updates",
-                version.acceptable(accepted).count()
-            ),
+            evidence: format!("{channel} offers {} updates", version.acceptable(accepted).count()),
         },
     }
 }
@@ -91,10 +81,7 @@ pub fn offers_minor(
     let version = snapshot.version()?;
     let minor = minor?;
     let of_minor = |release: &PublishedRelease| {
-        release
-            .version
-            .parse()
-            .is_ok_and(|version| Minor::of(&version) == minor)
+        release.version.parse().is_ok_and(|version| Minor::of(&version) == minor)
     };
     let reason = || {
         Reason::waiting(
@@ -114,14 +101,10 @@ fn not_offered(version: &ClusterVersion, wanted: &Release, accepted: &[String]) 
         .iter()
         .find(|update| update.release.image == wanted.image);
     if let Some(update) = conditional {
-        let open = update
-            .risks
-            .iter()
-            .filter(|risk| !accepted.contains(&risk.name));
+        let open = update.risks.iter().filter(|risk| !accepted.contains(&risk.name));
         let open = open.filter(|risk| update.recommended_despite(risk) != Status::True);
-        let lines: Vec<String> = open
-            .map(|risk| format!("{}: {}", risk.name, risk.message))
-            .collect();
+        let lines: Vec<String> =
+            open.map(|risk| format!("{}: {}", risk.name, risk.message)).collect();
         let state = if update.recommended() == Status::False {
             "applies to this cluster"
         } else {
@@ -133,15 +116,9 @@ fn not_offered(version: &ClusterVersion, wanted: &Release, accepted: &[String]) 
             lines.join("; ")
         );
     }
-    let offered: Vec<&str> = version
-        .acceptable(accepted)
-        .map(|release| release.version.as_str())
-        .collect();
-    format!(
-        "does not have {} (offered: {})",
-        wanted.title(),
-        join(&offered)
-    )
+    let offered: Vec<&str> =
+        version.acceptable(accepted).map(|release| release.version.as_str()).collect();
+    format!("does not have {} (offered: {})", wanted.title(), join(&offered))
 }
 
 fn not_retrieved(version: &ClusterVersion) -> Option<Verdict> {
@@ -156,29 +133,16 @@ fn not_retrieved(version: &ClusterVersion) -> Option<Verdict> {
              the release is in it",
             version.spec.channel, retrieved.reason, retrieved.message
         );
-        return Some(Verdict::Failed {
-            code: "no-updates",
-            message,
-        });
+        return Some(Verdict::Failed { code: "no-updates", message });
     }
-    let what = format!(
-        "cannot be retrieved ({}): {}",
-        retrieved.reason,
-        retrieved.explanation()
-    );
+    let what = format!("cannot be retrieved ({}): {}", retrieved.reason, retrieved.explanation());
     Some(Verdict::not_yet(
-        Reason::waiting(UPDATE_LIST, what)
-            .since(retrieved.since())
-            .graded(Concern::Slow),
+        Reason::waiting(UPDATE_LIST, what).since(retrieved.since()).graded(Concern::Slow),
     ))
 }
 
 fn join(offered: &[&str]) -> String {
-    if offered.is_empty() {
-        "none".to_owned()
-    } else {
-        offered.join(", ")
-    }
+    if offered.is_empty() { "none".to_owned() } else { offered.join(", ") }
 }
 
 #[cfg(test)]
@@ -214,28 +178,16 @@ mod tests {
             "the channel was changed to \"fast-4.17\", this run needs eus-4.18; \
              set it with `oc adm upgrade channel eus-4.18`, then retry",
         );
-        check(
-            &|version| version.metadata.generation = Some(100),
-            "eus-4.18 offers 4.17.9",
-        );
+        check(&|version| version.metadata.generation = Some(100), "eus-4.18 offers 4.17.9");
         let retrieved = |status: Status| {
             move |version: &mut ClusterVersion| {
                 version.status.available_updates = None;
-                version
-                    .status
-                    .conditions
-                    .retain(|condition| condition.kind != "RetrievedUpdates");
-                version
-                    .status
-                    .conditions
-                    .push(condition("RetrievedUpdates", status, ""));
+                version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
+                version.status.conditions.push(condition("RetrievedUpdates", status, ""));
             }
         };
         let none = "slow: the list of updates does not have 4.17.9 (offered: none)";
-        check(
-            &retrieved(Status::Unknown),
-            "the list of updates has not been retrieved yet",
-        );
+        check(&retrieved(Status::Unknown), "the list of updates has not been retrieved yet");
         check(&retrieved(Status::True), none);
         check(
             &|version| {
@@ -243,10 +195,7 @@ mod tests {
             },
             "the list of updates is still another channel's: it has 4.16.30",
         );
-        check(
-            &|version| version.status.available_updates = Some(Vec::new()),
-            none,
-        );
+        check(&|version| version.status.available_updates = Some(Vec::new()), none);
         let risky = |risk: &'static str| {
             move |version: &mut ClusterVersion| {
                 retrieved(Status::True)(version);
@@ -276,10 +225,7 @@ mod tests {
             move |version: &mut ClusterVersion| {
                 let mut status = condition("RetrievedUpdates", Status::False, "not in the graph");
                 status.reason = reason.to_owned();
-                version
-                    .status
-                    .conditions
-                    .retain(|condition| condition.kind != "RetrievedUpdates");
+                version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
                 version.status.conditions.push(status);
             }
         };

@@ -165,11 +165,7 @@ impl fmt::Display for Reason {
         let mark = Severity::of(&self.concern).mark();
         write!(f, "{mark}{} {}", self.subject, self.what)?;
         self.since.iter().try_for_each(|since| {
-            write!(
-                f,
-                " (since {})",
-                since.to_datetime().format("%Y-%m-%d %H:%M:%SZ")
-            )
+            write!(f, " (since {})", since.to_datetime().format("%Y-%m-%d %H:%M:%SZ"))
         })
     }
 }
@@ -186,18 +182,14 @@ impl Verdict {
     /// Met if `reasons` is empty.
     pub fn from_reasons(mut reasons: Vec<Reason>, evidence: impl FnOnce() -> String) -> Self {
         if reasons.is_empty() {
-            return Self::Met {
-                evidence: evidence(),
-            };
+            return Self::Met { evidence: evidence() };
         }
         reasons.sort_by(|a, b| a.concern.cmp(&b.concern));
         Self::NotYet { reasons }
     }
 
     pub fn not_yet(reason: Reason) -> Self {
-        Self::NotYet {
-            reasons: vec![reason],
-        }
+        Self::NotYet { reasons: vec![reason] }
     }
 
     pub fn is_met(&self) -> bool {
@@ -205,11 +197,7 @@ impl Verdict {
     }
 
     pub fn reasons(&self) -> &[Reason] {
-        if let Self::NotYet { reasons } = self {
-            reasons
-        } else {
-            &[]
-        }
+        if let Self::NotYet { reasons } = self { reasons } else { &[] }
     }
 }
 

@@ -75,11 +75,8 @@ impl PoolPause {
 impl CheckDrains {
     fn size(&self, pools: &[MachineConfigPool], nodes: &[Node]) -> Option<RolloutSize> {
         let pool = pools.iter().find(|it| it.name() == self.pool.as_str())?;
-        let mut size = RolloutSize {
-            target: pool.spec.configuration.name.clone(),
-            nodes: 0,
-            waiting: 0,
-        };
+        let mut size =
+            RolloutSize { target: pool.spec.configuration.name.clone(), nodes: 0, waiting: 0 };
         for node in nodes {
             if membership(node, pools.iter()).is_some_and(|it| it.name() == pool.name()) {
                 size.nodes += 1;
@@ -118,12 +115,7 @@ impl CheckDrains {
         let reasons = (nodes.iter().filter(|it| drained.contains(&it.name())))
             .filter_map(|node| never_chosen(node, pool?, now));
         let lines = reasons.take(MAX_LISTED).map(|it| {
-            format!(
-                "But {} {}; {}.",
-                it.subject,
-                it.what,
-                it.remedy.unwrap_or_default()
-            )
+            format!("But {} {}; {}.", it.subject, it.what, it.remedy.unwrap_or_default())
         });
         lines.collect()
     }
@@ -141,11 +133,7 @@ const BEFORE_POD: &str = " (pod ";
 pub fn budget_key(names: &[String]) -> FindingKey {
     match names {
         [name] => FindingKey::new("budgets", format!("PDB {name}"), "no-eviction"),
-        _ => FindingKey::new(
-            "budgets",
-            format!("PDBs {}", names.join(" and ")),
-            "overlap",
-        ),
+        _ => FindingKey::new("budgets", format!("PDBs {}", names.join(" and ")), "overlap"),
     }
 }
 
@@ -182,8 +170,7 @@ impl DrainsChecked {
 
 /// The words of the form `namespace/name`.
 fn objects_in(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|c: char| c.is_whitespace() || ",:;()".contains(c))
-        .filter(|word| word.contains('/'))
+    text.split(|c: char| c.is_whitespace() || ",:;()".contains(c)).filter(|word| word.contains('/'))
 }
 
 /// Maximum PDBs listed; the rest are counted.
@@ -242,11 +229,7 @@ async fn jobs_at_risk(
 ) -> Result<Option<String>, ActivityError> {
     let is_there =
         |pod: &&Pod| (pod.spec.node_name.as_deref()).is_some_and(|it| nodes.contains(&it));
-    let running: Vec<&Pod> = pods
-        .iter()
-        .filter(|it| is_running_job(it))
-        .filter(is_there)
-        .collect();
+    let running: Vec<&Pod> = pods.iter().filter(|it| is_running_job(it)).filter(is_there).collect();
     if running.is_empty() {
         return Ok(None);
     }
@@ -330,18 +313,13 @@ async fn may_any_be_blocked(
     }
     let mut pods = Vec::new();
     for namespace in namespaces {
-        let query = Query {
-            namespace: Some(namespace.to_owned()),
-            ..Query::default()
-        };
+        let query = Query { namespace: Some(namespace.to_owned()), ..Query::default() };
         pods.extend(cluster.select_pods_for_drains(&query).await?);
     }
     let index = BudgetIndex::new(budgets, &pods);
     let is_held = |pod: &&Pod| index.hold(pod).is_some_and(|hold| hold.is_lasting());
     let held = pods.iter().filter(is_held);
-    let hosts: Vec<&str> = held
-        .filter_map(|pod| pod.spec.node_name.as_deref())
-        .collect();
+    let hosts: Vec<&str> = held.filter_map(|pod| pod.spec.node_name.as_deref()).collect();
     if hosts.is_empty() {
         return Ok(false);
     }
@@ -444,15 +422,9 @@ mod tests {
         node(&mut snapshot, "worker-0", |it| it.spec.unschedulable = true);
         let pools = [snapshot.pools["worker"].as_ref().clone()];
         let nodes: Vec<Node> = snapshot.nodes.values().map(|it| (**it).clone()).collect();
-        let check = CheckDrains {
-            pool: "worker".into(),
-            deletion: None,
-        };
-        let lines = |drained: &[&str]| {
-            check
-                .passed_over(&pools, &nodes, drained, snapshot.now)
-                .concat()
-        };
+        let check = CheckDrains { pool: "worker".into(), deletion: None };
+        let lines =
+            |drained: &[&str]| check.passed_over(&pools, &nodes, drained, snapshot.now).concat();
         assert_eq!(lines(&["worker-1"]), "");
         let said = lines(&["worker-0", "worker-1"]);
         assert!(
@@ -492,16 +464,9 @@ mod tests {
             }))
             .unwrap()
         };
-        let pods = [
-            pod("till", "worker-0"),
-            pod("cart", "worker-1"),
-            pod("mail", "infra-0"),
-        ];
-        let budgets = [
-            budget("till", "till", 1),
-            budget("cart", "cart", 2),
-            budget("mail", "mail", 1),
-        ];
+        let pods = [pod("till", "worker-0"), pod("cart", "worker-1"), pod("mail", "infra-0")];
+        let budgets =
+            [budget("till", "till", 1), budget("cart", "cart", 2), budget("mail", "mail", 1)];
         let checked = blocked(&["worker-0", "worker-1"], &pods, &budgets, None);
         assert_eq!(
             checked.blocked,
@@ -516,9 +481,6 @@ mod tests {
         let found = blocked(&["worker-0"], &pods, &twice, None).blocked;
         assert_eq!(found.len(), 1);
         assert!(found[0].contains("cover the same pods"), "{found:?}");
-        assert_eq!(
-            blocked(&["worker-1"], &pods, &budgets, None).blocked,
-            Vec::<String>::new()
-        );
+        assert_eq!(blocked(&["worker-1"], &pods, &budgets, None).blocked, Vec::<String>::new());
     }
 }

@@ -71,11 +71,8 @@ const MAX_LISTED: usize = 3;
 
 impl fmt::Display for BlockedDrain {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let left = if self.left == 1 {
-            "1 pod is".to_owned()
-        } else {
-            format!("{} pods are", self.left)
-        };
+        let left =
+            if self.left == 1 { "1 pod is".to_owned() } else { format!("{} pods are", self.left) };
         write!(f, "{left} left on node {}", self.node)?;
         for held in &self.held {
             let pods = named(&held.pods);
@@ -105,10 +102,7 @@ pub async fn explain_blocked_drain(
     node: &NodeName,
 ) -> Result<String, CallError> {
     let pods: Vec<Pod> = cluster
-        .list(&Query {
-            fields: Some(format!("spec.nodeName={node}")),
-            ..Query::default()
-        })
+        .list(&Query { fields: Some(format!("spec.nodeName={node}")), ..Query::default() })
         .await?;
     let budgets: Vec<Budget> = cluster.list(&Query::default()).await?;
     let drain = blocked(node, &pods, &budgets);
@@ -140,9 +134,7 @@ pub fn blocked(node: &NodeName, pods: &[Pod], budgets: &[Budget]) -> BlockedDrai
             entry.pods.push(full_name(*pod));
         }
     }
-    let terminating = left
-        .iter()
-        .filter(|pod| pod.metadata.deletion_timestamp.is_some());
+    let terminating = left.iter().filter(|pod| pod.metadata.deletion_timestamp.is_some());
     BlockedDrain {
         node: node.clone(),
         left: left.len(),
@@ -189,17 +181,10 @@ mod tests {
     #[test]
     fn the_budget_and_the_pod_are_named() {
         let check = |pods: &[Pod], budgets: &[Budget], expect: &str| {
-            assert_eq!(
-                blocked(&NodeName::new("worker-0"), pods, budgets).to_string(),
-                expect
-            );
+            assert_eq!(blocked(&NodeName::new("worker-0"), pods, budgets).to_string(), expect);
         };
         let cart = || pod("cart-1", "cart", "ReplicaSet");
-        check(
-            &[cart()],
-            &[budget("cart", "cart", 1)],
-            "1 pod is left on node worker-0",
-        );
+        check(&[cart()], &[budget("cart", "cart", 1)], "1 pod is left on node worker-0");
         check(
             &[cart(), pod("log-1", "log", "DaemonSet")],
             &[budget("cart", "cart", 0), budget("other", "other", 0)],
@@ -214,10 +199,6 @@ mod tests {
         let mut ending = cart();
         ending.metadata.deletion_timestamp =
             Some(serde_json::from_value(json!("2026-03-01T12:00:00Z")).unwrap());
-        check(
-            &[ending],
-            &[],
-            "1 pod is left on node worker-0, still terminating: shop/cart-1",
-        );
+        check(&[ending], &[], "1 pod is left on node worker-0, still terminating: shop/cart-1");
     }
 }

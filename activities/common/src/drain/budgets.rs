@@ -68,10 +68,7 @@ impl<'a> BudgetIndex<'a> {
         for (namespace, budgets) in &self.budgets {
             let has_room = |budget: &&'a Budget| {
                 budget.status.expected_pods > 0
-                    && matches!(
-                        self.by_status(budget),
-                        Allowance::Allowed | Allowance::NotNow
-                    )
+                    && matches!(self.by_status(budget), Allowance::Allowed | Allowance::NotNow)
             };
             if !budgets.iter().all(has_room) || may_overlap(budgets) {
                 doubtful.push(*namespace);
@@ -83,10 +80,7 @@ impl<'a> BudgetIndex<'a> {
     /// The pods of those namespaces.
     pub fn pods_in_doubt(&self) -> impl Iterator<Item = &'a Pod> {
         let namespaces = self.doubtful_namespaces().into_iter();
-        namespaces
-            .filter_map(|it| self.pods.get(it))
-            .flatten()
-            .copied()
+        namespaces.filter_map(|it| self.pods.get(it)).flatten().copied()
     }
 
     /// The PDBs that apply to a pod's eviction. A VM is migrated instead, regardless of its PDBs.
@@ -99,9 +93,7 @@ impl<'a> BudgetIndex<'a> {
 
     fn covering(&self, pod: &Pod) -> Vec<&'a Budget> {
         let same = self.budgets.get(pod.namespace_name()).into_iter().flatten();
-        same.filter(|budget| budget.covers(pod.metadata.labels.as_ref()))
-            .copied()
-            .collect()
+        same.filter(|budget| budget.covers(pod.metadata.labels.as_ref())).copied().collect()
     }
 
     /// What the eviction API answers now.
@@ -172,8 +164,7 @@ impl<'a> BudgetIndex<'a> {
 
     /// Whether its operator may lift it, or move its pods, during a drain.
     pub fn may_be_lifted(&self, budget: &Budget) -> bool {
-        self.operator(budget)
-            .is_some_and(BudgetOperator::takes_part_in_drains)
+        self.operator(budget).is_some_and(BudgetOperator::takes_part_in_drains)
     }
 
     /// Whether its operator lets all its pods on one node go, however few it allows now.
@@ -267,45 +258,32 @@ impl<'a> BudgetIndex<'a> {
     /// Whether the PDB covers a database primary whose operator switches over once the node is
     /// cordoned. That needs an instance running elsewhere.
     fn is_handed_over(&self, budget: &Budget) -> bool {
-        let Some(labels) = budget
-            .spec
-            .selector
-            .as_ref()
-            .map(|selector| &selector.match_labels)
+        let Some(labels) = budget.spec.selector.as_ref().map(|selector| &selector.match_labels)
         else {
             return false;
         };
-        let role = ROLES
-            .into_iter()
-            .find(|role| labels.get(*role).is_some_and(|role| role == "primary"));
+        let role =
+            ROLES.into_iter().find(|role| labels.get(*role).is_some_and(|role| role == "primary"));
         let (Some(database), Some(key)) = (labels.get(DATABASE), role) else {
             return false;
         };
         let instances = |role| {
-            let all = self
-                .beside(budget)
-                .filter(|pod| pod.label(DATABASE) == Some(database.as_str()));
+            let all =
+                self.beside(budget).filter(|pod| pod.label(DATABASE) == Some(database.as_str()));
             all.filter(move |pod| pod.label(key) == Some(role))
         };
-        let primary = instances("primary")
-            .next()
-            .and_then(|pod| pod.spec.node_name.as_deref());
+        let primary = instances("primary").next().and_then(|pod| pod.spec.node_name.as_deref());
         instances("replica").any(|pod| pod.is_ready() && pod.spec.node_name.as_deref() != primary)
     }
 
     /// The pods that the PDB covers.
     pub fn under(&self, budget: &'a Budget) -> impl Iterator<Item = &'a Pod> {
-        self.beside(budget)
-            .filter(|pod| budget.covers(pod.metadata.labels.as_ref()))
+        self.beside(budget).filter(|pod| budget.covers(pod.metadata.labels.as_ref()))
     }
 
     /// The pods in the object's namespace.
     fn beside(&self, object: &impl View) -> impl Iterator<Item = &'a Pod> {
-        self.pods
-            .get(object.namespace_name())
-            .into_iter()
-            .flatten()
-            .copied()
+        self.pods.get(object.namespace_name()).into_iter().flatten().copied()
     }
 }
 

@@ -40,33 +40,18 @@ impl<'a> ClusterCapacity<'a> {
     pub fn new(nodes: &'a [Node], pods: &'a [Pod], volumes: &'a [PersistentVolume]) -> Self {
         let mut used: BTreeMap<&str, Amounts> = BTreeMap::new();
         for pod in pods.iter().filter(|pod| !pod.has_ended()) {
-            let sum = used
-                .entry(pod.spec.node_name.as_deref().unwrap_or_default())
-                .or_default();
-            sum.iter_mut()
-                .zip(needs(pod))
-                .for_each(|(sum, need)| *sum += need);
+            let sum = used.entry(pod.spec.node_name.as_deref().unwrap_or_default()).or_default();
+            sum.iter_mut().zip(needs(pod)).for_each(|(sum, need)| *sum += need);
         }
         let place = |node: &'a Node| {
             let taken = used.get(node.name()).copied().unwrap_or_default();
             let mut free = allocatable(node);
-            free.iter_mut()
-                .zip(taken)
-                .for_each(|(free, taken)| *free = free.saturating_sub(taken));
-            NodeCapacity {
-                node,
-                open: is_open(node),
-                free,
-            }
+            free.iter_mut().zip(taken).for_each(|(free, taken)| *free = free.saturating_sub(taken));
+            NodeCapacity { node, open: is_open(node), free }
         };
-        let ties = volumes
-            .iter()
-            .filter_map(|volume| Some((volume.claim()?, volume.tie()?)))
-            .collect();
-        Self {
-            nodes: nodes.iter().map(place).collect(),
-            ties,
-        }
+        let ties =
+            volumes.iter().filter_map(|volume| Some((volume.claim()?, volume.tie()?))).collect();
+        Self { nodes: nodes.iter().map(place).collect(), ties }
     }
 
     /// The pods that are unschedulable with `gone` down, and why. Places first-fit, largest first.
@@ -81,21 +66,14 @@ impl<'a> ClusterCapacity<'a> {
         let mut tried: Vec<(&Node, Amounts)> = Vec::new();
         let mut by_size: Vec<&Pod> = pods.to_vec();
         by_size.sort_by_cached_key(|pod| {
-            (
-                std::cmp::Reverse(needs(pod)),
-                pod.namespace_name(),
-                pod.name(),
-            )
+            (std::cmp::Reverse(needs(pod)), pod.namespace_name(), pod.name())
         });
         let mut lacking = Vec::new();
         for pod in by_size {
             let tie = self.tie(pod);
             let needed = needs(pod);
             let fits = |(node, free): &(&Node, Amounts)| {
-                needed
-                    .iter()
-                    .zip(free.iter())
-                    .all(|(need, free)| need <= free)
+                needed.iter().zip(free.iter()).all(|(need, free)| need <= free)
                     && may_run(pod, node)
                     && tie.is_none_or(|tie| tie.selects(node.name(), node.metadata.labels.as_ref()))
             };
@@ -107,11 +85,9 @@ impl<'a> ClusterCapacity<'a> {
                 })
             });
             match fit {
-                Some(index) => tried[index]
-                    .1
-                    .iter_mut()
-                    .zip(needed)
-                    .for_each(|(free, need)| *free -= need),
+                Some(index) => {
+                    tried[index].1.iter_mut().zip(needed).for_each(|(free, need)| *free -= need)
+                }
                 None => lacking.push((pod, self.why(pod, tie))),
             }
         }
@@ -139,16 +115,10 @@ impl<'a> ClusterCapacity<'a> {
     }
 
     fn tie(&self, pod: &Pod) -> Option<&'a NodeSelector> {
-        let claims = pod
-            .spec
-            .volumes
-            .iter()
-            .filter_map(|volume| volume.persistent_volume_claim.as_ref());
+        let claims =
+            pod.spec.volumes.iter().filter_map(|volume| volume.persistent_volume_claim.as_ref());
         claims
-            .filter_map(|claim| {
-                self.ties
-                    .get(&(pod.namespace_name(), claim.claim_name.as_str()))
-            })
+            .filter_map(|claim| self.ties.get(&(pod.namespace_name(), claim.claim_name.as_str())))
             .copied()
             .next()
     }
@@ -160,11 +130,7 @@ fn needs(pod: &Pod) -> Amounts {
 
 fn allocatable(node: &Node) -> Amounts {
     RESOURCES.map(|resource| {
-        node.status
-            .allocatable
-            .get(resource)
-            .and_then(Quantity::milli)
-            .unwrap_or(i128::MAX)
+        node.status.allocatable.get(resource).and_then(Quantity::milli).unwrap_or(i128::MAX)
     })
 }
 
@@ -184,12 +150,7 @@ fn may_run(pod: &Pod, node: &Node) -> bool {
             && !taint.key.starts_with("node.kubernetes.io/")
     };
     pod.spec.node_selector.iter().all(has)
-        && pod
-            .spec
-            .affinity
-            .node_affinity
-            .required
-            .selects(node.name(), labels)
+        && pod.spec.affinity.node_affinity.required.selects(node.name(), labels)
         && node
             .spec
             .taints

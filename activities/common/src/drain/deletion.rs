@@ -42,9 +42,7 @@ impl PodDeletion {
         if pod.spec.volumes.iter().any(|it| it.host_path.is_some()) {
             return Some("mounts a path of its node, as the pods of storage clusters do");
         }
-        budgets
-            .iter()
-            .find_map(|budget| BudgetOperator::of(budget)?.protects())
+        budgets.iter().find_map(|budget| BudgetOperator::of(budget)?.protects())
     }
 
     /// Its role, which reaches no other namespace. It leaks the names, so call it once for a plan.
@@ -57,11 +55,7 @@ impl PodDeletion {
 
     /// The namespaces as the option takes them.
     pub fn listed(&self) -> String {
-        self.namespaces
-            .iter()
-            .map(String::as_str)
-            .collect::<Vec<_>>()
-            .join(",")
+        self.namespaces.iter().map(String::as_str).collect::<Vec<_>>().join(",")
     }
 }
 

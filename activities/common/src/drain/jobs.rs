@@ -46,30 +46,10 @@ mod tests {
             (once.clone(), json!({"active": 1}), "Running", true),
             (once, json!({}), "Succeeded", false),
             (json!({}), json!({"active": 1}), "Running", false),
-            (
-                json!({}),
-                json!({"active": 1, "failed": 6}),
-                "Running",
-                true,
-            ),
-            (
-                json!({"backoffLimit": 1}),
-                json!({"active": 2}),
-                "Running",
-                true,
-            ),
-            (
-                json!({"backoffLimitPerIndex": 0}),
-                json!({}),
-                "Running",
-                true,
-            ),
-            (
-                json!({"backoffLimit": 0, "podFailurePolicy": ignores}),
-                json!({}),
-                "Running",
-                false,
-            ),
+            (json!({}), json!({"active": 1, "failed": 6}), "Running", true),
+            (json!({"backoffLimit": 1}), json!({"active": 2}), "Running", true),
+            (json!({"backoffLimitPerIndex": 0}), json!({}), "Running", true),
+            (json!({"backoffLimit": 0, "podFailurePolicy": ignores}), json!({}), "Running", false),
         ] {
             let job = json!({
                 "metadata": {"namespace": "ledger", "name": "dump"}, "spec": spec, "status": status,

@@ -31,17 +31,9 @@ pub(super) const DATABASE: &str = "cnpg.io/cluster";
 /// owner.
 const SELECTED: [(&str, Option<&str>, BudgetOperator); 6] = [
     (DATABASE, None, BudgetOperator::CloudNativePg),
-    (
-        "elasticsearch.k8s.elastic.co/cluster-name",
-        None,
-        BudgetOperator::Elastic,
-    ),
+    ("elasticsearch.k8s.elastic.co/cluster-name", None, BudgetOperator::Elastic),
     ("app", Some("guard"), BudgetOperator::Guards),
-    (
-        "longhorn.io/component",
-        Some("instance-manager"),
-        BudgetOperator::Longhorn,
-    ),
+    ("longhorn.io/component", Some("instance-manager"), BudgetOperator::Longhorn),
     ("strimzi.io/cluster", None, BudgetOperator::Strimzi),
     ("spilo-role", Some("master"), BudgetOperator::Zalando),
 ];

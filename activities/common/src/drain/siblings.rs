@@ -30,10 +30,7 @@ pub async fn find_awaited(
     if budget.is_none() && machine_of(held).is_none() {
         return None;
     }
-    let query = Query {
-        namespace: Some(held.namespace_name().to_owned()),
-        ..Query::default()
-    };
+    let query = Query { namespace: Some(held.namespace_name().to_owned()), ..Query::default() };
     let mut beside: Vec<Pod> = match cluster.list(&query).await {
         Ok(pods) => pods,
         Err(error) => return Some(format!("its other pods can't be read: {error}")),
@@ -48,16 +45,10 @@ pub async fn find_awaited(
 /// A VM among a node's `pods` whose live migration is under way, as `namespace/name`. If the target
 /// pods can't be read, the drain counts as blocked, and [`find_awaited`] reports the error.
 pub(crate) async fn find_migrating(cluster: &Cluster, pods: &[Pod]) -> Option<String> {
-    let sources: Vec<&Pod> = pods
-        .iter()
-        .filter(|it| it.runs() && is_of_machine(it))
-        .collect();
+    let sources: Vec<&Pod> = pods.iter().filter(|it| it.runs() && is_of_machine(it)).collect();
     let namespaces: BTreeSet<&str> = sources.iter().map(|it| it.namespace_name()).collect();
     for namespace in namespaces {
-        let query = Query {
-            namespace: Some(namespace.to_owned()),
-            ..Query::default()
-        };
+        let query = Query { namespace: Some(namespace.to_owned()), ..Query::default() };
         let mut beside: Vec<Pod> = cluster.list(&query).await.ok()?;
         beside.retain(Pod::runs);
         let mut here = sources.iter().filter(|it| it.namespace_name() == namespace);
@@ -157,16 +148,9 @@ mod tests {
         for (machine, phase, cause) in [
             ("other", "Pending", "no migration has a target pod"),
             ("vm", "Running", "migration m has not finished"),
-            (
-                "vm",
-                "Pending",
-                "migration m does not start: its target pod b is not ready",
-            ),
+            ("vm", "Pending", "migration m does not start: its target pod b is not ready"),
         ] {
-            let pods = [
-                launcher("a", "vm", "Running"),
-                launcher("b", machine, phase),
-            ];
+            let pods = [launcher("a", "vm", "Running"), launcher("b", machine, phase)];
             assert_eq!(migration(&pods[0], &pods), cause);
         }
     }

@@ -15,11 +15,7 @@ pub struct CommandEnvironment {
 
 impl CommandEnvironment {
     pub fn new(cluster: &Cluster, run: RunId, step: &str) -> io::Result<Self> {
-        let ProgramKubeconfig {
-            context,
-            first,
-            files,
-        } = cluster.program_kubeconfig();
+        let ProgramKubeconfig { context, first, files } = cluster.program_kubeconfig();
         let mut file = NamedTempFile::with_prefix("windlass-kubeconfig-")?;
         file.write_all(first.as_bytes())?;
         let list = std::iter::once(file.path().to_owned()).chain(files);

@@ -6,13 +6,9 @@ use windlass_input::limits::LOGIN;
 
 /// The error omits the URL if it may contain a password.
 pub fn check_url(text: &str) -> Result<(), String> {
-    let url: Uri = text
-        .parse()
-        .map_err(|error| format!("{text:?} is not an address: {error}"))?;
+    let url: Uri = text.parse().map_err(|error| format!("{text:?} is not an address: {error}"))?;
     let Some(authority) = url.authority() else {
-        return Err(format!(
-            "{text:?} is not a complete address; write https://host/path"
-        ));
+        return Err(format!("{text:?} is not a complete address; write https://host/path"));
     };
     if authority.as_str().contains('@') {
         let host = authority.host();

@@ -24,10 +24,7 @@ impl FieldValue {
             ("", None) => image,
             (version, _) => version,
         };
-        Self {
-            name: name.to_owned(),
-            digest: Release::unnamed(image).digest().to_owned(),
-        }
+        Self { name: name.to_owned(), digest: Release::unnamed(image).digest().to_owned() }
     }
 
     pub fn members(mut addresses: Vec<IpAddr>) -> Self {
@@ -65,18 +62,11 @@ pub struct FieldReading {
 impl FieldReading {
     /// What the check at a run's start has found.
     pub fn first(values: impl IntoIterator<Item = FieldValue>) -> Self {
-        Self {
-            is_first_only: true,
-            ..Self::latest(values)
-        }
+        Self { is_first_only: true, ..Self::latest(values) }
     }
 
     /// What the run goes on from, whatever it has expected before.
     pub fn latest(values: impl IntoIterator<Item = FieldValue>) -> Self {
-        Self {
-            values: values.into_iter().collect(),
-            is_first_only: false,
-            namespace: None,
-        }
+        Self { values: values.into_iter().collect(), is_first_only: false, namespace: None }
     }
 }

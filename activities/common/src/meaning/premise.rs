@@ -198,10 +198,7 @@ pub struct PremiseReader {
 
 impl PremiseReader {
     pub fn new(cluster: &Arc<Cluster>) -> Self {
-        Self {
-            cluster: cluster.clone(),
-            lists: Arc::default(),
-        }
+        Self { cluster: cluster.clone(), lists: Arc::default() }
     }
 
     /// Lists a kind at most once. After a list that has failed or was given up, nothing is found.

@@ -20,11 +20,7 @@ pub enum ReleaseStage {
 impl ReleaseStage {
     /// The move of a node pool, or without one of the control plane.
     pub fn of(self, pool: Option<&str>, release: &Release) -> ReleaseMove {
-        ReleaseMove {
-            stage: self,
-            pool: pool.map(str::to_owned),
-            release: release.clone(),
-        }
+        ReleaseMove { stage: self, pool: pool.map(str::to_owned), release: release.clone() }
     }
 }
 

@@ -21,9 +21,8 @@ const MONTHS: [&str; 12] = [
 ];
 
 /// Range separators: dashes (including non-breaking), dots and arrows.
-const RANGE_SIGNS: [char; 10] = [
-    '-', '–', '—', '\u{2010}', '\u{2011}', '\u{2212}', '.', '…', '→', '>',
-];
+const RANGE_SIGNS: [char; 10] =
+    ['-', '–', '—', '\u{2010}', '\u{2011}', '\u{2212}', '.', '…', '→', '>'];
 
 /// Range separator words.
 const RANGE_WORDS: [&str; 6] = ["to", "until", "till", "til", "through", "thru"];
@@ -39,9 +38,7 @@ pub fn date(text: &str) -> Result<NaiveDate, String> {
 /// Parses a leading date and returns the rest. An ambiguous, yearless or nonexistent date is an
 /// error that suggests what to type.
 pub fn date_ahead(text: &str) -> Option<(Result<NaiveDate, String>, &str)> {
-    let (date, rest) = numeric(text)
-        .or_else(|| day_first(text))
-        .or_else(|| month_first(text))?;
+    let (date, rest) = numeric(text).or_else(|| day_first(text)).or_else(|| month_first(text))?;
     // `2026-12-24x` is not a date; `2026-12-24T22:00` is a date with a time.
     let ends = !rest.starts_with(|c: char| c.is_alphanumeric()) || rest.starts_with(['T', 't']);
     ends.then_some((date, rest))
@@ -54,17 +51,8 @@ pub fn dated_day_ahead(text: &str) -> Option<(Result<NaiveDate, String>, &str)> 
     };
     let (date, rest) = date_ahead(after.trim_start_matches([',', '.', ' ']))?;
     let fits = |date: NaiveDate| {
-        let wrong = || {
-            format!(
-                "{date} is a {}; correct the day or the date",
-                date.format("%A")
-            )
-        };
-        if date.weekday() == day {
-            Ok(date)
-        } else {
-            Err(wrong())
-        }
+        let wrong = || format!("{date} is a {}; correct the day or the date", date.format("%A"));
+        if date.weekday() == day { Ok(date) } else { Err(wrong()) }
     };
     let date = date.and_then(fits);
     Some((date, rest))
@@ -86,10 +74,7 @@ type Ahead<'a> = Option<(Result<NaiveDate, String>, &'a str)>;
 /// Parses `2026-12-24`. Rejects `24.12.2026` and `12/24/2026`, suggesting the year-first form.
 fn numeric(text: &str) -> Ahead<'_> {
     let (first, rest) = digits(text, 4)?;
-    let sign = rest
-        .chars()
-        .next()
-        .filter(|sign| ['-', '/', '.'].contains(sign))?;
+    let sign = rest.chars().next().filter(|sign| ['-', '/', '.'].contains(sign))?;
     let (second, rest) = digits(&rest[1..], 2)?;
     let (third, rest) = digits(rest.strip_prefix(sign)?, if first >= 1000 { 2 } else { 4 })?;
     let written = &text[..text.len() - rest.len()];
@@ -107,10 +92,7 @@ fn numeric(text: &str) -> Ahead<'_> {
         return Some((Err(format!("there is no day {written}")), rest));
     }
     Some((
-        Err(format!(
-            "{written} is not written year first; write {}",
-            readings.join(" or ")
-        )),
+        Err(format!("{written} is not written year first; write {}", readings.join(" or "))),
         rest,
     ))
 }
@@ -137,25 +119,16 @@ fn with_year<'a>(
     rest: &'a str,
 ) -> (Result<NaiveDate, String>, &'a str) {
     if let Some((year @ 1000.., rest)) = digits(rest.trim_start_matches([' ', ',', '-', '.']), 4) {
-        return (
-            existing(year, month, day, &text[..text.len() - rest.len()]),
-            rest,
-        );
+        return (existing(year, month, day, &text[..text.len() - rest.len()]), rest);
     }
     let written = &text[..text.len() - rest.len()];
-    (
-        Err(format!("{written} has no year; write it as in 2026-12-24")),
-        rest,
-    )
+    (Err(format!("{written} has no year; write it as in 2026-12-24")), rest)
 }
 
 fn existing(year: u32, month: u32, day: u32, written: &str) -> Result<NaiveDate, String> {
-    let date = i32::try_from(year)
-        .ok()
-        .and_then(|year| NaiveDate::from_ymd_opt(year, month, day));
+    let date = i32::try_from(year).ok().and_then(|year| NaiveDate::from_ymd_opt(year, month, day));
     // A five-digit year would not round-trip.
-    date.filter(|date| date.year() < 10_000)
-        .ok_or_else(|| format!("there is no day {written}"))
+    date.filter(|date| date.year() < 10_000).ok_or_else(|| format!("there is no day {written}"))
 }
 
 fn month_ahead(text: &str) -> Option<(u32, &str)> {
@@ -164,19 +137,12 @@ fn month_ahead(text: &str) -> Option<(u32, &str)> {
     let index = MONTHS
         .iter()
         .position(|month| name == *month || short.len() == 3 && month.starts_with(short))?;
-    Some((
-        u32::try_from(index).ok()? + 1,
-        rest.strip_prefix('.').unwrap_or(rest),
-    ))
+    Some((u32::try_from(index).ok()? + 1, rest.strip_prefix('.').unwrap_or(rest)))
 }
 
 fn after_ordinal(text: &str) -> &str {
     let (suffix, rest) = word(text);
-    if ["st", "nd", "rd", "th"].contains(&suffix.as_str()) {
-        rest
-    } else {
-        text
-    }
+    if ["st", "nd", "rd", "th"].contains(&suffix.as_str()) { rest } else { text }
 }
 
 #[cfg(test)]
@@ -203,10 +169,7 @@ mod tests {
                 "{text}"
             );
         }
-        assert_eq!(
-            date("2027-1-2").map(|date| date.to_string()).as_deref(),
-            Ok("2027-01-02")
-        );
+        assert_eq!(date("2027-1-2").map(|date| date.to_string()).as_deref(), Ok("2027-01-02"));
     }
 
     #[test]
@@ -217,10 +180,7 @@ mod tests {
         check("24.12.2026", "is not written year first; write 2026-12-24");
         check("12/24/2026", "is not written year first; write 2026-12-24");
         check("24.12.26", "is not written year first; write 2026-12-24");
-        check(
-            "02/01/2027",
-            "is not written year first; write 2027-01-02 or 2027-02-01",
-        );
+        check("02/01/2027", "is not written year first; write 2027-01-02 or 2027-02-01");
         check("24 Dec", "has no year; write it as in 2026-12-24");
         check("Dec 24", "has no year; write it as in 2026-12-24");
         check("christmas", "is not a date, as in 2026-12-24");
@@ -228,17 +188,8 @@ mod tests {
         check("2026-12-241", "is not a date, as in 2026-12-24");
         check("2nd try", "is not a date, as in 2026-12-24");
         check("", "is not a date, as in 2026-12-24");
-        assert_eq!(
-            date("2026-02-30").unwrap_err(),
-            "there is no day 2026-02-30"
-        );
-        assert_eq!(
-            date("30 Feb 2026").unwrap_err(),
-            "there is no day 30 Feb 2026"
-        );
-        assert_eq!(
-            date("45.45.2026").unwrap_err(),
-            "there is no day 45.45.2026"
-        );
+        assert_eq!(date("2026-02-30").unwrap_err(), "there is no day 2026-02-30");
+        assert_eq!(date("30 Feb 2026").unwrap_err(), "there is no day 30 Feb 2026");
+        assert_eq!(date("45.45.2026").unwrap_err(), "there is no day 45.45.2026");
     }
 }

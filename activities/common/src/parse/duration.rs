@@ -8,10 +8,8 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     let mut rest = text.trim();
     let mut seconds = 0.0;
     while !rest.is_empty() {
-        let (number, after) = rest.split_at(
-            rest.find(|c: char| !c.is_ascii_digit() && c != '.')
-                .unwrap_or(rest.len()),
-        );
+        let (number, after) = rest
+            .split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(rest.len()));
         let (unit, after) = super::word(after.trim_start());
         let count: f64 = number.parse().map_err(|_| wrong())?;
         if unit.is_empty() && after.is_empty() {
@@ -74,18 +72,9 @@ mod tests {
         let check = |text: &str, expect: &str| {
             assert_eq!(duration(text).unwrap_err(), format!("{text:?} {expect}"));
         };
-        for text in [
-            "",
-            "0m",
-            "-2h",
-            "soon",
-            "2x",
-            "h",
-            "1,5h",
-            "1.2.3h",
-            "99999999999999999999d",
-            "0.5s",
-        ] {
+        for text in
+            ["", "0m", "-2h", "soon", "2x", "h", "1,5h", "1.2.3h", "99999999999999999999d", "0.5s"]
+        {
             check(text, "is not a duration, as in 90m, 2h or 1d12h");
         }
         check("4", "has no unit: write 4m for minutes, or 4h for hours");

@@ -29,30 +29,17 @@ pub fn find_node<'a>(
         }
     }
     // A different number is a different node, not a typo.
-    let stem = |name: &str| {
-        name.trim_end_matches(|c: char| c.is_ascii_digit())
-            .to_lowercase()
-    };
-    let close = close_to(
-        typed,
-        nodes
-            .iter()
-            .copied()
-            .filter(|name| stem(name) != stem(typed)),
-    );
+    let stem = |name: &str| name.trim_end_matches(|c: char| c.is_ascii_digit()).to_lowercase();
+    let close = close_to(typed, nodes.iter().copied().filter(|name| stem(name) != stem(typed)));
     if !close.is_empty() {
-        return Err(format!(
-            "does not exist; did you mean {}?",
-            close.join(" or ")
-        ));
+        return Err(format!("does not exist; did you mean {}?", close.join(" or ")));
     }
     in_natural_order(&mut nodes);
     match nodes.as_slice() {
         [] => Err("does not exist".to_owned()),
-        [first, .., last] if nodes.len() > MAX_LISTED => Err(format!(
-            "does not exist; there are {} nodes, {first} to {last}",
-            nodes.len()
-        )),
+        [first, .., last] if nodes.len() > MAX_LISTED => {
+            Err(format!("does not exist; there are {} nodes, {first} to {last}", nodes.len()))
+        }
         few => Err(format!("does not exist; there are {}", few.join(", "))),
     }
 }
@@ -66,18 +53,11 @@ pub fn in_natural_order<T: AsRef<str>>(names: &mut [T]) {
 fn natural_key(name: &str) -> Vec<(String, u64)> {
     let mut rest = name;
     std::iter::from_fn(|| {
-        let text = rest
-            .find(|c: char| c.is_ascii_digit())
-            .unwrap_or(rest.len());
-        let number = rest[text..]
-            .find(|c: char| !c.is_ascii_digit())
-            .map_or(rest.len(), |end| text + end);
-        let part = (!rest.is_empty()).then(|| {
-            (
-                rest[..text].to_owned(),
-                rest[text..number].parse().unwrap_or(0),
-            )
-        });
+        let text = rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len());
+        let number =
+            rest[text..].find(|c: char| !c.is_ascii_digit()).map_or(rest.len(), |end| text + end);
+        let part = (!rest.is_empty())
+            .then(|| (rest[..text].to_owned(), rest[text..number].parse().unwrap_or(0)));
         rest = &rest[number..];
         part
     })
@@ -91,18 +71,11 @@ mod tests {
     #[test]
     fn node_lookup_ignores_case_and_domain() {
         let plain = ["worker-1", "worker-2", "worker-10"];
-        let domains = [
-            "worker-1.a.example.com",
-            "worker-1.b.example.com",
-            "worker-2.a.example.com",
-        ];
+        let domains =
+            ["worker-1.a.example.com", "worker-1.b.example.com", "worker-2.a.example.com"];
         let check = |typed: &str, nodes: &[&'static str], expect: Result<&str, &str>| {
             let found = find_node(typed, nodes.iter().copied());
-            assert_eq!(
-                found.as_ref().map(|node| *node).map_err(String::as_str),
-                expect,
-                "{typed}"
-            );
+            assert_eq!(found.as_ref().map(|node| *node).map_err(String::as_str), expect, "{typed}");
         };
         check("worker-1", &plain, Ok("worker-1"));
         check("WORKER-2", &plain, Ok("worker-2"));
@@ -121,51 +94,19 @@ mod tests {
                  worker-1.a.example.com?",
             ),
         );
-        check(
-            "worker-3",
-            &plain,
-            Err("does not exist; there are worker-1, worker-2, worker-10"),
-        );
-        check(
-            "wroker-1",
-            &plain,
-            Err("does not exist; did you mean worker-1?"),
-        );
-        check(
-            "infra",
-            &plain,
-            Err("does not exist; there are worker-1, worker-2, worker-10"),
-        );
+        check("worker-3", &plain, Err("does not exist; there are worker-1, worker-2, worker-10"));
+        check("wroker-1", &plain, Err("does not exist; did you mean worker-1?"));
+        check("infra", &plain, Err("does not exist; there are worker-1, worker-2, worker-10"));
         check("infra", &[], Err("does not exist"));
         let many: Vec<String> = (0..12).map(|index| format!("worker-{index}")).collect();
         let error = find_node("infra", many.iter().map(String::as_str)).unwrap_err();
-        assert_eq!(
-            error,
-            "does not exist; there are 12 nodes, worker-0 to worker-11"
-        );
+        assert_eq!(error, "does not exist; there are 12 nodes, worker-0 to worker-11");
     }
 
     #[test]
     fn nodes_are_sorted_naturally() {
-        let mut names = [
-            "worker-10",
-            "worker-9",
-            "infra",
-            "worker-9.b",
-            "worker-99",
-            "worker",
-        ];
+        let mut names = ["worker-10", "worker-9", "infra", "worker-9.b", "worker-99", "worker"];
         in_natural_order(&mut names);
-        assert_eq!(
-            names,
-            [
-                "infra",
-                "worker",
-                "worker-9",
-                "worker-9.b",
-                "worker-10",
-                "worker-99"
-            ]
-        );
+        assert_eq!(names, ["infra", "worker", "worker-9", "worker-9.b", "worker-10", "worker-99"]);
     }
 }

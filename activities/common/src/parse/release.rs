@@ -40,14 +40,8 @@ mod tests {
 
     #[test]
     fn a_minor_release_has_one_meaning_in_many_spellings() {
-        for text in [
-            "4.18", "v4.18", "V4.18", " 4.18 ", "4.18.x", "4.18.z", "4.18.5",
-        ] {
-            assert_eq!(
-                minor(text).map(|minor| minor.to_string()).as_deref(),
-                Ok("4.18"),
-                "{text}"
-            );
+        for text in ["4.18", "v4.18", "V4.18", " 4.18 ", "4.18.x", "4.18.z", "4.18.5"] {
+            assert_eq!(minor(text).map(|minor| minor.to_string()).as_deref(), Ok("4.18"), "{text}");
         }
         for text in ["4", "", "next", "4.18.5.1", "4.18-rc.1", "4.", "418"] {
             assert_eq!(
@@ -66,9 +60,6 @@ mod tests {
             version("4.17").unwrap_err(),
             "\"4.17\" is a minor release; write the whole version, as in 4.17.3"
         );
-        assert_eq!(
-            version("newest").unwrap_err(),
-            "\"newest\" is not a release, as in 4.16.30"
-        );
+        assert_eq!(version("newest").unwrap_err(), "\"newest\" is not a release, as in 4.16.30");
     }
 }

@@ -2,21 +2,15 @@
 
 /// Parses up to `most` leading digits; `None` if there are none or too many.
 pub(super) fn digits(text: &str, most: usize) -> Option<(u32, &str)> {
-    let end = text
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or(text.len());
+    let end = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
     let (digits, rest) = text.split_at(end);
-    (1..=most)
-        .contains(&end)
-        .then(|| Some((digits.parse().ok()?, rest)))?
+    (1..=most).contains(&end).then(|| Some((digits.parse().ok()?, rest)))?
 }
 
 /// The leading letters, lowercased, and the rest.
 pub fn word(text: &str) -> (String, &str) {
-    let (letters, rest) = text.split_at(
-        text.find(|c: char| !c.is_alphabetic())
-            .unwrap_or(text.len()),
-    );
+    let (letters, rest) =
+        text.split_at(text.find(|c: char| !c.is_alphabetic()).unwrap_or(text.len()));
     (letters.to_lowercase(), rest)
 }
 

@@ -67,14 +67,9 @@ fn half_ahead(text: &str) -> Option<(u32, &str)> {
 /// Parses a leading weekday (`sat`, `Saturday`, `saturdays`) and returns the rest.
 pub fn weekday_ahead(text: &str) -> Option<(Weekday, &str)> {
     let (name, rest) = word(text);
-    let name = name
-        .strip_suffix("days")
-        .map_or(name.clone(), |start| format!("{start}day"));
-    let name = if ["tues", "weds", "thur", "thurs"].contains(&name.as_str()) {
-        &name[..3]
-    } else {
-        &name
-    };
+    let name = name.strip_suffix("days").map_or(name.clone(), |start| format!("{start}day"));
+    let name =
+        if ["tues", "weds", "thur", "thurs"].contains(&name.as_str()) { &name[..3] } else { &name };
     name.parse().ok().map(|day| (day, rest))
 }
 

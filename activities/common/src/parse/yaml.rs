@@ -87,16 +87,8 @@ mod tests {
     fn one_entry_is_a_list_and_a_quoted_number_a_number() {
         let shop: Shop = read_yaml("name: x\ndays: sat\ndoors: \"2\"\n").unwrap();
         assert_eq!((shop.days, shop.doors), (vec!["sat".to_owned()], 2));
-        assert_eq!(
-            read_yaml::<Shop>("{name: x, days: [sat, 7]}").unwrap().days,
-            ["sat", "7"]
-        );
-        assert!(
-            read_yaml::<Shop>("name: x\ndays:\n")
-                .unwrap()
-                .days
-                .is_empty()
-        );
+        assert_eq!(read_yaml::<Shop>("{name: x, days: [sat, 7]}").unwrap().days, ["sat", "7"]);
+        assert!(read_yaml::<Shop>("name: x\ndays:\n").unwrap().days.is_empty());
     }
 
     #[test]

@@ -21,26 +21,16 @@ pub async fn lacking(
     permissions: &BTreeSet<Permission>,
 ) -> Result<Vec<Permission>, CallError> {
     let everywhere = rules(cluster, ANYWHERE).await?;
-    let mut open: Vec<Permission> = permissions
-        .iter()
-        .copied()
-        .filter(|one| !grants(&everywhere, one))
-        .collect();
+    let mut open: Vec<Permission> =
+        permissions.iter().copied().filter(|one| !grants(&everywhere, one)).collect();
     let namespaces: BTreeSet<&str> = open.iter().filter_map(|one| one.namespace).collect();
     let within = |name| async move { Ok::<_, CallError>((name, rules(cluster, name).await?)) };
     let local = try_join_all(namespaces.into_iter().map(within)).await?;
     open.retain(|one| {
-        !local
-            .iter()
-            .any(|(name, rules)| one.namespace == Some(*name) && grants(rules, one))
+        !local.iter().any(|(name, rules)| one.namespace == Some(*name) && grants(rules, one))
     });
     let answers = try_join_all(open.iter().map(|one| is_allowed(cluster, one))).await?;
-    Ok(open
-        .into_iter()
-        .zip(answers)
-        .filter(|(_, allowed)| !allowed)
-        .map(|(one, _)| one)
-        .collect())
+    Ok(open.into_iter().zip(answers).filter(|(_, allowed)| !allowed).map(|(one, _)| one).collect())
 }
 
 #[derive(Default, Deserialize)]
@@ -69,10 +59,7 @@ struct Rule {
 }
 
 async fn rules(cluster: &Cluster, namespace: &str) -> Result<Vec<Rule>, CallError> {
-    match cluster
-        .review_rules::<Review>(&json!({"namespace": namespace}))
-        .await
-    {
+    match cluster.review_rules::<Review>(&json!({"namespace": namespace})).await {
         Ok(review) => Ok(review.status.resource_rules),
         // Some logins cannot list their rules; fall back to individual checks.
         Err(error) if error.is_forbidden() || error.is_not_found() => Ok(Vec::new()),
@@ -81,10 +68,7 @@ async fn rules(cluster: &Cluster, namespace: &str) -> Result<Vec<Rule>, CallErro
 }
 
 async fn is_allowed(cluster: &Cluster, permission: &Permission) -> Result<bool, CallError> {
-    let (resource, part) = permission
-        .resource
-        .split_once('/')
-        .unwrap_or((permission.resource, ""));
+    let (resource, part) = permission.resource.split_once('/').unwrap_or((permission.resource, ""));
     let asked = json!({
         "verb": permission.verb,
         "group": permission.group,
@@ -93,9 +77,7 @@ async fn is_allowed(cluster: &Cluster, permission: &Permission) -> Result<bool, 
         "namespace": permission.namespace.unwrap_or_default(),
         "name": permission.name.unwrap_or_default(),
     });
-    let review = cluster
-        .review_access::<Review>(&json!({"resourceAttributes": asked}))
-        .await?;
+    let review = cluster.review_access::<Review>(&json!({"resourceAttributes": asked})).await?;
     Ok(review.status.allowed)
 }
 
@@ -110,10 +92,7 @@ fn grants(rules: &[Rule], permission: &Permission) -> bool {
     };
     let names = |rule: &Rule| {
         rule.resource_names.is_empty()
-            || rule
-                .resource_names
-                .iter()
-                .any(|name| Some(name.as_str()) == permission.name)
+            || rule.resource_names.iter().any(|name| Some(name.as_str()) == permission.name)
     };
     rules.iter().any(|rule| {
         has(&rule.verbs, permission.verb)
@@ -141,36 +120,12 @@ mod tests {
                 "resources": resources,
             })
         };
-        check(
-            rule(&["get", "list"], &["pods"]),
-            on("list", "", "pods"),
-            true,
-        );
-        check(
-            rule(&["get", "list"], &["pods"]),
-            on("patch", "", "pods"),
-            false,
-        );
-        check(
-            rule(&["get", "list"], &["pods"]),
-            on("list", "apps", "pods"),
-            false,
-        );
-        check(
-            rule(&["*"], &["*"]),
-            within("kube-system", "get", "", "pods/exec"),
-            true,
-        );
-        check(
-            rule(&["*"], &["pods"]),
-            on("create", "", "pods/eviction"),
-            false,
-        );
-        check(
-            rule(&["*"], &["*/eviction"]),
-            on("create", "", "pods/eviction"),
-            true,
-        );
+        check(rule(&["get", "list"], &["pods"]), on("list", "", "pods"), true);
+        check(rule(&["get", "list"], &["pods"]), on("patch", "", "pods"), false);
+        check(rule(&["get", "list"], &["pods"]), on("list", "apps", "pods"), false);
+        check(rule(&["*"], &["*"]), within("kube-system", "get", "", "pods/exec"), true);
+        check(rule(&["*"], &["pods"]), on("create", "", "pods/eviction"), false);
+        check(rule(&["*"], &["*/eviction"]), on("create", "", "pods/eviction"), true);
         let one = json!({
             "verbs": ["get"],
             "apiGroups": [""],

@@ -10,17 +10,11 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 
 /// The cluster role, and one role for each namespace, that grant these permissions and no more.
 pub fn roles_granting(name: &str, permissions: &BTreeSet<Permission>) -> Vec<Value> {
-    let is_implied = |one: &Permission| {
-        permissions
-            .iter()
-            .any(|other| other != one && other.covers(one))
-    };
+    let is_implied =
+        |one: &Permission| permissions.iter().any(|other| other != one && other.covers(one));
     let mut by_namespace: BTreeMap<Option<&str>, Vec<&Permission>> = BTreeMap::new();
     for permission in permissions.iter().filter(|one| !is_implied(one)) {
-        by_namespace
-            .entry(permission.namespace)
-            .or_default()
-            .push(permission);
+        by_namespace.entry(permission.namespace).or_default().push(permission);
     }
     let role = |(namespace, permissions): (Option<&str>, Vec<&Permission>)| {
         let (kind, metadata) = match namespace {
@@ -41,17 +35,11 @@ pub fn roles_granting(name: &str, permissions: &BTreeSet<Permission>) -> Vec<Val
 fn rules(permissions: &[&Permission]) -> Vec<Value> {
     let mut names: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for one in permissions {
-        names
-            .entry((one.group, one.resource, one.verb))
-            .or_default()
-            .extend(one.name);
+        names.entry((one.group, one.resource, one.verb)).or_default().extend(one.name);
     }
     let mut verbs: BTreeMap<_, Vec<&str>> = BTreeMap::new();
     for ((group, resource, verb), names) in names {
-        verbs
-            .entry((group, resource, names))
-            .or_default()
-            .push(verb);
+        verbs.entry((group, resource, names)).or_default().push(verb);
     }
     let rules = verbs.into_iter().map(|((group, resource, names), verbs)| {
         let mut rule = json!({"apiGroups": [group], "resources": [resource], "verbs": verbs});
@@ -83,9 +71,7 @@ impl Grantee {
             Self::Group(name) => format!("group:{name}"),
             Self::ServiceAccount { namespace, name } => format!("account:{namespace}:{name}"),
         };
-        text.replace('~', "~7e")
-            .replace('/', "~2f")
-            .replace('%', "~25")
+        text.replace('~', "~7e").replace('/', "~2f").replace('%', "~25")
     }
 
     fn subject(&self) -> Value {
@@ -133,22 +119,14 @@ mod tests {
     fn a_rule_has_names_unless_every_object_is_needed() {
         let map = |verb| within("a", verb, "", "configmaps");
         let node = on("get", "", "nodes");
-        let needed = [
-            map("create"),
-            map("get").named("x"),
-            map("patch").named("x"),
-            node,
-            node.named("n"),
-        ];
+        let needed =
+            [map("create"), map("get").named("x"), map("patch").named("x"), node, node.named("n")];
         let roles = roles_granting("windlass-test", &needed.into());
         assert_eq!(
             roles[0]["rules"],
             json!([{"apiGroups": [""], "resources": ["nodes"], "verbs": ["get"]}])
         );
-        assert_eq!(
-            roles[1]["metadata"],
-            json!({"name": "windlass-test", "namespace": "a"})
-        );
+        assert_eq!(roles[1]["metadata"], json!({"name": "windlass-test", "namespace": "a"}));
         let expected = json!([
             {"apiGroups": [""], "resources": ["configmaps"], "verbs": ["create"]},
             {

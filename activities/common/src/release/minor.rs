@@ -98,29 +98,21 @@ impl Minor {
         if self == other {
             0
         } else {
-            self.hops_to(other)
-                .or_else(|| other.hops_to(self))
-                .unwrap_or(u64::MAX)
+            self.hops_to(other).or_else(|| other.hops_to(self)).unwrap_or(u64::MAX)
         }
     }
 
     /// The minor releases after this one up to a later one, in order; empty if it is not later.
     pub fn path_to(self, later: Self) -> Vec<Self> {
         let hops = usize::try_from(self.hops_to(later).unwrap_or(0)).unwrap_or(usize::MAX);
-        successors(Some(self.next()), |last| Some(last.next()))
-            .take(hops)
-            .collect()
+        successors(Some(self.next()), |last| Some(last.next())).take(hops).collect()
     }
 
     /// Whether an EUS-to-EUS update ends at it: the even ones of 4.x, then 5.2, 5.5, 5.8 and so on.
     /// 4.23 has extended support too, but directly follows 4.22.
     pub fn is_eus(self) -> bool {
         let Self { major, minor } = self.normalized();
-        if major <= 4 {
-            minor.is_multiple_of(2)
-        } else {
-            minor % 3 == 2
-        }
+        if major <= 4 { minor.is_multiple_of(2) } else { minor % 3 == 2 }
     }
 
     /// The first release after this one with extended update support.
@@ -145,11 +137,7 @@ impl Minor {
     /// The allowed kubelet skew: the number of minors since the last EUS release.
     pub fn kubelet_lag(self) -> u64 {
         let Self { major, minor } = self.normalized();
-        if major <= 4 {
-            2 - minor % 2
-        } else {
-            minor % 3 + 1
-        }
+        if major <= 4 { 2 - minor % 2 } else { minor % 3 + 1 }
     }
 
     /// Its Kubernetes minor: 31 for 1.31.
@@ -166,10 +154,7 @@ impl Minor {
     /// The canonical name, from which later releases are numbered.
     const fn normalized(self) -> Self {
         match self {
-            Self {
-                major: 4,
-                minor: CALLED_5_0..,
-            } => Self::new(5, self.minor - CALLED_5_0),
+            Self { major: 4, minor: CALLED_5_0.. } => Self::new(5, self.minor - CALLED_5_0),
             other => other,
         }
     }
@@ -216,9 +201,7 @@ impl FromStr for Minor {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parts = text
-            .split_once('.')
-            .map(|(major, minor)| (major.parse(), minor.parse()));
+        let parts = text.split_once('.').map(|(major, minor)| (major.parse(), minor.parse()));
         match parts {
             Some((Ok(major), Ok(minor))) => Ok(Self { major, minor }),
             _ => Err(format!("{text:?} is not a minor release; write it as 4.18")),
@@ -234,9 +217,7 @@ impl Serialize for Minor {
 
 impl<'de> Deserialize<'de> for Minor {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer)?
-            .parse()
-            .map_err(serde::de::Error::custom)
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 
@@ -281,11 +262,8 @@ mod tests {
     #[test]
     fn a_path_crosses_the_major_release() {
         let check = |from: &str, to: &str, expect: &[&str]| {
-            let path: Vec<String> = minor(from)
-                .path_to(minor(to))
-                .iter()
-                .map(Minor::to_string)
-                .collect();
+            let path: Vec<String> =
+                minor(from).path_to(minor(to)).iter().map(Minor::to_string).collect();
             assert_eq!(path, expect, "{from} to {to}");
             assert_eq!(
                 minor(from).hops_to(minor(to)),
@@ -300,11 +278,7 @@ mod tests {
         check("4.18", "4.16", &[]);
         check("5.2", "6.0", &[]);
         let since = |text: &str| {
-            minor(text)
-                .since_last_eus()
-                .iter()
-                .map(Minor::to_string)
-                .collect::<Vec<_>>()
+            minor(text).since_last_eus().iter().map(Minor::to_string).collect::<Vec<_>>()
         };
         assert_eq!(since("4.18"), ["4.17", "4.18"]);
         assert_eq!(since("5.2"), ["5.0", "5.1", "5.2"]);
@@ -319,14 +293,8 @@ mod tests {
     #[test]
     fn a_minor_is_journaled_as_it_was_written() {
         for text in ["4.18", "4.23", "5.0"] {
-            assert_eq!(
-                serde_json::to_string(&minor(text)).unwrap(),
-                format!("{text:?}")
-            );
-            assert_eq!(
-                serde_json::from_str::<Minor>(&format!("{text:?}")).unwrap(),
-                minor(text)
-            );
+            assert_eq!(serde_json::to_string(&minor(text)).unwrap(), format!("{text:?}"));
+            assert_eq!(serde_json::from_str::<Minor>(&format!("{text:?}")).unwrap(), minor(text));
         }
         assert_eq!(
             "4".parse::<Minor>().unwrap_err(),

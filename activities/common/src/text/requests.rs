@@ -13,21 +13,14 @@ pub fn patch_line<K: View>(namespace: Option<&str>, name: &str, patch: &Patch) -
         Patch::Merge(body) => ("merge", body.clone()),
         Patch::Json(body) => ("json", body.clone()),
     };
-    format!(
-        "PATCH {}/{name} {kind} {}",
-        K::RESOURCE.path(namespace),
-        lasting(body)
-    )
+    format!("PATCH {}/{name} {kind} {}", K::RESOURCE.path(namespace), lasting(body))
 }
 
 fn lasting(mut body: serde_json::Value) -> serde_json::Value {
     if let Some(operations) = body.as_array_mut() {
         operations.retain(|operation| operation["op"] != "test");
     }
-    if let Some(metadata) = body
-        .get_mut("metadata")
-        .and_then(serde_json::Value::as_object_mut)
-    {
+    if let Some(metadata) = body.get_mut("metadata").and_then(serde_json::Value::as_object_mut) {
         metadata.remove("resourceVersion");
     }
     body

@@ -85,9 +85,7 @@ fn repeats_past_failure(reason: &Reason, snapshot: &Snapshot) -> bool {
 
 fn degraded_pools_recover(snapshot: &Snapshot) -> bool {
     let pools = snapshot.pools.values();
-    let mut degraded = pools
-        .filter(|pool| !pool_troubles(pool).is_empty())
-        .peekable();
+    let mut degraded = pools.filter(|pool| !pool_troubles(pool).is_empty()).peekable();
     degraded.peek().is_some() && degraded.all(|pool| has_only_past_failures(snapshot, pool))
 }
 
@@ -138,16 +136,11 @@ fn is_active(node: &Node, now: Timestamp) -> bool {
 }
 
 fn masters_advance(snapshot: &Snapshot) -> bool {
-    snapshot
-        .pools
-        .values()
-        .all(|pool| pool_troubles(pool).is_empty())
+    snapshot.pools.values().all(|pool| pool_troubles(pool).is_empty())
         && snapshot.required_pools().all(|pool| !pool.spec.paused)
-        && snapshot.required_pools().any(|pool| {
-            snapshot
-                .nodes_of(pool)
-                .any(|it| is_active(it, snapshot.now))
-        })
+        && snapshot
+            .required_pools()
+            .any(|pool| snapshot.nodes_of(pool).any(|it| is_active(it, snapshot.now)))
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -260,27 +253,9 @@ mod tests {
             ("machine-config", DAEMON, "", "Working", Slow),
             ("machine-config", DAEMON, "", "Done", Broken),
             ("machine-config", "Other", "", "Working", Broken),
-            (
-                "network",
-                "RolloutHung",
-                "(awaiting 1 nodes)",
-                "Working",
-                Slow,
-            ),
-            (
-                "network",
-                "RolloutHung",
-                "(awaiting 9 nodes)",
-                "Working",
-                Broken,
-            ),
-            (
-                "network",
-                "RolloutHung",
-                "CrashLoopBackOff",
-                "Working",
-                Broken,
-            ),
+            ("network", "RolloutHung", "(awaiting 1 nodes)", "Working", Slow),
+            ("network", "RolloutHung", "(awaiting 9 nodes)", "Working", Broken),
+            ("network", "RolloutHung", "CrashLoopBackOff", "Working", Broken),
         ] {
             let mut snapshot = healthy();
             let mut degraded = snapshot.operators["machine-config"].as_ref().clone();
@@ -313,12 +288,7 @@ mod tests {
             ("Rebooting", -120, "NodeDegraded", fine.clone()),
             ("", -1, "NodeDegraded", fine),
             ("", -2, "NodeDegraded", stuck),
-            (
-                "Rebooting",
-                -120,
-                "RenderDegraded",
-                [Broken, Broken, Waiting],
-            ),
+            ("Rebooting", -120, "RenderDegraded", [Broken, Broken, Waiting]),
         ] {
             let mut snapshot = healthy();
             node(&mut snapshot, "worker-0", |it| {
@@ -370,10 +340,7 @@ mod tests {
             node(&mut snapshot, "master-1", |it| {
                 it.status.conditions[0].last_transition_time = Some(at(back_at).to_datetime());
                 let key = "machineconfiguration.openshift.io/state".to_owned();
-                it.metadata
-                    .annotations
-                    .get_or_insert_default()
-                    .insert(key, state.to_owned());
+                it.metadata.annotations.get_or_insert_default().insert(key, state.to_owned());
             });
             if is_pool_degraded {
                 pool(&mut snapshot, "worker", |it| {

@@ -90,20 +90,11 @@ impl DrainTracker {
                     let found = Reason::waiting(SubjectKind::Node.named(&node), what)
                         .since(Some(look.since));
                     let reasons = vec![found.graded(Concern::Draining(node.clone()))];
-                    look.note(
-                        Evictions {
-                            reasons,
-                            ..Evictions::default()
-                        },
-                        now,
-                    );
+                    look.note(Evictions { reasons, ..Evictions::default() }, now);
                 }
             }
         }
-        self.looks
-            .values()
-            .flat_map(|look| look.found.clone())
-            .collect()
+        self.looks.values().flat_map(|look| look.found.clone()).collect()
     }
 
     /// The pods that are known to block the node's drain, as `namespace/name`.
@@ -135,11 +126,7 @@ impl DrainTracker {
                 return None;
             };
             let (node, look) = self.looks.get_key_value(node)?;
-            Some((
-                node,
-                look.held.as_ref()?,
-                reason.since.unwrap_or(look.since),
-            ))
+            Some((node, look.held.as_ref()?, reason.since.unwrap_or(look.since)))
         };
         let mut drains: BTreeMap<&[String], Vec<_>> = BTreeMap::new();
         for drain in reasons.iter().filter_map(held) {
@@ -168,13 +155,10 @@ impl DrainTracker {
     }
 
     fn follow(&mut self, snapshot: &Snapshot, reasons: &[Reason]) {
-        let named: Vec<&NodeName> = reasons
-            .iter()
-            .filter_map(|reason| reason.concern.drained())
-            .collect();
+        let named: Vec<&NodeName> =
+            reasons.iter().filter_map(|reason| reason.concern.drained()).collect();
         let since = |node: &NodeName| snapshot.draining_since.get(node.as_str()).copied();
-        self.looks
-            .retain(|node, look| named.contains(&node) && since(node) == Some(look.since));
+        self.looks.retain(|node, look| named.contains(&node) && since(node) == Some(look.since));
         for node in named {
             if let Some(since) = since(node) {
                 self.looks
@@ -186,16 +170,10 @@ impl DrainTracker {
 
     /// The nodes due for a check, longest-waiting first.
     fn due(&self, now: Timestamp) -> Vec<NodeName> {
-        let mut due: Vec<(&NodeName, &DrainObservation)> = self
-            .looks
-            .iter()
-            .filter(|(_, look)| look.next <= now)
-            .collect();
+        let mut due: Vec<(&NodeName, &DrainObservation)> =
+            self.looks.iter().filter(|(_, look)| look.next <= now).collect();
         due.sort_by_key(|(_, look)| look.next);
-        due.into_iter()
-            .take(CONCURRENT_READS)
-            .map(|(node, _)| node.clone())
-            .collect()
+        due.into_iter().take(CONCURRENT_READS).map(|(node, _)| node.clone()).collect()
     }
 }
 
@@ -243,10 +221,7 @@ async fn explain(
 /// A node's pods, and the PDBs of namespaces with pods left to evict.
 async fn read(cluster: &Cluster, node: &NodeName) -> Result<(Vec<Pod>, Vec<Budget>), CallError> {
     let pods: Vec<Pod> = cluster
-        .list(&Query {
-            fields: Some(format!("spec.nodeName={node}")),
-            ..Query::default()
-        })
+        .list(&Query { fields: Some(format!("spec.nodeName={node}")), ..Query::default() })
         .await?;
     let namespaces = namespaces_left(node, &pods);
     if namespaces.len() > FEW_NAMESPACES {
@@ -255,10 +230,7 @@ async fn read(cluster: &Cluster, node: &NodeName) -> Result<(Vec<Pod>, Vec<Budge
     }
     let mut budgets = Vec::new();
     for namespace in namespaces {
-        let query = Query {
-            namespace: Some(namespace.to_owned()),
-            ..Query::default()
-        };
+        let query = Query { namespace: Some(namespace.to_owned()), ..Query::default() };
         budgets.extend(cluster.list::<Budget>(&query).await?);
     }
     Ok((pods, budgets))
@@ -284,17 +256,9 @@ mod tests {
         // A drain that predates the wait is checked immediately.
         assert_eq!(DrainObservation::new(at(-20), at(0)).next, at(0));
         // Check again as soon as a pod would count as stuck.
-        let mut late = DrainObservation {
-            pause: LONGEST_PAUSE,
-            ..DrainObservation::new(at(-20), at(0))
-        };
-        late.note(
-            Evictions {
-                look_again_at: Some(at(2)),
-                ..Evictions::default()
-            },
-            at(0),
-        );
+        let mut late =
+            DrainObservation { pause: LONGEST_PAUSE, ..DrainObservation::new(at(-20), at(0)) };
+        late.note(Evictions { look_again_at: Some(at(2)), ..Evictions::default() }, at(0));
         assert_eq!(late.next, at(2));
     }
 
@@ -332,9 +296,7 @@ mod tests {
     fn checks_are_batched_and_skip_finished_drains() {
         let mut snapshot = windlass_cluster::testing::fixtures::healthy();
         let names: Vec<String> = (0..5).map(|number| format!("worker-{number}")).collect();
-        let begun = (1..)
-            .zip(&names)
-            .map(|(minute, name)| (name.clone(), at(-minute)));
+        let begun = (1..).zip(&names).map(|(minute, name)| (name.clone(), at(-minute)));
         snapshot.draining_since = std::sync::Arc::new(begun.collect());
         let reason =
             |name: &String| Reason::waiting("", "").graded(Concern::Draining(NodeName::new(name)));

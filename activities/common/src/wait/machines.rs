@@ -57,10 +57,7 @@ impl MachineTracker {
                     .filter(|machine| is_routine(machine, snapshot))
                     .filter_map(|machine| Some(node_of(machine, snapshot)?.name().to_owned()))
                     .collect();
-                self.deleted = machines
-                    .iter()
-                    .map(|machine| machine.name().to_owned())
-                    .collect();
+                self.deleted = machines.iter().map(|machine| machine.name().to_owned()).collect();
             }
             // Clusters without the machine API have nothing that could delete a machine.
             Err(error) if error.is_not_found() => self.off = true,
@@ -88,9 +85,7 @@ impl MachineTracker {
 
     /// Time until the next check, if one is needed.
     pub(super) fn pause(&self, now: Timestamp) -> Option<Duration> {
-        self.next
-            .filter(|_| self.wanted && !self.off)
-            .map(|next| next.since(now))
+        self.next.filter(|_| self.wanted && !self.off).map(|next| next.since(now))
     }
 }
 
@@ -100,9 +95,7 @@ fn away(snapshot: &Snapshot) -> Vec<&Node> {
 }
 
 fn machine_of(node: &Node) -> Option<&str> {
-    node.annotation(MACHINE)?
-        .strip_prefix(NAMESPACE)?
-        .strip_prefix('/')
+    node.annotation(MACHINE)?.strip_prefix(NAMESPACE)?.strip_prefix('/')
 }
 
 /// Those of these nodes whose machines are being deleted; none if machines can't be seen.
@@ -118,45 +111,29 @@ pub async fn being_deleted<'a>(
     };
     machines.retain(|machine| deleted_at(machine).is_some());
     let mut found = nodes.to_vec();
-    found.retain(|node| {
-        machines
-            .iter()
-            .any(|it| machine_of(node) == Some(it.name()))
-    });
+    found.retain(|node| machines.iter().any(|it| machine_of(node) == Some(it.name())));
     Ok(found)
 }
 
 /// Fetches the named machines, or lists all if there are many.
 async fn read(cluster: &Cluster, names: &BTreeSet<&str>) -> Result<Vec<Machine>, CallError> {
-    let query = |fields| Query {
-        namespace: Some(NAMESPACE.to_owned()),
-        fields,
-        ..Query::default()
-    };
+    let query =
+        |fields| Query { namespace: Some(NAMESPACE.to_owned()), fields, ..Query::default() };
     if names.len() > FEW {
         return cluster.list_metadata(&query(None)).await;
     }
     let mut machines = Vec::new();
     for name in names {
         machines.extend(
-            cluster
-                .list_metadata::<Machine>(&query(Some(format!("metadata.name={name}"))))
-                .await?,
+            cluster.list_metadata::<Machine>(&query(Some(format!("metadata.name={name}")))).await?,
         );
     }
     Ok(machines)
 }
 
 /// A reboot leaves an instance running. These are the providers' words for one that is not.
-const OFF: [&str; 7] = [
-    "stopped",
-    "terminated",
-    "deallocated",
-    "shutoff",
-    "poweredoff",
-    "error",
-    "unknown",
-];
+const OFF: [&str; 7] =
+    ["stopped", "terminated", "deallocated", "shutoff", "poweredoff", "error", "unknown"];
 
 fn switched_off(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
     let describe = |node: &Node| {
@@ -177,9 +154,7 @@ fn switched_off(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
 
 fn node_of<'a>(machine: &Machine, snapshot: &'a Snapshot) -> Option<&'a Node> {
     let mut nodes = snapshot.nodes.values();
-    nodes
-        .find(|node| machine_of(node) == Some(machine.name()))
-        .map(AsRef::as_ref)
+    nodes.find(|node| machine_of(node) == Some(machine.name())).map(AsRef::as_ref)
 }
 
 fn deleted_at(machine: &Machine) -> Option<Timestamp> {
@@ -205,11 +180,7 @@ fn deleted(machines: &[Machine], snapshot: &Snapshot) -> Vec<Reason> {
                 node.name()
             ),
         };
-        let concern = if is_routine(machine, snapshot) {
-            Concern::Odd
-        } else {
-            Concern::Broken
-        };
+        let concern = if is_routine(machine, snapshot) { Concern::Odd } else { Concern::Broken };
         Reason::waiting(SubjectKind::Machine.named(machine.name()), what)
             .since(deleted_at(machine))
             .graded(concern)
@@ -253,12 +224,8 @@ mod tests {
         let cluster = server.cluster().await;
         let mut machines = MachineTracker::default();
         assert_eq!(machines.look(&cluster, &healthy()).await, []);
-        let lines: Vec<String> = machines
-            .look(&cluster, &away())
-            .await
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let lines: Vec<String> =
+            machines.look(&cluster, &away()).await.iter().map(ToString::to_string).collect();
         let expect = "note: machine m-0 is being deleted (node worker-0); the usual cause is a \
              machine health check that is not paused: `oc -n openshift-machine-api get \
              machinehealthchecks` (since 2026-03-01 11:58:00Z)";
@@ -267,15 +234,7 @@ mod tests {
         let asked = server.requests().len();
         machines.look(&cluster, &away()).await;
         assert_eq!(server.requests().len(), asked);
-        machines
-            .look(
-                &cluster,
-                &Snapshot {
-                    now: at(1),
-                    ..away()
-                },
-            )
-            .await;
+        machines.look(&cluster, &Snapshot { now: at(1), ..away() }).await;
         assert_eq!(server.requests().len(), asked + 1);
     }
 
@@ -299,23 +258,11 @@ mod tests {
         let cluster = server.cluster().await;
         let check = async |expect: &[&str]| {
             let mut machines = MachineTracker::default();
-            let lines: Vec<String> = machines
-                .look(&cluster, &away())
-                .await
-                .iter()
-                .map(ToString::to_string)
-                .collect();
+            let lines: Vec<String> =
+                machines.look(&cluster, &away()).await.iter().map(ToString::to_string).collect();
             assert_eq!(lines, expect);
             let asked = server.requests().len();
-            machines
-                .look(
-                    &cluster,
-                    &Snapshot {
-                        now: at(9),
-                        ..away()
-                    },
-                )
-                .await;
+            machines.look(&cluster, &Snapshot { now: at(9), ..away() }).await;
             assert_eq!(server.requests().len(), asked);
         };
         check(&[]).await;

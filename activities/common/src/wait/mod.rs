@@ -147,10 +147,7 @@ async fn wait_loop(
     let mut looked_at = snapshots.borrow().watches.heard_at();
     loop {
         let now = cx.world().time();
-        if looked_at
-            .replace(now)
-            .is_some_and(|at| now.since(at) > stale)
-        {
+        if looked_at.replace(now).is_some_and(|at| now.since(at) > stale) {
             cx.world().relist();
         }
         let mut snapshot = snapshots.borrow_and_update().clone();
@@ -189,10 +186,7 @@ async fn wait_loop(
                     omit_accepted(&mut noticed, &verdict, &snapshot, accepted);
                     samples = Samples::default();
                     reporter.explain(&verdict, noticed, &snapshot).await;
-                    pause = reporter
-                        .pause(&snapshot)
-                        .unwrap_or(pause)
-                        .clamp(SHORTEST_PAUSE, pause);
+                    pause = reporter.pause(&snapshot).unwrap_or(pause).clamp(SHORTEST_PAUSE, pause);
                 }
                 (Verdict::Met { evidence }, _) => {
                     if samples.count(&wait, cx.now()) {
@@ -252,9 +246,7 @@ fn followed(
         ApiState::LoginEnded { since, error } => {
             let what = error.strip_prefix("the login ").unwrap_or(&error);
             SnapshotReadiness::No(
-                Reason::waiting(LOGIN, what)
-                    .since(Some(since))
-                    .graded(Concern::Broken),
+                Reason::waiting(LOGIN, what).since(Some(since)).graded(Concern::Broken),
             )
         }
         ApiState::Lost { since, error } if now.since(since) >= budget => {
@@ -265,19 +257,12 @@ fn followed(
         }
         ApiState::Lost { since, error } => {
             let minutes = budget.as_secs() / 60;
-            let what = format!(
-                "{}, waiting up to {minutes} min for it: {error}",
-                Symptom::NoAnswer
-            );
-            let concern = if now.since(since) < LONGEST_REBOOT {
-                Concern::Waiting
-            } else {
-                Concern::Broken
-            };
+            let what =
+                format!("{}, waiting up to {minutes} min for it: {error}", Symptom::NoAnswer);
+            let concern =
+                if now.since(since) < LONGEST_REBOOT { Concern::Waiting } else { Concern::Broken };
             SnapshotReadiness::No(
-                Reason::waiting(API_SERVER, what)
-                    .since(Some(since))
-                    .graded(concern),
+                Reason::waiting(API_SERVER, what).since(Some(since)).graded(concern),
             )
         }
     }

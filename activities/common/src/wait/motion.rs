@@ -30,9 +30,7 @@ pub async fn inspect_drain(
     budgets: &[Budget],
     now: Timestamp,
 ) -> Evictions {
-    let found = with_motion(node, |motion| {
-        motion.inspect(node, since, pods, budgets, now)
-    });
+    let found = with_motion(node, |motion| motion.inspect(node, since, pods, budgets, now));
     if !awaits_only_machines(&found, pods) {
         return found;
     }
@@ -44,10 +42,8 @@ pub async fn inspect_drain(
 
 /// VMs migrate a few at a time, so one running migration explains the wait of them all.
 fn awaits_only_machines(found: &Evictions, pods: &[Pod]) -> bool {
-    let is_machine = |name: &String| {
-        pods.iter()
-            .any(|it| full_name(it) == *name && is_of_machine(it))
-    };
+    let is_machine =
+        |name: &String| pods.iter().any(|it| full_name(it) == *name && is_of_machine(it));
     !found.is_lasting && !found.blockers.is_empty() && found.blockers.iter().all(is_machine)
 }
 
@@ -88,10 +84,7 @@ impl DrainMotion {
         now: Timestamp,
     ) -> Evictions {
         if self.since != Some(since) {
-            *self = Self {
-                since: Some(since),
-                ..Self::default()
-            };
+            *self = Self { since: Some(since), ..Self::default() };
         }
         let left = pods.iter().filter(|pod| pod.must_be_evicted());
         let left: BTreeSet<String> = left.map(full_name).collect();
@@ -111,11 +104,7 @@ impl DrainMotion {
         self.held.retain(|pod| left.contains(pod));
         self.left = left.len();
         let found = evictions(node, since, self.moved_at, pods, budgets, now);
-        self.moves_until = if found.blockers.is_empty() {
-            found.moves_until
-        } else {
-            None
-        };
+        self.moves_until = if found.blockers.is_empty() { found.moves_until } else { None };
         found
     }
 
@@ -127,10 +116,7 @@ impl DrainMotion {
         found: Evictions,
         now: Timestamp,
     ) -> Evictions {
-        let limit = self
-            .moved_at
-            .or(self.since)
-            .map(|at| at.plus(LONGEST_MIGRATION));
+        let limit = self.moved_at.or(self.since).map(|at| at.plus(LONGEST_MIGRATION));
         let Some(limit) = limit.filter(|limit| now < *limit) else {
             return found;
         };
@@ -185,13 +171,8 @@ mod tests {
         for (minute, holding, is_blocked) in
             [(1, 2, false), (6, 1, false), (10, 2, false), (16, 1, true)]
         {
-            let found = motion.inspect(
-                &"worker-0".into(),
-                at(0),
-                &pods,
-                &budgets[..holding],
-                at(minute),
-            );
+            let found =
+                motion.inspect(&"worker-0".into(), at(0), &pods, &budgets[..holding], at(minute));
             assert_eq!(!found.blockers.is_empty(), is_blocked, "{minute}");
         }
     }
@@ -199,11 +180,8 @@ mod tests {
     /// `v` is a VM, `r` waits for a replica, `s` has a strict PDB, and `f` has none.
     #[test]
     fn a_drain_counts_from_the_last_held_pod_that_left() {
-        let budgets = [
-            budget("v", "kubevirt.io/v1", 3),
-            budget("r", "v1", 4),
-            budget("s", "v1", 3),
-        ];
+        let budgets =
+            [budget("v", "kubevirt.io/v1", 3), budget("r", "v1", 4), budget("s", "v1", 3)];
         for (before, after, minute, blocked_since) in [
             ("v1 v2", "v2", 29, None),
             ("v1 v2", "v2", 30, Some(20)),
@@ -225,11 +203,7 @@ mod tests {
             let found = inspect(after, minute);
             let since = found.blockers.first().and_then(|_| found.reasons[0].since);
             assert_eq!(since, blocked_since.map(at), "{before} to {after}");
-            assert_eq!(
-                motion.moves(at(minute)),
-                since.is_none(),
-                "{before} to {after}"
-            );
+            assert_eq!(motion.moves(at(minute)), since.is_none(), "{before} to {after}");
         }
     }
 

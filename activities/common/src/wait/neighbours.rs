@@ -122,10 +122,7 @@ impl NeighbourRead {
 /// The kubelets' requests that have got no answer since a node went away. Many clusters have older
 /// ones, or some of their ready nodes, and work all the same.
 fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
-    let away = snapshot
-        .nodes
-        .values()
-        .filter_map(|it| not_ready(it)?.since);
+    let away = snapshot.nodes.values().filter_map(|it| not_ready(it)?.since);
     let first_away = away.min();
     let is_pending = |request: &&SigningRequest| {
         let asker = request.spec.username.strip_prefix("system:node:");
@@ -146,10 +143,9 @@ fn pending(requests: &[SigningRequest], snapshot: &Snapshot) -> Vec<Reason> {
                 "no node is called {host}: if a host has started without its name, repair its DNS \
                  or DHCP and restart its kubelet; do not approve the request"
             ),
-            None => format!(
-                "if it comes from your node: oc adm certificate approve {}",
-                quote(name)
-            ),
+            None => {
+                format!("if it comes from your node: oc adm certificate approve {}", quote(name))
+            }
         };
         let what = format!("of {asker} is pending while a node is not ready");
         Reason::waiting(format!("{SIGNING_REQUEST} {name}"), what)
@@ -195,12 +191,7 @@ mod tests {
         for (name, asker, signer, conditions) in [
             ("a", "localhost", "kubelet-serving", json!([])),
             ("b", "worker-0", "kubelet-serving", json!([])),
-            (
-                "c",
-                "worker-0",
-                "kubelet-serving",
-                json!([{"type": "Approved"}]),
-            ),
+            ("c", "worker-0", "kubelet-serving", json!([{"type": "Approved"}])),
             ("old", "worker-0", "kubelet-serving", json!([])),
             ("e", "worker-1", "kubelet-serving", json!([])),
             ("d", "worker-0", "kube-apiserver-client", json!([])),

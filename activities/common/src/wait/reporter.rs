@@ -67,30 +67,17 @@ impl<'a> Reporter<'a> {
             .values()
             .filter(|trouble| trouble.until.since(trouble.since) >= WORTH_A_LINE);
         let line = |trouble: &WaitProblem| {
-            delay(
-                &span(trouble.until.since(trouble.since).as_secs()),
-                &trouble.text,
-            )
+            delay(&span(trouble.until.since(trouble.since).as_secs()), &trouble.text)
         };
-        std::iter::once(evidence)
-            .chain(lasting.map(line))
-            .collect::<Vec<_>>()
-            .join("\n")
+        std::iter::once(evidence).chain(lasting.map(line)).collect::<Vec<_>>().join("\n")
     }
 
     fn remember(&mut self, report: &WaitReport) {
         let now = self.cx.now();
-        for finding in report
-            .findings
-            .iter()
-            .filter(|finding| finding.severity == Severity::Problem)
+        for finding in
+            report.findings.iter().filter(|finding| finding.severity == Severity::Problem)
         {
-            let subject = finding
-                .text
-                .split(':')
-                .next()
-                .unwrap_or_default()
-                .to_owned();
+            let subject = finding.text.split(':').next().unwrap_or_default().to_owned();
             let since = finding.since.unwrap_or(now).max(self.began);
             let trouble = self.troubles.entry(subject).or_insert_with(|| WaitProblem {
                 text: String::new(),
@@ -142,10 +129,7 @@ impl<'a> Reporter<'a> {
     /// Compares a snapshot with earlier ones. Must see every snapshot, or changes are missed.
     pub(super) fn compare(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
         for name in snapshot.draining_since.keys() {
-            let is_master = snapshot
-                .nodes
-                .get(name)
-                .is_some_and(|it| it.is_control_plane());
+            let is_master = snapshot.nodes.get(name).is_some_and(|it| it.is_control_plane());
             let node = NodeName::new(name);
             // A drain behind a PDB has its own alarm.
             if is_master && (drain_moves(&node, snapshot.now) || self.drains.may_yield(&node)) {
@@ -162,11 +146,7 @@ impl<'a> Reporter<'a> {
         mut noticed: Vec<Reason>,
         snapshot: &Snapshot,
     ) {
-        noticed.extend(
-            self.drains
-                .look(self.cx.world(), snapshot, verdict.reasons())
-                .await,
-        );
+        noticed.extend(self.drains.look(self.cx.world(), snapshot, verdict.reasons()).await);
         noticed.extend(self.machines.look(self.cx.world(), snapshot).await);
         let causes = self.neighbours.look(self.cx.world(), snapshot).await;
         // A cause goes before what it makes late.
@@ -179,22 +159,16 @@ impl<'a> Reporter<'a> {
         record_holds(&each, snapshot.now);
         regrade(&mut each, &self.drains, self.cx.now());
         let reasons = self.drains.gathered(&each);
-        let report = WaitReport {
-            rollouts: rollouts(snapshot, &each),
-            ..self.report_of(&reasons)
-        };
+        let report = WaitReport { rollouts: rollouts(snapshot, &each), ..self.report_of(&reasons) };
         self.send(describe(&reasons), report);
     }
 
     /// Time until the next check, if any.
     pub(super) fn pause(&self, snapshot: &Snapshot) -> Option<Duration> {
-        [
-            self.drains.pause(snapshot.now),
-            self.machines.pause(snapshot.now),
-        ]
-        .into_iter()
-        .flatten()
-        .min()
+        [self.drains.pause(snapshot.now), self.machines.pause(snapshot.now)]
+            .into_iter()
+            .flatten()
+            .min()
     }
 }
 

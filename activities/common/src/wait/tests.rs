@@ -11,10 +11,7 @@ use super::*;
 use crate::testing::operators_healthy;
 
 fn worker_paused(snapshot: &Snapshot) -> Verdict {
-    if snapshot
-        .pool(&"worker".into())
-        .is_some_and(|pool| pool.spec.paused)
-    {
+    if snapshot.pool(&"worker".into()).is_some_and(|pool| pool.spec.paused) {
         let evidence = "pool worker is paused".to_owned();
         Verdict::Met { evidence }
     } else {
@@ -40,10 +37,7 @@ async fn check(
         script(&server).await;
     });
     assert_eq!(
-        outcome
-            .map(|seen| seen.evidence)
-            .as_deref()
-            .map_err(ToString::to_string),
+        outcome.map(|seen| seen.evidence).as_deref().map_err(ToString::to_string),
         expect.map_err(str::to_owned)
     );
     assert_eq!(texts(&progress), expect_said);
@@ -52,13 +46,7 @@ async fn check(
 
 fn texts(progress: &ProgressLog) -> Vec<String> {
     // List timing varies; with a fast server they finish before the first evaluation.
-    progress
-        .lock()
-        .unwrap()
-        .iter()
-        .filter(|text| *text != READING)
-        .cloned()
-        .collect()
+    progress.lock().unwrap().iter().filter(|text| *text != READING).cloned().collect()
 }
 
 fn degrade(server: &FakeApiServer, status: &str) {
@@ -90,11 +78,8 @@ async fn a_change_wakes_the_wait_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn several_samples_must_be_good_in_a_row() {
-    let wait = WaitOptions {
-        samples: 3,
-        spacing: Duration::from_secs(30),
-        ..WaitOptions::default()
-    };
+    let wait =
+        WaitOptions { samples: 3, spacing: Duration::from_secs(30), ..WaitOptions::default() };
     let script = async |server: &FakeApiServer| {
         degrade(server, "False");
         tokio::time::sleep(Duration::from_secs(40)).await;
@@ -107,10 +92,7 @@ async fn several_samples_must_be_good_in_a_row() {
     };
     let progress = [DEGRADED, &good(1), &good(2), DEGRADED, &good(1), &good(2)];
     let took = check(wait, script, HEALTHY, &progress).await;
-    assert!(
-        (Duration::from_secs(111)..Duration::from_secs(112)).contains(&took),
-        "{took:?}"
-    );
+    assert!((Duration::from_secs(111)..Duration::from_secs(112)).contains(&took), "{took:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -129,10 +111,7 @@ async fn outage_is_reported_and_ends_with_a_fresh_snapshot() {
 
 #[tokio::test(start_paused = true)]
 async fn outage_beyond_its_budget_is_a_retryable_failure() {
-    let wait = WaitOptions {
-        outage_budget: Duration::from_secs(120),
-        ..WaitOptions::default()
-    };
+    let wait = WaitOptions { outage_budget: Duration::from_secs(120), ..WaitOptions::default() };
     let script = async |server: &FakeApiServer| server.fail_all(Some(Fault::ResetBefore));
     let away = "the API server does not answer, waiting up to 2 min for it: connection reset by \
          peer (since 2026-03-01 12:00:01Z)";
@@ -155,13 +134,7 @@ async fn expired_login_is_reported_and_waited_for() {
          kubeconfig is read again",
         HEALTHY.unwrap_or_default()
     );
-    let took = check(
-        WaitOptions::default(),
-        script,
-        Ok(&evidence),
-        &[DEGRADED, ended],
-    )
-    .await;
+    let took = check(WaitOptions::default(), script, Ok(&evidence), &[DEGRADED, ended]).await;
     assert!(took < Duration::from_secs(26 * 60 * 60 + 20), "{took:?}");
 }
 
@@ -174,9 +147,7 @@ async fn a_missing_permission_ends_the_wait_and_is_named() {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     script(&server).await;
-    let error = wait_for(&cx, WaitOptions::default(), operators_healthy)
-        .await
-        .unwrap_err();
+    let error = wait_for(&cx, WaitOptions::default(), operators_healthy).await.unwrap_err();
     assert_eq!(
         (error.code.as_str(), error.kind),
         ("forbidden", windlass_engine::FailureKind::Permanent)
@@ -217,10 +188,7 @@ async fn waits_share_four_watches() {
     // Each kind is listed once and watched at most once, beside the read of the cluster's id.
     let requests = server.requests();
     assert!(
-        requests
-            .iter()
-            .filter(|request| request.as_str() == format!("GET {OPERATORS}"))
-            .count()
+        requests.iter().filter(|request| request.as_str() == format!("GET {OPERATORS}")).count()
             <= 2,
         "{requests:?}"
     );
@@ -255,9 +223,7 @@ async fn snapshot_from_before_our_write_is_not_evaluated() {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     // The watches have the old pool; only the safety check will reveal the next change.
-    wait_for(&cx, WaitOptions::default(), operators_healthy)
-        .await
-        .unwrap();
+    wait_for(&cx, WaitOptions::default(), operators_healthy).await.unwrap();
     server.stall_watches();
     let pause = windlass_cluster::Patch::Merge(json!({"spec": {"paused": true}}));
     let _: windlass_cluster::views::MachineConfigPool =
@@ -318,10 +284,7 @@ async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
     });
     let script = async {
         tokio::time::sleep(Duration::from_secs(20)).await;
-        assert_eq!(
-            texts(&progress).pop().unwrap(),
-            "node worker-0 is being drained"
-        );
+        assert_eq!(texts(&progress).pop().unwrap(), "node worker-0 is being drained");
         tokio::time::sleep(Duration::from_secs(40)).await;
         let expect = "!! node worker-0 does not drain: PDB shop/cart allows no eviction of pod \
              shop/cart-1 (1 healthy, 1 required) (since 2026-03-01 12:00:00Z)";
@@ -332,11 +295,7 @@ async fn drain_blocker_is_reported_within_a_minute_with_few_requests() {
         _ = wait => panic!("the node is not rolled out"),
         () = script => {}
     }
-    let looks = server
-        .requests()
-        .iter()
-        .filter(|request| *request == "GET /api/v1/pods")
-        .count();
+    let looks = server.requests().iter().filter(|request| *request == "GET /api/v1/pods").count();
     assert!((10..=18).contains(&looks), "{looks} looks in an hour");
 }
 
@@ -360,11 +319,8 @@ async fn waits_out_403s_from_a_starting_server() {
         seconds(5).await;
         server.fail_all(Some(Fault::Code(403)));
         seconds(1).await;
-        let step: ActivityError = cluster
-            .get::<MachineConfigPool>(None, "worker")
-            .await
-            .unwrap_err()
-            .into();
+        let step: ActivityError =
+            cluster.get::<MachineConfigPool>(None, "worker").await.unwrap_err().into();
         assert_eq!(
             (step.kind, step.retry_after_seconds),
             (FailureKind::Transient, Some(2)),

@@ -17,25 +17,13 @@ pub struct Calendar {
     /// The zone by its IANA name: `Europe/Berlin`.
     pub zone: String,
     /// Recurring windows.
-    #[serde(
-        default,
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub slots: Vec<RecurringWindow>,
     /// One-off windows.
-    #[serde(
-        default,
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub once: Vec<Once>,
     /// Days without windows; these override the slots.
-    #[serde(
-        default,
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub blackouts: Vec<Blackout>,
 }
 
@@ -63,10 +51,7 @@ fn morning_to_morning(slot: &RecurringWindow) -> Option<String> {
 impl Calendar {
     /// Reads a calendar file and checks it.
     pub fn parse(yaml: &str) -> Result<Self, CalendarError> {
-        let first_line = yaml
-            .trim_start_matches('\u{feff}')
-            .split_whitespace()
-            .next();
+        let first_line = yaml.trim_start_matches('\u{feff}').split_whitespace().next();
         if first_line.is_some_and(|it| it.eq_ignore_ascii_case("BEGIN:VCALENDAR")) {
             return Err(CalendarError::Unreadable(NO_ICALENDAR.to_owned()));
         }
@@ -92,11 +77,7 @@ impl Calendar {
             until: TimeOfDay::END,
             only: DayFilter::default(),
         }];
-        Self {
-            zone: zone.to_owned(),
-            slots,
-            ..Self::default()
-        }
+        Self { zone: zone.to_owned(), slots, ..Self::default() }
     }
 
     /// Whether it has blackouts, and allows work at any other time.
@@ -122,12 +103,7 @@ impl Calendar {
     pub fn summary(&self) -> String {
         let mut windows: Vec<String> = self.slots.iter().map(ToString::to_string).collect();
         windows.extend(self.once.iter().take(MAX_LISTED).map(ToString::to_string));
-        if let Some(more) = self
-            .once
-            .len()
-            .checked_sub(MAX_LISTED)
-            .filter(|more| *more > 0)
-        {
+        if let Some(more) = self.once.len().checked_sub(MAX_LISTED).filter(|more| *more > 0) {
             windows.push(format!("{more} more"));
         }
         windows.join("; ")

@@ -108,23 +108,20 @@ impl DayFilter {
     /// Refuses a filter that makes no sense for a window on this many days of the week.
     pub(super) fn check(&self, days: usize) -> Result<(), String> {
         if !self.of_month.is_empty() && days > 1 {
-            return Err(
-                "a place in the month is for one day of the week; write one window for \
+            return Err("a place in the month is for one day of the week; write one window for \
                         each day"
-                    .to_owned(),
-            );
+                .to_owned());
         }
         match self.dates {
-            Some((first, last)) if last < first => Err(format!(
-                "its last day, {last}, is before its first, {first}; swap them"
-            )),
+            Some((first, last)) if last < first => {
+                Err(format!("its last day, {last}, is before its first, {first}; swap them"))
+            }
             Some(_) | None => Ok(()),
         }
     }
 
     pub(super) fn is_two_days(&self) -> bool {
-        self.dates
-            .is_some_and(|(first, last)| first.succ_opt() == Some(last))
+        self.dates.is_some_and(|(first, last)| first.succ_opt() == Some(last))
     }
 
     /// Whether it has a start date and nothing else.
@@ -154,12 +151,8 @@ impl DayFilter {
             || self.of_month.contains(&place)
             || is_last && self.of_month.contains(&PlaceInMonth::Last);
         is_in_place
-            && self
-                .weeks
-                .is_none_or(|it| (it == WeekParity::Odd) == is_odd)
-            && self
-                .dates
-                .is_none_or(|(first, last)| (first..=last).contains(&day))
+            && self.weeks.is_none_or(|it| (it == WeekParity::Odd) == is_odd)
+            && self.dates.is_none_or(|(first, last)| (first..=last).contains(&day))
     }
 
     /// Adds its phrases to the names of the days: `second Sat of the month`.

@@ -38,11 +38,7 @@ pub enum CalendarError {
         "the calendar has {count} {what}, at most {limit} are allowed; write them as weekly slots \
          or spans of days"
     )]
-    TooMany {
-        what: &'static str,
-        count: usize,
-        limit: usize,
-    },
+    TooMany { what: &'static str, count: usize, limit: usize },
     /// There is no upcoming window.
     #[error("no window opens in the two years from {from}: {why}; add a window")]
     NothingAhead {
@@ -96,9 +92,6 @@ impl CalendarError {
     }
 
     pub(super) fn malformed(what: impl Into<String>, cause: impl Into<String>) -> Self {
-        Self::Malformed {
-            what: what.into(),
-            cause: cause.into(),
-        }
+        Self::Malformed { what: what.into(), cause: cause.into() }
     }
 }

@@ -23,10 +23,7 @@ impl Calendar {
         if let Some((text, zone)) = windows.iter().find_map(|it| Some((it, any_time(it)?))) {
             if windows.len() > 1 {
                 let cause = "it leaves no time for another window; give only one of them";
-                return Err(CalendarError::malformed(
-                    format!("window {text:?}"),
-                    cause.to_owned(),
-                ));
+                return Err(CalendarError::malformed(format!("window {text:?}"), cause.to_owned()));
             }
             if after_word(zone, &["from"]).is_some() {
                 let cause = "it has no days that could recur; write \"daily from DATE\" and a zone";
@@ -57,9 +54,7 @@ impl Calendar {
             refuse_partial_start(&calendar.slots[earlier..]).map_err(malformed)?;
         }
         if calendar.zone.is_empty() {
-            return Err(CalendarError::Zones(format!(
-                "window {first:?} names no time zone"
-            )));
+            return Err(CalendarError::Zones(format!("window {first:?} names no time zone")));
         }
         calendar.with_blackouts(blackouts).map(Some)
     }
@@ -106,9 +101,7 @@ fn one_zone(known: String, named: &str) -> Result<String, CalendarError> {
     if known.is_empty() || known == named {
         return Ok(named.to_owned());
     }
-    Err(CalendarError::Zones(format!(
-        "the windows are in {known} and in {named}"
-    )))
+    Err(CalendarError::Zones(format!("the windows are in {known} and in {named}")))
 }
 
 /// A day or a span of days, and why: `2026-12-24..2027-01-02 year end`.
@@ -168,9 +161,8 @@ fn bare_reason(text: &str) -> Result<&str, String> {
 }
 
 /// Lengths of time that a reason may begin with.
-const UNITS: [&str; 10] = [
-    "day", "days", "week", "weeks", "weekend", "weekends", "month", "months", "night", "nights",
-];
+const UNITS: [&str; 10] =
+    ["day", "days", "week", "weeks", "weekend", "weekends", "month", "months", "night", "nights"];
 
 /// Words that precede such a length: `two weeks`, `the whole week`.
 const COUNTS: [&str; 21] = [
@@ -208,16 +200,13 @@ pub(super) fn refuse_more_days(reason: &str) -> Result<(), String> {
         .trim_start_matches(['&', '+', '/', ' ']);
     let number = counted.split(' ').next().unwrap_or_default();
     let is_number = number.starts_with(|c: char| c.is_ascii_digit());
-    let is_ordinal = ["st", "nd", "rd", "th"]
-        .iter()
-        .any(|end| number.ends_with(end))
-        && number == counted;
+    let is_ordinal =
+        ["st", "nd", "rd", "th"].iter().any(|end| number.ends_with(end)) && number == counted;
     let continues = is_number
         && (!number.contains(char::is_alphabetic) || is_ordinal || duration(number).is_ok());
     let starts = reason.char_indices().map(|(at, _)| reason.split_at(at));
-    let mut words = starts
-        .filter(|(before, _)| !before.ends_with(char::is_alphanumeric))
-        .map(|(_, rest)| rest);
+    let mut words =
+        starts.filter(|(before, _)| !before.ends_with(char::is_alphanumeric)).map(|(_, rest)| rest);
     if continues
         || names_days(counted)
         || range_ahead(reason).is_some()

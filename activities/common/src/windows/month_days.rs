@@ -23,19 +23,12 @@ impl MonthDays {
             (1, rest)
         } else {
             let (count, rest) = rest.split_once(' ')?;
-            let count = count
-                .parse::<u8>()
-                .ok()
-                .filter(|it| (1..=31).contains(it))?;
+            let count = count.parse::<u8>().ok().filter(|it| (1..=31).contains(it))?;
             (count, after_word(rest.trim_start(), &["day", "days"])?)
         };
         let rest = after_word(rest, &["of", "in"])?;
         let rest = after_word(rest, &["the", "each", "every"]).unwrap_or(rest);
-        let days = if is_first {
-            Self::First(count)
-        } else {
-            Self::Last(count)
-        };
+        let days = if is_first { Self::First(count) } else { Self::Last(count) };
         Some((days, after_word(rest, &["month"])?))
     }
 

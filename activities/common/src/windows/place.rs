@@ -29,16 +29,9 @@ impl Calendar {
             }
             let begin_at = at.max(window.begins);
             let latest_start = Timestamp::from_micros(
-                window
-                    .ends
-                    .as_micros()
-                    .saturating_sub_unsigned(micros(need)),
+                window.ends.as_micros().saturating_sub_unsigned(micros(need)),
             );
-            (begin_at <= latest_start).then_some(Placement {
-                begin_at,
-                window,
-                latest_start,
-            })
+            (begin_at <= latest_start).then_some(Placement { begin_at, window, latest_start })
         };
         let placement = self.windows_from(at).find_map(fits);
         placement.ok_or_else(|| CalendarError::NeverFits {
@@ -70,37 +63,25 @@ impl Calendar {
                 };
                 format!("all upcoming windows are blacked out{named}")
             };
-            CalendarError::NothingAhead {
-                from: self.local_text(at),
-                why,
-            }
+            CalendarError::NothingAhead { from: self.local_text(at), why }
         })
     }
 
     /// The longest step that fits at or after `at`; zero if there is no upcoming window.
     pub fn longest(&self, at: Timestamp) -> Duration {
-        self.windows_from(at)
-            .map(|window| usable(window, at))
-            .max()
-            .unwrap_or_default()
+        self.windows_from(at).map(|window| usable(window, at)).max().unwrap_or_default()
     }
 
     /// Converts to the calendar's zone, or UTC if the zone is unknown.
     pub fn local(&self, at: Timestamp) -> DateTime<FixedOffset> {
         let at = at.to_datetime();
-        zone(&self.zone).map_or_else(
-            |_| at.fixed_offset(),
-            |zone| at.with_timezone(&zone).fixed_offset(),
-        )
+        zone(&self.zone)
+            .map_or_else(|_| at.fixed_offset(), |zone| at.with_timezone(&zone).fixed_offset())
     }
 
     /// Formats a time in the calendar's zone, with the zone name.
     pub fn local_text(&self, at: Timestamp) -> String {
-        format!(
-            "{} {}",
-            self.local(at).format("%a %Y-%m-%d %H:%M"),
-            self.zone
-        )
+        format!("{} {}", self.local(at).format("%a %Y-%m-%d %H:%M"), self.zone)
     }
 }
 

@@ -46,11 +46,7 @@ pub struct Cron {
 #[derive(Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SlotText {
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "names"
-    )]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "names")]
     days: Option<Vec<String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     from: Option<String>,
@@ -88,12 +84,7 @@ impl RecurringWindow {
                  whole day"
             ));
         }
-        Ok(Self::Weekly {
-            days,
-            from,
-            until,
-            only: DayFilter::default(),
-        })
+        Ok(Self::Weekly { days, from, until, only: DayFilter::default() })
     }
 
     /// Opens only on the days that the filter allows.
@@ -116,11 +107,9 @@ impl RecurringWindow {
         let days = match others.trim_matches([' ', ',']) {
             _ if filter.allows_all() => days(names.iter().map(String::as_str))?,
             _ if names.len() > 1 => {
-                return Err(
-                    "it is not clear which of its days the weeks or dates are for; write \
+                return Err("it is not clear which of its days the weeks or dates are for; write \
                             them as one text, as in \"tue and thu in odd weeks\""
-                        .to_owned(),
-                );
+                    .to_owned());
             }
             "" => days(["daily"])?,
             others => days([others])?,
@@ -133,9 +122,7 @@ impl RecurringWindow {
         let cron = Cron::new(cron)?;
         let length = length(text)?;
         if length > LONGEST_SLOT {
-            return Err(format!(
-                "{text} is longer than a week; write days, from and until"
-            ));
+            return Err(format!("{text} is longer than a week; write days, from and until"));
         }
         Ok(Self::Cron { cron, length })
     }
@@ -179,23 +166,16 @@ impl TryFrom<SlotText> for RecurringWindow {
 impl From<RecurringWindow> for SlotText {
     fn from(slot: RecurringWindow) -> Self {
         match slot {
-            RecurringWindow::Weekly {
-                days,
-                from,
-                until,
-                only,
-            } => Self {
+            RecurringWindow::Weekly { days, from, until, only } => Self {
                 days: Some(days.into_iter().map(String::from).collect()),
                 from: Some(from.into()),
                 until: Some(until.into()),
                 only: (!only.allows_all()).then_some(only),
                 ..Self::default()
             },
-            RecurringWindow::Cron { cron, length } => Self {
-                cron: Some(cron.text),
-                length: Some(length_text(length)),
-                ..Self::default()
-            },
+            RecurringWindow::Cron { cron, length } => {
+                Self { cron: Some(cron.text), length: Some(length_text(length)), ..Self::default() }
+            }
         }
     }
 }
@@ -203,18 +183,9 @@ impl From<RecurringWindow> for SlotText {
 impl fmt::Display for RecurringWindow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Weekly {
-                days,
-                from,
-                until,
-                only,
-            } => {
+            Self::Weekly { days, from, until, only } => {
                 let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
-                let days = if days.len() == 7 {
-                    "daily".to_owned()
-                } else {
-                    days.join(", ")
-                };
+                let days = if days.len() == 7 { "daily".to_owned() } else { days.join(", ") };
                 write!(f, "{} {from}-{until}", only.describe(&days))
             }
             Self::Cron { cron, length } => {
@@ -227,17 +198,11 @@ impl fmt::Display for RecurringWindow {
 impl Cron {
     /// When it opens on each of its days.
     pub(super) fn times(&self) -> Vec<NaiveTime> {
-        let Ok(first) = self
-            .pattern
-            .find_next_occurrence(&DateTime::UNIX_EPOCH, true)
-        else {
+        let Ok(first) = self.pattern.find_next_occurrence(&DateTime::UNIX_EPOCH, true) else {
             return Vec::new();
         };
         let hours = (0..24).filter_map(|hour| first.naive_utc().with_hour(hour));
-        hours
-            .filter(|at| self.opens_at(*at))
-            .map(|at| at.time())
-            .collect()
+        hours.filter(|at| self.opens_at(*at)).map(|at| at.time()).collect()
     }
 
     /// The expression uses wall-clock time, so it is evaluated in a zone without DST.
@@ -255,28 +220,18 @@ impl Cron {
                 "cron {text}: the first field, the minute, must be one number; write 0 22 * * 6"
             ));
         }
-        let parser = CronParser::builder()
-            .seconds(Seconds::Disallowed)
-            .year(Year::Disallowed)
-            .build();
+        let parser =
+            CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
         let pattern = parser.parse(&text).map_err(|error| {
             format!(
                 "cron {text}: {error}; write minute, hour, day of the month, month and day of \
                  the week"
             )
         })?;
-        if pattern
-            .find_next_occurrence(&DateTime::UNIX_EPOCH, true)
-            .is_err()
-        {
-            return Err(format!(
-                "cron {text}: it never opens; choose a day that exists"
-            ));
+        if pattern.find_next_occurrence(&DateTime::UNIX_EPOCH, true).is_err() {
+            return Err(format!("cron {text}: it never opens; choose a day that exists"));
         }
-        Ok(Self {
-            text,
-            pattern: Box::new(pattern),
-        })
+        Ok(Self { text, pattern: Box::new(pattern) })
     }
 
     /// As it was written.
@@ -306,9 +261,7 @@ impl Once {
     /// A window between two times; refused if it ends before it begins.
     pub fn new(from: LocalTime, until: LocalTime) -> Result<Self, String> {
         if until <= from {
-            return Err(format!(
-                "it closes at {until} but opens at {from}; swap them"
-            ));
+            return Err(format!("it closes at {until} but opens at {from}; swap them"));
         }
         Ok(Self { from, until })
     }
@@ -335,10 +288,7 @@ impl TryFrom<OnceText> for Once {
 
 impl From<Once> for OnceText {
     fn from(once: Once) -> Self {
-        Self {
-            from: once.from,
-            until: once.until,
-        }
+        Self { from: once.from, until: once.until }
     }
 }
 
@@ -373,16 +323,9 @@ impl Blackout {
     /// An inclusive date range; rejected if reversed.
     pub fn new(first: NaiveDate, last: NaiveDate, reason: &str) -> Result<Self, String> {
         if last < first {
-            return Err(format!(
-                "its last day, {last}, is before its first, {first}; swap them"
-            ));
+            return Err(format!("its last day, {last}, is before its first, {first}; swap them"));
         }
-        Ok(Self {
-            first,
-            last,
-            monthly: None,
-            reason: reason.trim().to_owned(),
-        })
+        Ok(Self { first, last, monthly: None, reason: reason.trim().to_owned() })
     }
 
     /// The same days of every month.
@@ -421,11 +364,7 @@ impl Blackout {
 impl fmt::Display for Blackout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.days("%Y-%m-%d"))?;
-        if self.reason.is_empty() {
-            Ok(())
-        } else {
-            write!(f, " ({})", self.reason)
-        }
+        if self.reason.is_empty() { Ok(()) } else { write!(f, " ({})", self.reason) }
     }
 }
 
@@ -433,14 +372,9 @@ impl TryFrom<BlackoutText> for Blackout {
     type Error = String;
 
     fn try_from(text: BlackoutText) -> Result<Self, String> {
-        let monthly = text
-            .day
-            .as_deref()
-            .and_then(|day| MonthDays::ahead(day.trim()));
+        let monthly = text.day.as_deref().and_then(|day| MonthDays::ahead(day.trim()));
         let monthly = monthly.filter(|(_, rest)| rest.is_empty()).map(|it| it.0);
-        let from = text
-            .from
-            .filter(|it| !it.trim().eq_ignore_ascii_case("today"));
+        let from = text.from.filter(|it| !it.trim().eq_ignore_ascii_case("today"));
         let first = from.as_deref().map_or(Ok(NO_FIRST_DAY), date)?;
         let (first, last) = match (&text.day, &from, &text.until) {
             (_, _, last) if monthly.is_some() => {
@@ -450,31 +384,19 @@ impl TryFrom<BlackoutText> for Blackout {
             (None, _, Some(last)) => (first, date(last)?),
             _ => {
                 return Err(
-                    "a blackout has a day, or from and until; write one or the other".to_owned(),
+                    "a blackout has a day, or from and until; write one or the other".to_owned()
                 );
             }
         };
-        Ok(Self {
-            monthly,
-            ..Self::new(first, last, &text.reason)?
-        })
+        Ok(Self { monthly, ..Self::new(first, last, &text.reason)? })
     }
 }
 
 impl From<Blackout> for BlackoutText {
     fn from(blackout: Blackout) -> Self {
-        let Blackout {
-            first,
-            last,
-            monthly,
-            reason,
-        } = blackout;
+        let Blackout { first, last, monthly, reason } = blackout;
         if first == last && monthly.is_none() {
-            return Self {
-                day: Some(first.to_string()),
-                reason,
-                ..Self::default()
-            };
+            return Self { day: Some(first.to_string()), reason, ..Self::default() };
         }
         Self {
             day: monthly.map(|days| days.to_string()),

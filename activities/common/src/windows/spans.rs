@@ -49,9 +49,7 @@ impl Calendar {
     /// blackouts. The first may have started. Empty if the zone is unknown, which
     /// [`Calendar::place`] reports.
     pub fn windows_from(&self, at: Timestamp) -> impl Iterator<Item = Window> {
-        self.agenda(at)
-            .filter(|entry| entry.blackout.is_none())
-            .map(|entry| entry.window)
+        self.agenda(at).filter(|entry| entry.blackout.is_none()).map(|entry| entry.window)
     }
 
     /// Like [`Calendar::windows_from`], including the parts removed by blackouts.
@@ -67,8 +65,7 @@ impl Calendar {
             }
             cut(window, &closed[over..])
         };
-        open.flat_map(parts)
-            .filter(move |entry| entry.window.ends > at)
+        open.flat_map(parts).filter(move |entry| entry.window.ends > at)
     }
 
     /// The blackout in effect at `at`.
@@ -84,22 +81,15 @@ impl Calendar {
     fn open(&self, zone: Zone, at: Timestamp) -> impl Iterator<Item = Window> {
         let (first, last) = searched_days(zone, at);
         let slots = self.slots.iter().map(|slot| slot_spans(slot, first, last));
-        let mut once: Vec<_> = self
-            .once
-            .iter()
-            .map(|once| (once.from.0, once.until.0))
-            .collect();
+        let mut once: Vec<_> = self.once.iter().map(|once| (once.from.0, once.until.0)).collect();
         once.sort_unstable();
         once.retain(|(from, _)| from.date() <= last);
-        let sources: Vec<Spans> = slots
-            .chain(std::iter::once(Box::new(once.into_iter()) as Spans))
-            .collect();
+        let sources: Vec<Spans> =
+            slots.chain(std::iter::once(Box::new(once.into_iter()) as Spans)).collect();
         // Merge in local time first, so a repeated hour does not split adjacent windows.
         let local = merged(in_order(sources));
         let windows = merged(local.filter_map(move |span| to_instants(zone, span)));
-        windows
-            .map(|(begins, ends)| Window { begins, ends })
-            .filter(move |window| window.ends > at)
+        windows.map(|(begins, ends)| Window { begins, ends }).filter(move |window| window.ends > at)
     }
 
     /// The blackouts in order. With ambiguous midnights, they run from the first occurrence to the
@@ -138,23 +128,13 @@ fn searched_days(zone: Zone, at: Timestamp) -> Span<NaiveDate> {
 
 fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Spans<'_> {
     match slot {
-        RecurringWindow::Weekly {
-            days,
-            from,
-            until,
-            only,
-        } => {
+        RecurringWindow::Weekly { days, from, until, only } => {
             let on = first.iter_days().take_while(move |day| *day <= last);
             let on = on.filter(|day| {
-                days.iter()
-                    .any(|named| named.0 == chrono::Datelike::weekday(day))
+                days.iter().any(|named| named.0 == chrono::Datelike::weekday(day))
                     && only.allows(*day)
             });
-            let closes = if until <= from {
-                Days::new(1)
-            } else {
-                Days::new(0)
-            };
+            let closes = if until <= from { Days::new(1) } else { Days::new(0) };
             Box::new(on.filter_map(move |day| {
                 Some((from.on(day), until.on(day.checked_add_days(closes)?)))
             }))
@@ -177,9 +157,8 @@ fn slot_spans(slot: &RecurringWindow, first: NaiveDate, last: NaiveDate) -> Span
 /// The spans of sorted sources, in the order in which they begin.
 fn in_order(mut sources: Vec<Spans<'_>>) -> impl Iterator<Item = Span<NaiveDateTime>> {
     let firsts = sources.iter_mut().enumerate();
-    let mut heads: BinaryHeap<_> = firsts
-        .filter_map(|(index, source)| Some(Reverse((source.next()?, index))))
-        .collect();
+    let mut heads: BinaryHeap<_> =
+        firsts.filter_map(|(index, source)| Some(Reverse((source.next()?, index)))).collect();
     std::iter::from_fn(move || {
         let mut head = heads.peek_mut()?;
         let Reverse((span, index)) = *head;
@@ -217,10 +196,7 @@ fn cut<'a>(window: Window, closed: &[(Window, &'a Blackout)]) -> Vec<AgendaEntry
     let mut from = window.begins;
     let mut add = |begins: Timestamp, ends: Timestamp, blackout| {
         if begins < ends {
-            entries.push(AgendaEntry {
-                window: Window { begins, ends },
-                blackout,
-            });
+            entries.push(AgendaEntry { window: Window { begins, ends }, blackout });
         }
     };
     for (span, blackout) in closed
@@ -229,11 +205,7 @@ fn cut<'a>(window: Window, closed: &[(Window, &'a Blackout)]) -> Vec<AgendaEntry
         .filter(|(span, _)| span.ends > window.begins)
     {
         add(from, span.begins, None);
-        add(
-            from.max(span.begins),
-            span.ends.min(window.ends),
-            Some(*blackout),
-        );
+        add(from.max(span.begins), span.ends.min(window.ends), Some(*blackout));
         from = from.max(span.ends);
         if from >= window.ends {
             break;

@@ -100,10 +100,7 @@ impl std::str::FromStr for Day {
 }
 
 fn no_day(text: &str) -> String {
-    format!(
-        "there is no day {}; days are mon, tue, wed, thu, fri, sat, sun",
-        text.trim()
-    )
+    format!("there is no day {}; days are mon, tue, wed, thu, fri, sat, sun", text.trim())
 }
 
 impl std::str::FromStr for TimeOfDay {
@@ -112,10 +109,9 @@ impl std::str::FromStr for TimeOfDay {
     fn from_str(text: &str) -> Result<Self, String> {
         match time_ahead(text.trim()) {
             Some((time, "")) => time.map(Self),
-            Some(_) | None => Err(format!(
-                "there is no time {}; times are 00:00 to 24:00",
-                text.trim()
-            )),
+            Some(_) | None => {
+                Err(format!("there is no time {}; times are 00:00 to 24:00", text.trim()))
+            }
         }
     }
 }
@@ -128,9 +124,7 @@ impl std::str::FromStr for LocalTime {
             .ok_or_else(|| format!("{text} is not a day and time; write 2026-12-05 22:00"))?;
         let time = rest.trim_start_matches(['T', 't', ' ', ',']);
         let time: TimeOfDay = if time.is_empty() {
-            return Err(format!(
-                "{text} has no time; write it as in 2026-12-05 22:00"
-            ));
+            return Err(format!("{text} has no time; write it as in 2026-12-05 22:00"));
         } else {
             time.parse()?
         };
@@ -163,9 +157,7 @@ pub(super) fn days_ahead(text: &str) -> Option<(Vec<Day>, &str)> {
         }
         rest = after;
         let after = after.trim_start();
-        let listed = after
-            .strip_prefix([',', '/', '&', '+'])
-            .map_or(after, str::trim_start);
+        let listed = after.strip_prefix([',', '/', '&', '+']).map_or(after, str::trim_start);
         next = Some(after_word(listed, &["and"]).unwrap_or(listed));
     }
     let all = [
@@ -177,12 +169,8 @@ pub(super) fn days_ahead(text: &str) -> Option<(Vec<Day>, &str)> {
         Weekday::Sat,
         Weekday::Sun,
     ];
-    let days: Vec<Day> = all
-        .into_iter()
-        .zip(week)
-        .filter(|(_, named)| *named)
-        .map(|(day, _)| Day(day))
-        .collect();
+    let days: Vec<Day> =
+        all.into_iter().zip(week).filter(|(_, named)| *named).map(|(day, _)| Day(day)).collect();
     (!days.is_empty()).then_some((days, rest))
 }
 
@@ -222,9 +210,7 @@ pub(super) fn length(text: &str) -> Result<Duration, String> {
     if length.as_secs().is_multiple_of(60) {
         Ok(length)
     } else {
-        Err(format!(
-            "{text:?} is not in whole minutes; write 8h, 90m or 1h30m"
-        ))
+        Err(format!("{text:?} is not in whole minutes; write 8h, 90m or 1h30m"))
     }
 }
 

@@ -48,9 +48,7 @@ impl End {
         let later = |day: &Day| Day((0..nights).fold(day.0, |day, _| day.succ()));
         let is_long = length >= TimeDelta::days(1) && self.date.is_none();
         if is_long && self.days.len() > 1 {
-            return Err(
-                "a window of a day or more opens on one day; write one for each".to_owned(),
-            );
+            return Err("a window of a day or more opens on one day; write one for each".to_owned());
         }
         let minutes = u16::try_from(closes.num_seconds_from_midnight() / 60);
         Ok(Self {
@@ -136,16 +134,10 @@ fn spelled_out(text: &str) -> Result<String, String> {
     let Some((from, until)) = interval.filter(|it| it.0.contains('T') && it.0.contains(':')) else {
         return Ok(text.to_owned());
     };
-    let has_offset = |end: &str| {
-        end.split_once('T')
-            .is_some_and(|it| it.1.contains(['+', '-']))
-    };
+    let has_offset = |end: &str| end.split_once('T').is_some_and(|it| it.1.contains(['+', '-']));
     // Before the `T`, an `M` would be months.
     let has_months = until.split('T').next().is_some_and(|it| it.contains('M'));
-    let length = until
-        .strip_prefix('P')
-        .filter(|_| !has_months)
-        .map(|it| it.replace('T', ""));
+    let length = until.strip_prefix('P').filter(|_| !has_months).map(|it| it.replace('T', ""));
     let is_utc = from.ends_with('Z');
     let is_mixed = length.is_none() && until.ends_with('Z') != is_utc;
     if has_offset(from) || has_offset(until) || is_mixed || is_utc && !zone.is_empty() {
@@ -250,10 +242,7 @@ fn end(text: &str) -> Result<(End, &str), String> {
     if let (Some(date), [day]) = (date, days.as_slice())
         && date.weekday() != day.0
     {
-        return Err(format!(
-            "{date} is a {}; correct the day or the date",
-            date.format("%A")
-        ));
+        return Err(format!("{date} is a {}; correct the day or the date", date.format("%A")));
     }
     if let Some(date) = date
         && days.len() > 1
@@ -265,34 +254,20 @@ fn end(text: &str) -> Result<(End, &str), String> {
         ));
     }
     let clock = ClockFormat::of(&rest[..rest.len() - after.len()]);
-    Ok((
-        End {
-            days,
-            date,
-            time: TimeOfDay::at(time?),
-            clock,
-        },
-        after,
-    ))
+    Ok((End { days, date, time: TimeOfDay::at(time?), clock }, after))
 }
 
 fn between(from: End, until: &End) -> Result<ParsedWindow, String> {
     match (from.date, until.date, until.days.as_slice()) {
         (Some(first), Some(last), _) => once(first, from.time, last, until.time),
         (Some(first), None, []) => {
-            let last = if until.time <= from.time {
-                first.succ_opt().unwrap_or(first)
-            } else {
-                first
-            };
+            let last =
+                if until.time <= from.time { first.succ_opt().unwrap_or(first) } else { first };
             once(first, from.time, last, until.time)
         }
         (Some(first), None, [day]) => {
-            let last = first
-                .iter_days()
-                .take(7)
-                .find(|date| date.weekday() == day.0)
-                .unwrap_or(first);
+            let last =
+                first.iter_days().take(7).find(|date| date.weekday() == day.0).unwrap_or(first);
             once(first, from.time, last, until.time)
         }
         (None, None, []) if from.days.is_empty() => {
@@ -334,17 +309,9 @@ fn across(
         ));
     }
     if first == last || first.succ() == last && until < from {
-        return Ok(vec![RecurringWindow::weekly(
-            vec![Day(first)],
-            from,
-            until,
-        )?]);
+        return Ok(vec![RecurringWindow::weekly(vec![Day(first)], from, until)?]);
     }
-    let mut slots = vec![RecurringWindow::weekly(
-        vec![Day(first)],
-        from,
-        TimeOfDay::END,
-    )?];
+    let mut slots = vec![RecurringWindow::weekly(vec![Day(first)], from, TimeOfDay::END)?];
     let mut whole = Vec::new();
     let mut day = first.succ();
     while day != last {
@@ -353,18 +320,10 @@ fn across(
     }
     if !whole.is_empty() {
         whole.sort_by_key(|day| day.0.num_days_from_monday());
-        slots.push(RecurringWindow::weekly(
-            whole,
-            TimeOfDay::START,
-            TimeOfDay::END,
-        )?);
+        slots.push(RecurringWindow::weekly(whole, TimeOfDay::START, TimeOfDay::END)?);
     }
     if until != TimeOfDay::START {
-        slots.push(RecurringWindow::weekly(
-            vec![Day(last)],
-            TimeOfDay::START,
-            until,
-        )?);
+        slots.push(RecurringWindow::weekly(vec![Day(last)], TimeOfDay::START, until)?);
     }
     Ok(slots)
 }
@@ -373,10 +332,9 @@ fn across(
 fn cron(text: &str) -> Result<(RecurringWindow, &str), String> {
     let mut rest = text;
     let mut fields = Vec::new();
-    while let (Some((field, after)), true) = (
-        rest.trim_start().split_once(char::is_whitespace),
-        fields.len() < 5,
-    ) {
+    while let (Some((field, after)), true) =
+        (rest.trim_start().split_once(char::is_whitespace), fields.len() < 5)
+    {
         fields.push(field);
         rest = after.trim_start();
     }
@@ -385,10 +343,7 @@ fn cron(text: &str) -> Result<(RecurringWindow, &str), String> {
     let (length, zone) = length.ok_or_else(|| {
         format!("cron needs five fields and how long the window is open; {FORMS}")
     })?;
-    Ok((
-        RecurringWindow::cron(&fields.join(" "), length)?,
-        zone.trim(),
-    ))
+    Ok((RecurringWindow::cron(&fields.join(" "), length)?, zone.trim()))
 }
 
 /// The longest prefix that is a duration, as `8h` or `8 hours`, and the rest.

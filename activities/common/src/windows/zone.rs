@@ -6,10 +6,8 @@ use windlass_input::spelling::distance;
 use super::{CalendarError, Zone};
 
 pub(super) fn zone(name: &str) -> Result<Zone, CalendarError> {
-    Zone::named(name).ok_or_else(|| CalendarError::UnknownZone {
-        zone: name.to_owned(),
-        close: close_to(name),
-    })
+    Zone::named(name)
+        .ok_or_else(|| CalendarError::UnknownZone { zone: name.to_owned(), close: close_to(name) })
 }
 
 /// Finds a zone case-insensitively, or by city if that is unique.
@@ -22,8 +20,7 @@ pub fn zone_meant(name: &str) -> Result<Zone, CalendarError> {
     // `Etc/GMT+1` is an hour behind, the opposite of what people mean by GMT+1.
     let places = Zone::names().filter(|name| !name.starts_with("Etc/"));
     let mut cities = places.filter(|name| {
-        name.rsplit_once('/')
-            .is_some_and(|(_, city)| city.eq_ignore_ascii_case(&wanted))
+        name.rsplit_once('/').is_some_and(|(_, city)| city.eq_ignore_ascii_case(&wanted))
     });
     match (named, cities.next(), cities.next()) {
         (Some(meant), ..) | (None, Some(meant), None) => zone(meant),
@@ -57,10 +54,7 @@ const ABBREVIATIONS: [(&str, &str); 20] = [
 
 /// Warns about zones that are taken literally: EST and MST have no DST.
 pub(super) fn caution(name: &str) -> Option<String> {
-    let place = ["EST", "MST"]
-        .contains(&name)
-        .then(|| meant_by(name))
-        .flatten()?;
+    let place = ["EST", "MST"].contains(&name).then(|| meant_by(name)).flatten()?;
     Some(format!(
         "{name} has no daylight saving time, and is an hour off from March to November; for \
          {place} time write {place}"
@@ -69,10 +63,7 @@ pub(super) fn caution(name: &str) -> Option<String> {
 
 fn meant_by(abbreviation: &str) -> Option<&'static str> {
     let wanted = abbreviation.to_lowercase();
-    ABBREVIATIONS
-        .iter()
-        .find(|(short, _)| *short == wanted)
-        .map(|(_, place)| *place)
+    ABBREVIATIONS.iter().find(|(short, _)| *short == wanted).map(|(_, place)| *place)
 }
 
 /// Maximum suggestions.
@@ -95,16 +86,11 @@ fn close_to(name: &str) -> Vec<String> {
         let city = name.rsplit('/').next().unwrap_or_default();
         distance(&wanted, &name).min(distance(&wanted, city))
     };
-    let mut close: Vec<(usize, &str)> = Zone::names()
-        .map(|name| (distance_of(name), name))
-        .collect();
+    let mut close: Vec<(usize, &str)> =
+        Zone::names().map(|name| (distance_of(name), name)).collect();
     close.retain(|(distance, _)| *distance <= TYPING_ERRORS.min(wanted.chars().count() / 3));
     close.sort_unstable();
-    close
-        .into_iter()
-        .take(SUGGESTIONS)
-        .map(|(_, name)| name.to_owned())
-        .collect()
+    close.into_iter().take(SUGGESTIONS).map(|(_, name)| name.to_owned()).collect()
 }
 
 /// The first and last instants of a local time. For a skipped time, both are the transition.
@@ -123,10 +109,8 @@ pub(super) fn instants(zone: Zone, local: NaiveDateTime) -> (DateTime<Utc>, Date
 /// transition.
 fn jump_over(zone: Zone, local: NaiveDateTime) -> DateTime<Utc> {
     // Offsets are under a day, so this is safely before the transition.
-    let before = zone
-        .offset_from_utc_datetime(&(local - TimeDelta::days(2)))
-        .fix()
-        .local_minus_utc();
+    let before =
+        zone.offset_from_utc_datetime(&(local - TimeDelta::days(2))).fix().local_minus_utc();
     let mut low = local - TimeDelta::days(2);
     let mut high = local - TimeDelta::seconds(before.into());
     // Bisect: local time is below `local` at `low`, and at least `local` at `high`.
@@ -260,11 +244,6 @@ mod tests {
             "2026-03-08 05:00",
             "2026-03-08 05:00",
         );
-        assert_instants(
-            "Pacific/Apia",
-            "2011-12-30 12:00",
-            "2011-12-30 10:00",
-            "2011-12-30 10:00",
-        );
+        assert_instants("Pacific/Apia", "2011-12-30 12:00", "2011-12-30 10:00", "2011-12-30 10:00");
     }
 }

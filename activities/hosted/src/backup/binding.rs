@@ -33,10 +33,7 @@ impl LateBinding {
             }
         });
         listed.await?;
-        Ok(Self {
-            classes,
-            is_ignored: tool.ignores_late_binding(),
-        })
+        Ok(Self { classes, is_ignored: tool.ignores_late_binding() })
     }
 
     fn is_late(&self, class: &str) -> bool {
@@ -55,10 +52,8 @@ impl LateBinding {
         claims: &[(&str, &str)],
         findings: &mut CheckFindings,
     ) {
-        let (of_etcd, others): (Vec<_>, Vec<_>) = claims
-            .iter()
-            .copied()
-            .partition(|(name, _)| is_of_etcd(name));
+        let (of_etcd, others): (Vec<_>, Vec<_>) =
+            claims.iter().copied().partition(|(name, _)| is_of_etcd(name));
         let stuck = others.iter().filter(|(_, class)| self.needs_pod(class));
         let stuck: Vec<&str> = stuck.map(|(name, _)| *name).collect();
         if !stuck.is_empty() {

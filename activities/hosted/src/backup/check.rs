@@ -58,11 +58,7 @@ impl BackupSurvey {
             .fact("hosted cluster", format!("{name} on {}", scope.platform))
             .fact(
                 "backs up",
-                format!(
-                    "{} to location {}",
-                    scope.namespaces.join(", "),
-                    scope.location
-                ),
+                format!("{} to location {}", scope.namespaces.join(", "), scope.location),
             );
         Self { findings, scope }
     }

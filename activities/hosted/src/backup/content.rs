@@ -16,10 +16,7 @@ use crate::checks;
 use crate::target::HostedRef;
 
 /// Snapshots of three volumes, copied to or from the object store.
-pub(crate) const TRANSFER: Spread = Spread {
-    p50_seconds: 8 * 60,
-    p90_seconds: 25 * 60,
-};
+pub(crate) const TRANSFER: Spread = Spread { p50_seconds: 8 * 60, p90_seconds: 25 * 60 };
 
 /// On the claims of KubeVirt's boot images and boot disks.
 pub(super) const BOOT_DISK: &str = "hypershift.openshift.io/is-kubevirt-rhcos";
@@ -132,10 +129,7 @@ pub(crate) fn judge_skips(
     claims: &[UntypedObject],
     report: fn(&mut CheckFindings, Vec<String>),
 ) -> Option<Check> {
-    let mut claims = claims
-        .iter()
-        .filter(|claim| is_of_workload(claim))
-        .peekable();
+    let mut claims = claims.iter().filter(|claim| is_of_workload(claim)).peekable();
     claims.peek()?;
     let skipped = |claim: &UntypedObject| {
         let provisioner = claim.annotation("volume.kubernetes.io/storage-provisioner");
@@ -275,11 +269,7 @@ impl VolumeCopies {
 
     /// `3 volumes, 412 MiB`.
     pub(crate) fn summary(&self) -> String {
-        let bytes: u64 = self
-            .0
-            .iter()
-            .map(|one| one.status.progress.bytes_done)
-            .sum();
+        let bytes: u64 = self.0.iter().map(|one| one.status.progress.bytes_done).sum();
         let mebibytes = bytes.div_ceil(1 << 20);
         format!("{}, {mebibytes} MiB", count(self.0.len(), "volume"))
     }

@@ -60,10 +60,7 @@ const HOST_RESOURCES: [&str; 4] = [
 pub(super) fn resources(platform: &str) -> Vec<String> {
     let (group, others): (_, &[&str]) = match platform {
         "Agent" => ("capi-provider.agent-install.openshift.io", &HOST_RESOURCES),
-        "KubeVirt" => (
-            "infrastructure.cluster.x-k8s.io",
-            &["datavolumes.cdi.kubevirt.io"],
-        ),
+        "KubeVirt" => ("infrastructure.cluster.x-k8s.io", &["datavolumes.cdi.kubevirt.io"]),
         _ => ("infrastructure.cluster.x-k8s.io", &[]),
     };
     let prefix = platform.to_lowercase();
@@ -137,16 +134,11 @@ impl ClusterActivity for CreateBackup {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let management = self.cluster.management(cx.world()).await?;
         let run = cx.attempt().run.to_string();
-        match management
-            .get::<VeleroBackup>(Some(OADP), &self.name)
-            .await?
-        {
+        match management.get::<VeleroBackup>(Some(OADP), &self.name).await? {
             Some(found) if found.label(RUN_LABEL) == Some(&run) => {}
             Some(_) => {
-                let message = format!(
-                    "backup {} exists and is not this run's; start a new run",
-                    self.name
-                );
+                let message =
+                    format!("backup {} exists and is not this run's; start a new run", self.name);
                 return Err(ActivityError::permanent("name-taken", message));
             }
             None => {
@@ -156,9 +148,7 @@ impl ClusterActivity for CreateBackup {
                     "metadata": {"name": self.name, "namespace": OADP, "labels": {RUN_LABEL: run}},
                     "spec": self.spec(),
                 });
-                management
-                    .create::<VeleroBackup>(Some(OADP), &backup)
-                    .await?;
+                management.create::<VeleroBackup>(Some(OADP), &backup).await?;
             }
         }
         Ok(format!("backup {} was requested", self.name))
@@ -204,10 +194,7 @@ impl AwaitBackup {
                 self.cluster,
                 problems.join("; ")
             );
-            return Ok(Verdict::Failed {
-                code: "backup-incomplete",
-                message,
-            });
+            return Ok(Verdict::Failed { code: "backup-incomplete", message });
         }
         let expiry = backup.status.expiration.map(content::utc);
         let evidence = format!(

@@ -16,10 +16,7 @@ pub(crate) type ObjectKind = ApiResource<'static>;
 pub(super) const BY_FIELD: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
 
 const fn kind(api_version: &'static str, plural: &'static str) -> ObjectKind {
-    ApiResource {
-        api_version,
-        plural,
-    }
+    ApiResource { api_version, plural }
 }
 
 const HYPERSHIFT: &str = "hypershift.openshift.io/v1beta1";
@@ -209,8 +206,5 @@ pub(crate) fn etcd_volumes(hosted: &UntypedObject) -> usize {
 
 /// Whether a HostedCluster or a NodePool is paused with no end.
 pub(crate) fn is_paused(object: &UntypedObject) -> bool {
-    matches!(
-        object.spec["pausedUntil"].as_str(),
-        Some("true" | "True" | HELD_UNTIL)
-    )
+    matches!(object.spec["pausedUntil"].as_str(), Some("true" | "True" | HELD_UNTIL))
 }

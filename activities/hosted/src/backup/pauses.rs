@@ -46,11 +46,7 @@ async fn paused(
 }
 
 fn access(verbs: &[&'static str]) -> Vec<Permission> {
-    [
-        grants(CONTROL_PLANE, verbs, &BY_ANNOTATION),
-        grants(HOSTED, verbs, &BY_FIELD),
-    ]
-    .concat()
+    [grants(CONTROL_PLANE, verbs, &BY_ANNOTATION), grants(HOSTED, verbs, &BY_FIELD)].concat()
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -154,15 +150,12 @@ async fn held_pools(
 impl ClusterActivity for UnpauseObjects {
     card!("unpause-hosted-objects", Declare, Routine);
     const PLANNING: Planning<Self> = Planning::Assume;
-    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
-        .marks(&[WorkMark::Mends(Harm::HostedRestore)])
-        .marks_by(|step, _| {
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::Mends(Harm::HostedRestore)]).marks_by(|step, _| {
             if step.scope != UnpauseScope::All {
                 return Vec::new();
             }
-            [Harm::HostedRestore, Harm::HostedMove]
-                .map(WorkMark::Ends)
-                .to_vec()
+            [Harm::HostedRestore, Harm::HostedMove].map(WorkMark::Ends).to_vec()
         });
     type Output = String;
 
@@ -223,9 +216,7 @@ impl ClusterActivity for UnpauseObjects {
             } else {
                 patch["metadata"]["annotations"][CAPI_PAUSED] = json!(null);
             }
-            management
-                .patch_untyped(kind, &object, &Patch::Merge(patch))
-                .await?;
+            management.patch_untyped(kind, &object, &Patch::Merge(patch)).await?;
         }
         Ok("the pauses are removed".to_owned())
     }

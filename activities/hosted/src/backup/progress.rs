@@ -78,11 +78,8 @@ impl RestoredClaims {
         let mut conditions = pod.conditions().into_iter();
         let refusal =
             conditions.find(|one| one.kind == "PodScheduled" && one.status == Status::False)?;
-        let what = format!(
-            "waits for pod {}, which has no node: {}",
-            pod.name(),
-            refusal.explanation()
-        );
+        let what =
+            format!("waits for pod {}, which has no node: {}", pod.name(), refusal.explanation());
         let reason = Reason::waiting(subject, what).since(refusal.since());
         Some(reason.graded(Concern::Slow))
     }
@@ -131,17 +128,13 @@ pub(crate) fn of_copies(
                 about(what.trim_end_matches([':', ' ']).to_owned()).graded(Concern::Broken)
             }
             ("New", _) => about("is New: no node agent has taken it yet".to_owned()),
-            ("Accepted", _) => restored
-                .lacks_node(cluster, &copy.claim)
-                .unwrap_or_else(|| {
-                    about("is Accepted: the pod that copies it has not started yet".to_owned())
-                }),
+            ("Accepted", _) => restored.lacks_node(cluster, &copy.claim).unwrap_or_else(|| {
+                about("is Accepted: the pod that copies it has not started yet".to_owned())
+            }),
             (_, 0) => about(format!("is {phase}")),
             (_, total) => about(format!("is {phase}, {done} of {total} MiB copied")),
         }
     };
     let unfinished = copies.0.iter().filter(|copy| !copy.is_complete());
-    unfinished
-        .map(|copy| reason(copy).look(look.clone()))
-        .collect()
+    unfinished.map(|copy| reason(copy).look(look.clone())).collect()
 }

@@ -53,10 +53,7 @@ pub(crate) fn copy(claim: &str, phase: &str, bytes: u64) -> VolumeCopy {
 
 /// The class `local` waits for a first consumer.
 pub(crate) fn late(is_ignored: bool) -> LateBinding {
-    LateBinding {
-        classes: ["local".to_owned()].into(),
-        is_ignored,
-    }
+    LateBinding { classes: ["local".to_owned()].into(), is_ignored }
 }
 
 /// An empty `expected` means that nothing is found.
@@ -73,36 +70,15 @@ fn problems(spec: &Value, status: &Value, platform: &str) -> Vec<String> {
 
 #[test]
 fn scope_is_read_as_velero_reads_it() {
-    let short = [
-        "HostedCluster",
-        "np",
-        "hcp",
-        "secrets",
-        "cm",
-        "svc",
-        "sts",
-        "pvc",
-    ];
+    let short = ["HostedCluster", "np", "hcp", "secrets", "cm", "svc", "sts", "pvc"];
     let no_boot_images = json!({"matchExpressions": [{"key": "a", "operator": "DoesNotExist"}]});
     let cases = [
         (json!({"includedNamespaces": null}), "AWS", ""),
-        (
-            json!({"includedNamespaces": ["clusters*"], "includedResources": ["*"]}),
-            "Agent",
-            "",
-        ),
+        (json!({"includedNamespaces": ["clusters*"], "includedResources": ["*"]}), "Agent", ""),
         (json!({"includedResources": short}), "AWS", ""),
         (json!({"labelSelector": no_boot_images}), "KubeVirt", ""),
-        (
-            json!({"includedResources": short}),
-            "Agent",
-            "it leaves out machines, agentmachines",
-        ),
-        (
-            json!({"excludedResources": ["statefulsets.apps"]}),
-            "AWS",
-            "it leaves out statefulsets",
-        ),
+        (json!({"includedResources": short}), "Agent", "it leaves out machines, agentmachines"),
+        (json!({"excludedResources": ["statefulsets.apps"]}), "AWS", "it leaves out statefulsets"),
         (
             json!({"includedNamespaces": ["clusters", "clusters-web"]}),
             "AWS",
@@ -124,10 +100,7 @@ fn scope_is_read_as_velero_reads_it() {
 fn only_a_clean_and_full_backup_counts() {
     let cases = [
         (json!({}), "it is New"),
-        (
-            json!({"phase": "Completed", "errors": 2}),
-            "it is Completed (2 errors)",
-        ),
+        (json!({"phase": "Completed", "errors": 2}), "it is Completed (2 errors)"),
         (
             json!({"phase": "FailedValidation", "validationErrors": ["no location"]}),
             "it is FailedValidation (no location)",
@@ -152,10 +125,7 @@ fn every_volume_needs_a_complete_copy_and_etcd_one_with_data() {
     assert_eq!(copies.problems(1), [""; 0]);
     assert_eq!(
         copies.problems(3),
-        [
-            "the copy of data-etcd-1 is empty",
-            "it has no copy of etcd's volume data-etcd-2"
-        ]
+        ["the copy of data-etcd-1 is empty", "it has no copy of etcd's volume data-etcd-2"]
     );
     let failed = VolumeCopies(vec![copy("orders", "Failed", 0)]);
     assert_eq!(failed.problems(0), ["the copy of orders is Failed"]);
@@ -164,10 +134,7 @@ fn every_volume_needs_a_complete_copy_and_etcd_one_with_data() {
 #[test]
 fn a_claim_without_a_copy_is_skipped_or_newer() {
     let backup: VeleroBackup = parsed(json!({"status": {"startTimestamp": TAKEN}}));
-    let copies = VolumeCopies(vec![
-        copy("copied", "Completed", 1),
-        copy("failed", "Failed", 1),
-    ]);
+    let copies = VolumeCopies(vec![copy("copied", "Completed", 1), copy("failed", "Failed", 1)]);
     let cases = [
         (claim("copied", EARLIER, json!({})), (0, 0)),
         (claim("orders", EARLIER, json!({})), (1, 0)),
@@ -175,23 +142,13 @@ fn a_claim_without_a_copy_is_skipped_or_newer() {
         (claim("failed", EARLIER, json!({})), (1, 0)),
         (claim("orders", LATER, json!({})), (0, 1)),
         (claim("data-etcd-2", EARLIER, json!({})), (0, 0)),
-        (
-            claim("boot", EARLIER, json!({"labels": {BOOT_DISK: "true"}})),
-            (0, 0),
-        ),
-        (
-            claim("going", EARLIER, json!({"deletionTimestamp": LATER})),
-            (0, 0),
-        ),
+        (claim("boot", EARLIER, json!({"labels": {BOOT_DISK: "true"}})), (0, 0)),
+        (claim("going", EARLIER, json!({"deletionTimestamp": LATER})), (0, 0)),
         (object("unbound", json!({})), (0, 0)),
     ];
     for (claim, expected) in cases {
         let found = Uncopied::of(std::slice::from_ref(&claim), &backup, &copies);
-        assert_eq!(
-            (found.skipped.len(), found.newer.len()),
-            expected,
-            "{claim:?}"
-        );
+        assert_eq!((found.skipped.len(), found.newer.len()), expected, "{claim:?}");
     }
 }
 
@@ -223,16 +180,8 @@ fn only_a_kubevirt_backup_leaves_out_pods() {
 fn a_request_that_velero_does_not_start_is_slow() {
     for (created, status, expected) in [
         (NOW, json!({}), "backup a is New"),
-        (
-            LATER,
-            json!({}),
-            "slow: backup a has not started: Velero is busy",
-        ),
-        (
-            LATER,
-            json!({"phase": "InProgress", "errors": 2}),
-            "is InProgress, with 2 errors",
-        ),
+        (LATER, json!({}), "slow: backup a has not started: Velero is busy"),
+        (LATER, json!({"phase": "InProgress", "errors": 2}), "is InProgress, with 2 errors"),
     ] {
         let metadata = json!({"name": "a", "creationTimestamp": created});
         let backup: VeleroBackup = parsed(json!({"metadata": metadata, "status": status}));
@@ -253,36 +202,11 @@ fn a_copy_names_what_it_waits_for() {
         ("orders", "Completed", false, ""),
         ("orders", "New", false, "no node agent has taken it"),
         ("orders", "Failed", false, "!! volume orders is Failed"),
-        (
-            "orders",
-            "Accepted",
-            false,
-            "!! volume orders waits for a pod",
-        ),
-        (
-            "orders",
-            "Accepted",
-            true,
-            "the pod that copies it has not started",
-        ),
-        (
-            "placed",
-            "Accepted",
-            false,
-            "the pod that copies it has not started",
-        ),
-        (
-            "data-etcd-0",
-            "Accepted",
-            false,
-            "volume data-etcd-0 waits for a pod",
-        ),
-        (
-            "data-etcd-1",
-            "Accepted",
-            false,
-            "etcd-1, which has no node: 0/3 nodes",
-        ),
+        ("orders", "Accepted", false, "!! volume orders waits for a pod"),
+        ("orders", "Accepted", true, "the pod that copies it has not started"),
+        ("placed", "Accepted", false, "the pod that copies it has not started"),
+        ("data-etcd-0", "Accepted", false, "volume data-etcd-0 waits for a pod"),
+        ("data-etcd-1", "Accepted", false, "etcd-1, which has no node: 0/3 nodes"),
     ] {
         let restored = RestoredClaims {
             claims: claims.clone(),
@@ -293,10 +217,6 @@ fn a_copy_names_what_it_waits_for() {
         let reasons = of_copies(&shop(), "datadownloads", &copies, &restored);
         let found: String = reasons.iter().map(ToString::to_string).collect();
         assert_finds(&found, expected);
-        assert_eq!(
-            found.starts_with("!!"),
-            expected.starts_with("!!"),
-            "{found}"
-        );
+        assert_eq!(found.starts_with("!!"), expected.starts_with("!!"), "{found}");
     }
 }

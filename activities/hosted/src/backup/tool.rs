@@ -24,12 +24,7 @@ pub(crate) const fn velero(verb: &'static str, resource: &'static str) -> Permis
 }
 
 pub(crate) const READ_TOOL: [Permission; 2] = [
-    within(
-        OADP,
-        "list",
-        "oadp.openshift.io",
-        "dataprotectionapplications",
-    ),
+    within(OADP, "list", "oadp.openshift.io", "dataprotectionapplications"),
     velero("list", "backupstoragelocations"),
 ];
 
@@ -41,11 +36,7 @@ pub fn object_name(cluster: &HostedName, run: RunId) -> String {
 }
 
 pub(crate) fn in_oadp(labels: Option<String>) -> Query {
-    Query {
-        namespace: Some(OADP.to_owned()),
-        labels,
-        fields: None,
-    }
+    Query { namespace: Some(OADP.to_owned()), labels, fields: None }
 }
 
 /// The unfinished backups that include this control plane.
@@ -117,10 +108,7 @@ impl BackupTool {
             problems.push(("no-hypershift-plugin", about(what)));
         }
         let configuration = &application.spec["configuration"];
-        let mut flags = configuration["velero"]["featureFlags"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let mut flags = configuration["velero"]["featureFlags"].as_array().into_iter().flatten();
         if !application.has_plugin("csi") && !flags.any(|flag| flag == "EnableCSI") {
             let what = "lacks the plugin csi, which snapshots volumes";
             problems.push(("no-csi-plugin", about(what)));

@@ -162,9 +162,7 @@ pub(super) fn documents(yaml: &str) -> Result<Vec<(String, Value)>, String> {
         return Err("there is no manifest; write one, or leave it out".to_owned());
     }
     let parsed = |(lines_before, text): (u64, String)| -> Result<_, String> {
-        let manifest = HAND_WRITTEN
-            .yaml(&text)
-            .map_err(|e| e.below(lines_before))?;
+        let manifest = HAND_WRITTEN.yaml(&text).map_err(|e| e.below(lines_before))?;
         Ok((text, manifest))
     };
     texts.into_iter().map(parsed).collect()
@@ -191,9 +189,7 @@ fn key_of(manifest: &Value) -> Result<&'static str, String> {
         });
     };
     if !manifest["apiVersion"].is_string() || !manifest["spec"].is_object() {
-        return Err(format!(
-            "a {kind} is incomplete; give it apiVersion and spec"
-        ));
+        return Err(format!("a {kind} is incomplete; give it apiVersion and spec"));
     }
     match secret_part(&manifest["spec"]) {
         Some(part) => Err(format!("{part} in a {kind} {BY_NAME}")),

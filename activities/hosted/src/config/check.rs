@@ -48,12 +48,7 @@ impl ClusterActivity for CheckHostedConfig {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            &PlaneFacts::permissions(),
-            MachineFacts::PERMISSIONS,
-            READ_POOL,
-        ]
-        .concat()
+        [&PlaneFacts::permissions(), MachineFacts::PERMISSIONS, READ_POOL].concat()
     }
 
     fn limits(&self) -> ActivityOptions {

@@ -99,10 +99,7 @@ impl AwaitHostedConfig {
         let Self { cluster, spec, .. } = self;
         let management = cluster.management(world).await?;
         if !spec.is_in_effect(cluster, &management).await? {
-            return Ok(Verdict::Failed {
-                code: "undone",
-                message: spec.undone(cluster),
-            });
+            return Ok(Verdict::Failed { code: "undone", message: spec.undone(cluster) });
         }
         let state = HostedObservation::read(cluster, world, self.with_api).await?;
         let HostedObservation { hosted, plane, .. } = &state;

@@ -25,9 +25,7 @@ const FIRST_BOOT_ONLY: [(&str, &str); 8] = [
 
 /// Those that can be read; the operator reports the others.
 pub(super) fn manifests(data: &MapData) -> Vec<Value> {
-    let all = data
-        .values()
-        .flat_map(|text| documents(text).unwrap_or_default());
+    let all = data.values().flat_map(|text| documents(text).unwrap_or_default());
     all.map(|(_, manifest)| manifest).collect()
 }
 
@@ -80,11 +78,7 @@ pub(super) fn objections(
     is_in_place: bool,
 ) -> Vec<String> {
     let mut found = Vec::new();
-    let kubelets: Vec<String> = new
-        .iter()
-        .filter(|it| sets_kubelet(it))
-        .map(title)
-        .collect();
+    let kubelets: Vec<String> = new.iter().filter(|it| sets_kubelet(it)).map(title).collect();
     let one_only = "takes one KubeletConfig or PerformanceProfile";
     if kubelets.len() > 1 {
         found.push(format!("{one_only}; merge {}", kubelets.join(" and ")));
@@ -94,9 +88,7 @@ pub(super) fn objections(
             let its = title(&old);
             // The operator joins a pool's manifests unchecked, and the old one of a name may win.
             if new.iter().any(|it| title(it) == its) {
-                found.push(format!(
-                    "would have {its} twice; add --remove-config {name}"
-                ));
+                found.push(format!("would have {its} twice; add --remove-config {name}"));
             } else if sets_kubelet(&old) && !kubelets.is_empty() {
                 found.push(format!(
                     "{one_only}, and has {its}; merge them, and add --remove-config {name}"

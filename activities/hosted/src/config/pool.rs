@@ -59,12 +59,7 @@ impl SetPoolConfig {
 
     #[must_use]
     pub fn reverse(&self) -> Self {
-        Self {
-            from: self.to.clone(),
-            to: self.from.clone(),
-            is_revert: true,
-            ..self.clone()
-        }
+        Self { from: self.to.clone(), to: self.from.clone(), is_revert: true, ..self.clone() }
     }
 
     pub fn command(&self) -> String {
@@ -230,9 +225,6 @@ impl ClusterActivity for AwaitPoolConfigValid {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll::until_met(&cx, 1, &|| {
-            Box::pin(self.observe(cx.world(), cx.now().since(began)))
-        })
-        .await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world(), cx.now().since(began)))).await
     }
 }

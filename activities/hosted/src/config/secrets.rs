@@ -45,9 +45,7 @@ pub(super) fn secret_part(value: &Value) -> Option<String> {
 
 /// The text in a `data:` URL. Butane compresses it where that saves space.
 fn embedded(source: &str) -> String {
-    let parts = source
-        .strip_prefix("data:")
-        .and_then(|it| it.split_once(','));
+    let parts = source.strip_prefix("data:").and_then(|it| it.split_once(','));
     let (kind, data) = parts.unwrap_or_default();
     let mut bytes = unescaped(data);
     if kind.ends_with("base64") {
@@ -55,9 +53,7 @@ fn embedded(source: &str) -> String {
         bytes = STANDARD.decode(&bytes).unwrap_or(bytes);
     }
     let mut plain = Vec::new();
-    let unpacked = GzDecoder::new(&bytes[..])
-        .take(LARGEST)
-        .read_to_end(&mut plain);
+    let unpacked = GzDecoder::new(&bytes[..]).take(LARGEST).read_to_end(&mut plain);
     let is_compressed = unpacked.is_ok() || !plain.is_empty();
     String::from_utf8_lossy(if is_compressed { &plain } else { &bytes }).into_owned()
 }

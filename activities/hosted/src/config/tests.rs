@@ -61,10 +61,7 @@ fn bad_input_is_refused_with_its_cause() {
         ("# nothing\n".to_owned(), "there is no manifest"),
         (format!("{KUBELET}---\na: [\n"), "a bracket is not closed"),
         (format!("{KUBELET}---\n{KUBELET}"), "pods is named twice"),
-        (
-            KUBELET.replace("pods}", "My/Pods}"),
-            "can't name a ConfigMap",
-        ),
+        (KUBELET.replace("pods}", "My/Pods}"), "can't name a ConfigMap"),
         (KUBELET.replace("apiVersion", "api"), "is incomplete"),
         (KUBELET.replace("KubeletConfig", "Pod"), "no kind \"Pod\""),
         ("variant: openshift\n".to_owned(), "Butane's input"),
@@ -79,14 +76,8 @@ fn bad_input_is_refused_with_its_cause() {
         ),
         (hosted("{configuration: null}"), "wrong form"),
         (hosted("{release: {image: x}}"), "spec.release is not part"),
-        (
-            hosted("{configuration: {proxy: {httpsproxy: x}}}"),
-            "keep only httpProxy, httpsProxy",
-        ),
-        (
-            hosted("{additionalTrustBundle: [{name: ca}]}"),
-            r#"write it like {"name":""}"#,
-        ),
+        (hosted("{configuration: {proxy: {httpsproxy: x}}}"), "keep only httpProxy, httpsProxy"),
+        (hosted("{additionalTrustBundle: [{name: ca}]}"), r#"write it like {"name":""}"#),
     ];
     for (yaml, expected) in cases {
         let error = read(&yaml).unwrap_err();
@@ -101,11 +92,8 @@ fn secrets_are_refused_in_each_encoding_and_not_repeated() {
     gzip.write_all(key.as_bytes()).unwrap();
     let encoded = |bytes: &[u8]| format!("data:;base64,{}", STANDARD.encode(bytes));
     let packed = with_file("/etc/a", &encoded(&gzip.finish().unwrap()));
-    let proxy = |url: &str| {
-        hosted(&format!(
-            "{{configuration: {{proxy: {{httpProxy: '{url}'}}}}}}"
-        ))
-    };
+    let proxy =
+        |url: &str| hosted(&format!("{{configuration: {{proxy: {{httpProxy: '{url}'}}}}}}"));
     for yaml in [
         proxy("http://ana:hunter2@proxy:3128"),
         proxy("ana:hunter2/x@proxy:3128"),
@@ -136,10 +124,7 @@ fn a_config_map_takes_the_place_of_its_other_versions_only() {
     new.add(map, false);
     assert_eq!(new.config, ["pods-2", &map.stored_name()]);
     assert!(new.patch(&old)["spec"].get("tuningConfig").is_none());
-    let earlier = NodeConfigMap {
-        name: "pods-windlass-00000000".to_owned(),
-        data: [].into(),
-    };
+    let earlier = NodeConfigMap { name: "pods-windlass-00000000".to_owned(), data: [].into() };
     new.add(&earlier, false);
     assert_eq!(new.config, ["pods-2", &earlier.name]);
     new.remove("fast");
@@ -157,10 +142,7 @@ fn empty_values_and_a_password_are_no_difference() {
     assert!(!patch.is_in(&with(json!({"noProxy": "a", "httpProxy": "b"}))));
     assert!(!patch.is_in(&json!({})));
     let of = |proxy| fingerprint(&with(proxy));
-    assert_eq!(
-        of(json!({"trustedCA": {"name": ""}})),
-        fingerprint(&json!({}))
-    );
+    assert_eq!(of(json!({"trustedCA": {"name": ""}})), fingerprint(&json!({})));
     assert_ne!(of(json!({"noProxy": "a"})), of(json!({"noProxy": "b"})));
     let url = |password| json!({"httpProxy": format!("http://ana:{password}@proxy")});
     assert_eq!(of(url("one")), of(url("two")));
@@ -182,11 +164,7 @@ fn layout_and_comments_are_no_difference_but_an_octal_number_is() {
         (file.replace("0644", "'0644'"), false),
         (file.replace(",a", ",b"), false),
     ] {
-        assert_eq!(
-            have_same_values(&data(&file), &data(&other)),
-            is_same,
-            "{other}"
-        );
+        assert_eq!(have_same_values(&data(&file), &data(&other)), is_same, "{other}");
     }
 }
 
@@ -200,22 +178,10 @@ fn what_a_pool_would_refuse_ignore_or_break_on_is_found() {
         (file.clone(), true, ""),
         (link.clone(), false, ""),
         (link, true, "storage.links"),
-        (
-            file.replace(" config:", " conf:"),
-            false,
-            "would ignore spec.conf of",
-        ),
+        (file.replace(" config:", " conf:"), false, "would ignore spec.conf of"),
         (KUBELET.to_owned(), false, "KubeletConfig pods twice"),
-        (
-            KUBELET.replace("pods}", "more}"),
-            false,
-            "merge them, and add --remove-config old",
-        ),
-        (
-            KUBELET.replace("KubeletConfig", "PerformanceProfile"),
-            false,
-            "takes one",
-        ),
+        (KUBELET.replace("pods}", "more}"), false, "merge them, and add --remove-config old"),
+        (KUBELET.replace("KubeletConfig", "PerformanceProfile"), false, "takes one"),
     ] {
         let found = objections(&manifests(&data(&yaml)), &kept, is_in_place).concat();
         assert!(found.contains(expected), "{found}");

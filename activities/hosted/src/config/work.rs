@@ -46,10 +46,7 @@ pub struct ConfigLists {
 impl ConfigLists {
     pub(crate) fn of(pool: &NodePool) -> Self {
         let names = |list: &[LocalReference]| list.iter().map(|it| it.name.clone()).collect();
-        Self {
-            config: names(&pool.spec.config),
-            tuning: names(&pool.spec.tuning_config),
-        }
+        Self { config: names(&pool.spec.config), tuning: names(&pool.spec.tuning_config) }
     }
 
     fn all(&self) -> impl Iterator<Item = &String> {
@@ -70,11 +67,7 @@ impl ConfigLists {
         let stored = map.stored_name();
         if !self.has(&stored) {
             self.remove(stem(&map.name));
-            let list = if is_tuning {
-                &mut self.tuning
-            } else {
-                &mut self.config
-            };
+            let list = if is_tuning { &mut self.tuning } else { &mut self.config };
             list.push(stored);
         }
     }
@@ -82,10 +75,8 @@ impl ConfigLists {
     /// The fields of a pool's `spec` that differ from `old`, as a merge patch.
     pub(super) fn patch(&self, old: &Self) -> Value {
         let mut spec = json!({});
-        let lists = [
-            ("config", &self.config, &old.config),
-            ("tuningConfig", &self.tuning, &old.tuning),
-        ];
+        let lists =
+            [("config", &self.config, &old.config), ("tuningConfig", &self.tuning, &old.tuning)];
         for (field, new, _) in lists.into_iter().filter(|(_, new, old)| new != old) {
             let references: Vec<Value> = new.iter().map(|name| json!({"name": name})).collect();
             spec[field] = json!((!new.is_empty()).then_some(references));
@@ -144,9 +135,8 @@ impl PoolConfig {
         new.extend(self.has_backlog.then(|| backlog.to_owned()));
         let parts = [("gets", new), ("loses", only_in(&self.from, &self.to))];
         let parts = parts.into_iter().filter(|(_, names)| !names.is_empty());
-        let parts: Vec<String> = parts
-            .map(|(verb, names)| format!("{verb} {}", names.join(", ")))
-            .collect();
+        let parts: Vec<String> =
+            parts.map(|(verb, names)| format!("{verb} {}", names.join(", "))).collect();
         if parts.is_empty() {
             return "gets what an earlier run has written".to_owned();
         }
@@ -255,10 +245,7 @@ impl ConfigScope {
             scope.check_references(cluster, management).await?;
         }
         let sources = scope.sources(cluster, management, changes).await?;
-        let mut disabled = spec["capabilities"]["disabled"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let mut disabled = spec["capabilities"]["disabled"].as_array().into_iter().flatten();
         if disabled.any(|it| it == "NodeTuning")
             && sources.iter().any(|it| it.1.contains_key(TUNING))
         {
@@ -269,9 +256,7 @@ impl ConfigScope {
         let afterwards = format!("{image}#{}", fingerprint(&changes.spec.applied_to(&spec)));
         for pool in chosen.iter().filter(|it| it.spec.platform.kind != "None") {
             let seen = NodePoolObservation::read(cluster, management, pool.name()).await?;
-            let mut config = scope
-                .pool_config(management, &seen, changes, &sources)
-                .await?;
+            let mut config = scope.pool_config(management, &seen, changes, &sources).await?;
             scope.take_over_rollout(state, &seen, &mut config);
             scope.check_lengths(&config);
             let mut checks = machines.machine_checks.iter();
@@ -430,11 +415,7 @@ impl ConfigScope {
             let lacking = key.filter(|key| !has(key));
             (self.found).block(lacking.map(|key| format!("ConfigMap {name} has no key {key}")));
         }
-        for name in ["pullSecret", "sshKey"]
-            .map(|it| spec.name_at(it))
-            .iter()
-            .flatten()
-        {
+        for name in ["pullSecret", "sshKey"].map(|it| spec.name_at(it)).iter().flatten() {
             let secret = management.get_value_metadata(TlsSecret::RESOURCE, Some(namespace), name);
             let secret = optional(secret.await)?;
             self.require(&format!("Secret {name} in {namespace}"), &secret);
@@ -478,9 +459,7 @@ impl ConfigScope {
         }
         let mut kept = BTreeMap::new();
         if !sources.is_empty() {
-            kept = self
-                .read_maps(management, pool.namespace_name(), &to)
-                .await?;
+            kept = self.read_maps(management, pool.namespace_name(), &to).await?;
         }
         let mut new = Vec::new();
         for (map, data) in sources {
@@ -491,8 +470,7 @@ impl ConfigScope {
         }
         kept.retain(|name, _| to.has(name));
         let refused = objections(&new, &kept, seen.is_in_place()).into_iter();
-        self.found
-            .block(refused.map(|why| format!("node pool {name} {why}")));
+        self.found.block(refused.map(|why| format!("node pool {name} {why}")));
         // An older operator keeps its copy of a profile for as long as the pool has any.
         let gets_profile = new.iter().any(|it| it["kind"] == PROFILE);
         let lost = from.tuning.iter().filter(|it| !to.tuning.contains(it));
@@ -521,10 +499,7 @@ impl ConfigScope {
             let mut references = work.pools.iter().flat_map(|pool| pool.from.all());
             references.any(|reference| is_version_of(reference, name))
         };
-        let unused = changes
-            .removed
-            .iter()
-            .filter(|name| *name != REROLL && !is_used(name));
+        let unused = changes.removed.iter().filter(|name| *name != REROLL && !is_used(name));
         found.warn(unused.map(|name| format!("no chosen node pool has {name}")));
         for pool in &state.pools {
             let name = pool.name();
@@ -566,8 +541,6 @@ impl ConfigScope {
 
 /// A stored name follows the text, so another layout of the same values has another name.
 fn has_equal_version(kept: &BTreeMap<String, MapData>, map: &NodeConfigMap) -> bool {
-    let mut versions = kept
-        .iter()
-        .filter(|(name, _)| **name != map.name && stem(name) == map.name);
+    let mut versions = kept.iter().filter(|(name, _)| **name != map.name && stem(name) == map.name);
     !map.data.is_empty() && versions.any(|(_, data)| have_same_values(data, &map.data))
 }

@@ -52,10 +52,7 @@ impl ClusterActivity for CheckEtcd {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<EtcdReport, ActivityError> {
         let status = read_settled(&cx, &self.cluster, &|it| it.problems().is_empty()).await?;
-        Ok(EtcdReport {
-            findings: PlanFindings::of(vec![status.check(&self.cluster)]),
-            status,
-        })
+        Ok(EtcdReport { findings: PlanFindings::of(vec![status.check(&self.cluster)]), status })
     }
 }
 
@@ -90,10 +87,7 @@ impl EtcdStatus {
 /// The problems share a key, since their texts have revisions and sizes, and none can be accepted.
 pub(super) fn block_on_problems(findings: &mut CheckFindings, problems: Vec<String>) {
     for line in problems {
-        findings.block_on(
-            [FindingKey::new(checks::ETCD.id, "etcd", "unhealthy")],
-            line,
-        );
+        findings.block_on([FindingKey::new(checks::ETCD.id, "etcd", "unhealthy")], line);
     }
 }
 

@@ -179,23 +179,14 @@ impl<'a> EtcdContainer<'a> {
 
     pub(super) async fn sha256(self, file: &str) -> Result<String, ActivityError> {
         let words = ["sha256sum", file];
-        let output = self
-            .run(&words, CommandEffect::Read, TRANSFER_LIMIT)
-            .await?;
+        let output = self.run(&words, CommandEffect::Read, TRANSFER_LIMIT).await?;
         let digest = output.split_whitespace().next();
-        digest
-            .map(str::to_owned)
-            .ok_or_else(|| self.unreadable("sha256sum printed nothing"))
+        digest.map(str::to_owned).ok_or_else(|| self.unreadable("sha256sum printed nothing"))
     }
 
     pub(super) async fn space(self, directory: &str) -> Result<DiskSpace, ActivityError> {
         let output = self.read(&["df", "-Pk", directory]).await?;
-        let row: Vec<&str> = output
-            .lines()
-            .nth(1)
-            .unwrap_or("")
-            .split_whitespace()
-            .collect();
+        let row: Vec<&str> = output.lines().nth(1).unwrap_or("").split_whitespace().collect();
         let bytes = |column: usize| row.get(column)?.parse::<u64>().ok()?.checked_mul(1024);
         let (total, free) = bytes(1)
             .zip(bytes(3))
@@ -206,9 +197,7 @@ impl<'a> EtcdContainer<'a> {
     /// Fails if a temporary file of this size would make the kubelet evict pods.
     pub(super) async fn reserve_scratch(self, bytes: u64) -> Result<(), ActivityError> {
         let space = self.space(SCRATCH).await?;
-        let usable = space
-            .free
-            .saturating_sub(space.total / 100 * EVICTION_PERCENT);
+        let usable = space.free.saturating_sub(space.total / 100 * EVICTION_PERCENT);
         if usable >= bytes {
             return Ok(());
         }
@@ -237,13 +226,8 @@ pub(super) const COMMAND_FAILED: &str = "command-failed";
 
 /// Whether the error is about this worker's access, so that no other member would do better.
 pub(super) fn is_about_access(error: &ActivityError) -> bool {
-    [
-        ActivityError::FENCED,
-        "unauthorized",
-        "forbidden",
-        "unreachable",
-    ]
-    .contains(&error.code.as_str())
+    [ActivityError::FENCED, "unauthorized", "forbidden", "unreachable"]
+        .contains(&error.code.as_str())
 }
 
 #[cfg(test)]
@@ -259,14 +243,8 @@ mod tests {
             pod: "etcd-0",
         };
         for (code, is_damaged) in [(1, true), (2, true), (127, false), (137, false)] {
-            let output = CommandOutput {
-                stdout: Vec::new(),
-                stderr: Vec::new(),
-                code,
-            };
-            let error = container
-                .verdict_on_file(&["etcdutl"], &output)
-                .unwrap_err();
+            let output = CommandOutput { stdout: Vec::new(), stderr: Vec::new(), code };
+            let error = container.verdict_on_file(&["etcdutl"], &output).unwrap_err();
             assert_eq!(error.code == COMMAND_FAILED, is_damaged, "{code}");
         }
     }

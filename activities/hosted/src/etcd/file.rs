@@ -69,10 +69,7 @@ pub(super) async fn download(
     };
     let path = folder.join(format!("{stem}-{}.db", &received.sha256[..16]));
     copies::publish(&part, &path).await?;
-    Ok(EtcdFile {
-        path: path.display().to_string(),
-        ..received
-    })
+    Ok(EtcdFile { path: path.display().to_string(), ..received })
 }
 
 async fn receive(
@@ -83,10 +80,8 @@ async fn receive(
     let expected = from.sha256(remote).await?;
     let mut file = copies::create(part).await?;
     let words = ["cat", remote];
-    let exec = Exec {
-        max_bytes: MAX_BYTES,
-        ..from.exec(&words, CommandEffect::Read, TRANSFER_LIMIT)
-    };
+    let exec =
+        Exec { max_bytes: MAX_BYTES, ..from.exec(&words, CommandEffect::Read, TRANSFER_LIMIT) };
     from.succeeded(&words, &from.cluster.exec_into(&exec, &mut file).await?)?;
     copies::sync(&mut file, part).await?;
     let why = match EtcdFile::examine_in_background(part.to_owned()).await {
@@ -105,10 +100,7 @@ pub(super) async fn upload(
     remote: &str,
 ) -> Result<(), ActivityError> {
     let changed = |cause: String| {
-        let message = format!(
-            "{} {cause}; put the original file back, then retry",
-            file.path
-        );
+        let message = format!("{} {cause}; put the original file back, then retry", file.path);
         ActivityError::permanent("snapshot-changed", message)
     };
     let unreadable = |error: io::Error| changed(format!("can't be read: {error}"));
@@ -133,9 +125,7 @@ pub(super) async fn upload(
     if !now.is_ok_and(|now| now.sha256 == file.sha256) {
         return Err(changed(format!("no longer has SHA-256 {}", file.sha256)));
     }
-    let message = format!(
-        "the snapshot did not arrive intact in pod {}: its SHA-256 differs",
-        to.pod
-    );
+    let message =
+        format!("the snapshot did not arrive intact in pod {}: its SHA-256 differs", to.pod);
     Err(ActivityError::transient("damaged-copy", message))
 }

@@ -18,10 +18,8 @@ pub(super) fn may_discard(status: &EtcdStatus, member: &str) -> Result<String, V
         return Err(vec![format!("{member} has the only copy of the data")]);
     }
     let others = status.members.iter().filter(|other| other.name != member);
-    let survivors: Vec<Answering<'_>> = status
-        .answering()
-        .filter(|(name, _)| *name != member)
-        .collect();
+    let survivors: Vec<Answering<'_>> =
+        status.answering().filter(|(name, _)| *name != member).collect();
     let mut objections = other_changes(status, member);
     let before = objections.len();
     objections.extend(others.filter_map(EtcdMember::problem));
@@ -38,10 +36,7 @@ pub(super) fn may_discard(status: &EtcdStatus, member: &str) -> Result<String, V
         return Err(objections);
     }
     let names: Vec<&str> = survivors.iter().map(|(name, _)| *name).collect();
-    Ok(format!(
-        "{} follow one leader and have the same data",
-        names.join(" and ")
-    ))
+    Ok(format!("{} follow one leader and have the same data", names.join(" and ")))
 }
 
 fn other_changes(status: &EtcdStatus, member: &str) -> Vec<String> {

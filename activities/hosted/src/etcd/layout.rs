@@ -15,11 +15,8 @@ pub(super) const VOLUME: &str = "/var/lib";
 pub(super) const SCRATCH: &str = "/tmp";
 
 /// The Deployments that write to etcd.
-pub const WRITERS: [&str; 3] = [
-    "kube-apiserver",
-    "openshift-apiserver",
-    "openshift-oauth-apiserver",
-];
+pub const WRITERS: [&str; 3] =
+    ["kube-apiserver", "openshift-apiserver", "openshift-oauth-apiserver"];
 
 pub fn claim_name(member: &str) -> String {
     format!("data-{member}")

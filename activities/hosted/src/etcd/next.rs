@@ -85,9 +85,7 @@ impl EtcdStatus {
             return NextRepair::None("wait for the operator's repair");
         }
         let leader = self.answering().find(|(_, report)| report.leads());
-        let mut peers = leader
-            .into_iter()
-            .flat_map(|(_, it)| it.peers.iter().flatten());
+        let mut peers = leader.into_iter().flat_map(|(_, it)| it.peers.iter().flatten());
         let is_odd = |peer: &&EtcdPeer| peer.learner || self.member(peer.name()).is_none();
         let doomed = self.members.iter().filter(|member| !member.keeps_volume());
         if let Some(peer) = peers.find(is_odd) {

@@ -48,9 +48,7 @@ pub(super) async fn read_settled(
         if is_good(&status) {
             return Ok(Look::Done(status));
         }
-        Ok(Look::Silent {
-            at_limit: Ok(status),
-        })
+        Ok(Look::Silent { at_limit: Ok(status) })
     })
     .await
 }
@@ -74,9 +72,7 @@ pub(super) fn read_members<'a>(
         let members = (0..count).map(|ordinal| {
             let name = format!("{STATEFUL_SET}-{ordinal}");
             let pod = pods.iter().find(|pod| pod.name() == name);
-            let claim = claims
-                .iter()
-                .find(|claim| claim.name() == claim_name(&name));
+            let claim = claims.iter().find(|claim| claim.name() == claim_name(&name));
             read_member(management, name, pod, claim, &silent)
         });
         let members = try_join_all(members).await?;
@@ -105,9 +101,7 @@ pub(super) fn rollout_waits_for<'a>(
     now: Timestamp,
 ) -> Option<&'a str> {
     let is_updated = |pod: &Pod| pod.label(REVISION) == Some(&set.status.update_revision);
-    let open = pods
-        .iter()
-        .filter(|pod| !is_updated(pod) || !pod.is_ready());
+    let open = pods.iter().filter(|pod| !is_updated(pod) || !pod.is_ready());
     let next = open.max_by_key(|pod| pod.name())?;
     let is_reached = is_updated(next) || next.metadata.deletion_timestamp.is_some();
     (is_reached && stays_unready(next, now)).then(|| next.name())
@@ -137,11 +131,7 @@ async fn read_member(
         None => Err("it has no pod".to_owned()),
         Some((_, Some(why))) => Err(why),
         Some((pod, None)) => {
-            let container = EtcdContainer {
-                cluster,
-                namespace: pod.namespace_name(),
-                pod: &name,
-            };
+            let container = EtcdContainer { cluster, namespace: pod.namespace_name(), pod: &name };
             query::report(container).await?.map_err(|error| {
                 is_unread = ready && error.code != COMMAND_FAILED;
                 error.message
@@ -180,11 +170,7 @@ pub(super) async fn add_hashes(
     let namespace = &cluster.name.control_plane_namespace();
     let hashing = status.members.iter_mut().map(|member| async move {
         if let Ok(report) = &mut member.report {
-            let container = EtcdContainer {
-                cluster: management,
-                namespace,
-                pod: &member.name,
-            };
+            let container = EtcdContainer { cluster: management, namespace, pod: &member.name };
             report.hash = query::hash(container, revision).await?;
         }
         Ok(())

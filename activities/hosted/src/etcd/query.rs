@@ -87,11 +87,7 @@ pub(super) async fn report(
     };
     let has_leader = status.leader != 0;
     // Since etcd 3.5, listing the members needs a quorum.
-    let peers = if has_leader {
-        tolerate(peers(member).await)?.ok()
-    } else {
-        None
-    };
+    let peers = if has_leader { tolerate(peers(member).await)?.ok() } else { None };
     let alarms = status.errors.iter().filter(|error| *error != NO_LEADER);
     Ok(Ok(MemberReport {
         id: format!("{:x}", status.header.member_id),
@@ -132,11 +128,7 @@ pub(super) async fn hash(
         let rows = member.query::<[HashRow; 1]>(&request, HASHING).await;
         if let Ok([HashRow { response }]) = tolerate(rows)? {
             return Ok(Some(KeyHash {
-                revision: if wanted == 0 {
-                    response.header.revision
-                } else {
-                    wanted
-                },
+                revision: if wanted == 0 { response.header.revision } else { wanted },
                 compacted: response.compact_revision,
                 value: response.hash,
             }));

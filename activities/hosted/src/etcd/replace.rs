@@ -72,10 +72,7 @@ impl MemberRef {
         name: &str,
         uid: &str,
     ) -> Result<(), ActivityError> {
-        match management
-            .delete::<K>(Some(&self.namespace()), name, uid)
-            .await
-        {
+        match management.delete::<K>(Some(&self.namespace()), name, uid).await {
             Err(error) if error.is_not_found() || error.is_precondition() => Ok(()),
             outcome => Ok(outcome?),
         }
@@ -85,8 +82,7 @@ impl MemberRef {
 impl EtcdStatus {
     /// Whether another member has it in its list.
     pub fn lists(&self, member: &str) -> bool {
-        self.answering()
-            .any(|(name, report)| name != member && report.peer(member).is_some())
+        self.answering().any(|(name, report)| name != member && report.peer(member).is_some())
     }
 
     pub fn claim_uid(&self, member: &str) -> Option<&str> {
@@ -133,16 +129,11 @@ impl CheckEtcdReplace {
             }
             Ok(evidence) => {
                 findings.fine(evidence);
-                status
-                    .problems()
-                    .into_iter()
-                    .for_each(|it| findings.fine(it));
+                status.problems().into_iter().for_each(|it| findings.fine(it));
             }
         }
-        PlanFindings::of(vec![checks::ETCD.judge(findings, &remedy)]).fact(
-            "member",
-            format!("{name}, and its volume {}", claim_name(name)),
-        )
+        PlanFindings::of(vec![checks::ETCD.judge(findings, &remedy)])
+            .fact("member", format!("{name}, and its volume {}", claim_name(name)))
     }
 }
 
@@ -153,10 +144,7 @@ impl ClusterActivity for CheckEtcdReplace {
     type Output = EtcdReport;
 
     fn summary(&self) -> String {
-        format!(
-            "check that etcd keeps its quorum without {}",
-            self.member.name
-        )
+        format!("check that etcd keeps its quorum without {}", self.member.name)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -169,10 +157,7 @@ impl ClusterActivity for CheckEtcdReplace {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<EtcdReport, ActivityError> {
         let status = self.member.status(&cx).await?;
-        Ok(EtcdReport {
-            findings: self.judge(&status),
-            status,
-        })
+        Ok(EtcdReport { findings: self.judge(&status), status })
     }
 }
 
@@ -229,16 +214,10 @@ impl ClusterActivity for AddEtcdMember {
         let mut others = status.answering().filter(|(other, _)| *other != name);
         if let Some((pod, _)) = others.next().filter(|_| !status.lists(name)) {
             let management = self.member.cluster.management(cx.world()).await?;
-            let container = EtcdContainer {
-                cluster: &management,
-                namespace: &self.member.namespace(),
-                pod,
-            };
+            let container =
+                EtcdContainer { cluster: &management, namespace: &self.member.namespace(), pod };
             let request = ["member", "add", name, &self.peer_flag()];
-            match container
-                .etcdctl(&request, CommandEffect::Write, QUICK)
-                .await
-            {
+            match container.etcdctl(&request, CommandEffect::Write, QUICK).await {
                 // etcdctl also fails if it times out on a request that takes effect.
                 Err(error) if error.code == COMMAND_FAILED => {
                     return Err(ActivityError::unknown(COMMAND_FAILED, error.message));
@@ -257,23 +236,15 @@ impl ClusterActivity for AddEtcdMember {
         let management = cluster.management(cx.world()).await?;
         let status = read_members(&management, cluster).await?;
         if status.lists(name) {
-            return Ok(OutcomeCheck::Happened {
-                output: self.listed(),
-                evidence: self.listed(),
-            });
+            return Ok(OutcomeCheck::Happened { output: self.listed(), evidence: self.listed() });
         }
         // A request that is still in flight is harmless: etcd refuses a peer URL that it has.
-        if status
-            .answering()
-            .any(|(_, report)| report.leads() && report.peers.is_some())
-        {
+        if status.answering().any(|(_, report)| report.leads() && report.peers.is_some()) {
             let evidence = format!("the leader does not list {name}");
             return Ok(OutcomeCheck::DidNotHappen(evidence));
         }
-        let message = format!(
-            "no leader returns the member list: {}",
-            status.describe().join("; ")
-        );
+        let message =
+            format!("no leader returns the member list: {}", status.describe().join("; "));
         Err(ActivityError::transient("no-leader", message))
     }
 }
@@ -316,10 +287,7 @@ impl ClusterActivity for DeleteEtcdClaim {
         let Self { member, uid } = &self;
         let management = member.cluster.management(cx.world()).await?;
         let claim = claim_name(&member.name);
-        if member
-            .is_live::<VolumeClaim>(&management, &claim, uid)
-            .await?
-        {
+        if member.is_live::<VolumeClaim>(&management, &claim, uid).await? {
             let (status, evidence) = member.guard(&cx).await?;
             if !status.lists(&member.name) {
                 let message = format!(
@@ -330,9 +298,7 @@ impl ClusterActivity for DeleteEtcdClaim {
                 return Err(ActivityError::permanent("not-listed", message));
             }
             cx.progress(evidence);
-            member
-                .delete::<VolumeClaim>(&management, &claim, uid)
-                .await?;
+            member.delete::<VolumeClaim>(&management, &claim, uid).await?;
         }
         self.holder(&management).await
     }
@@ -344,19 +310,14 @@ impl ClusterActivity for DeleteEtcdClaim {
         let Self { member, uid } = self;
         let management = member.cluster.management(cx.world()).await?;
         let claim = claim_name(&member.name);
-        Ok(
-            if member
-                .is_live::<VolumeClaim>(&management, &claim, uid)
-                .await?
-            {
-                OutcomeCheck::DidNotHappen(format!("claim {claim} still has uid {uid}"))
-            } else {
-                OutcomeCheck::Happened {
-                    output: self.holder(&management).await?,
-                    evidence: format!("the claim with uid {uid} is gone or terminating"),
-                }
-            },
-        )
+        Ok(if member.is_live::<VolumeClaim>(&management, &claim, uid).await? {
+            OutcomeCheck::DidNotHappen(format!("claim {claim} still has uid {uid}"))
+        } else {
+            OutcomeCheck::Happened {
+                output: self.holder(&management).await?,
+                evidence: format!("the claim with uid {uid} is gone or terminating"),
+            }
+        })
     }
 }
 
@@ -410,10 +371,7 @@ impl ClusterActivity for DeleteEtcdPod {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let Self { member, uid } = &self;
         let management = member.cluster.management(cx.world()).await?;
-        if !member
-            .is_live::<Pod>(&management, &member.name, uid)
-            .await?
-        {
+        if !member.is_live::<Pod>(&management, &member.name, uid).await? {
             return Ok(format!("the pod with uid {uid} is gone or terminating"));
         }
         let (_, evidence) = member.guard(&cx).await?;

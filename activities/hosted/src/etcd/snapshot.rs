@@ -96,10 +96,8 @@ pub(super) fn sources(status: &EtcdStatus) -> Vec<Answering<'_>> {
     if status.is_split() || status.data_differs() {
         return Vec::new();
     }
-    let mut sources: Vec<Answering<'_>> = status
-        .answering()
-        .filter(|(_, report)| report.leader.is_some())
-        .collect();
+    let mut sources: Vec<Answering<'_>> =
+        status.answering().filter(|(_, report)| report.leader.is_some()).collect();
     sources.sort_by_key(|(_, report)| report.leads());
     sources
 }
@@ -122,9 +120,7 @@ async fn save(
     remove_scratch(container).await?;
     container.reserve_scratch(db_bytes).await?;
     let request = ["snapshot", "save", &remote];
-    container
-        .etcdctl(&request, CommandEffect::Write, TRANSFER_LIMIT)
-        .await?;
+    container.etcdctl(&request, CommandEffect::Write, TRANSFER_LIMIT).await?;
     let revision = container.revision_of(&remote).await?;
     let file = download(container, &remote, folder, container.namespace).await?;
     Ok((file, revision))
@@ -136,10 +132,7 @@ impl ClusterActivity for SaveEtcdSnapshot {
     type Output = EtcdSnapshot;
 
     fn summary(&self) -> String {
-        format!(
-            "save a snapshot of the etcd of {} on this machine",
-            self.cluster
-        )
+        format!("save a snapshot of the etcd of {} on this machine", self.cluster)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -167,25 +160,16 @@ impl ClusterActivity for SaveEtcdSnapshot {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<EtcdSnapshot, ActivityError> {
-        let folder = cx
-            .world()
-            .make_folder(&cx.attempt().run.to_string())
-            .await?;
+        let folder = cx.world().make_folder(&cx.attempt().run.to_string()).await?;
         let management = self.cluster.management(cx.world()).await?;
         let namespace = self.cluster.name.control_plane_namespace();
         let status = read_settled(&cx, &self.cluster, &|it| !sources(it).is_empty()).await?;
         let mut failures = Vec::new();
         let mut tried = Vec::new();
         for (member, report) in sources(&status) {
-            cx.progress(format!(
-                "copying {} from {member}",
-                bytes_text(report.db_bytes)
-            ));
-            let container = EtcdContainer {
-                cluster: &management,
-                namespace: &namespace,
-                pod: member,
-            };
+            cx.progress(format!("copying {} from {member}", bytes_text(report.db_bytes)));
+            let container =
+                EtcdContainer { cluster: &management, namespace: &namespace, pod: member };
             match save(container, report.db_bytes, &folder).await {
                 Ok((file, revision)) => {
                     let snapshot = self.keep(&cx, &management, member, file, revision).await?;
@@ -257,10 +241,7 @@ impl SaveEtcdSnapshot {
             causes.push(status.remedy(&self.cluster));
         }
         let message = format!("no snapshot could be taken: {}", causes.join("; "));
-        if failures
-            .iter()
-            .all(|error| error.kind == FailureKind::Permanent)
-        {
+        if failures.iter().all(|error| error.kind == FailureKind::Permanent) {
             ActivityError::permanent("no-snapshot", message)
         } else {
             ActivityError::transient("no-snapshot", message)
@@ -305,11 +286,8 @@ impl ClusterActivity for RemoveEtcdScratch {
                 unreached.push(member.name);
                 continue;
             }
-            let container = EtcdContainer {
-                cluster: &management,
-                namespace: &namespace,
-                pod: &member.name,
-            };
+            let container =
+                EtcdContainer { cluster: &management, namespace: &namespace, pod: &member.name };
             remove_scratch(container).await?;
         }
         Ok(unreached)

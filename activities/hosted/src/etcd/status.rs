@@ -254,12 +254,8 @@ impl EtcdStatus {
 
     pub(super) fn scale_problem(&self) -> Option<String> {
         let wanted = self.members.len();
-        (self.replicas != wanted).then(|| {
-            format!(
-                "StatefulSet etcd has {} replicas instead of {wanted}",
-                self.replicas
-            )
-        })
+        (self.replicas != wanted)
+            .then(|| format!("StatefulSet etcd has {} replicas instead of {wanted}", self.replicas))
     }
 
     /// Compares the member list, on which all agree, with the expected members. `optional` may be
@@ -283,8 +279,7 @@ impl EtcdStatus {
             if self.member(peer.name()).is_none() {
                 Some(format!("the member list has an extra entry: {}", peer.url))
             } else {
-                peer.learner
-                    .then(|| format!("{} is a learner", peer.name()))
+                peer.learner.then(|| format!("{} is a learner", peer.name()))
             }
         });
         missing.chain(odd).collect()
@@ -340,10 +335,8 @@ pub(super) fn disagreement(answering: &[Answering<'_>]) -> Option<Disagreement> 
             alone.join(", ")
         )));
     }
-    let following: Vec<&Answering<'_>> = answering
-        .iter()
-        .filter(|(_, report)| report.leader.is_some())
-        .collect();
+    let following: Vec<&Answering<'_>> =
+        answering.iter().filter(|(_, report)| report.leader.is_some()).collect();
     following.windows(2).find_map(|pair| {
         let (a, first) = pair[0];
         let (b, second) = pair[1];
@@ -360,9 +353,7 @@ pub(super) fn disagreement(answering: &[Answering<'_>]) -> Option<Disagreement> 
                 second.listed()
             )))
         } else if (&first.leader, first.term) != (&second.leader, second.term) {
-            Some(Disagreement::View(format!(
-                "{a} and {b} disagree on the leader or its term"
-            )))
+            Some(Disagreement::View(format!("{a} and {b} disagree on the leader or its term")))
         } else {
             None
         }
@@ -371,10 +362,8 @@ pub(super) fn disagreement(answering: &[Answering<'_>]) -> Option<Disagreement> 
 
 /// Compares the hashes. A hash that is missing counts only if it is `required`.
 pub(super) fn data_problem(answering: &[Answering<'_>], required: bool) -> Option<String> {
-    let hashes: Vec<(&str, KeyHash)> = answering
-        .iter()
-        .filter_map(|(name, report)| Some((*name, report.hash?)))
-        .collect();
+    let hashes: Vec<(&str, KeyHash)> =
+        answering.iter().filter_map(|(name, report)| Some((*name, report.hash?))).collect();
     let differs = hashes.windows(2).find_map(|pair| {
         let (a, first) = pair[0];
         let (b, second) = pair[1];

@@ -28,10 +28,7 @@ fn peer(ordinal: usize) -> EtcdPeer {
 
 /// `etcd-0` leads.
 fn healthy() -> EtcdStatus {
-    let object = MemberObject {
-        uid: "uid".to_owned(),
-        terminating: false,
-    };
+    let object = MemberObject { uid: "uid".to_owned(), terminating: false };
     let member = |ordinal| EtcdMember {
         name: format!("etcd-{ordinal}"),
         pod: Some(object.clone()),
@@ -46,22 +43,14 @@ fn healthy() -> EtcdStatus {
             revision: 900,
             db_bytes: GIB,
             peers: Some((0..3).map(peer).collect()),
-            hash: Some(KeyHash {
-                revision: 900,
-                compacted: -1,
-                value: 7,
-            }),
+            hash: Some(KeyHash { revision: 900, compacted: -1, value: 7 }),
             ..MemberReport::default()
         }),
         silent_node: None,
         is_unread: false,
         is_unscheduled: false,
     };
-    EtcdStatus {
-        members: (0..3).map(member).collect(),
-        replicas: 3,
-        ..EtcdStatus::default()
-    }
+    EtcdStatus { members: (0..3).map(member).collect(), replicas: 3, ..EtcdStatus::default() }
 }
 
 fn edited(edit: StatusEdit) -> EtcdStatus {
@@ -80,9 +69,7 @@ fn hash(status: &mut EtcdStatus, ordinal: usize) -> &mut KeyHash {
 
 fn each(status: &mut EtcdStatus, edit: fn(&mut MemberReport)) {
     let members = status.members.iter_mut();
-    members
-        .filter_map(|member| member.report.as_mut().ok())
-        .for_each(edit);
+    members.filter_map(|member| member.report.as_mut().ok()).for_each(edit);
 }
 
 fn down(status: &mut EtcdStatus, ordinal: usize) {
@@ -139,10 +126,7 @@ fn a_member_may_be_discarded_if_the_others_have_quorum_and_data() {
 fn assert_refused(cases: &[(&str, StatusEdit)]) {
     for (expected, edit) in cases {
         let objections = may_discard(&edited(*edit), "etcd-1").expect_err(expected);
-        assert!(
-            objections.join("; ").contains(expected),
-            "{expected}: {objections:?}"
-        );
+        assert!(objections.join("; ").contains(expected), "{expected}: {objections:?}");
     }
 }
 
@@ -221,33 +205,13 @@ fn the_check_names_the_problem_and_the_workflow_for_it() {
     let cases: [(StatusEdit, CheckVerdict, [&str; 2]); 9] = [
         (|_| {}, Pass, ["etcd-0: leader", "etcd-2: follower"]),
         (|it| down(it, 1), Block, ["etcd-1 does not answer", replace]),
-        (
-            unlist,
-            Block,
-            ["etcd-1 is missing from the member list", replace],
-        ),
+        (unlist, Block, ["etcd-1 is missing from the member list", replace]),
         (|it| empty(it, 1), Block, ["etcd-1 at revision 1", replace]),
-        (
-            |it| (1..3).for_each(|n| down(it, n)),
-            Block,
-            ["etcd-2 does not", restore],
-        ),
+        (|it| (1..3).for_each(|n| down(it, n)), Block, ["etcd-2 does not", restore]),
         (split, Block, ["separate cluster of one member", restore]),
-        (
-            |it| report(it, 0).db_bytes = 5 * GIB,
-            Warn,
-            ["62% of its volume", "defragment"],
-        ),
-        (
-            |it| report(it, 0).db_bytes = 7 * GIB,
-            Block,
-            ["87% of its volume", "defragment"],
-        ),
-        (
-            |it| *it = EtcdStatus::default(),
-            NotChecked,
-            ["unmanaged", "its own tools"],
-        ),
+        (|it| report(it, 0).db_bytes = 5 * GIB, Warn, ["62% of its volume", "defragment"]),
+        (|it| report(it, 0).db_bytes = 7 * GIB, Block, ["87% of its volume", "defragment"]),
+        (|it| *it = EtcdStatus::default(), NotChecked, ["unmanaged", "its own tools"]),
     ];
     for (edit, verdict, words) in cases {
         let check = edited(edit).check(&shop());
@@ -265,10 +229,7 @@ fn alarm(status: &mut EtcdStatus, alarm: &str) {
 
 fn corrupt(status: &mut EtcdStatus, ordinal: usize) {
     hash(status, ordinal).value += 1 + u32::try_from(ordinal).unwrap();
-    alarm(
-        status,
-        &format!("memberID:{} alarm:CORRUPT", 0xa0 + ordinal),
-    );
+    alarm(status, &format!("memberID:{} alarm:CORRUPT", 0xa0 + ordinal));
 }
 
 fn no_quorum(status: &mut EtcdStatus) {
@@ -353,10 +314,7 @@ fn follow(mut status: EtcdStatus, remedy: &str) -> String {
         }
         ["windlass", _, "hosted-backup", .., "--etcd-only"] => {
             assert!(!super::snapshot::sources(&status).is_empty(), "{remedy}");
-            return format!(
-                "save, {}",
-                follow(status, remedy.split_once("then").unwrap().1)
-            );
+            return format!("save, {}", follow(status, remedy.split_once("then").unwrap().1));
         }
         [.., "member", "remove", id] => {
             for report in (status.members.iter_mut()).filter_map(|it| it.report.as_mut().ok()) {
@@ -366,24 +324,14 @@ fn follow(mut status: EtcdStatus, remedy: &str) -> String {
         }
         [.., "compaction", "900"] | [.., "alarm", "disarm"] => {
             each(&mut status, |it| it.alarms.clear());
-            if words.contains(&"disarm") {
-                "disarm"
-            } else {
-                "defragment"
-            }
+            if words.contains(&"disarm") { "disarm" } else { "defragment" }
         }
         [.., "delete", "pod", "etcd-1"] => {
             status.members[1] = healthy().members.remove(1);
             "new pod"
         }
         [.., "endpoint", "hashkv"] => return "look".to_owned(),
-        [
-            ..,
-            "statefulset/etcd",
-            _,
-            "-p",
-            r#"'{"spec":{"replicas":3}}'"#,
-        ] => {
+        [.., "statefulset/etcd", _, "-p", r#"'{"spec":{"replicas":3}}'"#] => {
             status.replicas = 3;
             "scale"
         }
@@ -438,10 +386,7 @@ fn with_a_quorum_each_refusal_names_a_command_that_is_accepted() {
         (&[DOWN, |it| hash(it, 2).value = 8], "restore"),
         (&[DOWN, |it| it.restores_from_url = true], "restore"),
         (&[|it| (0..2).for_each(|n| delete_claim(it, n))], "restore"),
-        (
-            &[|it| (0..3).for_each(|n| delete_claim(it, n))],
-            "save, restore file",
-        ),
+        (&[|it| (0..3).for_each(|n| delete_claim(it, n))], "save, restore file"),
         (&[DOWN, |it| it.replicas = 2], "scale, replace etcd-1"),
         (&[DOWN, ROLLING], "none"),
         (&[DOWN, REPAIRING], "none"),
@@ -464,14 +409,8 @@ fn without_a_quorum_or_with_one_member_each_refusal_names_a_restore_that_is_acce
         (&[ghost, no_quorum], "restore"),
         (&[no_quorum, |it| down(it, 0)], "restore"),
         (&[split], "restore"),
-        (
-            &[no_quorum, |it| (1..3).for_each(|n| lose_volume(it, n))],
-            "restore",
-        ),
-        (
-            &[|it| (0..3).for_each(|n| lose_volume(it, n))],
-            "restore file",
-        ),
+        (&[no_quorum, |it| (1..3).for_each(|n| lose_volume(it, n))], "restore"),
+        (&[|it| (0..3).for_each(|n| lose_volume(it, n))], "restore file"),
         (&[no_quorum, |it| delete_claim(it, 0)], "restore file"),
         (&[expired], "restore file"),
         (&[no_quorum, |it| it.replicas = 0], "scale, restore"),
@@ -481,10 +420,7 @@ fn without_a_quorum_or_with_one_member_each_refusal_names_a_restore_that_is_acce
         (&[single, |it| down(it, 0)], "restore"),
         (&[single, |it| lose_volume(it, 0)], "restore file"),
         (&[single, |it| delete_claim(it, 0)], "save, restore file"),
-        (
-            &[single, |it| alarm(it, "memberID:160 alarm:CORRUPT")],
-            "restore file",
-        ),
+        (&[single, |it| alarm(it, "memberID:160 alarm:CORRUPT")], "restore file"),
     ]);
 }
 
@@ -497,10 +433,7 @@ fn an_answer_that_cannot_be_read_leads_to_no_repair() {
     }
     assert_way_out(&[
         (&[|it| unread(it, 1)], "look"),
-        (
-            &[|it| (0..3).for_each(|ordinal| unread(it, ordinal))],
-            "look",
-        ),
+        (&[|it| (0..3).for_each(|ordinal| unread(it, ordinal))], "look"),
         (&[|it| report(it, 1).hash = None], "look"),
     ]);
 }
@@ -532,32 +465,21 @@ fn a_rollout_waits_only_for_a_member_that_it_has_reached_and_that_stays_down() {
     let set: StatefulSet = view(json!({"status": {"updateRevision": "new"}}));
     // The revision of each pod, and for how many minutes it has not been ready.
     let cases = [
-        (
-            [("old", None), ("new", Some(5)), ("new", None)],
-            Some("etcd-1"),
-        ),
+        ([("old", None), ("new", Some(5)), ("new", None)], Some("etcd-1")),
         ([("old", None), ("new", Some(1)), ("new", None)], None),
         ([("old", Some(9)), ("old", None), ("new", None)], None),
         ([("old", None), ("new", Some(9)), ("old", None)], None),
     ];
     for (members, expected) in cases {
         let pod = |(ordinal, (revision, down)): (usize, (&str, Option<u64>))| -> Pod {
-            let ready = condition(
-                "Ready",
-                down.map_or("True", |_| "False"),
-                "",
-                down.unwrap_or(60),
-            );
+            let ready =
+                condition("Ready", down.map_or("True", |_| "False"), "", down.unwrap_or(60));
             let labels = json!({"controller-revision-hash": revision});
             let metadata = json!({"name": format!("etcd-{ordinal}"), "labels": labels});
             view(json!({"metadata": metadata, "status": {"conditions": [ready]}}))
         };
         let pods: Vec<Pod> = members.into_iter().enumerate().map(pod).collect();
-        assert_eq!(
-            rollout_waits_for(&set, &pods, now()),
-            expected,
-            "{members:?}"
-        );
+        assert_eq!(rollout_waits_for(&set, &pods, now()), expected, "{members:?}");
     }
 }
 

@@ -45,10 +45,7 @@ pub struct AwaitEtcdHealthy {
 
 impl AwaitEtcdHealthy {
     pub fn of(cluster: &HostedRef) -> Self {
-        Self {
-            cluster: cluster.clone(),
-            min_revision: 0,
-        }
+        Self { cluster: cluster.clone(), min_revision: 0 }
     }
 
     pub(super) async fn observe(
@@ -119,10 +116,8 @@ impl AwaitEtcdHealthy {
         let look = format!("{} get pods -l app=etcd", self.cluster.oc());
         let reason = Reason::waiting("etcd", format!("is not healthy: {found}")).look(look);
         // An alarm never ends by itself.
-        let concern = if matches!(
-            status.next_repair(),
-            NextRepair::Defragment | NextRepair::Disarm
-        ) {
+        let concern = if matches!(status.next_repair(), NextRepair::Defragment | NextRepair::Disarm)
+        {
             Concern::Broken
         } else if is_late {
             Concern::Slow
@@ -141,10 +136,7 @@ impl ClusterActivity for AwaitEtcdHealthy {
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "wait until all etcd members of {} have the same data",
-            self.cluster
-        )
+        format!("wait until all etcd members of {} have the same data", self.cluster)
     }
 
     fn assumed(&self) -> Option<String> {
@@ -166,10 +158,7 @@ impl ClusterActivity for AwaitEtcdHealthy {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll::until_met(&cx, 1, &|| {
-            Box::pin(self.observe(cx.world(), cx.now().since(began)))
-        })
-        .await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world(), cx.now().since(began)))).await
     }
 }
 
@@ -192,9 +181,7 @@ impl AwaitEtcdRepair {
             let look = format!("{} logs job/etcd-recovery", self.cluster.oc());
             Reason::waiting("the HyperShift operator", what).look(look)
         };
-        let met = |evidence: &str| Verdict::Met {
-            evidence: evidence.to_owned(),
-        };
+        let met = |evidence: &str| Verdict::Met { evidence: evidence.to_owned() };
         let repair = read_repair(&management, &self.cluster, &hosted, &pods).await?;
         Ok(match repair {
             OperatorRepair::Running => {

@@ -86,10 +86,8 @@ impl MachineCauses {
 
     pub(crate) fn about(&self, machine: &CapiMachine, what: impl Into<String>) -> Reason {
         let name = machine.name();
-        Reason::waiting(SubjectKind::Machine.named(name), what).look(format!(
-            "{} describe machines.cluster.x-k8s.io {name}",
-            self.cluster.oc()
-        ))
+        Reason::waiting(SubjectKind::Machine.named(name), what)
+            .look(format!("{} describe machines.cluster.x-k8s.io {name}", self.cluster.oc()))
     }
 
     /// Gives a reason this concern once it has lasted for `usual`.
@@ -237,27 +235,19 @@ impl MachineCauses {
         let own = Some(machine.spec.infrastructure_ref.name.as_str());
         let Some(agent) = agents.iter().find(|agent| agent.machine() == own) else {
             let selector = &self.pool.spec.platform.agent.agent_label_selector;
-            let what = format!(
-                "has no host: no free agent matches {}",
-                selector_text(selector)
-            );
+            let what = format!("has no host: no free agent matches {}", selector_text(selector));
             let reason = self.about(machine, what).graded(Concern::Broken);
             let remedy = "boot a host into the discovery image, then approve its agent";
             return (free_agents(agents, selector) == 0).then(|| reason.remedy(remedy));
         };
         let problem = agent.conditions().iter().find(|one| {
-            let is_lasting = one
-                .since()
-                .is_none_or(|at| self.now.since(at) >= USUAL_STEP);
+            let is_lasting = one.since().is_none_or(|at| self.now.since(at) >= USUAL_STEP);
             let is_needed = ["SpecSynced", "Connected", "Validated"].contains(&one.kind.as_str());
             one.status == Status::False
                 && (one.reason == "InstallationFailed" || is_needed && is_lasting)
         })?;
         let name = agent.name();
-        let what = format!(
-            "waits for agent {name}, which has {}",
-            condition_text(problem)
-        );
+        let what = format!("waits for agent {name}, which has {}", condition_text(problem));
         let oc = self.cluster.oc_in(agent.namespace_name());
         let reason = self.about(machine, what).graded(Concern::Broken);
         Some(reason.look(format!("{oc} describe agent {name}")))
@@ -265,9 +255,7 @@ impl MachineCauses {
 
     /// The pool only reports whether any of its machines has fetched the current ignition.
     fn or_unignited(&self, machine: &CapiMachine, reason: Reason) -> Reason {
-        let running = machine
-            .holds("InfrastructureReady")
-            .and_then(Condition::since);
+        let running = machine.holds("InfrastructureReady").and_then(Condition::since);
         if self.pool.says("ReachedIgnitionEndpoint") != Status::False
             || running.is_none_or(|since| self.now.since(since) < USUAL_STEP)
         {
@@ -362,10 +350,7 @@ mod tests {
             ),
             (&[drain(), volumes(1)], detach),
             (&[drain(), volumes(5)], &format!("!! {detach}")),
-            (
-                &[volumes(9), waits(last_hook, 1)],
-                "waits for the pre-terminate hook wipe",
-            ),
+            (&[volumes(9), waits(last_hook, 1)], "waits for the pre-terminate hook wipe"),
             (&[done("DrainingSucceeded", 1)], "is being deleted"),
             (
                 &[drain(), volumes(20), done(last_hook, 11), protected],
@@ -376,10 +361,9 @@ mod tests {
             let reason = causes.besides_drain(&machine(conditions), None);
             assert_eq!(reason.map_or_default(text), expected);
         }
-        for (timeout, start) in [
-            ("10m0s", "slow: waits for up to 10m0s"),
-            ("0s", "!! waits without"),
-        ] {
+        for (timeout, start) in
+            [("10m0s", "slow: waits for up to 10m0s"), ("0s", "!! waits without")]
+        {
             let mut limited = machine(&[volumes(5)]);
             limited.spec.node_volume_detach_timeout = Some(timeout.to_owned());
             let message = text(causes.besides_drain(&limited, None).unwrap());
@@ -410,12 +394,8 @@ mod tests {
             ),
             (
                 |_, it| {
-                    *it = machine(&[condition(
-                        "InfrastructureReady",
-                        "False",
-                        "ProvisionFailed",
-                        9,
-                    )]);
+                    *it =
+                        machine(&[condition("InfrastructureReady", "False", "ProvisionFailed", 9)]);
                 },
                 "!! has no node yet: ProvisionFailed",
             ),
@@ -447,8 +427,7 @@ mod tests {
             (
                 |all, _| {
                     all.requests = [60, 3, 1].map(|age| request(age, &Value::Null)).into();
-                    all.requests
-                        .push(request(4, &json!([{"type": "Approved"}])));
+                    all.requests.push(request(4, &json!([{"type": "Approved"}])));
                 },
                 "!! has no node yet; signing requests are not approved: csr-3",
             ),

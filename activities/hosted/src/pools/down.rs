@@ -42,9 +42,7 @@ pub(crate) fn is_down(machine: &CapiMachine, guest: &GuestState) -> bool {
         return true;
     };
     match guest.objects() {
-        Some(guest) => guest
-            .node(name)
-            .is_none_or(|it| it.holds("Ready").is_none()),
+        Some(guest) => guest.node(name).is_none_or(|it| it.holds("Ready").is_none()),
         None => machine.holds("NodeHealthy").is_none(),
     }
 }

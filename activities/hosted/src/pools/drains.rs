@@ -34,10 +34,7 @@ const USUAL_DRAIN: Duration = Duration::from_mins(5);
 const MAX_LISTED: usize = 5;
 
 pub(crate) async fn pods_on(api: &Cluster, node: &str) -> Result<Vec<Pod>, CallError> {
-    let query = Query {
-        fields: Some(format!("spec.nodeName={node}")),
-        ..Query::default()
-    };
+    let query = Query { fields: Some(format!("spec.nodeName={node}")), ..Query::default() };
     let mut pods: Vec<Pod> = api.list(&query).await?;
     pods.retain(Pod::must_be_evicted);
     Ok(pods)
@@ -99,14 +96,10 @@ pub(crate) async fn explain_drain(
                 held.look
             ));
     }
-    let stuck = pods
-        .iter()
-        .filter(|pod| pod.metadata.deletion_timestamp.is_some());
+    let stuck = pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_some());
     let mut stuck = stuck.filter_map(|pod| Some((pod, pod_trouble(pod, now)?)));
     let reason = match stuck.next() {
-        None => guest
-            .about_node(node, format!("is being drained: {drain}"))
-            .yielding(may_yield),
+        None => guest.about_node(node, format!("is being drained: {drain}")).yielding(may_yield),
         Some((pod, cause)) => {
             let pod = format!("{}/{}", pod.namespace_name(), pod.name());
             let what = format!("is being drained: {drain}; pod {pod} {cause}");
@@ -119,15 +112,11 @@ pub(crate) async fn explain_drain(
 /// A pod that one of these PDBs waits for, and that has no node.
 async fn unplaced(guest: &GuestObjects, budgets: Vec<&Budget>) -> Option<String> {
     for budget in budgets {
-        let query = Query {
-            namespace: Some(budget.namespace_name().to_owned()),
-            ..Query::default()
-        };
+        let query =
+            Query { namespace: Some(budget.namespace_name().to_owned()), ..Query::default() };
         // They only add detail.
         let pods: Vec<Pod> = guest.api.list(&query).await.unwrap_or_default();
-        let covered = pods
-            .iter()
-            .filter(|pod| budget.covers(pod.metadata.labels.as_ref()));
+        let covered = pods.iter().filter(|pod| budget.covers(pod.metadata.labels.as_ref()));
         let mut unplaced = covered.filter_map(|pod| Some((pod.name(), unschedulable(pod)?)));
         if let Some((pod, why)) = unplaced.next() {
             let cordoned = guest.nodes.iter().filter(|node| node.spec.unschedulable);
@@ -185,10 +174,7 @@ impl DrainForecast {
         };
         facts.put::<PersistentVolume>(OptionalRead::Seen(api.list_if_served(&all).await?));
         facts.put::<VirtualMachineInstance>(OptionalRead::Absent);
-        Ok(Self {
-            drains: predict_every_node(&facts),
-            pods: facts.pods,
-        })
+        Ok(Self { drains: predict_every_node(&facts), pods: facts.pods })
     }
 
     /// One line per PDB or pod.
@@ -200,9 +186,7 @@ impl DrainForecast {
     ) -> DrainObstacles {
         let in_pool = |drain: &&PredictedDrain| {
             let node = Some(drain.node.as_str());
-            machines
-                .iter()
-                .any(|machine| machine.pool() == Some(pool) && machine.node() == node)
+            machines.iter().any(|machine| machine.pool() == Some(pool) && machine.node() == node)
         };
         let mut lines = BTreeMap::new();
         for drain in self.drains.iter().filter(in_pool) {
@@ -259,14 +243,11 @@ fn describe(node: &NodeName, blocker: &Blocker, fate: NodeFate) -> Option<String
     };
     let Blocker { namespace, pod, .. } = blocker;
     let budget = blocker.budget.as_ref();
-    let budget = budget.map_or_else(String::new, |name| {
-        format!(" {BEFORE_BUDGET}{namespace}/{name})")
-    });
+    let budget =
+        budget.map_or_else(String::new, |name| format!(" {BEFORE_BUDGET}{namespace}/{name})"));
     let advice = blocker.advice.as_ref();
     let advice = advice.map_or_else(String::new, |advice| format!("; {advice}"));
-    Some(format!(
-        "node {node}, pod {namespace}/{pod}: {cause}{budget}{advice}"
-    ))
+    Some(format!("node {node}, pod {namespace}/{pod}: {cause}{budget}{advice}"))
 }
 
 /// Finds what would block the drains of a pool, right before its approval is requested.
@@ -282,10 +263,7 @@ impl ClusterActivity for CheckPoolDrains {
     type Output = Vec<String>;
 
     fn summary(&self) -> String {
-        format!(
-            "check whether the nodes of node pool {} can drain",
-            self.pool.name
-        )
+        format!("check whether the nodes of node pool {} can drain", self.pool.name)
     }
 
     /// The preflight has already checked the current PDBs.

@@ -149,11 +149,7 @@ impl HeldPool {
 
     pub(super) fn request_line(&self, cluster: &HostedRef, patch: Value) -> Vec<String> {
         let namespace = Some(cluster.name.namespace.as_str());
-        vec![patch_line::<NodePool>(
-            namespace,
-            &self.name,
-            &Patch::Merge(patch),
-        )]
+        vec![patch_line::<NodePool>(namespace, &self.name, &Patch::Merge(patch))]
     }
 }
 
@@ -230,11 +226,7 @@ impl AwaitPoolsPaused {
             let active = pool.current("ReconciliationActive", pool.generation());
             is_held(pool) && active.is_none_or(|active| active.status != Status::False)
         };
-        let concern = if waited < USUAL_ANSWER {
-            Concern::Waiting
-        } else {
-            Concern::Broken
-        };
+        let concern = if waited < USUAL_ANSWER { Concern::Waiting } else { Concern::Broken };
         let reasons = pools.iter().filter(is_unseen).map(|pool| {
             let what = "waits for the HyperShift operator to see its pause";
             about_pool(cluster, pool.name(), what)
@@ -274,10 +266,7 @@ impl ClusterActivity for AwaitPoolsPaused {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll::until_met(&cx, 1, &|| {
-            Box::pin(self.observe(cx.world(), cx.now().since(began)))
-        })
-        .await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world(), cx.now().since(began)))).await
     }
 }
 
@@ -294,10 +283,7 @@ enum AfterUnpause {
 /// A paused pool still reports what it would roll out, except for some fields of the HostedCluster's
 /// `spec`.
 fn after_unpause(spec: &Value, pool: &NodePool) -> AfterUnpause {
-    let mut now = spec["release"]["image"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
+    let mut now = spec["release"]["image"].as_str().unwrap_or_default().to_owned();
     if is_held_for_config(pool) {
         now = format!("{now}#{}", fingerprint(spec));
     }
@@ -305,11 +291,7 @@ fn after_unpause(spec: &Value, pool: &NodePool) -> AfterUnpause {
         AfterUnpause::NotHeld
     } else if pool.annotation(PAUSED_AT) != Some(&now) {
         AfterUnpause::Rolls
-    } else if (pool
-        .holds("UpdatingConfig")
-        .or(pool.holds("UpdatingVersion")))
-    .is_some()
-    {
+    } else if (pool.holds("UpdatingConfig").or(pool.holds("UpdatingVersion"))).is_some() {
         AfterUnpause::MayRoll
     } else {
         AfterUnpause::Rests
@@ -404,23 +386,13 @@ mod tests {
         let cases = [
             ("", true, pool(None, None), Some(("now", false, None))),
             ("", true, pool(later, None), Some(("now", false, later))),
-            (
-                "",
-                true,
-                pool(Some("false"), Some("old")),
-                Some(("now", false, None)),
-            ),
+            ("", true, pool(Some("false"), Some("old")), Some(("now", false, None))),
             ("", true, pool(Some("true"), None), None),
             ("", true, pool(Some("true"), Some("old")), None),
             ("", true, empty, None),
             ("", false, pool(None, None), None),
             ("kubernetes", true, pool(None, None), None),
-            (
-                "kubernetes",
-                false,
-                pool(Some(HELD_UNTIL), Some("old")),
-                Some(("old", true, None)),
-            ),
+            ("kubernetes", false, pool(Some(HELD_UNTIL), Some("old")), Some(("old", true, None))),
         ];
         for (no_proxy, has_hops, pool, expected) in cases {
             let held = HeldPool::of(&hosted(no_proxy), &pool, has_hops, now());

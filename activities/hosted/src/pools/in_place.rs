@@ -77,9 +77,7 @@ impl NodePoolObservation {
         for (_, node) in self.in_place_nodes(guest) {
             if node.config_state() == "Degraded" {
                 let what = format!("is degraded: {}", node.config_reason());
-                let reason = objects
-                    .about_node(node.name(), what)
-                    .graded(Concern::Broken);
+                let reason = objects.about_node(node.name(), what).graded(Concern::Broken);
                 reasons.push(reason.remedy(degraded_remedy(&self.cluster, node.name())));
             }
         }

@@ -116,10 +116,7 @@ pub(crate) fn deletion_of<K: View>(found: Option<&K>, uid: &str) -> Option<Strin
 /// The outcome check of a deletion.
 pub(crate) fn deletion_outcome(deletion: Option<String>) -> OutcomeCheck<String> {
     match deletion {
-        Some(evidence) => OutcomeCheck::Happened {
-            output: evidence.clone(),
-            evidence,
-        },
+        Some(evidence) => OutcomeCheck::Happened { output: evidence.clone(), evidence },
         None => OutcomeCheck::DidNotHappen("it has no deletion timestamp".to_owned()),
     }
 }
@@ -166,9 +163,7 @@ impl ClusterActivity for DeletePoolMachine {
         }
         let PoolMachine { name, uid, .. } = &self.machine;
         let namespace = self.cluster.name.control_plane_namespace();
-        management
-            .delete::<CapiMachine>(Some(&namespace), name, uid)
-            .await?;
+        management.delete::<CapiMachine>(Some(&namespace), name, uid).await?;
         Ok(format!("uid {uid} is being deleted"))
     }
 

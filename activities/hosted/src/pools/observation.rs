@@ -26,12 +26,8 @@ pub(crate) const GET_MACHINE_DEPLOYMENT: Permission =
     within(CONTROL_PLANE, "get", CAPI, "machinedeployments");
 pub(crate) const GET_MACHINE_SET: Permission = within(CONTROL_PLANE, "get", CAPI, "machinesets");
 
-pub(crate) const READ_POOL: &[Permission] = &[
-    GET_POOL,
-    LIST_MACHINES,
-    GET_MACHINE_DEPLOYMENT,
-    GET_MACHINE_SET,
-];
+pub(crate) const READ_POOL: &[Permission] =
+    &[GET_POOL, LIST_MACHINES, GET_MACHINE_DEPLOYMENT, GET_MACHINE_SET];
 
 /// The `pausedUntil` of a hold. Unlike an annotation, it can't outlive the pause. Go's durations end
 /// at 292 years.
@@ -65,14 +61,13 @@ pub(crate) async fn read_pool(
 ) -> Result<NodePool, ActivityError> {
     let namespace = &cluster.name.namespace;
     let pool: Option<NodePool> = management.get(Some(namespace), name).await?;
-    pool.filter(|pool| pool.spec.cluster_name == cluster.name.name)
-        .ok_or_else(|| {
-            let message = format!(
-                "hosted cluster {cluster} has no node pool {name}; `{} get nodepools` lists them",
-                cluster.oc_in(namespace)
-            );
-            ActivityError::permanent("no-pool", message)
-        })
+    pool.filter(|pool| pool.spec.cluster_name == cluster.name.name).ok_or_else(|| {
+        let message = format!(
+            "hosted cluster {cluster} has no node pool {name}; `{} get nodepools` lists them",
+            cluster.oc_in(namespace)
+        );
+        ActivityError::permanent("no-pool", message)
+    })
 }
 
 /// The machines of a hosted cluster or of one of its pools, by name.
@@ -96,10 +91,7 @@ pub(crate) async fn read_agents(
     let Some(platform) = &hosted.spec.platform.agent else {
         return Ok(Vec::new());
     };
-    let query = Query {
-        namespace: Some(platform.agent_namespace.clone()),
-        ..Query::default()
-    };
+    let query = Query { namespace: Some(platform.agent_namespace.clone()), ..Query::default() };
     management.list_if_served(&query).await
 }
 
@@ -155,10 +147,7 @@ pub(crate) fn is_halted(pool: &NodePool) -> bool {
 }
 
 pub(crate) fn is_held_for_config(pool: &NodePool) -> bool {
-    is_held(pool)
-        && pool
-            .annotation(PAUSED_AT)
-            .is_some_and(|it| it.contains('#'))
+    is_held(pool) && pool.annotation(PAUSED_AT).is_some_and(|it| it.contains('#'))
 }
 
 /// The hash of the release and the configuration that all its nodes have. Unlike `UpdatingConfig`, it
@@ -173,10 +162,7 @@ pub(crate) async fn held_in_namespace(
     management: &Cluster,
     cluster: &HostedRef,
 ) -> Result<Vec<NodePool>, CallError> {
-    let query = Query {
-        namespace: Some(cluster.name.namespace.clone()),
-        ..Query::default()
-    };
+    let query = Query { namespace: Some(cluster.name.namespace.clone()), ..Query::default() };
     let mut pools: Vec<NodePool> = management.list(&query).await?;
     pools.retain(is_held);
     Ok(pools)
@@ -231,9 +217,7 @@ pub(crate) fn paused_pool(cluster: &HostedRef, pool: &NodePool, now: Timestamp) 
 /// The condition of an in-place update that has stopped at a degraded node.
 pub(crate) fn in_place_failure(pool: &NodePool) -> Option<&Condition> {
     let conditions = pool.conditions();
-    conditions
-        .iter()
-        .find(|condition| condition.reason == "InplaceUpgradeFailed")
+    conditions.iter().find(|condition| condition.reason == "InplaceUpgradeFailed")
 }
 
 /// A validation that keeps the operator from acting on the pool's current spec.
@@ -251,9 +235,7 @@ pub(crate) fn failed_validation(pool: &NodePool) -> Option<&Condition> {
     pool.conditions().iter().find(|condition| {
         is_validation(&condition.kind)
             && condition.status == Status::False
-            && !condition
-                .whole_message()
-                .contains("is not supported for platform")
+            && !condition.whole_message().contains("is not supported for platform")
             && condition.observed_generation >= Some(pool.generation())
     })
 }
@@ -263,10 +245,7 @@ pub(crate) fn pool_changes(cluster: &HostedRef, pool: &NodePool) -> Vec<Reason> 
     const CHANGES: [(&str, &str); 3] = [
         ("UpdatingVersion", "a new version"),
         ("UpdatingConfig", "a changed configuration"),
-        (
-            "UpdatingPlatformMachineTemplate",
-            "changed machine settings",
-        ),
+        ("UpdatingPlatformMachineTemplate", "changed machine settings"),
     ];
     let rolling = CHANGES.iter().filter_map(|(kind, change)| {
         let condition = pool.holds(kind).filter(|_| !is_held(pool))?;
@@ -274,12 +253,8 @@ pub(crate) fn pool_changes(cluster: &HostedRef, pool: &NodePool) -> Vec<Reason> 
         Some(about_pool(cluster, pool.name(), what).since(condition.since()))
     });
     let failed = in_place_failure(pool).map(|condition| {
-        about_pool(
-            cluster,
-            pool.name(),
-            format!("has {}", condition_text(condition)),
-        )
-        .graded(Concern::Broken)
+        about_pool(cluster, pool.name(), format!("has {}", condition_text(condition)))
+            .graded(Concern::Broken)
     });
     failed.into_iter().chain(rolling).collect()
 }
@@ -324,24 +299,13 @@ impl NodePoolObservation {
         let group = if pool.spec.management.upgrade_type == "InPlace" {
             let set: Option<CapiMachineSet> = management.get(Some(&namespace), name).await?;
             // The in-place upgrader does not wait for Cluster API.
-            set.map(|set| {
-                (
-                    set.annotation(CAPI_PAUSED).is_some(),
-                    (set.spec, set.status),
-                )
-            })
+            set.map(|set| (set.annotation(CAPI_PAUSED).is_some(), (set.spec, set.status)))
         } else {
             let found: Option<CapiMachineDeployment> =
                 management.get(Some(&namespace), name).await?;
-            is_observed = found
-                .iter()
-                .all(|one| one.status.observed_generation >= one.generation());
-            found.map(|one| {
-                (
-                    one.annotation(CAPI_PAUSED).is_some(),
-                    (one.spec, one.status),
-                )
-            })
+            is_observed =
+                found.iter().all(|one| one.status.observed_generation >= one.generation());
+            found.map(|one| (one.annotation(CAPI_PAUSED).is_some(), (one.spec, one.status)))
         };
         let (is_paused, group) = group.unzip();
         let (group, status) = group.unzip();
@@ -370,8 +334,7 @@ impl NodePoolObservation {
 
     /// Whether a machine was made for another target.
     pub(crate) fn is_outdated(&self, machine: &CapiMachine) -> bool {
-        self.target()
-            .is_some_and(|it| it != machine.spec.bootstrap.data_secret_name)
+        self.target().is_some_and(|it| it != machine.spec.bootstrap.data_secret_name)
     }
 
     /// How many outdated machines are not being deleted yet.
@@ -382,8 +345,7 @@ impl NodePoolObservation {
 
     /// Whether the target is another one than this hash.
     pub(crate) fn differs_from(&self, hash: &str) -> bool {
-        self.target()
-            .is_some_and(|it| !it.ends_with(&format!("-{hash}")))
+        self.target().is_some_and(|it| !it.ends_with(&format!("-{hash}")))
     }
 
     /// Whether its nodes are on their way to the target. On the way back from half a rollout, only

@@ -53,10 +53,7 @@ pub fn outgrown(approved: &NodePoolSummary, now: &NodePoolSummary) -> Check {
         );
         found.block_on([key(&format!("up to {limit} nodes"))], line);
     }
-    POOL_SIZE.judge(
-        found,
-        "set the pool back, or accept its rollout as it is now",
-    )
+    POOL_SIZE.judge(found, "set the pool back, or accept its rollout as it is now")
 }
 
 /// Says so if the pool rolls more nodes at once than were approved. A percentage allows more nodes
@@ -89,10 +86,9 @@ fn unavailable(pool: &NodePoolSummary) -> u32 {
 
 fn pace(pool: &NodePoolSummary) -> String {
     match pool.style {
-        RolloutStyle::Rolling { surge, unavailable } => format!(
-            "{} at a time (maxSurge {surge}, maxUnavailable {unavailable})",
-            pool.at_once()
-        ),
+        RolloutStyle::Rolling { surge, unavailable } => {
+            format!("{} at a time (maxSurge {surge}, maxUnavailable {unavailable})", pool.at_once())
+        }
         RolloutStyle::OnDelete | RolloutStyle::InPlace { .. } => {
             format!("{} at a time", pool.at_once())
         }

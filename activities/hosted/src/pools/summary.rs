@@ -145,10 +145,8 @@ fn relative_limits(pool: &NodePool, style: RolloutStyle) -> Option<String> {
 fn hundredths(limit: Option<&IntOrString>, nodes: u32) -> Option<u32> {
     match limit? {
         IntOrString::Int(number) => u32::try_from(*number).ok()?.checked_mul(100),
-        IntOrString::String(text) => text
-            .strip_suffix('%')?
-            .parse::<u32>()
-            .ok()?
-            .checked_mul(nodes),
+        IntOrString::String(text) => {
+            text.strip_suffix('%')?.parse::<u32>().ok()?.checked_mul(nodes)
+        }
     }
 }

@@ -110,9 +110,7 @@ impl AwaitNodePool {
             return Ok(Verdict::Met { evidence });
         }
         if let NodePoolGoal::Configured(config) = &self.goal
-            && let Some(message) = config
-                .undone(&self.cluster, &management, &seen.pool)
-                .await?
+            && let Some(message) = config.undone(&self.cluster, &management, &seen.pool).await?
         {
             let code = "undone";
             return Ok(Verdict::Failed { code, message });
@@ -126,12 +124,7 @@ impl AwaitNodePool {
             &seen.pool,
             &seen.machines,
         );
-        let facts = PoolWaitFacts {
-            causes: causes.await,
-            now: management.time(),
-            guest,
-            seen,
-        };
+        let facts = PoolWaitFacts { causes: causes.await, now: management.time(), guest, seen };
         if self.goal == NodePoolGoal::Halted {
             return Ok(facts.halted().await);
         }
@@ -150,9 +143,7 @@ impl AwaitNodePool {
             reasons.extend(paused_reason(&self.cluster, &hosted, facts.now));
             reasons.extend(paused_pool(&self.cluster, &facts.seen.pool, facts.now));
         }
-        Ok(Verdict::from_reasons(reasons, || {
-            self.evidence(&facts.seen, memory)
-        }))
+        Ok(Verdict::from_reasons(reasons, || self.evidence(&facts.seen, memory)))
     }
 
     fn evidence(&self, seen: &NodePoolObservation, memory: &PoolWaitMemory) -> String {
@@ -195,10 +186,7 @@ impl AwaitNodePool {
             }
         };
         if is_tuned && let Some(degraded) = facts.seen.pool.holds(PROFILE_DEGRADED) {
-            let what = format!(
-                "can't apply its PerformanceProfile: {}",
-                degraded.explanation()
-            );
+            let what = format!("can't apply its PerformanceProfile: {}", degraded.explanation());
             return Some(
                 broken(what)
                     .remedy("cancel this run, and take the profile out with --remove-config"),
@@ -257,9 +245,7 @@ impl AwaitNodePool {
                 return Vec::new();
             }
             NodePoolGoal::Repaired(_) => {
-                return vec![about(
-                    "first replaces the machines that are down".to_owned(),
-                )];
+                return vec![about("first replaces the machines that are down".to_owned())];
             }
             NodePoolGoal::MachineReplaced { name, uid } => {
                 let is_there = seen.machines.iter().any(|one| one.uid_text() == uid);
@@ -282,9 +268,7 @@ impl AwaitNodePool {
         } else if seen.pool.status.version != version {
             let progress = seen.pool.condition("UpdatingVersion");
             let progress = progress.map_or("it has not started", |one| one.explanation());
-            let progress = progress
-                .find("Total Nodes")
-                .map_or(progress, |at| &progress[at..]);
+            let progress = progress.find("Total Nodes").map_or(progress, |at| &progress[at..]);
             reasons.push(about(format!("is not at {version} yet: {progress}")));
         }
         // Each release brings its own configuration, so only a second target is news.
@@ -331,9 +315,7 @@ fn unconfigured(seen: &NodePoolObservation) -> Option<String> {
         Some("has machines that are still paused".to_owned())
     } else if old > 0 && !seen.is_in_place() {
         let new = count(seen.machines.len() - old, "machine");
-        Some(format!(
-            "has {new} with the new configuration, and {old} to replace"
-        ))
+        Some(format!("has {new} with the new configuration, and {old} to replace"))
     } else if let Some(updating) = updating {
         Some(format!("is still rolling: {}", updating.explanation()))
     } else {
@@ -373,15 +355,8 @@ impl PoolWaitFacts {
     }
 
     fn pool_reasons(&self, is_waiting: bool) -> Vec<Reason> {
-        let NodePoolObservation {
-            cluster,
-            pool,
-            group,
-            is_observed,
-            refusal,
-            machines,
-            ..
-        } = &self.seen;
+        let NodePoolObservation { cluster, pool, group, is_observed, refusal, machines, .. } =
+            &self.seen;
         let about = |what: String| about_pool(cluster, pool.name(), what);
         let mut reasons: Vec<Reason> = self.guest.outage().into_iter().collect();
         reasons.extend(
@@ -391,9 +366,7 @@ impl PoolWaitFacts {
         );
         // The operator leaves the status of this condition empty when it fails.
         let payload = pool.condition("ValidGeneratedPayload");
-        let causes = payload
-            .filter(|one| one.reason == "InvalidConfig")
-            .into_iter();
+        let causes = payload.filter(|one| one.reason == "InvalidConfig").into_iter();
         let causes = causes.chain(refusal).map(|cause| {
             let what = format!("can't get new nodes: {}", cause.explanation());
             about(what).since(cause.since()).graded(Concern::Broken)
@@ -401,11 +374,7 @@ impl PoolWaitFacts {
         let is_short =
             group.as_ref().and_then(|group| group.replicas) > machines.len().try_into().ok();
         reasons.extend(causes.filter(|_| is_waiting || is_short));
-        match group
-            .as_ref()
-            .filter(|_| *is_observed)
-            .map(|group| group.replicas.unwrap_or(1))
-        {
+        match group.as_ref().filter(|_| *is_observed).map(|group| group.replicas.unwrap_or(1)) {
             None => {
                 let look = format!("{} get deployment cluster-api", cluster.oc());
                 reasons.push(about("waits for Cluster API to take it up".to_owned()).look(look));
@@ -504,9 +473,7 @@ impl PoolWaitFacts {
     fn not_ready(&self, guest: &GuestObjects, node: &Node) -> Option<Reason> {
         let usual = NodePoolSummary::of(&self.seen.pool).node_time(None);
         let usual = Duration::from_secs(usual.p50_seconds);
-        let reason = self
-            .causes
-            .after(usual, Concern::Slow, guest.not_ready(node)?);
+        let reason = self.causes.after(usual, Concern::Slow, guest.not_ready(node)?);
         Some(self.causes.or_unsigned(reason))
     }
 
@@ -584,11 +551,7 @@ impl ClusterActivity for AwaitNodePool {
         let memory = PoolWaitMemory::default();
         // An older operator passes a profile on only once the pool is unpaused.
         let is_tuned = matches!(&self.goal, NodePoolGoal::Configured(config) if config.is_tuned());
-        let samples = if is_tuned {
-            poll::samples_in(TUNING_TIME)
-        } else {
-            2
-        };
+        let samples = if is_tuned { poll::samples_in(TUNING_TIME) } else { 2 };
         poll::until_met(&cx, samples, &|| {
             Box::pin(self.observe(cx.world(), cx.now().since(began), &memory))
         })

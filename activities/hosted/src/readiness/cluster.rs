@@ -46,10 +46,7 @@ pub(crate) fn access(state: &HostedObservation, without: &str) -> Check {
         found.block_on([key], line(&outage));
     }
     if let GuestState::Up(guest) = &state.guest {
-        found.fine(format!(
-            "the hosted API answers, and has {}",
-            count(guest.nodes.len(), "node")
-        ));
+        found.fine(format!("the hosted API answers, and has {}", count(guest.nodes.len(), "node")));
     }
     let remedy = format!(
         "connect to the hosted cluster's network, and get the role that reads its kubeconfig \
@@ -78,7 +75,7 @@ pub(crate) fn health(state: &HostedObservation, is_strict: bool, more: Option<Tr
     found.warn(lines(rollouts));
     if !state.has_nodes() {
         found.warn([
-            "the hosted cluster has no nodes, so most of its operators are down".to_owned(),
+            "the hosted cluster has no nodes, so most of its operators are down".to_owned()
         ]);
     }
     found.fine(format!(
@@ -138,9 +135,7 @@ pub(crate) fn leftovers(facts: &PlaneFacts, pools: &[&str], is_update: bool) -> 
         };
         found.warn([format!("force-upgrade-to names {image}: {next}")]);
     }
-    let set = TEMPORARY
-        .iter()
-        .filter(|key| state.hosted.annotation(key).is_some());
+    let set = TEMPORARY.iter().filter(|key| state.hosted.annotation(key).is_some());
     found.warn(set.map(|key| format!("{key} is set: {oc} annotate hostedcluster {name} {key}-")));
     found.fine("no pause, no forced release");
     checks::LEFTOVERS.judge(
@@ -167,19 +162,15 @@ fn pauses(facts: &PlaneFacts) -> Vec<(String, String)> {
         lines.push(("the control plane".to_owned(), line.to_owned()));
     }
     let annotated = facts.capi.iter();
-    lines.extend(
-        annotated
-            .filter(|capi| capi.annotation(CAPI_PAUSED).is_some())
-            .map(|capi| {
-                let line = format!(
-                    "the machines are paused by an annotation: {} annotate \
+    lines.extend(annotated.filter(|capi| capi.annotation(CAPI_PAUSED).is_some()).map(|capi| {
+        let line = format!(
+            "the machines are paused by an annotation: {} annotate \
                      clusters.cluster.x-k8s.io {} {CAPI_PAUSED}-",
-                    cluster.oc(),
-                    capi.name()
-                );
-                ("the machines".to_owned(), line)
-            }),
-    );
+            cluster.oc(),
+            capi.name()
+        );
+        ("the machines".to_owned(), line)
+    }));
     lines
 }
 
@@ -225,11 +216,7 @@ pub(crate) fn certificates(facts: &PlaneFacts, is_restart: bool) -> Check {
         OptionalRead::Absent => found.fine("the control plane does not manage its certificates"),
         OptionalRead::Unreadable(_) => found.unread(WHAT, &facts.certificate),
     }
-    let operators = state
-        .guest
-        .objects()
-        .into_iter()
-        .flat_map(|guest| &guest.operators);
+    let operators = state.guest.objects().into_iter().flat_map(|guest| &guest.operators);
     let conditions = operators.flat_map(Conditions::conditions);
     let rejected = conditions.chain(state.hosted.conditions()).find(|one| {
         one.whole_message().contains("x509")

@@ -99,17 +99,15 @@ impl PlaneFacts {
 pub(crate) fn optional<T>(
     read: Result<Option<T>, CallError>,
 ) -> Result<OptionalRead<T>, ActivityError> {
-    read.transpose()
-        .map_or(Ok(OptionalRead::Absent), OptionalRead::of)
+    read.transpose().map_or(Ok(OptionalRead::Absent), OptionalRead::of)
 }
 
 async fn certificate(
     management: &Cluster,
     namespace: &str,
 ) -> Result<Option<CertificateValidity>, CallError> {
-    let secret = management
-        .get_value(TlsSecret::RESOURCE, Some(namespace), SERVING_CERTIFICATE)
-        .await?;
+    let secret =
+        management.get_value(TlsSecret::RESOURCE, Some(namespace), SERVING_CERTIFICATE).await?;
     Ok(secret.and_then(|secret| {
         let pem = STANDARD.decode(secret["data"]["tls.crt"].as_str()?).ok()?;
         CertificateValidity::of_pem(std::str::from_utf8(&pem).ok()?)
@@ -139,10 +137,8 @@ async fn cramped(
     let mut running: Vec<Pod> = Vec::new();
     let mut lacking = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
-        let query = Query {
-            fields: Some(format!("spec.nodeName={}", node.name())),
-            ..Query::default()
-        };
+        let query =
+            Query { fields: Some(format!("spec.nodeName={}", node.name())), ..Query::default() };
         running.extend(management.list::<Pod>(&query).await?);
         let room = ClusterCapacity::new(&nodes[..=index], &running, &[]);
         lacking = room.lacking(&BTreeSet::new(), &surging);
@@ -150,10 +146,7 @@ async fn cramped(
             break;
         }
     }
-    Ok(lacking
-        .iter()
-        .map(|(pod, _)| pod.name().to_owned())
-        .collect())
+    Ok(lacking.iter().map(|(pod, _)| pod.name().to_owned()).collect())
 }
 
 /// What concerns the machines and nodes.
@@ -189,9 +182,7 @@ impl MachineFacts {
         let mut facts = Self {
             machines,
             pools: OptionalRead::of(pools)?,
-            machine_checks: management
-                .list_if_served(&cluster.in_control_plane(None))
-                .await?,
+            machine_checks: management.list_if_served(&cluster.in_control_plane(None)).await?,
             agents: OptionalRead::of(read_agents(&management, &state.hosted).await)?,
             node_checks: Vec::new(),
             forecast: None,

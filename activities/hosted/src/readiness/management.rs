@@ -43,19 +43,13 @@ pub(crate) fn supported(facts: &PlaneFacts, hops: &[Release], updates_engine: bo
                 .filter(|hop| !minors.contains(&Minor::of(&hop.version)))
                 .filter(|hop| !updates_engine || Minor::of(&hop.version) < *newest);
             found.block(outside.map(|hop| {
-                format!(
-                    "the HyperShift operator does not support {}, only {all}",
-                    hop.version
-                )
+                format!("the HyperShift operator does not support {}, only {all}", hop.version)
             }));
             let old = hops
                 .last()
                 .filter(|last| Minor::of(&last.version).hops_to(*newest) > Some(SUPPORTED_MINORS));
             found.warn(old.map(|last| {
-                format!(
-                    "{} works, but is too far behind {newest} for vendor support",
-                    last.version
-                )
+                format!("{} works, but is too far behind {newest} for vendor support", last.version)
             }));
             found.fine(format!("the HyperShift operator supports {all}"));
         }
@@ -101,23 +95,15 @@ pub(crate) fn operator_for(
         OptionalRead::Absent => found.unknown(format!("there is no {subject}"), ELSEWHERE),
         OptionalRead::Unreadable(_) => found.unread(&subject, operator),
     }
-    let is_unseen = |hosted: &HostedCluster| {
-        hosted
-            .current("ValidReleaseImage", hosted.generation())
-            .is_none()
-    };
+    let is_unseen =
+        |hosted: &HostedCluster| hosted.current("ValidReleaseImage", hosted.generation()).is_none();
     if let Some(failure) = hosted.and_then(reconcile_failure) {
-        found.warn([format!(
-            "the operator stops with {}",
-            condition_text(failure)
-        )]);
+        found.warn([format!("the operator stops with {}", condition_text(failure))]);
     } else if hosted.is_some_and(is_unseen) {
         found.warn(["no operator has seen the last change to the hosted cluster".to_owned()]);
     }
-    let remedy = format!(
-        "nothing moves without it; see `{} get pods`",
-        cluster.oc_in(OPERATOR_NAMESPACE)
-    );
+    let remedy =
+        format!("nothing moves without it; see `{} get pods`", cluster.oc_in(OPERATOR_NAMESPACE));
     checks::OPERATOR.judge(found, &remedy)
 }
 
@@ -127,11 +113,7 @@ fn scope(operator: &Deployment) -> Option<&str> {
     let scoped = containers.iter().find(|container| {
         container.variable("ENABLE_HOSTEDCLUSTERS_ANNOTATION_SCOPING") == Some("true")
     })?;
-    Some(
-        scoped
-            .variable("HOSTEDCLUSTERS_SCOPE_ANNOTATION")
-            .unwrap_or_default(),
-    )
+    Some(scoped.variable("HOSTEDCLUSTERS_SCOPE_ANNOTATION").unwrap_or_default())
 }
 
 pub(crate) fn room(facts: &PlaneFacts) -> Check {

@@ -68,15 +68,8 @@ pub(crate) fn steady(state: &HostedObservation, facts: &MachineFacts, continued:
             }
         }
     }
-    found.unread(
-        "the pools' MachineDeployments and MachineSets",
-        &facts.pools,
-    );
-    let has_in_place = facts
-        .pools
-        .all()
-        .iter()
-        .any(NodePoolObservation::is_in_place);
+    found.unread("the pools' MachineDeployments and MachineSets", &facts.pools);
+    let has_in_place = facts.pools.all().iter().any(NodePoolObservation::is_in_place);
     if has_in_place && state.guest.outage().is_some() {
         found.unknown(
             "the nodes of InPlace pools are in the hosted API",
@@ -166,10 +159,7 @@ fn unsteady(pool: &NodePool, machines: &[CapiMachine], now: Timestamp) -> Vec<Ch
     let own = || machines.iter().filter(|one| one.pool() == Some(name));
     // A paused pool does not update its count.
     let joined = own().filter(|one| one.node().is_some()).count();
-    let available = pool
-        .status
-        .replicas
-        .min(joined.try_into().unwrap_or(i32::MAX));
+    let available = pool.status.replicas.min(joined.try_into().unwrap_or(i32::MAX));
     let lost = own()
         .filter(|one| is_held(pool) && one.node().is_none())
         .map(|one| format!("node pool {name} has no node on machine {}", one.name()));
@@ -184,11 +174,7 @@ fn unsteady(pool: &NodePool, machines: &[CapiMachine], now: Timestamp) -> Vec<Ch
     let leaving = own()
         .filter(|one| one.metadata.deletion_timestamp.is_some())
         .map(|one| format!("machine {} is being deleted", one.name()));
-    let size = if is_resizing(pool, machines, now) {
-        RESIZING
-    } else {
-        "short"
-    };
+    let size = if is_resizing(pool, machines, now) { RESIZING } else { "short" };
     let of_size = |line| (pool_key(pool, size), line);
     let mut found: Vec<Change> = short.into_iter().chain(lost).map(of_size).collect();
     found.extend(invalid.map(|line| (pool_key(pool, "invalid"), line)));
@@ -207,10 +193,8 @@ pub(crate) fn drains(obstacles: Option<DrainObstacles>) -> Check {
             found.warn(harmful);
             found.fine("no pod or PDB would hold a drain");
         }
-        None => found.unknown(
-            "the pods and PDBs are in the hosted API",
-            "make the hosted API reachable",
-        ),
+        None => found
+            .unknown("the pods and PDBs are in the hosted API", "make the hosted API reachable"),
     }
     checks::DRAINS.judge(
         found,
@@ -226,10 +210,8 @@ pub(crate) fn remediation_key(machine: &CapiMachine) -> FindingKey {
 
 pub(crate) fn remediation(facts: &MachineFacts) -> Check {
     let mut found = CheckFindings::default();
-    let marked = facts
-        .machines
-        .iter()
-        .filter(|machine| machine.says("OwnerRemediated") == Status::False);
+    let marked =
+        facts.machines.iter().filter(|machine| machine.says("OwnerRemediated") == Status::False);
     for machine in marked {
         let line = format!("machine {} is being remediated", machine.name());
         found.block_on([remediation_key(machine)], line);
@@ -241,10 +223,7 @@ pub(crate) fn remediation(facts: &MachineFacts) -> Check {
         } else {
             "and stays so"
         };
-        Some(format!(
-            "machine health check {} is paused by {by:?}, {until}",
-            check.name()
-        ))
+        Some(format!("machine health check {} is paused by {by:?}, {until}", check.name()))
     }));
     for check in &facts.node_checks {
         if check.status.phase == "Remediating" {
@@ -253,10 +232,7 @@ pub(crate) fn remediation(facts: &MachineFacts) -> Check {
     }
     found.fine(format!(
         "{} active and idle",
-        count(
-            facts.machine_checks.len() + facts.node_checks.len(),
-            "health check"
-        )
+        count(facts.machine_checks.len() + facts.node_checks.len(), "health check")
     ));
     checks::REMEDIATION.judge(
         found,
@@ -359,9 +335,5 @@ pub(crate) fn surge(facts: &MachineFacts, pools: &[&NodePool], continued: &[&str
             (machines > 0).then_some(SpareNeed { pool, machines })
         })
         .collect();
-    spare(
-        facts,
-        &needs,
-        "add a host, or set maxSurge 0 and maxUnavailable 1 in the pool",
-    )
+    spare(facts, &needs, "add a host, or set maxSurge 0 and maxUnavailable 1 in the pool")
 }

@@ -23,10 +23,7 @@ pub(super) struct StepFindings<'a> {
 
 impl<'a> StepFindings<'a> {
     pub(super) fn new(step: &'a str) -> Self {
-        Self {
-            step,
-            found: RecheckFindings::default(),
-        }
+        Self { step, found: RecheckFindings::default() }
     }
 
     pub(super) fn add(&mut self, checks: &[Check]) {
@@ -37,12 +34,7 @@ impl<'a> StepFindings<'a> {
     pub(super) fn add_reason(&mut self, key: FindingKey, mut reason: Reason, bearing: Bearing) {
         let look = reason.look.as_ref().map(|it| format!("see `{it}`"));
         reason.remedy = reason.remedy.or(look);
-        let finding = HealthFinding {
-            key,
-            reason,
-            bearing,
-            is_accepted: false,
-        };
+        let finding = HealthFinding { key, reason, bearing, is_accepted: false };
         let obstacle = Obstacle::of_health(self.step, finding);
         self.found.obstacles.extend(obstacle);
     }

@@ -40,23 +40,16 @@ impl<'a> PlaneRecheck<'a> {
         cluster: &'a HostedRef,
         step: &'a str,
     ) -> Self {
-        Self {
-            cx,
-            cluster,
-            step: StepFindings::new(step),
-        }
+        Self { cx, cluster, step: StepFindings::new(step) }
     }
 
     pub(super) async fn before_backup(mut self) -> Found {
         let cluster = self.cluster;
-        let check = CheckBackup {
-            cluster: cluster.clone(),
-        };
+        let check = CheckBackup { cluster: cluster.clone() };
         let survey = Box::pin(check.run(self.cx.clone())).await?;
         self.step.add(&survey.findings.checks);
         self.check_etcd(cluster).await?;
-        self.check_interference(cluster, HostedChange::Backup)
-            .await?;
+        self.check_interference(cluster, HostedChange::Backup).await?;
         let writes = Writes::default().with_rights_of::<CreateBackup>();
         self.check_writes(cluster, writes).await?;
         Ok(self.step.found)
@@ -65,31 +58,21 @@ impl<'a> PlaneRecheck<'a> {
     /// As at the start, the hosted cluster's health only warns: the restart may be the cure.
     pub(super) async fn before_restart(mut self) -> Found {
         let cluster = self.cluster;
-        let check = CheckHostedRestart {
-            cluster: cluster.clone(),
-        };
+        let check = CheckHostedRestart { cluster: cluster.clone() };
         let found = Box::pin(check.run(self.cx.clone())).await?;
         self.step.add(&found.findings.checks);
         self.check_etcd(cluster).await?;
-        self.check_interference(cluster, HostedChange::Restart)
-            .await?;
-        let restart = RestartControlPlane {
-            cluster: cluster.clone(),
-            seen: None,
-        };
-        self.check_writes(cluster, Writes::default().with(&restart))
-            .await?;
+        self.check_interference(cluster, HostedChange::Restart).await?;
+        let restart = RestartControlPlane { cluster: cluster.clone(), seen: None };
+        self.check_writes(cluster, Writes::default().with(&restart)).await?;
         Ok(self.step.found)
     }
 
     pub(super) async fn before_move(mut self, to_context: &str) -> Found {
         let cluster = self.cluster;
         self.check_etcd(cluster).await?;
-        self.check_interference(cluster, HostedChange::Removal)
-            .await?;
-        let machines = FindChangingMachines {
-            cluster: cluster.clone(),
-        };
+        self.check_interference(cluster, HostedChange::Removal).await?;
+        let machines = FindChangingMachines { cluster: cluster.clone() };
         let machines = Box::pin(machines.run(self.cx.clone())).await?;
         self.step.add(&machines.checks);
         // A machine that is joining or leaving will be done soon, so no one is asked about it.
@@ -103,14 +86,10 @@ impl<'a> PlaneRecheck<'a> {
     }
 
     async fn check_target(&mut self, to_context: &str) -> Result<(), ActivityError> {
-        let check = CheckMove {
-            cluster: self.cluster.clone(),
-            to_context: to_context.to_owned(),
-        };
+        let check = CheckMove { cluster: self.cluster.clone(), to_context: to_context.to_owned() };
         let survey = Box::pin(check.run(self.cx.clone())).await?;
         self.step.add(&survey.findings.checks);
-        self.check_interference(&survey.target, HostedChange::Arrival)
-            .await?;
+        self.check_interference(&survey.target, HostedChange::Arrival).await?;
         let writes = Writes::default()
             .with_rights_of::<CreateRestore>()
             .with_rights_of::<ResumeTarget>()
@@ -122,8 +101,7 @@ impl<'a> PlaneRecheck<'a> {
     /// the move's start concern its outage, which is over.
     pub(super) async fn before_removal(mut self, target: &HostedRef) -> Found {
         let cluster = self.cluster;
-        self.check_interference(cluster, HostedChange::Removal)
-            .await?;
+        self.check_interference(cluster, HostedChange::Removal).await?;
         // The source gets no new pods.
         self.step.leave_out(|key| key.check == WEBHOOKS.id);
         let writes = Writes::default().with_rights_of::<TearDownHosted>();
@@ -135,10 +113,7 @@ impl<'a> PlaneRecheck<'a> {
     }
 
     async fn check_serving(&mut self, target: &HostedRef) -> Result<(), ActivityError> {
-        let serving = AwaitHostedServing {
-            cluster: target.clone(),
-            pools_paused: false,
-        };
+        let serving = AwaitHostedServing { cluster: target.clone(), pools_paused: false };
         let troubles = Box::pin(serving.troubles(self.cx.world())).await?;
         let of_plane = troubles.plane.into_iter().map(|it| (it, Bearing::Holds));
         let of_nodes = troubles.nodes.into_iter().map(|it| (it, Bearing::Asks));
@@ -161,14 +136,10 @@ impl<'a> PlaneRecheck<'a> {
 
     pub(super) async fn before_etcd_replace(mut self, member: &str) -> Found {
         let cluster = self.cluster;
-        let member = MemberRef {
-            cluster: cluster.clone(),
-            name: member.to_owned(),
-        };
+        let member = MemberRef { cluster: cluster.clone(), name: member.to_owned() };
         let report = Box::pin(CheckEtcdReplace { member }.run(self.cx.clone())).await?;
         self.step.add(&report.findings.checks);
-        self.check_interference(cluster, HostedChange::EtcdRepair)
-            .await?;
+        self.check_interference(cluster, HostedChange::EtcdRepair).await?;
         let writes = Writes::default()
             .with(&self.pause())
             .with_rights_of::<DeleteEtcdClaim>()
@@ -179,14 +150,10 @@ impl<'a> PlaneRecheck<'a> {
 
     pub(super) async fn before_etcd_restore(mut self, from: Option<String>) -> Found {
         let cluster = self.cluster;
-        let check = CheckEtcdRestore {
-            cluster: cluster.name.clone(),
-            from,
-        };
+        let check = CheckEtcdRestore { cluster: cluster.name.clone(), from };
         let report = Box::pin(check.run(self.cx.clone())).await?;
         self.step.add(&report.findings.checks);
-        self.check_interference(cluster, HostedChange::EtcdRepair)
-            .await?;
+        self.check_interference(cluster, HostedChange::EtcdRepair).await?;
         let writes = self.suspension().with_rights_of::<InspectEtcdVolumes>();
         self.check_writes(cluster, writes).await?;
         Ok(self.step.found)
@@ -195,14 +162,10 @@ impl<'a> PlaneRecheck<'a> {
     /// The restore has a step of its own for the login's rights.
     pub(super) async fn before_restore(mut self, backup: &str) -> Found {
         let cluster = self.cluster;
-        let check = CheckRestore {
-            cluster: cluster.clone(),
-            backup: backup.to_owned(),
-        };
+        let check = CheckRestore { cluster: cluster.clone(), backup: backup.to_owned() };
         let survey = Box::pin(check.run(self.cx.clone())).await?;
         self.step.add(&survey.findings.checks);
-        self.check_interference(cluster, HostedChange::Removal)
-            .await?;
+        self.check_interference(cluster, HostedChange::Removal).await?;
         Ok(self.step.found)
     }
 
@@ -235,11 +198,7 @@ impl<'a> PlaneRecheck<'a> {
     }
 
     fn pause(&self) -> SetHostedPause {
-        SetHostedPause {
-            cluster: self.cluster.clone(),
-            pool: None,
-            until: Some("true".to_owned()),
-        }
+        SetHostedPause { cluster: self.cluster.clone(), pool: None, until: Some("true".to_owned()) }
     }
 
     /// The writes that stop a control plane.

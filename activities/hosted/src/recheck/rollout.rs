@@ -95,10 +95,8 @@ impl Rollout<'_> {
             RolloutStep::Engine => Box::pin(self.judge_engine(&mut found)).await?,
             RolloutStep::Hop(hop) => Box::pin(self.judge_hop(&mut found, hop)).await?,
             RolloutStep::Config(spec) => {
-                let change = ChangeHostedConfig {
-                    cluster: self.state.cluster.clone(),
-                    spec: spec.clone(),
-                };
+                let change =
+                    ChangeHostedConfig { cluster: self.state.cluster.clone(), spec: spec.clone() };
                 Box::pin(self.judge_config(&mut found, &change)).await?;
             }
             RolloutStep::Pool(pool) => Box::pin(self.judge_pool(&mut found, pool, &down)).await?,
@@ -168,13 +166,10 @@ impl Rollout<'_> {
         let is_repair = !self.work.repaired_pools(step).is_empty();
         let step = &step.kind;
         let all = troubles(self.state, down);
-        let faults: Vec<&Trouble> = all
-            .iter()
-            .filter(|it| it.kind == TroubleKind::OperatorFault)
-            .collect();
-        let has_accepted_node = all
-            .iter()
-            .any(|it| it.key.symptom == NOT_READY && self.accepted.contains(&it.key));
+        let faults: Vec<&Trouble> =
+            all.iter().filter(|it| it.kind == TroubleKind::OperatorFault).collect();
+        let has_accepted_node =
+            all.iter().any(|it| it.key.symptom == NOT_READY && self.accepted.contains(&it.key));
         let echoes_node = |key: &FindingKey| has_accepted_node && key.symptom == MISSES_A_NODE;
         let is_accepted = |it: &&Trouble| self.accepted.contains(&it.key) || echoes_node(&it.key);
         let has_only_accepted_faults = !faults.is_empty() && faults.iter().all(is_accepted);
@@ -215,9 +210,7 @@ impl Rollout<'_> {
             match hop {
                 Some(hop) if hop.leaves_minor => bearing = Bearing::Holds,
                 // A patch release may be the cure.
-                Some(_) => reason
-                    .what
-                    .push_str("; unless the update cures that, it will hang"),
+                Some(_) => reason.what.push_str("; unless the update cures that, it will hang"),
                 None => {}
             }
             found.add_reason(key.clone(), reason, bearing);
@@ -265,8 +258,7 @@ impl Rollout<'_> {
         };
         found.add(&Box::pin(self.interference(change)).await?);
         let request = RequestHostedRelease(hop.change.clone());
-        self.judge_writes(found, Writes::default().with(&request))
-            .await
+        self.judge_writes(found, Writes::default().with(&request)).await
     }
 
     /// The check `hosted-path`, for a release that was withdrawn or has a new risk.
@@ -306,14 +298,10 @@ impl Rollout<'_> {
         found: &mut StepFindings<'_>,
         change: &ChangeHostedConfig,
     ) -> Result<(), ActivityError> {
-        found.add(&[
-            management::images(self.state, &[]),
-            cluster::certificates(self.plane, false),
-        ]);
+        found.add(&[management::images(self.state, &[]), cluster::certificates(self.plane, false)]);
         self.judge_changes(found, &[]).await?;
         self.judge_new_pods(found).await?;
-        self.judge_writes(found, Writes::default().with(change))
-            .await
+        self.judge_writes(found, Writes::default().with(change)).await
     }
 
     /// A pool restarts no part of the control plane, so its certificates and etcd are left out.
@@ -361,11 +349,7 @@ impl Rollout<'_> {
         let name = &planned.name;
         let mut findings = CheckFindings::default();
         let key = |symptom| {
-            FindingKey::new(
-                checks::POOLS_STEADY.id,
-                format!("node pool {name}"),
-                symptom,
-            )
+            FindingKey::new(checks::POOLS_STEADY.id, format!("node pool {name}"), symptom)
         };
         let gone = |it: &NodePool| it.metadata.deletion_timestamp.is_some();
         match self.pool(name).filter(|it| !gone(it)) {
@@ -411,14 +395,8 @@ impl Rollout<'_> {
         pools: &[&NodePool],
     ) -> Result<(), ActivityError> {
         let changes = &self.work.changes;
-        let read = ConfigScope::read(
-            self.management,
-            self.state,
-            self.machines,
-            changes,
-            pools,
-            None,
-        );
+        let read =
+            ConfigScope::read(self.management, self.state, self.machines, changes, pools, None);
         found.add(&[Box::pin(read).await?.check(false)]);
         Ok(())
     }

@@ -40,10 +40,7 @@ impl RecheckSubject for HostedChecks {
             return false;
         };
         rollout.steps.first().is_some_and(|step| {
-            matches!(
-                step.kind,
-                RolloutStep::Hop(_) | RolloutStep::PoolDeletion { .. }
-            )
+            matches!(step.kind, RolloutStep::Hop(_) | RolloutStep::PoolDeletion { .. })
         })
     }
 

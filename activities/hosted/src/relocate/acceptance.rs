@@ -41,18 +41,13 @@ pub(super) fn refusal(target: &HostedRef, problems: &[String]) -> String {
 impl AwaitTargetAccepts {
     pub(super) fn judge(&self, copy: &HostedCluster, waited: Duration) -> Verdict {
         let target = &self.target;
-        let unknown = ACCEPTANCE
-            .iter()
-            .filter(|kind| copy.says(kind) == Status::Unknown);
+        let unknown = ACCEPTANCE.iter().filter(|kind| copy.says(kind) == Status::Unknown);
         let mut problems = refusals(copy);
         problems.extend(unknown.map(|kind| format!("{kind} is not reported")));
         // This one depends only on how the operator was installed.
         let is_unsupported = copy.says("SupportedHostedCluster") == Status::False;
         if is_unsupported || !problems.is_empty() && waited >= LONGEST_WAIT {
-            return Verdict::Failed {
-                code: "target-refuses",
-                message: refusal(target, &problems),
-            };
+            return Verdict::Failed { code: "target-refuses", message: refusal(target, &problems) };
         }
         let name = &target.name;
         let oc = target.oc_in(&name.namespace);

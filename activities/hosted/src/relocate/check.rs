@@ -111,9 +111,8 @@ pub(super) fn judge_names(hosted: &UntypedObject, private_access: Option<&str>) 
             )
         }));
     }
-    let unnamed = services
-        .iter()
-        .filter(|(service, name)| name.is_none() && *service != "APIServer");
+    let unnamed =
+        services.iter().filter(|(service, name)| name.is_none() && *service != "APIServer");
     findings.warn(
         unnamed.map(|(service, _)| {
             format!("service {service} has no host name, so its address changes")
@@ -152,15 +151,9 @@ fn judge_state(cluster: &HostedRef, hosted: &HostedCluster, pools: &[NodePool]) 
         let command = unpause_command(cluster, "hostedcluster", name);
         format!("hostedcluster/{name} is paused: {command}")
     }));
-    let paused = pools
-        .iter()
-        .filter(|pool| is_set(pool.spec.paused_until.as_deref()));
+    let paused = pools.iter().filter(|pool| is_set(pool.spec.paused_until.as_deref()));
     leftovers.block(paused.map(|pool| {
-        format!(
-            "nodepool/{} is paused: {}",
-            pool.name(),
-            unpause_warning(cluster, hosted, pool)
-        )
+        format!("nodepool/{} is paused: {}", pool.name(), unpause_warning(cluster, hosted, pool))
     }));
     leftovers.fine("nothing is paused");
     [
@@ -179,14 +172,8 @@ impl CheckMove {
     }
 
     fn copy_on(&self, target: &Cluster) -> HostedRef {
-        let on = PeerContext {
-            context: self.to_context.clone(),
-            cluster: target.id().clone(),
-        };
-        HostedRef {
-            name: self.cluster.name.clone(),
-            on: Some(on),
-        }
+        let on = PeerContext { context: self.to_context.clone(), cluster: target.id().clone() };
+        HostedRef { name: self.cluster.name.clone(), on: Some(on) }
     }
 
     /// P59, on the target.
@@ -204,22 +191,12 @@ impl CheckMove {
         if target.get::<Namespace>(None, &plane).await?.is_some() {
             taken.push(format!("namespace {plane}"));
         }
-        let theirs = target
-            .list_untyped(NODE_POOLS, Some(&name.namespace))
-            .await?;
-        let twins = theirs
-            .iter()
-            .filter(|one| pools.iter().any(|pool| pool.name() == one.name()));
+        let theirs = target.list_untyped(NODE_POOLS, Some(&name.namespace)).await?;
+        let twins = theirs.iter().filter(|one| pools.iter().any(|pool| pool.name() == one.name()));
         taken.extend(twins.map(|pool| format!("node pool {}", pool.name())));
         let mut findings = CheckFindings::default();
-        findings.block(
-            taken
-                .iter()
-                .map(|what| format!("{} already has {what}", self.to_context)),
-        );
-        findings.fine(format!(
-            "only {name} moves, and its names are free on the target"
-        ));
+        findings.block(taken.iter().map(|what| format!("{} already has {what}", self.to_context)));
+        findings.fine(format!("only {name} moves, and its names are free on the target"));
         Ok(checks::NAMESPACE_SHARED.judge(findings, "remove it there, or choose another target"))
     }
 
@@ -237,10 +214,7 @@ impl CheckMove {
         let mut findings = CheckFindings::default();
         let tool = BackupTool::read(target).await?;
         let bucket = location.map(|location| &location.spec.object_storage);
-        let shared = tool
-            .locations
-            .iter()
-            .find(|one| Some(&one.spec.object_storage) == bucket);
+        let shared = tool.locations.iter().find(|one| Some(&one.spec.object_storage) == bucket);
         for (symptom, problem) in tool.problems(shared) {
             findings.block_as(symptom, format!("on {context}: {problem}"));
         }
@@ -253,11 +227,7 @@ impl CheckMove {
         binding.judge(copy, &claims, &mut findings);
         let mut needed: BTreeSet<&str> = claims.iter().map(|(_, class)| *class).collect();
         needed.retain(|name| classes.iter().all(|class| class.name() != *name));
-        findings.block(
-            needed
-                .iter()
-                .map(|name| format!("{context} lacks StorageClass {name}")),
-        );
+        findings.block(needed.iter().map(|name| format!("{context} lacks StorageClass {name}")));
         let minor = minor_of(hosted);
         match supported_minors(target).await? {
             Some(minors) if minors.contains(&minor) => {}
@@ -273,14 +243,10 @@ impl CheckMove {
             let ours: Option<Deployment> = source.get(Some(OPERATOR), "external-dns").await?;
             let theirs: Option<Deployment> = target.get(Some(OPERATOR), "external-dns").await?;
             if ours.is_some() && theirs.is_none() {
-                findings.warn([format!(
-                    "{context} has no external-dns to publish the names"
-                )]);
+                findings.warn([format!("{context} has no external-dns to publish the names")]);
             }
         }
-        findings.fine(format!(
-            "{context} supports {minor}, and has the bucket and storage class"
-        ));
+        findings.fine(format!("{context} supports {minor}, and has the bucket and storage class"));
         let remedy = "set up the target like the source, with OADP on the same bucket and prefix";
         Ok(checks::TARGET_CLUSTER.judge(findings, remedy))
     }
@@ -299,9 +265,7 @@ async fn supported_minors(target: &Cluster) -> Result<Option<Vec<String>>, Activ
     }
     let map: Option<ConfigMap> = target.get(Some(OPERATOR), "supported-versions").await?;
     let text = map.and_then(|mut map| map.data.remove("supported-versions"));
-    let list = text
-        .map(|text| serde_json::from_str::<MinorList>(&text))
-        .transpose();
+    let list = text.map(|text| serde_json::from_str::<MinorList>(&text)).transpose();
     let list = list.map_err(|error| {
         let message = format!("ConfigMap {OPERATOR}/supported-versions can't be read: {error}");
         ActivityError::permanent("unreadable", message)
@@ -325,10 +289,7 @@ impl ClusterActivity for CheckMove {
     type Output = MoveSurvey;
 
     fn summary(&self) -> String {
-        format!(
-            "check that {} can move to {}",
-            self.cluster, self.to_context
-        )
+        format!("check that {} can move to {}", self.cluster, self.to_context)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -369,30 +330,16 @@ impl ClusterActivity for CheckMove {
         let tool = BackupTool::read(source).await?;
         let claims = kinds::owned(source, cluster, CLAIMS).await?;
         let copy = self.copy_on(&target);
-        let BackupSurvey {
-            mut findings,
-            scope,
-        } = BackupSurvey::of(cluster, &hosted, &tool);
+        let BackupSurvey { mut findings, scope } = BackupSurvey::of(cluster, &hosted, &tool);
         findings.checks.extend(judge_state(cluster, &typed, &pools));
-        findings
-            .checks
-            .extend(hosts.as_ref().map(|hosts| hosts.judge(true)));
+        findings.checks.extend(hosts.as_ref().map(|hosts| hosts.judge(true)));
         findings.checks.extend([
             judge_names(&hosted, typed.private_access()),
-            self.judge_target(
-                source,
-                &target,
-                &typed,
-                &copy,
-                &claims,
-                tool.default_location(),
-            )
-            .await?,
+            self.judge_target(source, &target, &typed, &copy, &claims, tool.default_location())
+                .await?,
             self.judge_collisions(&target, &pools).await?,
         ]);
-        findings
-            .checks
-            .extend(judge_skips(cluster, &claims, CheckFindings::block));
+        findings.checks.extend(judge_skips(cluster, &claims, CheckFindings::block));
         findings.checks.extend(judge_holds(source, cluster).await?);
         let outage = Outage::new(&cluster.name, &hosted.spec);
         let both = [source, &*target];
@@ -405,19 +352,13 @@ impl ClusterActivity for CheckMove {
         let names = published(&hosted).into_iter().filter_map(|(_, name)| name);
         let names: BTreeSet<String> = names.map(str::to_owned).collect();
         Ok(MoveSurvey {
-            findings: findings.fact(
-                "target",
-                format!("{} (cluster {})", self.to_context, target.id()),
-            ),
+            findings: findings
+                .fact("target", format!("{} (cluster {})", self.to_context, target.id())),
             target: copy,
             has_private_link: typed.private_access().is_some(),
             scope,
             hosts: hosts.as_ref().map(BoundHosts::objects),
-            routed_names: names
-                .iter()
-                .filter(|name| is_routed(&hosted, name))
-                .cloned()
-                .collect(),
+            routed_names: names.iter().filter(|name| is_routed(&hosted, name)).cloned().collect(),
             names: names.into_iter().collect(),
             uid: hosted.uid().to_owned(),
         })

@@ -108,10 +108,7 @@ impl ClusterActivity for CheckCopyStopped {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
         let management = self.target.management(cx.world()).await?;
         let copy = kinds::find_hosted(&management, &self.target).await?;
-        let stopped = AwaitPlaneStopped {
-            cluster: self.target.clone(),
-            workloads: writers(),
-        };
+        let stopped = AwaitPlaneStopped { cluster: self.target.clone(), workloads: writers() };
         let is_stopped = matches!(stopped.observe(cx.world()).await?, Verdict::Met { .. });
         Ok(is_stopped && copy.as_ref().is_none_or(kinds::is_paused))
     }
@@ -157,10 +154,7 @@ impl ClusterActivity for DiscardCopy {
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "delete the unused copy {}, but not its machines",
-            self.target
-        )
+        format!("delete the unused copy {}, but not its machines", self.target)
     }
 
     fn assumed(&self) -> Option<String> {
@@ -168,11 +162,7 @@ impl ClusterActivity for DiscardCopy {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            TearDownHosted::permissions(),
-            vec![velero("list", "restores")],
-        ]
-        .concat()
+        [TearDownHosted::permissions(), vec![velero("list", "restores")]].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

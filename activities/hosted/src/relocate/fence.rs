@@ -38,10 +38,7 @@ impl CheckSourceFence {
         let source = &self.source;
         let management = source.management(world).await?;
         let hosted = kinds::require_hosted(&management, source).await?;
-        let stopped = AwaitPlaneStopped {
-            cluster: source.clone(),
-            workloads: writers(),
-        };
+        let stopped = AwaitPlaneStopped { cluster: source.clone(), workloads: writers() };
         let is_stopped = stopped.observe(world).await?.is_met();
         let deployments = kinds::owned(&management, source, DEPLOYMENTS).await?;
         self.judge(&hosted, is_stopped, &deployments)
@@ -63,12 +60,7 @@ impl CheckSourceFence {
         let generations: BTreeMap<String, i64> = deployments
             .iter()
             .filter(|one| writer_names().any(|name| name == one.name()))
-            .map(|one| {
-                (
-                    one.name().to_owned(),
-                    one.metadata.generation.unwrap_or_default(),
-                )
-            })
+            .map(|one| (one.name().to_owned(), one.metadata.generation.unwrap_or_default()))
             .collect();
         let earlier = self.since.iter().flat_map(|fence| &fence.0);
         let changed = earlier.filter(|(name, before)| generations.get(*name) != Some(before));
@@ -81,10 +73,7 @@ impl CheckSourceFence {
         let remedy = "the backup may lack later writes, so the target must not start; find what \
                       restarted the source, then move again";
         let check = checks::SOURCE_FENCED.judge(findings, remedy);
-        Err(ActivityError::permanent(
-            "source-not-fenced",
-            check.to_string(),
-        ))
+        Err(ActivityError::permanent("source-not-fenced", check.to_string()))
     }
 }
 
@@ -139,10 +128,8 @@ impl ResumeTarget {
 impl ClusterActivity for ResumeTarget {
     card!("resume-move-target", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
-    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.marks(&[
-        WorkMark::Begins(Harm::HostedMove),
-        WorkMark::Mends(Harm::HostedMove),
-    ]);
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .marks(&[WorkMark::Begins(Harm::HostedMove), WorkMark::Mends(Harm::HostedMove)]);
     type Output = String;
 
     fn summary(&self) -> String {
@@ -151,11 +138,7 @@ impl ClusterActivity for ResumeTarget {
 
     fn requests(&self) -> Vec<String> {
         let name = &self.target.name;
-        vec![patch_line::<HostedCluster>(
-            Some(&name.namespace),
-            &name.name,
-            &Self::patch(),
-        )]
+        vec![patch_line::<HostedCluster>(Some(&name.namespace), &name.name, &Self::patch())]
     }
 
     fn assumed(&self) -> Option<String> {
@@ -178,9 +161,7 @@ impl ClusterActivity for ResumeTarget {
                 let message = refusal(&self.target, &refused);
                 return Err(ActivityError::permanent("target-refuses", message));
             }
-            management
-                .patch_untyped(HOSTED_CLUSTERS, &hosted, &Self::patch())
-                .await?;
+            management.patch_untyped(HOSTED_CLUSTERS, &hosted, &Self::patch()).await?;
         }
         Ok(self.evidence())
     }
@@ -195,10 +176,9 @@ impl ClusterActivity for ResumeTarget {
             Some(hosted) if kinds::is_paused(&hosted) => {
                 OutcomeCheck::DidNotHappen(format!("{} is still paused", self.target))
             }
-            Some(_) => OutcomeCheck::Happened {
-                output: self.evidence(),
-                evidence: self.evidence(),
-            },
+            Some(_) => {
+                OutcomeCheck::Happened { output: self.evidence(), evidence: self.evidence() }
+            }
         })
     }
 }

@@ -143,9 +143,7 @@ impl RestartNetworkPod {
             let silent = SilentNode::check(hosted_api, node).await?;
             hosted_api.delete::<Pod>(Some(OVN), name, uid).await?;
             if let Some(silent) = silent {
-                return Ok(format!(
-                    "{silent}; its OVN pod restarts when the node is back"
-                ));
+                return Ok(format!("{silent}; its OVN pod restarts when the node is back"));
             }
         }
         poll::until_met(cx, 1, &|| Box::pin(self.observe(hosted_api))).await
@@ -163,23 +161,18 @@ impl RestartNetworkPod {
                           if the cause is another, skip this step";
             return Ok(Verdict::not_yet(silent.reason(remedy)));
         }
-        Ok(
-            match network_pods(hosted_api).await?.iter().find(is_successor) {
-                Some(pod) => Verdict::Met {
-                    evidence: format!("pod {} is ready on {node}", pod.name()),
-                },
-                None if GoneNode::check(hosted_api, &name).await? => Verdict::Met {
-                    evidence: GoneNode::new(&name).to_string(),
-                },
-                None => Verdict::not_yet(
-                    Reason::waiting(
-                        format!("hosted node {node}"),
-                        "has no new, ready OVN pod yet",
-                    )
+        Ok(match network_pods(hosted_api).await?.iter().find(is_successor) {
+            Some(pod) => {
+                Verdict::Met { evidence: format!("pod {} is ready on {node}", pod.name()) }
+            }
+            None if GoneNode::check(hosted_api, &name).await? => {
+                Verdict::Met { evidence: GoneNode::new(&name).to_string() }
+            }
+            None => Verdict::not_yet(
+                Reason::waiting(format!("hosted node {node}"), "has no new, ready OVN pod yet")
                     .look(format!("oc -n {OVN} get pods -o wide  {FOR_GUEST}")),
-                ),
-            },
-        )
+            ),
+        })
     }
 }
 

@@ -47,27 +47,16 @@ fn the_api_needs_a_public_name() {
         let strategy = json!({"type": "LoadBalancer", "loadBalancer": {"hostname": host}});
         let api = json!({"service": "APIServer", "servicePublishingStrategy": strategy});
         let hosted = object("shop", json!({"spec": {"services": [api]}}));
-        assert_eq!(
-            judge_names(&hosted, access).verdict,
-            expected,
-            "{host} {access:?}"
-        );
+        assert_eq!(judge_names(&hosted, access).verdict, expected, "{host} {access:?}");
     }
 }
 
 #[test]
 fn the_fence_holds_only_for_a_source_that_never_ran_again() {
     let hosted = |until| object("shop", json!({"spec": {"pausedUntil": until}}));
-    let api = |generation| {
-        [object(
-            "kube-apiserver",
-            json!({"metadata": {"generation": generation}}),
-        )]
-    };
-    let mut fence = CheckSourceFence {
-        source: shop(),
-        since: None,
-    };
+    let api =
+        |generation| [object("kube-apiserver", json!({"metadata": {"generation": generation}}))];
+    let mut fence = CheckSourceFence { source: shop(), since: None };
     fence.since = fence.judge(&hosted("true"), true, &api(2)).ok();
     for (until, is_stopped, generation, expected) in [
         ("true", true, 2, ""),
@@ -76,9 +65,7 @@ fn the_fence_holds_only_for_a_source_that_never_ran_again() {
         ("true", false, 2, "runs again"),
         ("true", true, 4, "deployment kube-apiserver was changed"),
     ] {
-        let breach = fence
-            .judge(&hosted(until), is_stopped, &api(generation))
-            .err();
+        let breach = fence.judge(&hosted(until), is_stopped, &api(generation)).err();
         assert_finds(&breach.map_or_default(|error| error.message), expected);
     }
 }

@@ -58,9 +58,7 @@ impl CheckPoolReplacement {
         name: &str,
     ) -> Result<Option<Value>, ActivityError> {
         let namespace = self.cluster.name.namespace.as_str();
-        Ok(management
-            .get_value(NodePool::RESOURCE, Some(namespace), name)
-            .await?)
+        Ok(management.get_value(NodePool::RESOURCE, Some(namespace), name).await?)
     }
 
     fn refuse_unfit(
@@ -72,9 +70,7 @@ impl CheckPoolReplacement {
         let name = &self.pool;
         let payload = state.hosted.status.payload_arch.to_lowercase();
         if old.spec.platform.kind == "None" {
-            return Err(
-                "on the platform None a pool has no machines; add nodes by hand".to_owned(),
-            );
+            return Err("on the platform None a pool has no machines; add nodes by hand".to_owned());
         }
         if old.spec.auto_scaling.is_some() {
             return Err(format!(
@@ -173,12 +169,7 @@ impl ClusterActivity for CheckPoolReplacement {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            &PlaneFacts::permissions(),
-            MachineFacts::PERMISSIONS,
-            &[GET_POOL],
-        ]
-        .concat()
+        [&PlaneFacts::permissions(), MachineFacts::PERMISSIONS, &[GET_POOL]].concat()
     }
 
     fn limits(&self) -> ActivityOptions {
@@ -190,18 +181,10 @@ impl ClusterActivity for CheckPoolReplacement {
         let state = &plane.state;
         let management = self.cluster.management(cx.world()).await?;
         let old = read_pool(&self.cluster, &management, &self.pool).await?;
-        let raw = self
-            .raw_pool(&management, &self.pool)
-            .await?
-            .unwrap_or_default();
-        let manifest = self
-            .changes
-            .manifest(&raw, &self.new_name)
-            .map_err(impossible)?;
+        let raw = self.raw_pool(&management, &self.pool).await?.unwrap_or_default();
+        let manifest = self.changes.manifest(&raw, &self.new_name).map_err(impossible)?;
         let new: NodePool = serde_json::from_value(manifest.clone()).map_err(|error| {
-            impossible(format!(
-                "the new pool is not valid: {error}; correct the changes"
-            ))
+            impossible(format!("the new pool is not valid: {error}; correct the changes"))
         })?;
         self.refuse_unfit(state, &old, &new).map_err(impossible)?;
         let existing = self.raw_pool(&management, &self.new_name).await?;
@@ -209,23 +192,13 @@ impl ClusterActivity for CheckPoolReplacement {
         let machines = Box::pin(MachineFacts::read(cx.world(), state)).await?;
         let old_summary = NodePoolSummary::of(&old);
         let new_summary = NodePoolSummary::of(&new);
-        let need = (!is_continued).then_some(SpareNeed {
-            pool: &new,
-            machines: new_summary.nodes,
-        });
+        let need = (!is_continued).then_some(SpareNeed { pool: &new, machines: new_summary.nodes });
         let nodes = |pool: &NodePoolSummary| count(pool.nodes as usize, "node");
-        let new_text = format!(
-            "{}: {}, {}",
-            self.new_name,
-            nodes(&new_summary),
-            self.changes.describe()
-        );
+        let new_text =
+            format!("{}: {}, {}", self.new_name, nodes(&new_summary), self.changes.describe());
         let mut findings = PlanFindings::of(self.checks(&plane, &machines, need.as_slice()))
             .fact("hosted cluster", plane.describe())
-            .fact(
-                "old pool",
-                format!("{}: {}", self.pool, nodes(&old_summary)),
-            )
+            .fact("old pool", format!("{}: {}", self.pool, nodes(&old_summary)))
             .fact("new pool", new_text)
             .pin("the old pool's uid", old.uid_text())
             .pin("the new pool's spec", manifest["spec"].to_string());

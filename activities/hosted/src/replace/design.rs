@@ -12,13 +12,7 @@ const UPGRADE_TYPE: &str = "management.upgradeType";
 const INSTANCE_TYPE: &str = "platform.aws.instanceType";
 
 /// Fields that tie a pool to its cluster, or that other workflows change.
-const FIXED: [&str; 5] = [
-    "clusterName",
-    "release",
-    "platform.type",
-    "pausedUntil",
-    "autoScaling",
-];
+const FIXED: [&str; 5] = ["clusterName", "release", "platform.type", "pausedUntil", "autoScaling"];
 
 /// New values by their dotted path below `spec`; `null` removes a field.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -28,10 +22,7 @@ pub struct PoolChanges(pub BTreeMap<String, Value>);
 /// `workers-2` for `workers`, `workers-3` for `workers-2`.
 pub fn successor_name(old: &str) -> String {
     let numbered = old.rsplit_once('-').and_then(|(stem, number)| {
-        Some(format!(
-            "{stem}-{}",
-            number.parse::<u16>().ok()?.checked_add(1)?
-        ))
+        Some(format!("{stem}-{}", number.parse::<u16>().ok()?.checked_add(1)?))
     });
     numbered.unwrap_or_else(|| format!("{old}-2"))
 }
@@ -59,11 +50,7 @@ impl PoolChanges {
         let differs = |(path, value): &(&String, &Value)| {
             !contains(spec.pointer(&pointer(path)).unwrap_or(&Value::Null), value)
         };
-        self.0
-            .iter()
-            .filter(differs)
-            .map(|(path, _)| path.as_str())
-            .collect()
+        self.0.iter().filter(differs).map(|(path, _)| path.as_str()).collect()
     }
 
     /// The manifest of the new pool, or why there can be none.
@@ -102,13 +89,8 @@ impl PoolChanges {
         let is_within =
             |inner: &str, outer: &str| format!("{inner}.").starts_with(&format!("{outer}."));
         for path in self.0.keys() {
-            if FIXED
-                .iter()
-                .any(|fixed| is_within(path, fixed) || is_within(fixed, path))
-            {
-                return Err(format!(
-                    "spec.{path} can't differ in the new pool; leave it out"
-                ));
+            if FIXED.iter().any(|fixed| is_within(path, fixed) || is_within(fixed, path)) {
+                return Err(format!("spec.{path} can't differ in the new pool; leave it out"));
             }
         }
         let platform = spec["platform"]["type"].as_str().unwrap_or_default();
@@ -138,9 +120,9 @@ impl PoolChanges {
 
 fn contains(found: &Value, wanted: &Value) -> bool {
     match (found, wanted) {
-        (Value::Object(_), Value::Object(fields)) => fields
-            .iter()
-            .all(|(key, value)| contains(&found[key], value)),
+        (Value::Object(_), Value::Object(fields)) => {
+            fields.iter().all(|(key, value)| contains(&found[key], value))
+        }
         _ => found == wanted,
     }
 }

@@ -49,11 +49,7 @@ impl DrainHostedNodes {
         let mut reasons = Vec::new();
         let mut bare = Vec::new();
         let mut stranded = Vec::new();
-        for node in self
-            .nodes
-            .iter()
-            .filter_map(|name| guest.node(name.as_str()))
-        {
+        for node in self.nodes.iter().filter_map(|name| guest.node(name.as_str())) {
             let name = node.name();
             if !node.spec.unschedulable {
                 // Its pods would come back. The run keeps the cordon, and restores it.
@@ -63,11 +59,7 @@ impl DrainHostedNodes {
             let pods = pods_on(&guest.api, name).await?;
             let (movable, fixed): (Vec<Pod>, Vec<Pod>) =
                 pods.into_iter().partition(Pod::has_controller);
-            bare.extend(
-                fixed
-                    .iter()
-                    .map(|pod| format!("{}/{}", pod.namespace_name(), pod.name())),
-            );
+            bare.extend(fixed.iter().map(|pod| format!("{}/{}", pod.namespace_name(), pod.name())));
             for pod in &movable {
                 if pod.metadata.deletion_timestamp.is_none() {
                     evict(&guest.api, pod).await?;
@@ -79,9 +71,7 @@ impl DrainHostedNodes {
                 && !movable.is_empty()
             {
                 let pods = count(movable.len(), "evicted pod");
-                stranded.push(format!(
-                    " ({silent}, and keeps {pods} until its machine goes)"
-                ));
+                stranded.push(format!(" ({silent}, and keeps {pods} until its machine goes)"));
             }
         }
         Ok(Verdict::from_reasons(reasons, || {
@@ -149,10 +139,7 @@ mod tests {
     #[test]
     fn the_pods_left_are_read_as_released() {
         let result = format!("drained{EXCEPT}{}", list::and_more(&["a/b", "a/c"], 10));
-        assert_eq!(
-            result,
-            "drained, except for pods that no controller would recreate: a/b, a/c"
-        );
+        assert_eq!(result, "drained, except for pods that no controller would recreate: a/b, a/c");
         assert!(DrainHostedNodes::pods_left(&result).eq(["a/b", "a/c"]));
     }
 }

@@ -40,9 +40,7 @@ pub struct CreateNodePool {
 
 impl CreateNodePool {
     fn name(&self) -> &str {
-        self.manifest["metadata"]["name"]
-            .as_str()
-            .unwrap_or_default()
+        self.manifest["metadata"]["name"].as_str().unwrap_or_default()
     }
 }
 
@@ -74,9 +72,7 @@ impl ClusterActivity for CreateNodePool {
         let name = self.name();
         let read = || management.get_value(NodePool::RESOURCE, Some(namespace), name);
         if read().await?.is_none() {
-            management
-                .create::<NodePool>(Some(namespace), &self.manifest)
-                .await?;
+            management.create::<NodePool>(Some(namespace), &self.manifest).await?;
         }
         let pool = read().await?.unwrap_or_default();
         let replaced = |pool: &Value| pool["metadata"]["annotations"][REPLACES].clone();
@@ -235,9 +231,8 @@ impl AwaitNodePoolGone {
     async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
         let cluster = &self.cluster;
         let management = cluster.management(world).await?;
-        let found: Option<NodePool> = management
-            .get(Some(&cluster.name.namespace), &self.pool)
-            .await?;
+        let found: Option<NodePool> =
+            management.get(Some(&cluster.name.namespace), &self.pool).await?;
         let Some(pool) = found.filter(|pool| pool.uid_text() == self.uid) else {
             let evidence = format!("node pool {} and its machines are gone", self.pool);
             return Ok(Verdict::Met { evidence });
@@ -245,15 +240,9 @@ impl AwaitNodePoolGone {
         let hosted = cluster.read(&management).await?;
         let guest = GuestState::read(&management, &hosted, true).await;
         let machines = read_machines(cluster, &management, Some(&self.pool)).await?;
-        let causes = MachineCauses::read(
-            cluster,
-            &hosted,
-            &management,
-            guest.objects(),
-            &pool,
-            &machines,
-        )
-        .await;
+        let causes =
+            MachineCauses::read(cluster, &hosted, &management, guest.objects(), &pool, &machines)
+                .await;
         let mut reasons = vec![about_pool(cluster, &self.pool, "is being deleted")];
         for machine in &machines {
             reasons.push(causes.leaving(guest.objects(), machine).await);
@@ -311,11 +300,7 @@ mod tests {
         let evicted: Pod =
             view(json!({"metadata": {"ownerReferences": [owner], "deletionTimestamp": ago(9)}}));
         let status = json!({"conditions": [condition("Ready", "Unknown", "", 9)]});
-        let silent = || {
-            Some(view(
-                json!({"spec": {"unschedulable": true}, "status": status}),
-            ))
-        };
+        let silent = || Some(view(json!({"spec": {"unschedulable": true}, "status": status})));
         let cases: [(Option<Node>, Vec<Pod>, bool); 9] = [
             (silent(), vec![evicted.clone()], true),
             (silent(), vec![movable.clone()], false),
@@ -328,11 +313,7 @@ mod tests {
             (None, vec![movable], false),
         ];
         for (node, pods, expected) in cases {
-            assert_eq!(
-                is_drained(node.as_ref(), &pods),
-                expected,
-                "{node:?} {pods:?}"
-            );
+            assert_eq!(is_drained(node.as_ref(), &pods), expected, "{node:?} {pods:?}");
         }
     }
 }

@@ -41,10 +41,7 @@ pub(super) enum Balancer {
 }
 
 fn text(value: &Value) -> Option<String> {
-    value
-        .as_str()
-        .filter(|text| !text.is_empty())
-        .map(str::to_owned)
+    value.as_str().filter(|text| !text.is_empty()).map(str::to_owned)
 }
 
 impl BalancedApi {
@@ -124,9 +121,9 @@ impl BalancedApi {
                     .look(format!("{oc} describe service {SERVICE}")),
             ),
             (Balancer::At(now), _) if now == before => met(format!("the API is at {now} again")),
-            (Balancer::At(now), Some(name)) => met(format!(
-                "the API has moved from {before} to {now}, so {name} must lead there"
-            )),
+            (Balancer::At(now), Some(name)) => {
+                met(format!("the API has moved from {before} to {now}, so {name} must lead there"))
+            }
             (Balancer::At(now), None) => Verdict::Failed {
                 code: "address-changed",
                 message: format!(
@@ -181,10 +178,7 @@ impl ClusterActivity for AwaitApiAddress {
     }
 
     fn assumed(&self) -> Option<ApiAddress> {
-        Some(ApiAddress {
-            evidence: ASSUMED.to_owned(),
-            has_moved: false,
-        })
+        Some(ApiAddress { evidence: ASSUMED.to_owned(), has_moved: false })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -209,9 +203,6 @@ impl ClusterActivity for AwaitApiAddress {
         let api = self.read(cx.world()).await?;
         let addresses = self.called.as_deref().zip(api.called());
         let has_moved = addresses.is_some_and(|(before, now)| before != now);
-        Ok(ApiAddress {
-            evidence,
-            has_moved,
-        })
+        Ok(ApiAddress { evidence, has_moved })
     }
 }

@@ -50,9 +50,7 @@ impl CheckRestore {
         let mut facts = RestoreFacts {
             objects: remains(management, cluster).await?,
             deployments: kinds::owned(management, cluster, DEPLOYMENTS).await?,
-            updates: history
-                .filter_map(|one| Some((one.version, one.started_time?)))
-                .collect(),
+            updates: history.filter_map(|one| Some((one.version, one.started_time?))).collect(),
             backup,
             binding: LateBinding::read(management, &tool).await?,
             tool,
@@ -89,10 +87,7 @@ impl ClusterActivity for CheckRestore {
     type Output = RestoreSurvey;
 
     fn summary(&self) -> String {
-        format!(
-            "check that {} can be restored from {}",
-            self.cluster, self.backup
-        )
+        format!("check that {} can be restored from {}", self.cluster, self.backup)
     }
 
     fn permissions() -> Vec<Permission> {

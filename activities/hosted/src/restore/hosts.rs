@@ -43,11 +43,9 @@ impl BoundHosts {
         agents.retain(|agent| agent.spec["clusterDeploymentName"]["namespace"] == plane);
         let mut infra_envs = management.list_untyped(INFRA_ENVS, Some(namespace)).await?;
         infra_envs.retain(|infra_env| {
-            agents.iter().any(|agent| {
-                agent
-                    .label(INFRA_ENV)
-                    .is_none_or(|of| of == infra_env.name())
-            })
+            agents
+                .iter()
+                .any(|agent| agent.label(INFRA_ENV).is_none_or(|of| of == infra_env.name()))
         });
         let inside = kinds::owned(management, cluster, INFRA_ENVS).await?;
         Ok(Some(Self {
@@ -93,10 +91,7 @@ impl BoundHosts {
             Some(of) if of.is_null() || *of == agent.spec["clusterDeploymentName"] => return None,
             Some(_) => "has an InfraEnv whose clusterRef names another cluster".to_owned(),
         };
-        Some(format!(
-            "agent {} {why}, so deleting the source would unbind it",
-            agent.name()
-        ))
+        Some(format!("agent {} {why}, so deleting the source would unbind it", agent.name()))
     }
 
     /// A move deletes the ClusterDeployment that binds the hosts. A restore keeps it.
@@ -110,10 +105,7 @@ impl BoundHosts {
                     .to_owned(),
             ]);
         }
-        let unlabelled = self
-            .agents
-            .iter()
-            .filter(|one| one.label("agentMachineRef").is_none());
+        let unlabelled = self.agents.iter().filter(|one| one.label("agentMachineRef").is_none());
         findings.block(unlabelled.map(|agent| {
             format!(
                 "agent {} lacks the label agentMachineRef, by which its machine finds it again",
@@ -125,10 +117,7 @@ impl BoundHosts {
             count(self.agents.len(), "agent"),
             self.namespace
         ));
-        let remedy = format!(
-            "see `oc -n {} get infraenvs,agents --show-labels`",
-            self.namespace
-        );
+        let remedy = format!("see `oc -n {} get infraenvs,agents --show-labels`", self.namespace);
         checks::AGENTS_SEPARATE.judge(findings, &remedy)
     }
 }

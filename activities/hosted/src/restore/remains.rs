@@ -18,15 +18,8 @@ use crate::state::is_paused;
 use crate::target::HostedRef;
 
 /// Velero does not replace these if they exist.
-const IN_PLANE: [ObjectKind; 7] = [
-    MACHINES,
-    MACHINE_SETS,
-    MACHINE_DEPLOYMENTS,
-    CAPI_CLUSTERS,
-    CONTROL_PLANES,
-    PODS,
-    CLAIMS,
-];
+const IN_PLANE: [ObjectKind; 7] =
+    [MACHINES, MACHINE_SETS, MACHINE_DEPLOYMENTS, CAPI_CLUSTERS, CONTROL_PLANES, PODS, CLAIMS];
 const IN_NAMESPACE: [ObjectKind; 2] = [NODE_POOLS, HOSTED_CLUSTERS];
 
 /// Ending an instance takes a few minutes.
@@ -51,20 +44,11 @@ pub(super) async fn remains(
     management: &Cluster,
     cluster: &HostedRef,
 ) -> Result<Remains, ActivityError> {
-    Remains::read(
-        management,
-        cluster,
-        &[&IN_PLANE[..], &IN_NAMESPACE].concat(),
-    )
-    .await
+    Remains::read(management, cluster, &[&IN_PLANE[..], &IN_NAMESPACE].concat()).await
 }
 
 pub(super) fn read_remains() -> Vec<Permission> {
-    [
-        grants(CONTROL_PLANE, &["list"], &IN_PLANE),
-        grants(HOSTED, &["list"], &IN_NAMESPACE),
-    ]
-    .concat()
+    [grants(CONTROL_PLANE, &["list"], &IN_PLANE), grants(HOSTED, &["list"], &IN_NAMESPACE)].concat()
 }
 
 impl Remains {
@@ -110,12 +94,7 @@ impl Remains {
         first.any(|one| !one.is_terminating()).then(|| {
             let what = format!("has not acted on the deletion of {cluster} yet");
             let look = format!("{} logs deployment/operator", cluster.oc_in("hypershift"));
-            aged(
-                Reason::waiting("the HyperShift operator", what),
-                deleted,
-                now,
-            )
-            .look(look)
+            aged(Reason::waiting("the HyperShift operator", what), deleted, now).look(look)
         })
     }
 }
@@ -173,11 +152,7 @@ impl RemovalProgress {
         let name = object.name();
         let about = |what: String| Reason::waiting(kinds::named(kind, object), what);
         if kind == CLAIMS {
-            let pod = self
-                .left
-                .of(PODS)
-                .iter()
-                .find(|pod| kinds::mounts(pod, name))?;
+            let pod = self.left.of(PODS).iter().find(|pod| kinds::mounts(pod, name))?;
             return Some(about(format!("is still used by pod {}", pod.name())));
         }
         let finalizer = object.finalizers().first()?;
@@ -200,11 +175,7 @@ impl RemovalProgress {
                 && (OBSTACLES.contains(&one.kind.as_str()) || one.reason == "DeletionFailed")
         };
         let found = object.conditions().into_iter().find(is_obstacle)?;
-        Some(about(format!(
-            "waits for {}: {}",
-            found.kind,
-            found.explanation()
-        )))
+        Some(about(format!("waits for {}: {}", found.kind, found.explanation())))
     }
 
     fn runs(&self, deployment: &str) -> bool {
@@ -217,9 +188,8 @@ impl RemovalProgress {
         let namespace = self.namespace.as_ref()?;
         let deleted = timestamp(namespace.metadata.deletion_timestamp.as_ref()?);
         let held = (namespace.conditions().iter()).filter(|one| one.status == Status::True);
-        let what: Vec<&str> = std::iter::once("is terminating")
-            .chain(held.map(Condition::explanation))
-            .collect();
+        let what: Vec<&str> =
+            std::iter::once("is terminating").chain(held.map(Condition::explanation)).collect();
         let plane = cluster.name.control_plane_namespace();
         let reason = Reason::waiting(format!("namespace {plane}"), what.join("; "));
         let look = format!("{} describe namespace {plane}", cluster.oc());
@@ -239,9 +209,7 @@ fn unexplained(kind: ObjectKind, objects: &[&UntypedObject], now: Timestamp) -> 
     let names: Vec<&str> = objects.iter().map(|one| one.name()).collect();
     names.first()?;
     let mut what = format!("not deleted yet: {}", and_more(&names, 3));
-    let deleted = objects
-        .iter()
-        .filter_map(|one| Some((deleted_at(one)?, *one)));
+    let deleted = objects.iter().filter_map(|one| Some((deleted_at(one)?, *one)));
     let Some((deleted, oldest)) = deleted.min_by_key(|(deleted, _)| *deleted) else {
         return Some(Reason::waiting(kind.plural, what));
     };

@@ -61,15 +61,10 @@ pub(super) async fn deletion_outcome(
     let management = cluster.management(world).await?;
     let found = kinds::find_hosted(&management, cluster).await?;
     if found.is_some_and(|found| found.uid() == uid && !found.is_terminating()) {
-        return Ok(OutcomeCheck::DidNotHappen(format!(
-            "{cluster} still has uid {uid}"
-        )));
+        return Ok(OutcomeCheck::DidNotHappen(format!("{cluster} still has uid {uid}")));
     }
     let evidence = format!("{cluster} with uid {uid} is deleted");
-    Ok(OutcomeCheck::Happened {
-        output: evidence.clone(),
-        evidence,
-    })
+    Ok(OutcomeCheck::Happened { output: evidence.clone(), evidence })
 }
 
 /// Deletes a HostedCluster. The operator then destroys its machines and its control plane.
@@ -144,13 +139,8 @@ impl AwaitOperatorPause {
             return Ok(Verdict::not_yet(reason));
         }
         let what = format!("does not report {} as paused yet", self.cluster);
-        let look = format!(
-            "{} get deployment operator",
-            self.cluster.oc_in("hypershift")
-        );
-        Ok(Verdict::not_yet(
-            Reason::waiting("the HyperShift operator", what).look(look),
-        ))
+        let look = format!("{} get deployment operator", self.cluster.oc_in("hypershift"));
+        Ok(Verdict::not_yet(Reason::waiting("the HyperShift operator", what).look(look)))
     }
 }
 
@@ -201,21 +191,13 @@ impl AwaitHostedRemoved {
             namespace: management.get(None, &plane).await?,
         };
         let mut reasons = progress.reasons(cluster, cx.now());
-        if progress
-            .left
-            .of(PODS)
-            .iter()
-            .any(UntypedObject::is_terminating)
-        {
+        if progress.left.of(PODS).iter().any(UntypedObject::is_terminating) {
             let pods: Vec<Pod> = management.list(&cluster.in_control_plane(None)).await?;
             let stranded = Stranded::find(cluster, &management).await;
             reasons.extend(stranded.iter().filter_map(|it| it.holding(cluster, &pods)));
         }
         Ok(Verdict::from_reasons(reasons, || {
-            format!(
-                "no pod, volume or machine object is left of {}",
-                self.cluster
-            )
+            format!("no pod, volume or machine object is left of {}", self.cluster)
         }))
     }
 }
@@ -235,13 +217,8 @@ impl ClusterActivity for AwaitHostedRemoved {
 
     fn permissions() -> Vec<Permission> {
         let deployments = grants(CONTROL_PLANE, &["list"], &[DEPLOYMENTS]);
-        [
-            read_remains(),
-            FIND_STRANDED.to_vec(),
-            deployments,
-            vec![on("get", "", "namespaces")],
-        ]
-        .concat()
+        [read_remains(), FIND_STRANDED.to_vec(), deployments, vec![on("get", "", "namespaces")]]
+            .concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {

@@ -155,10 +155,7 @@ impl ClusterActivity for CreateRestore {
                 "uid": restore.uid_text(),
             });
             let patch = Patch::Merge(json!({"metadata": {"ownerReferences": [owner]}}));
-            match management
-                .patch::<ConfigMap>(Some(OADP), &name, &patch)
-                .await
-            {
+            match management.patch::<ConfigMap>(Some(OADP), &name, &patch).await {
                 // The hosted cluster is down, and this only tidies up.
                 Err(error) if error.is_forbidden() => {
                     return Ok(format!(
@@ -194,12 +191,7 @@ impl AwaitRestore {
             let restored = self.waiting_claims(&management, &copies).await?;
             let mut reasons = vec![own];
             reasons.extend(progress::on_silent_nodes(cluster, &management, &copies).await);
-            reasons.extend(progress::of_copies(
-                cluster,
-                "datadownloads",
-                &copies,
-                &restored,
-            ));
+            reasons.extend(progress::of_copies(cluster, "datadownloads", &copies, &restored));
             return Ok(Verdict::from_reasons(reasons, String::new));
         }
         let skips = !part.shared_kinds().is_empty() && status.phase == "PartiallyFailed";
@@ -216,17 +208,11 @@ impl AwaitRestore {
         if !problems.is_empty() {
             return Ok(Verdict::Failed {
                 code: "restore-incomplete",
-                message: format!(
-                    "restore {name} failed: {}; see `{look}`",
-                    problems.join("; ")
-                ),
+                message: format!("restore {name} failed: {}; see `{look}`", problems.join("; ")),
             });
         }
         let detail = match (skips, &copies.0[..]) {
-            (true, _) => format!(
-                "; {} skipped",
-                count(status.errors as usize, "other object")
-            ),
+            (true, _) => format!("; {} skipped", count(status.errors as usize, "other object")),
             (false, []) => String::new(),
             (false, _) => format!(" with {}", copies.summary()),
         };
@@ -269,15 +255,10 @@ impl AwaitRestore {
         let mut is_back = false;
         for kind in [HOSTED_CLUSTERS, NODE_POOLS] {
             let objects = management.list_untyped(kind, Some(&name.namespace)).await?;
-            for object in objects
-                .iter()
-                .filter(|one| one.label(RESTORE_LABEL) == Some(&restore))
-            {
+            for object in objects.iter().filter(|one| one.label(RESTORE_LABEL) == Some(&restore)) {
                 let named = kinds::named(kind, object);
                 if kinds::cluster_of(object) != name.name {
-                    problems.push(format!(
-                        "it also created {named}, of another hosted cluster"
-                    ));
+                    problems.push(format!("it also created {named}, of another hosted cluster"));
                 } else if !kinds::is_paused(object) {
                     problems.push(format!("{named} is not paused"));
                 } else if kind == HOSTED_CLUSTERS {
@@ -296,18 +277,12 @@ impl AwaitRestore {
         management: &Cluster,
         hosts: &HostObjects,
     ) -> Result<Vec<String>, ActivityError> {
-        let HostObjects {
-            namespace, agents, ..
-        } = hosts;
+        let HostObjects { namespace, agents, .. } = hosts;
         let plane = self.of.cluster.name.control_plane_namespace();
         let mut found = management.list_untyped(AGENTS, Some(namespace)).await?;
         found.retain(|agent| agent.spec["clusterDeploymentName"]["namespace"] == plane);
-        let missing = agents
-            .iter()
-            .filter(|name| found.iter().all(|one| one.name() != *name));
-        Ok(missing
-            .map(|name| format!("agent {name} is missing or unbound"))
-            .collect())
+        let missing = agents.iter().filter(|name| found.iter().all(|one| one.name() != *name));
+        Ok(missing.map(|name| format!("agent {name} is missing or unbound")).collect())
     }
 
     async fn plane_problems(
@@ -317,12 +292,7 @@ impl AwaitRestore {
     ) -> Result<Vec<String>, ActivityError> {
         let cluster = &self.of.cluster;
         let hosted = kinds::require_hosted(management, cluster).await?;
-        let wanted = [
-            CONTROL_PLANES,
-            NODE_POOLS,
-            MACHINE_DEPLOYMENTS,
-            MACHINE_SETS,
-        ];
+        let wanted = [CONTROL_PLANES, NODE_POOLS, MACHINE_DEPLOYMENTS, MACHINE_SETS];
         let restored = Remains::read(management, cluster, &wanted).await?;
         let problems = copies.problems(kinds::etcd_volumes(&hosted));
         Ok([problems, missing_parts(&restored)].concat())
@@ -336,15 +306,8 @@ pub(super) fn missing_parts(restored: &Remains) -> Vec<String> {
     // A pool that failed to restore looks like a skipped one, until its machines are back.
     let sets = (restored.of(MACHINE_DEPLOYMENTS).iter()).chain(restored.of(MACHINE_SETS));
     let mut pools: BTreeSet<&str> = sets.filter_map(pool_of).collect();
-    pools.retain(|name| {
-        restored
-            .of(NODE_POOLS)
-            .iter()
-            .all(|pool| pool.name() != *name)
-    });
-    let pools = pools
-        .iter()
-        .map(|pool| format!("node pool {pool} is missing"));
+    pools.retain(|name| restored.of(NODE_POOLS).iter().all(|pool| pool.name() != *name));
+    let pools = pools.iter().map(|pool| format!("node pool {pool} is missing"));
     plane.into_iter().chain(pools).collect()
 }
 
@@ -372,13 +335,7 @@ impl ClusterActivity for AwaitRestore {
             grants(
                 CONTROL_PLANE,
                 &["list"],
-                &[
-                    CONTROL_PLANES,
-                    MACHINE_DEPLOYMENTS,
-                    MACHINE_SETS,
-                    CLAIMS,
-                    PODS,
-                ],
+                &[CONTROL_PLANES, MACHINE_DEPLOYMENTS, MACHINE_SETS, CLAIMS, PODS],
             ),
             READ_TOOL.to_vec(),
             vec![velero("get", "restores"), velero("list", "datadownloads")],
@@ -392,11 +349,7 @@ impl ClusterActivity for AwaitRestore {
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
-        if self.of.part.shared_kinds().is_empty() {
-            content::TRANSFER
-        } else {
-            Spread::RECONCILE
-        }
+        if self.of.part.shared_kinds().is_empty() { content::TRANSFER } else { Spread::RECONCILE }
     }
 
     fn limits(&self) -> ActivityOptions {

@@ -33,11 +33,9 @@ impl FindRestoreRights {
         needed.extend(match self.removal {
             HostedRemoval::Nothing => Vec::new(),
             HostedRemoval::Teardown { .. } => TearDownHosted::permissions(),
-            HostedRemoval::ByOperator { .. } => [
-                DeleteHosted::permissions(),
-                LiftDeletionPauses::permissions(),
-            ]
-            .concat(),
+            HostedRemoval::ByOperator { .. } => {
+                [DeleteHosted::permissions(), LiftDeletionPauses::permissions()].concat()
+            }
         });
         needed.retain(|one| !OPTIONAL.contains(one) && !one.is_on_secrets());
         if matches!(self.removal, HostedRemoval::ByOperator { .. }) {
@@ -53,10 +51,7 @@ impl ClusterActivity for FindRestoreRights {
     type Output = ();
 
     fn summary(&self) -> String {
-        format!(
-            "check that this login may finish the restore of {}",
-            self.cluster
-        )
+        format!("check that this login may finish the restore of {}", self.cluster)
     }
 
     /// A plan checks the rights of all its steps.

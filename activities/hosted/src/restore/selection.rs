@@ -144,10 +144,7 @@ impl RestorePart {
     /// The Restore's resource modifiers.
     pub fn modifiers(&self, cluster: &HostedName, definition: &RestoredDefinition) -> Value {
         let skip = json!({"metadata": {"labels": {SKIP_LABEL: SKIP_VALUE}}});
-        let skipped = self
-            .shared_kinds()
-            .iter()
-            .map(|kind| rule(*kind, None, &skip));
+        let skipped = self.shared_kinds().iter().map(|kind| rule(*kind, None, &skip));
         let rules: Vec<Value> = skipped.chain(self.own_rules(cluster, definition)).collect();
         json!({"version": "v1", "resourceModifierRules": rules})
     }
@@ -179,16 +176,8 @@ impl RestorePart {
                     matching("/spec/pausedUntil", HELD_UNTIL),
                 ]);
                 let mut rules = vec![
-                    rule(
-                        HOSTED_CLUSTERS,
-                        Some(("/metadata/name", &cluster.name)),
-                        &hosted,
-                    ),
-                    rule(
-                        NODE_POOLS,
-                        Some(("/spec/clusterName", &cluster.name)),
-                        &pool,
-                    ),
+                    rule(HOSTED_CLUSTERS, Some(("/metadata/name", &cluster.name)), &hosted),
+                    rule(NODE_POOLS, Some(("/spec/clusterName", &cluster.name)), &pool),
                     held,
                     unmark,
                 ];
@@ -212,11 +201,7 @@ impl RestorePart {
                 let stopped = writer_names()
                     .map(|name| rule(DEPLOYMENTS, Some(("/metadata/name", name)), &stop));
                 let paused = [
-                    rule(
-                        CONTROL_PLANES,
-                        None,
-                        &json!({"spec": {"pausedUntil": "true"}}),
-                    ),
+                    rule(CONTROL_PLANES, None, &json!({"spec": {"pausedUntil": "true"}})),
                     rule(CAPI_CLUSTERS, None, &json!({"spec": {"paused": true}})),
                 ];
                 stopped.chain(paused).collect()
@@ -240,10 +225,7 @@ fn pause_marks(cluster: &HostedName, definition: &RestoredDefinition) -> Vec<Val
         return vec![of_pools(json!({FOUND_PAUSED: null}), &[])];
     }
     // Elsewhere the nodes are new, and have all that a pause in the backup held back.
-    let in_backup = [
-        ("/spec/platform/type", "Agent"),
-        ("/spec/pausedUntil", "true"),
-    ];
+    let in_backup = [("/spec/platform/type", "Agent"), ("/spec/pausedUntil", "true")];
     let mut rules = vec![
         of_pools(json!({FOUND_PAUSED: NOT_PAUSED}), &[]),
         of_pools(json!({FOUND_PAUSED: "true"}), &in_backup),

@@ -32,19 +32,14 @@ const SAMPLES: u32 = 4;
 
 /// The operator starts nothing of a hosted cluster while one of these is false. It sets them even
 /// during a pause.
-pub(crate) const ACCEPTANCE: [&str; 3] = [
-    "SupportedHostedCluster",
-    "ValidConfiguration",
-    "ValidReleaseImage",
-];
+pub(crate) const ACCEPTANCE: [&str; 3] =
+    ["SupportedHostedCluster", "ValidConfiguration", "ValidReleaseImage"];
 
 /// Those that are false, with their messages.
 pub(crate) fn refusals(hosted: &HostedCluster) -> Vec<String> {
     let found = ACCEPTANCE.iter().filter_map(|kind| hosted.condition(kind));
     let refused = found.filter(|one| one.status == Status::False);
-    refused
-        .map(|one| format!("{} is false: {}", one.kind, one.explanation()))
-        .collect()
+    refused.map(|one| format!("{} is false: {}", one.kind, one.explanation())).collect()
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -64,11 +59,7 @@ pub(crate) struct ServingTroubles {
 
 impl AwaitHostedServing {
     async fn observe(&self, world: &Cluster) -> Result<Verdict, ActivityError> {
-        let ServingTroubles {
-            plane,
-            nodes,
-            evidence,
-        } = self.troubles(world).await?;
+        let ServingTroubles { plane, nodes, evidence } = self.troubles(world).await?;
         Ok(Verdict::from_reasons([plane, nodes].concat(), || evidence))
     }
 
@@ -86,9 +77,8 @@ impl AwaitHostedServing {
         let down: Vec<&Deployment> = deployments.iter().filter(is_down).collect();
         reasons.extend(self.stranded(&management, &down).await?);
         reasons.extend(down.iter().map(|one| {
-            Reason::waiting(format!("deployment {}", one.name()), "is not available yet").look(
-                format!("{} describe deployment {}", cluster.oc(), one.name()),
-            )
+            Reason::waiting(format!("deployment {}", one.name()), "is not available yet")
+                .look(format!("{} describe deployment {}", cluster.oc(), one.name()))
         }));
         let mut nodes: Vec<Reason> = pools.iter().filter_map(|pool| self.of_pool(pool)).collect();
         let machines = read_machines(cluster, &management, None).await?;
@@ -100,11 +90,7 @@ impl AwaitHostedServing {
             let advice = unpause_advice(cluster, pool);
             evidence.push(format!("node pool {} stays paused: {advice}", pool.name()));
         }
-        Ok(ServingTroubles {
-            plane: reasons,
-            nodes,
-            evidence: evidence.join("; "),
-        })
+        Ok(ServingTroubles { plane: reasons, nodes, evidence: evidence.join("; ") })
     }
 
     /// The silent nodes of the management cluster that keep these deployments down.
@@ -124,9 +110,7 @@ impl AwaitHostedServing {
             awaited.extend(awaited_pods(&pods, one.name(), wanted, management.time()));
         }
         let stranded = Stranded::find(cluster, management).await;
-        let holding = stranded
-            .iter()
-            .filter_map(|it| it.holding(cluster, &awaited));
+        let holding = stranded.iter().filter_map(|it| it.holding(cluster, &awaited));
         Ok(holding.collect())
     }
 
@@ -142,10 +126,7 @@ impl AwaitHostedServing {
             if health.status != Status::Unknown || health.reason != "NodeConditionsFailed" {
                 return None;
             }
-            let silent = SilentNode {
-                node: NodeName::new(machine.node()?),
-                since: health.since(),
-            };
+            let silent = SilentNode { node: NodeName::new(machine.node()?), since: health.since() };
             let mut reason = silent_reason(&self.cluster, &silent, Some(machine.name()));
             if self.pools_paused {
                 reason.remedy = Some(format!(
@@ -242,10 +223,7 @@ impl ClusterActivity for AwaitHostedServing {
         if self.pools_paused {
             return format!("wait until the nodes have followed {}", self.cluster);
         }
-        format!(
-            "wait until {} is available, with all its nodes",
-            self.cluster
-        )
+        format!("wait until {} is available, with all its nodes", self.cluster)
     }
 
     fn assumed(&self) -> Option<String> {
@@ -259,10 +237,7 @@ impl ClusterActivity for AwaitHostedServing {
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
-        Spread {
-            p50_seconds: 10 * 60,
-            p90_seconds: 30 * 60,
-        }
+        Spread { p50_seconds: 10 * 60, p90_seconds: 30 * 60 }
     }
 
     /// New machines boot in parallel.
@@ -285,10 +260,7 @@ mod tests {
 
     #[test]
     fn a_silent_node_needs_a_person_once_another_has_found_the_api() {
-        let wait = AwaitHostedServing {
-            cluster: shop(),
-            pools_paused: false,
-        };
+        let wait = AwaitHostedServing { cluster: shop(), pools_paused: false };
         let machine = |status: &str| -> CapiMachine {
             let health = condition("NodeHealthy", status, "NodeConditionsFailed", 3);
             let status = json!({"nodeRef": {"name": "n1"}, "conditions": [health]});
@@ -299,21 +271,13 @@ mod tests {
         assert_eq!(found(["True", "False"]), []);
         let reason = found(["True", "Unknown"]).remove(0);
         assert_eq!(reason.concern, Concern::Broken);
-        assert!(
-            reason
-                .remedy
-                .unwrap()
-                .ends_with("machines.cluster.x-k8s.io m1`")
-        );
+        assert!(reason.remedy.unwrap().ends_with("machines.cluster.x-k8s.io m1`"));
     }
 
     /// upstream: silent-machine-is-healthy
     #[test]
     fn each_machine_must_report_its_node_and_a_pool_without_machines_need_not() {
-        let wait = AwaitHostedServing {
-            cluster: shop(),
-            pools_paused: true,
-        };
+        let wait = AwaitHostedServing { cluster: shop(), pools_paused: true };
         let healthy = json!({"status": {"conditions": [condition("NodeHealthy", "True", "", 1)]}});
         assert!(wait.of_machine(&view(healthy)).is_none());
         assert!(wait.of_machine(&CapiMachine::default()).is_some());

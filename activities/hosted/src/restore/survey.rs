@@ -62,10 +62,8 @@ pub struct RestoreSurvey {
 impl RestoreSurvey {
     /// Whether the hosted cluster is removed or half restored, so that no working one is lost.
     pub fn is_unfinished(&self) -> bool {
-        let is_gone = matches!(
-            self.removal,
-            HostedRemoval::Nothing | HostedRemoval::Teardown { uid: None }
-        );
+        let is_gone =
+            matches!(self.removal, HostedRemoval::Nothing | HostedRemoval::Teardown { uid: None });
         is_gone || self.is_half_restored
     }
 }
@@ -154,11 +152,7 @@ impl RestoreFacts {
             let until = self.kept_pause(pool, now)?;
             Some((pool.name().to_owned(), until.to_owned()))
         };
-        self.objects
-            .of(NODE_POOLS)
-            .iter()
-            .filter_map(pause)
-            .collect()
+        self.objects.of(NODE_POOLS).iter().filter_map(pause).collect()
     }
 
     fn ends_pause(&self, now: Timestamp) -> bool {
@@ -240,10 +234,7 @@ impl RestoreFacts {
         let about = |problem: String| format!("backup {from}: {problem}");
         let problems = content::object_problems(backup, &cluster.name, self.platform());
         findings.block(problems.into_iter().map(about));
-        if !backup
-            .spec
-            .includes(&cluster.name.control_plane_namespace())
-        {
+        if !backup.spec.includes(&cluster.name.control_plane_namespace()) {
             return checks::BACKUP_CONTENT.judge(findings, &remedy);
         }
         if !backup.spec.snapshot_move_data && copies.0.is_empty() {
@@ -266,9 +257,7 @@ impl RestoreFacts {
         }
         findings.block(self.uncopied().problem().map(|problem| {
             let oc = cluster.oc();
-            about(format!(
-                "{problem}; save their data, then `{oc} delete pvc NAME`"
-            ))
+            about(format!("{problem}; save their data, then `{oc} delete pvc NAME`"))
         }));
         let expiry = backup.status.expiration;
         let too_soon = expiry.filter(|at| Timestamp::from(*at) < now.plus(SHORTEST_LIFE));
@@ -364,19 +353,11 @@ impl RestoreFacts {
             return Some("Cluster API does not run".to_owned());
         }
         let conditions = hosted.conditions();
-        let needed = [
-            "ValidOIDCConfiguration",
-            "ValidAWSIdentityProvider",
-            "Available",
-        ];
+        let needed = ["ValidOIDCConfiguration", "ValidAWSIdentityProvider", "Available"];
         let found = needed.iter().find_map(|kind| {
             (conditions.iter()).find(|one| one.kind == *kind && one.status != Status::True)
         })?;
-        Some(format!(
-            "{} is not true ({})",
-            found.kind,
-            found.explanation()
-        ))
+        Some(format!("{} is not true ({})", found.kind, found.explanation()))
     }
 
     fn stray_instances(&self) -> Vec<String> {
@@ -385,11 +366,7 @@ impl RestoreFacts {
             (!id.is_empty()).then(|| id.to_owned())
         };
         let machines = self.spares_instances().map(|_| self.objects.of(MACHINES));
-        machines
-            .into_iter()
-            .flatten()
-            .filter_map(instance)
-            .collect()
+        machines.into_iter().flatten().filter_map(instance).collect()
     }
 
     fn strays(&self) -> Option<String> {
@@ -408,8 +385,7 @@ impl RestoreFacts {
         findings.fine("nothing is paused");
         let remedy = "make sure that its machines serve no other control plane; the run's result \
                       lists any instances to terminate";
-        self.is_by_operator()
-            .then(|| checks::DELETABLE.judge(findings, remedy))
+        self.is_by_operator().then(|| checks::DELETABLE.judge(findings, remedy))
     }
 
     fn taken(&self) -> Option<DateTime<Utc>> {
@@ -432,10 +408,7 @@ impl RestoreFacts {
         };
         let machines = self.hosts.iter().flat_map(|hosts| &hosts.machines);
         let added = machines.filter(is_newer).map(|machine| {
-            format!(
-                "machine {} came later, so no pool will manage its host",
-                machine.name()
-            )
+            format!("machine {} came later, so no pool will manage its host", machine.name())
         });
         updated.into_iter().chain(added).collect()
     }
@@ -492,10 +465,8 @@ impl RestoreFacts {
 
     fn consequences(&self, now: Timestamp) -> Vec<String> {
         let taken = self.taken().map_or_else(|| "the backup".to_owned(), utc);
-        let mut lines = vec![
-            format!("Everything written to its API since {taken} is lost."),
-            self.nodes(),
-        ];
+        let mut lines =
+            vec![format!("Everything written to its API since {taken} is lost."), self.nodes()];
         if self.platform() != "Agent" {
             lines.push(
                 "From OpenShift 4.20 on, unless it is on Agent, HyperShift will probably delete the \
@@ -517,10 +488,7 @@ impl RestoreFacts {
             self.strays(),
             self.api.as_ref().map(BalancedApi::consequence),
         ];
-        let notes = self
-            .changes()
-            .into_iter()
-            .chain(notes.into_iter().flatten());
+        let notes = self.changes().into_iter().chain(notes.into_iter().flatten());
         lines.extend(notes.map(|note| format!("Note: {note}.")));
         if !self.neighbours.is_empty() {
             lines.push(format!("Not touched: {}.", self.neighbours.join(", ")));

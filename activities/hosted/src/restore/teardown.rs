@@ -71,13 +71,7 @@ fn deployment(name: &str) -> PlaneWorkload {
 /// Dependents come before their owners, so that no deletion cascades to an object with finalizers.
 fn stripped_kinds() -> Vec<ObjectKind> {
     let pools = [MACHINES, MACHINE_SETS, MACHINE_DEPLOYMENTS];
-    let plane = [
-        ENDPOINT_SERVICES,
-        DEPLOYMENTS,
-        STATEFUL_SETS,
-        CONTROL_PLANES,
-        CAPI_CLUSTERS,
-    ];
+    let plane = [ENDPOINT_SERVICES, DEPLOYMENTS, STATEFUL_SETS, CONTROL_PLANES, CAPI_CLUSTERS];
     [&PLATFORM_MACHINES[..], &pools, &PLATFORM_CLUSTERS, &plane].concat()
 }
 
@@ -147,10 +141,7 @@ impl TearDownHosted {
             );
             return Err(ActivityError::permanent("unpaused", message));
         }
-        let stopped = AwaitPlaneStopped {
-            cluster: cluster.clone(),
-            workloads: controllers(),
-        };
+        let stopped = AwaitPlaneStopped { cluster: cluster.clone(), workloads: controllers() };
         match stopped.observe(world).await? {
             Verdict::Met { .. } => Ok(()),
             Verdict::Failed { code, message } => Err(ActivityError::permanent(code, message)),
@@ -179,9 +170,7 @@ impl TearDownHosted {
         }));
         for object in kinds::owned(management, &self.cluster, CLUSTER_DEPLOYMENTS).await? {
             if !is_preserved(&object) {
-                management
-                    .patch_untyped(CLUSTER_DEPLOYMENTS, &object, &preserve)
-                    .await?;
+                management.patch_untyped(CLUSTER_DEPLOYMENTS, &object, &preserve).await?;
             }
         }
         Ok(())
@@ -197,9 +186,7 @@ impl TearDownHosted {
         keep_finalizers(management, HOSTED_CLUSTERS, hosted, &kept).await?;
         if self.keeps_namespace && hosted.annotation(KEEP_NAMESPACE) != Some("true") {
             let keep = Patch::Merge(json!({"metadata": {"annotations": {KEEP_NAMESPACE: "true"}}}));
-            management
-                .patch_untyped(HOSTED_CLUSTERS, hosted, &keep)
-                .await?;
+            management.patch_untyped(HOSTED_CLUSTERS, hosted, &keep).await?;
         }
         Ok(())
     }
@@ -220,10 +207,7 @@ impl TearDownHosted {
     async fn backups_ended(&self, management: &Cluster) -> Result<Verdict, ActivityError> {
         let cluster = &self.cluster;
         let mut backups = Vec::new();
-        if !kinds::owned(management, cluster, CLUSTER_DEPLOYMENTS)
-            .await?
-            .is_empty()
-        {
+        if !kinds::owned(management, cluster, CLUSTER_DEPLOYMENTS).await?.is_empty() {
             backups = running_backups(management, cluster).await?;
         }
         let reason = |backup| {
@@ -231,10 +215,7 @@ impl TearDownHosted {
             Reason::waiting(format!("backup {backup}"), what)
                 .look(format!("{} get backups.velero.io", cluster.oc_in(OADP)))
         };
-        Ok(Verdict::from_reasons(
-            backups.iter().map(reason).collect(),
-            String::new,
-        ))
+        Ok(Verdict::from_reasons(backups.iter().map(reason).collect(), String::new))
     }
 
     /// Reads the protections again. The next attempt sets what is missing.
@@ -276,10 +257,7 @@ async fn postpone_if_stopped(cx: &ActivityContext<Cluster>) -> Result<(), Activi
     let run = cx.attempt().run;
     let now = cx.world().time();
     let stops = lease::read_stops(cx.world()).await?.stops;
-    if stops
-        .iter()
-        .any(|stop| stop.freezes_at(now) || stop.pauses(run) || stop.ends(run))
-    {
+    if stops.iter().any(|stop| stop.freezes_at(now) || stop.pauses(run) || stop.ends(run)) {
         let why = "a stop has come before the deletions";
         return Err(ActivityError::transient(ActivityError::POSTPONED, why));
     }
@@ -326,23 +304,15 @@ async fn keep_finalizers(
 impl ClusterActivity for TearDownHosted {
     card!("tear-down-hosted-cluster", Irreversible);
     const PLANNING: Planning<Self> = Planning::Assume;
-    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
-        .marks(&[WorkMark::Begins(Harm::HostedRestore)])
-        .changes(|step| {
+    const MEANING: Meaning<Self> =
+        Meaning::<Self>::NONE.marks(&[WorkMark::Begins(Harm::HostedRestore)]).changes(|step| {
             let plane = step.cluster.name.control_plane_namespace();
-            vec![ObjectPart::of::<Deployment>(
-                Some(&plane),
-                premises::OPERATOR,
-                "",
-            )]
+            vec![ObjectPart::of::<Deployment>(Some(&plane), premises::OPERATOR, "")]
         });
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "delete hosted cluster {}, but not its machines",
-            self.cluster
-        )
+        format!("delete hosted cluster {}, but not its machines", self.cluster)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -371,17 +341,9 @@ impl ClusterActivity for TearDownHosted {
 
     fn permissions() -> Vec<Permission> {
         [
-            grants(
-                CONTROL_PLANE,
-                &["list", "patch", "delete"],
-                &stripped_kinds(),
-            ),
+            grants(CONTROL_PLANE, &["list", "patch", "delete"], &stripped_kinds()),
             // None is deleted, but OpenShift asks for that right before it removes an owner.
-            grants(
-                CONTROL_PLANE,
-                &["list", "patch", "delete"],
-                &[CLUSTER_DEPLOYMENTS],
-            ),
+            grants(CONTROL_PLANE, &["list", "patch", "delete"], &[CLUSTER_DEPLOYMENTS]),
             grants(CONTROL_PLANE, &["list", "delete"], &[CLAIMS, JOBS, PODS]),
             grants(HOSTED, &["list", "delete"], &[NODE_POOLS]),
             grants(HOSTED, &["list", "patch", "delete"], &[HOSTED_CLUSTERS]),

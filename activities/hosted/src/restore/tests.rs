@@ -24,12 +24,7 @@ use crate::backup::tests::{
 };
 
 fn left(objects: impl IntoIterator<Item = (ObjectKind, UntypedObject)>) -> Remains {
-    Remains(
-        objects
-            .into_iter()
-            .map(|(kind, one)| (kind, vec![one]))
-            .collect(),
-    )
+    Remains(objects.into_iter().map(|(kind, one)| (kind, vec![one])).collect())
 }
 
 fn hosted(platform: &str, mut rest: Value) -> (ObjectKind, UntypedObject) {
@@ -88,9 +83,7 @@ fn survey(facts: &RestoreFacts) -> RestoreSurvey {
 
 fn verdict(survey: &RestoreSurvey, number: &str) -> Option<CheckVerdict> {
     let mut checks = survey.findings.checks.iter();
-    checks
-        .find(|one| one.number == number)
-        .map(|one| one.verdict)
+    checks.find(|one| one.number == number).map(|one| one.verdict)
 }
 
 #[test]
@@ -123,10 +116,7 @@ fn a_backup_whose_snapshots_were_not_moved_is_refused_with_that_setting() {
         let found = survey(&facts);
         assert_eq!(verdict(&found, "P54"), Some(Block));
         let mut evidence = found.findings.checks.iter().flat_map(|it| &it.evidence);
-        assert_eq!(
-            evidence.any(|it| it.contains("snapshotMoveData")),
-            !is_moved
-        );
+        assert_eq!(evidence.any(|it| it.contains("snapshotMoveData")), !is_moved);
     }
 }
 
@@ -142,13 +132,7 @@ fn an_older_claim_without_a_copy_blocks_and_a_newer_one_is_named() {
         assert_eq!(verdict(&found, "P54"), Some(content), "{name} {created}");
         assert_eq!(verdict(&found, "P43"), Some(age), "{name} {created}");
         assert_eq!(found.lost_claims == [name], lost);
-        assert_eq!(
-            found
-                .consequences
-                .concat()
-                .contains("claims orders are newer"),
-            lost
-        );
+        assert_eq!(found.consequences.concat().contains("claims orders are newer"), lost);
     }
 }
 
@@ -163,18 +147,10 @@ fn a_claim_that_gets_no_pod_needs_the_node_agents_setting() {
         let mut facts = facts([]);
         facts.binding = binding;
         for copy in &mut facts.backup.as_mut().unwrap().1.0 {
-            let class = if copy.claim == "copied" {
-                of_workload
-            } else {
-                of_etcd
-            };
+            let class = if copy.claim == "copied" { of_workload } else { of_etcd };
             copy.class = class.to_owned();
         }
-        assert_eq!(
-            verdict(&survey(&facts), "P53"),
-            Some(expected),
-            "{of_etcd} {of_workload}"
-        );
+        assert_eq!(verdict(&survey(&facts), "P53"), Some(expected), "{of_etcd} {of_workload}");
     }
 }
 
@@ -223,23 +199,13 @@ fn instances_are_listed_if_the_provider_may_not_end_them() {
         ("AWS", "Available", "False", 1, true),
         ("KubeVirt", "Available", "False", 1, false),
     ] {
-        let machine = object(
-            "a",
-            json!({"spec": {"providerID": "aws:///us-east-2a/i-0abc"}}),
-        );
+        let machine = object("a", json!({"spec": {"providerID": "aws:///us-east-2a/i-0abc"}}));
         let hosted = hosted(platform, with_condition(kind, status));
         let mut facts = facts([hosted, (MACHINES, machine)]);
         facts.deployments = cluster_api(replicas);
         let found = survey(&facts);
-        assert_eq!(
-            found.stray_instances == ["i-0abc"],
-            are_listed,
-            "{kind} {status}"
-        );
-        assert_eq!(
-            found.consequences.concat().contains("by hand: i-0abc"),
-            are_listed
-        );
+        assert_eq!(found.stray_instances == ["i-0abc"], are_listed, "{kind} {status}");
+        assert_eq!(found.consequences.concat().contains("by hand: i-0abc"), are_listed);
     }
 }
 
@@ -254,11 +220,7 @@ fn only_the_approved_hosted_cluster_is_deleted() {
         (Some(json!({})), None, Err(())),
     ] {
         let decided = to_delete(&shop(), found.map(|rest| object("shop", rest)), uid);
-        assert_eq!(
-            decided.map(|one| one.is_some()).map_err(drop),
-            expected,
-            "{uid:?}"
-        );
+        assert_eq!(decided.map(|one| one.is_some()).map_err(drop), expected, "{uid:?}");
     }
 }
 
@@ -278,11 +240,7 @@ fn a_teardown_deletes_nothing_whose_protection_has_lapsed() {
         (true, kept(), json!({}), "lost preserveOnDelete"),
         (true, kept(), owned, "lost preserveOnDelete"),
     ] {
-        let teardown = TearDownHosted {
-            cluster: shop(),
-            uid: None,
-            keeps_namespace,
-        };
+        let teardown = TearDownHosted { cluster: shop(), uid: None, keeps_namespace };
         let lapse = teardown.lapse(&object("shop", hosted), &[object("shop", deployment)]);
         assert_finds(&lapse.unwrap_or_default(), expected);
     }
@@ -294,11 +252,7 @@ fn a_move_needs_the_infra_env_by_which_each_host_is_preserved() {
     for (label, reference, expected) in [
         ("hosts", Value::Null, Pass),
         ("hosts", ours(), Pass),
-        (
-            "hosts",
-            json!({"name": "lab", "namespace": "clusters-lab"}),
-            Block,
-        ),
+        ("hosts", json!({"name": "lab", "namespace": "clusters-lab"}), Block),
         ("gone", Value::Null, Block),
     ] {
         let labels = json!({"agentMachineRef": "a", "infraenvs.agent-install.openshift.io": label});
@@ -317,88 +271,19 @@ fn nothing_is_unpaused_before_the_operator_is_deleting_it() {
     let held = || json!({"spec": {"paused": true}});
     let gone = || deleted(json!({}));
     for (uid, owner, pool, capi, lifts, expected) in [
-        (
-            "shop",
-            paused(),
-            gone(),
-            deleted(held()),
-            false,
-            "not the one that this run deleted",
-        ),
-        (
-            "another",
-            gone(),
-            gone(),
-            deleted(held()),
-            false,
-            "not the one that this run deleted",
-        ),
-        (
-            "shop",
-            gone(),
-            gone(),
-            held(),
-            false,
-            "has not acted on the deletion",
-        ),
-        (
-            "shop",
-            gone(),
-            paused(),
-            deleted(held()),
-            false,
-            "has not acted on the deletion",
-        ),
-        (
-            "shop",
-            deleted(paused()),
-            gone(),
-            json!({}),
-            false,
-            "has not acted on the deletion",
-        ),
-        (
-            "shop",
-            gone(),
-            gone(),
-            deleted(held()),
-            true,
-            "cluster/a is being unpaused",
-        ),
-        (
-            "shop",
-            gone(),
-            gone(),
-            deleted(annotated(CAPI_PAUSED)),
-            true,
-            "is being unpaused",
-        ),
-        (
-            "shop",
-            deleted(paused()),
-            gone(),
-            gone(),
-            false,
-            "no pause holds up",
-        ),
-        (
-            "shop",
-            gone(),
-            json!({}),
-            json!({}),
-            false,
-            "no pause holds up",
-        ),
+        ("shop", paused(), gone(), deleted(held()), false, "not the one that this run deleted"),
+        ("another", gone(), gone(), deleted(held()), false, "not the one that this run deleted"),
+        ("shop", gone(), gone(), held(), false, "has not acted on the deletion"),
+        ("shop", gone(), paused(), deleted(held()), false, "has not acted on the deletion"),
+        ("shop", deleted(paused()), gone(), json!({}), false, "has not acted on the deletion"),
+        ("shop", gone(), gone(), deleted(held()), true, "cluster/a is being unpaused"),
+        ("shop", gone(), gone(), deleted(annotated(CAPI_PAUSED)), true, "is being unpaused"),
+        ("shop", deleted(paused()), gone(), gone(), false, "no pause holds up"),
+        ("shop", gone(), json!({}), json!({}), false, "no pause holds up"),
     ] {
-        let parts = [
-            (NODE_POOLS, object("a", pool)),
-            (CAPI_CLUSTERS, object("a", capi)),
-        ];
+        let parts = [(NODE_POOLS, object("a", pool)), (CAPI_CLUSTERS, object("a", capi))];
         let left = left(parts.into_iter().chain([hosted("AWS", owner)]));
-        let step = LiftDeletionPauses {
-            cluster: shop(),
-            uid: uid.to_owned(),
-        };
+        let step = LiftDeletionPauses { cluster: shop(), uid: uid.to_owned() };
         let (lifted, verdict) = step.decide(&left, now());
         assert_finds(&verdict.to_string(), expected);
         assert_eq!(!lifted.is_empty(), lifts, "{verdict}");
@@ -417,36 +302,16 @@ fn a_deletion_names_what_holds_it() {
             1,
             "slow: machines not deleted yet: a; held by example.com/hold",
         ),
-        (
-            MACHINES,
-            deleted(json!({})),
-            0,
-            "but cluster-api does not run",
-        ),
-        (
-            MACHINES,
-            draining,
-            1,
-            "machine/a waits for VolumeDetachSucceeded: why",
-        ),
+        (MACHINES, deleted(json!({})), 0, "but cluster-api does not run"),
+        (MACHINES, draining, 1, "machine/a waits for VolumeDetachSucceeded: why"),
         (
             MACHINE_DEPLOYMENTS,
             deleted(annotated(CAPI_PAUSED)),
             1,
             "!! machinedeployment/a is paused",
         ),
-        (
-            CAPI_CLUSTERS,
-            deleted(json!({"spec": {"paused": true}})),
-            1,
-            "!! cluster/a is paused",
-        ),
-        (
-            CONTROL_PLANES,
-            deleted(json!({})),
-            1,
-            "but control-plane-operator does not run",
-        ),
+        (CAPI_CLUSTERS, deleted(json!({"spec": {"paused": true}})), 1, "!! cluster/a is paused"),
+        (CONTROL_PLANES, deleted(json!({})), 1, "but control-plane-operator does not run"),
         (CLAIMS, deleted(json!({})), 1, "is still used by pod user"),
         (PODS, on_node, 1, "node w1 has not stopped a"),
     ] {
@@ -464,10 +329,7 @@ fn a_deletion_names_what_holds_it() {
     let held = deleted(with_condition("NamespaceFinalizersRemaining", "True"));
     progress.namespace = Some(parsed(held));
     let reason = progress.reasons(&shop(), now()).remove(0);
-    assert_finds(
-        &reason.to_string(),
-        "namespace clusters-shop is terminating; why",
-    );
+    assert_finds(&reason.to_string(), "namespace clusters-shop is terminating; why");
 }
 
 #[test]
@@ -475,48 +337,12 @@ fn hosts_are_not_left_with_an_address_that_is_gone() {
     let at = |address: &str| Balancer::At(address.to_owned());
     for (name, endpoint, called, balancer, expected) in [
         (None, None, Some("old"), at("old"), "is at old again"),
-        (
-            None,
-            None,
-            Some("old"),
-            at("new"),
-            "is now at new, but its hosts call old",
-        ),
-        (
-            None,
-            Some("old"),
-            None,
-            at("new"),
-            "is now at new, but its hosts call old",
-        ),
-        (
-            None,
-            None,
-            Some("old"),
-            Balancer::Pending,
-            "has no load balancer yet",
-        ),
-        (
-            None,
-            None,
-            Some("old"),
-            Balancer::Unknown,
-            "was not compared",
-        ),
-        (
-            Some("api"),
-            Some("api"),
-            Some("old"),
-            at("new"),
-            "so api must lead there",
-        ),
-        (
-            Some("api"),
-            Some("api"),
-            None,
-            Balancer::Unknown,
-            "no host is known",
-        ),
+        (None, None, Some("old"), at("new"), "is now at new, but its hosts call old"),
+        (None, Some("old"), None, at("new"), "is now at new, but its hosts call old"),
+        (None, None, Some("old"), Balancer::Pending, "has no load balancer yet"),
+        (None, None, Some("old"), Balancer::Unknown, "was not compared"),
+        (Some("api"), Some("api"), Some("old"), at("new"), "so api must lead there"),
+        (Some("api"), Some("api"), None, Balancer::Unknown, "no host is known"),
     ] {
         let api = BalancedApi {
             is_on_agent: true,
@@ -535,18 +361,12 @@ fn hosts_are_not_left_with_an_address_that_is_gone() {
 fn a_restore_needs_the_control_plane_and_the_pool_of_each_machine_group() {
     let of_pool = json!({"annotations": {"hypershift.openshift.io/nodePool": "clusters/a"}});
     let parts = [
-        (
-            MACHINE_DEPLOYMENTS,
-            object("a", json!({"metadata": of_pool})),
-        ),
+        (MACHINE_DEPLOYMENTS, object("a", json!({"metadata": of_pool}))),
         (CONTROL_PLANES, object("shop", json!({}))),
         (NODE_POOLS, object("a", json!({}))),
     ];
-    for (restored, expected) in [
-        (3, ""),
-        (2, "node pool a is missing"),
-        (0, "HostedControlPlane"),
-    ] {
+    for (restored, expected) in [(3, ""), (2, "node pool a is missing"), (0, "HostedControlPlane")]
+    {
         let missing = missing_parts(&left(parts[..restored].to_vec()));
         assert_finds(&missing.concat(), expected);
     }
@@ -555,16 +375,11 @@ fn a_restore_needs_the_control_plane_and_the_pool_of_each_machine_group() {
 #[test]
 fn the_plugins_mark_is_removed_only_where_the_nodes_survive() {
     for (is_moved, needs_agent) in [(true, false), (false, true)] {
-        let definition = RestoredDefinition {
-            is_moved,
-            ..RestoredDefinition::default()
-        };
+        let definition = RestoredDefinition { is_moved, ..RestoredDefinition::default() };
         let modifiers = RestorePart::Cluster.modifiers(&shop().name, &definition);
         let rules = modifiers["resourceModifierRules"].as_array().unwrap();
         let mut rules = rules.iter().map(Value::to_string);
-        let rule = rules
-            .find(|rule| rule.contains("restored-from-backup"))
-            .unwrap();
+        let rule = rules.find(|rule| rule.contains("restored-from-backup")).unwrap();
         assert_eq!(rule.contains("Agent"), needs_agent, "{rule}");
         assert_finds(&rule, "shop");
     }

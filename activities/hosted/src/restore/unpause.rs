@@ -63,9 +63,7 @@ impl LiftDeletionPauses {
         if let Some(idle) = idle.filter(|_| !left.paused(now).is_empty()) {
             return (Vec::new(), Verdict::not_yet(idle));
         }
-        let paused = left
-            .all()
-            .filter(|(kind, one)| kinds::is_capi_paused(*kind, one));
+        let paused = left.all().filter(|(kind, one)| kinds::is_capi_paused(*kind, one));
         let paused: Vec<_> = paused.collect();
         let reasons = (paused.iter())
             .map(|(kind, one)| Reason::waiting(kinds::named(*kind, one), "is being unpaused"));
@@ -85,9 +83,7 @@ impl LiftDeletionPauses {
             if kind == CAPI_CLUSTERS {
                 patch["spec"] = json!({"paused": false});
             }
-            management
-                .patch_untyped(kind, object, &Patch::Merge(patch))
-                .await?;
+            management.patch_untyped(kind, object, &Patch::Merge(patch)).await?;
         }
         Ok(verdict)
     }
@@ -99,10 +95,7 @@ impl ClusterActivity for LiftDeletionPauses {
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "lift any pause that holds up the deletion of {}",
-            self.cluster
-        )
+        format!("lift any pause that holds up the deletion of {}", self.cluster)
     }
 
     fn requests(&self) -> Vec<String> {

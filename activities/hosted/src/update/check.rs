@@ -90,10 +90,7 @@ impl ClusterActivity for CheckHostedUpdate {
     type Output = UpdateFindings;
 
     fn summary(&self) -> String {
-        format!(
-            "check whether {} is ready for the update to {}",
-            self.cluster, self.query.to
-        )
+        format!("check whether {} is ready for the update to {}", self.cluster, self.query.to)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -153,15 +150,8 @@ impl ClusterActivity for CheckHostedUpdate {
             findings,
             mirror,
             image: state.hosted.spec.release.image.clone(),
-            pools: scope
-                .pools
-                .iter()
-                .map(|pool| NodePoolSummary::of(pool))
-                .collect(),
-            left_behind: scope
-                .left_behind()
-                .map(|pool| pool.name().to_owned())
-                .collect(),
+            pools: scope.pools.iter().map(|pool| NodePoolSummary::of(pool)).collect(),
+            left_behind: scope.left_behind().map(|pool| pool.name().to_owned()).collect(),
             with_api: state.guest.objects().is_some(),
             single_replica: state.hosted.is_single_replica(),
             forced: state.hosted.annotation(FORCE_UPGRADE).map(str::to_owned),
@@ -229,14 +219,7 @@ impl<'a> UpdateScope<'a> {
             }
             pools.sort_by_key(|pool| !is_continued(pool, target, config.as_ref()));
         }
-        Self {
-            plane,
-            state,
-            machines,
-            path,
-            pools,
-            config,
-        }
+        Self { plane, state, machines, path, pools, config }
     }
 
     fn releases_to_pull(&self) -> &[Release] {
@@ -267,10 +250,8 @@ impl<'a> UpdateScope<'a> {
             return findings;
         };
         let releases = path.under_way.iter().chain(&path.hops);
-        findings.releases = std::iter::once(&path.from)
-            .chain(releases.clone())
-            .map(Release::title)
-            .collect();
+        findings.releases =
+            std::iter::once(&path.from).chain(releases.clone()).map(Release::title).collect();
         for release in releases {
             findings = findings.fact("release", format!("{} {}", release.version, release.image));
         }
@@ -283,21 +264,15 @@ impl<'a> UpdateScope<'a> {
             findings = findings.fact("node pool", text);
         }
         for pool in self.held() {
-            let until = if self.is_chosen(&pool.name) {
-                "its gate"
-            } else {
-                "a later run updates it"
-            };
+            let until =
+                if self.is_chosen(&pool.name) { "its gate" } else { "a later run updates it" };
             findings = findings.fact("paused", format!("node pool {}, until {until}", pool.name));
         }
         if let Some(config) = &self.config {
             findings = config.work.add_facts(findings);
         }
-        let images: Vec<String> = path
-            .hops
-            .iter()
-            .map(|hop| format!("{} ({})", hop.version, hop.image))
-            .collect();
+        let images: Vec<String> =
+            path.hops.iter().map(|hop| format!("{} ({})", hop.version, hop.image)).collect();
         let names: Vec<&str> = self.pools.iter().map(|pool| pool.name()).collect();
         findings
             .pin("the list of releases", format!("[{}]", images.join(", ")))
@@ -357,9 +332,7 @@ impl<'a> UpdateScope<'a> {
         let held = |pool| HeldPool::of(&state.hosted, pool, self.has_hops(), state.now);
         let held = state.pools.iter().filter_map(held);
         match &self.config {
-            Some(config) => held
-                .map(|it| it.with_fingerprint(&config.fingerprint))
-                .collect(),
+            Some(config) => held.map(|it| it.with_fingerprint(&config.fingerprint)).collect(),
             None => held.collect(),
         }
     }
@@ -405,10 +378,7 @@ impl<'a> UpdateScope<'a> {
                 found.warn(path.risks.clone());
                 found.warn(query.to.minor().unknown_warning());
                 found.warn(path.under_way.iter().map(|release| {
-                    format!(
-                        "an update to {} is under way: the run waits for it",
-                        release.version
-                    )
+                    format!("an update to {} is under way: the run waits for it", release.version)
                 }));
                 let hops: Vec<String> = path.hops.iter().map(Release::title).collect();
                 found.fine(match hops[..] {
@@ -417,10 +387,7 @@ impl<'a> UpdateScope<'a> {
                 });
             }
         }
-        checks::PATH.judge(
-            found,
-            "choose another target with --to, or plan again later",
-        )
+        checks::PATH.judge(found, "choose another target with --to, or plan again later")
     }
 
     fn path_blocker(&self, path: &HostedPath, query: &HostedPathQuery) -> Option<String> {
@@ -499,13 +466,9 @@ fn pool_skew(
     if version > *target {
         found.block([format!("{at} is ahead of the target {target}")]);
     } else if behind > MAX_SKEW && !path.hops.is_empty() {
-        found.block([format!(
-            "{at} would be {behind} minor releases behind {target}"
-        )]);
+        found.block([format!("{at} would be {behind} minor releases behind {target}")]);
     } else if version > path.start().version {
-        found.warn([format!(
-            "{at} is ahead of the control plane, which is unsupported"
-        )]);
+        found.warn([format!("{at} is ahead of the control plane, which is unsupported")]);
     } else if version < *target && !is_chosen {
         let why = if pool.spec.platform.kind == "None" {
             ": on the platform None its nodes are updated by hand"
@@ -518,8 +481,6 @@ fn pool_skew(
     }
     let fits = ["", "multi", arch].contains(&payload.as_str()) || arch.is_empty();
     if is_chosen && !fits {
-        found.block([format!(
-            "{at} is {arch}, but the release is only for {payload}"
-        )]);
+        found.block([format!("{at} is {arch}, but the release is only for {payload}")]);
     }
 }

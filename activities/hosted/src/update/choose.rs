@@ -19,10 +19,7 @@ pub(super) struct ReleaseChooser<'a> {
 }
 
 pub(super) fn parsed(release: &PublishedRelease) -> Option<Release> {
-    Some(Release {
-        version: release.version.parse().ok()?,
-        image: release.image.clone(),
-    })
+    Some(Release { version: release.version.parse().ok()?, image: release.image.clone() })
 }
 
 /// The cluster's own list of updates, newest first.
@@ -31,12 +28,7 @@ pub(super) fn own_offers(version: &ClusterVersion) -> Vec<Successor> {
     let conditional = version.status.conditional_updates.iter();
     let mut offers: Vec<Successor> = plain
         .chain(conditional.map(|update| (&update.release, update.risks.clone())))
-        .filter_map(|(release, risks)| {
-            Some(Successor {
-                release: parsed(release)?,
-                risks,
-            })
-        })
+        .filter_map(|(release, risks)| Some(Successor { release: parsed(release)?, risks }))
         .collect();
     offers.sort_by(|a, b| b.release.version.cmp(&a.release.version));
     offers
@@ -61,9 +53,8 @@ impl ReleaseChooser<'_> {
         };
         let judged = &self.version.status.conditional_updates;
         for offer in offers.iter_mut().filter(|_| self.is_here(from)) {
-            let Some(update) = judged
-                .iter()
-                .find(|update| update.release.image == offer.release.image)
+            let Some(update) =
+                judged.iter().find(|update| update.release.image == offer.release.image)
             else {
                 continue;
             };
@@ -143,25 +134,14 @@ impl ReleaseChooser<'_> {
     fn refuse_unknown_risks(&self) -> Result<(), String> {
         let own = self.version.status.conditional_updates.iter();
         let mut known: BTreeSet<&str> = self.graph.map_or_default(UpdateGraph::risk_names);
-        known.extend(
-            own.flat_map(|update| &update.risks)
-                .map(|risk| risk.name.as_str()),
-        );
-        let Some(unknown) = self
-            .accepted
-            .iter()
-            .find(|name| !known.contains(name.as_str()))
-        else {
+        known.extend(own.flat_map(|update| &update.risks).map(|risk| risk.name.as_str()));
+        let Some(unknown) = self.accepted.iter().find(|name| !known.contains(name.as_str())) else {
             return Ok(());
         };
         let known: Vec<&str> = known.into_iter().collect();
         Err(format!(
             "no update has a risk {unknown:?} (risks: {})",
-            if known.is_empty() {
-                "none".to_owned()
-            } else {
-                known.join(", ")
-            }
+            if known.is_empty() { "none".to_owned() } else { known.join(", ") }
         ))
     }
 }

@@ -47,11 +47,7 @@ pub(super) async fn survey(
     let is_closed = reaches_vendor(&version) == Some(false);
     let unknown = ClusterVersion::default();
     for (who, rules, is_on_management) in rules {
-        let version = if is_on_management || is_closed {
-            &version
-        } else {
-            &unknown
-        };
+        let version = if is_on_management || is_closed { &version } else { &unknown };
         let mut puller = ImagePuller::new(rules, version, &hosted.spec.release.image);
         puller.verifies = false;
         if is_on_management {
@@ -101,10 +97,7 @@ impl ClusterActivity for FindHostedPruned {
     type Output = Option<String>;
 
     fn summary(&self) -> String {
-        format!(
-            "check that the mirror still has the releases of {}",
-            self.cluster
-        )
+        format!("check that the mirror still has the releases of {}", self.cluster)
     }
 
     fn assumed(&self) -> Option<Option<String>> {

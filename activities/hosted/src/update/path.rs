@@ -134,10 +134,7 @@ impl HostedPath {
         let desired = parsed(&version.status.desired)
             .ok_or("the hosted cluster reports no version yet; wait until it is installed")?;
         let completed = version.completed().and_then(|entry| {
-            Some(Release {
-                version: entry.version.parse().ok()?,
-                image: entry.image.clone(),
-            })
+            Some(Release { version: entry.version.parse().ok()?, image: entry.image.clone() })
         });
         let from = completed.unwrap_or_else(|| desired.clone());
         let asked = Release::unnamed(&state.hosted.spec.release.image);
@@ -159,10 +156,8 @@ impl HostedPath {
                 .version
         };
         Ok(Self {
-            under_way: (heading != from.version).then_some(Release {
-                version: heading,
-                image: asked.image,
-            }),
+            under_way: (heading != from.version)
+                .then_some(Release { version: heading, image: asked.image }),
             from,
             hops: Vec::new(),
             new_channel: None,
@@ -199,28 +194,26 @@ pub(super) async fn add_retrieval(
     let version: ClusterVersion = api.must_get(None, "version").await?;
     let conditions = &mut hosted.status.conditions;
     conditions.retain(|one| one.kind != RETRIEVED);
-    conditions.extend(version.condition("RetrievedUpdates").map(|one| Condition {
-        kind: RETRIEVED.to_owned(),
-        ..one.clone()
-    }));
+    conditions.extend(
+        version
+            .condition("RetrievedUpdates")
+            .map(|one| Condition { kind: RETRIEVED.to_owned(), ..one.clone() }),
+    );
     Ok(())
 }
 
 /// The hosted ClusterVersion, as far as the HostedCluster has a copy of it.
 pub(super) fn as_cluster_version(hosted: &HostedCluster) -> ClusterVersion {
-    let mut version = ClusterVersion {
-        status: hosted.status.version.clone(),
-        ..ClusterVersion::default()
-    };
+    let mut version =
+        ClusterVersion { status: hosted.status.version.clone(), ..ClusterVersion::default() };
     version.spec.channel.clone_from(&hosted.spec.channel);
     let retrieved = hosted.condition(RETRIEVED);
-    version
-        .status
-        .conditions
-        .extend(retrieved.map(|retrieved| Condition {
+    version.status.conditions.extend(
+        retrieved.map(|retrieved| Condition {
             kind: "RetrievedUpdates".to_owned(),
             ..retrieved.clone()
-        }));
+        }),
+    );
     version
 }
 
@@ -256,9 +249,7 @@ impl HostedPathQuery {
                 path.source = source;
                 Some(graph)
             }
-            Err(why) => self
-                .own_list_instead(&version, &channel, &minors, &why)
-                .map(|()| None)?,
+            Err(why) => self.own_list_instead(&version, &channel, &minors, &why).map(|()| None)?,
         };
         let starts_later = |graph: &UpdateGraph| {
             let is_target = |release: Release| self.to.minor().has(&release.version);
@@ -299,17 +290,10 @@ impl HostedPathQuery {
         let target = self.to.minor();
         let own = &version.spec.channel;
         let (kind, minor) = own.rsplit_once('-').unwrap_or(("stable", ""));
-        if minor
-            .parse()
-            .is_ok_and(|minor: Minor| minor.channel_reaches(target))
-        {
+        if minor.parse().is_ok_and(|minor: Minor| minor.channel_reaches(target)) {
             return Channel::new(own);
         }
-        let kind = if kind == "eus" && !target.is_eus() {
-            "stable"
-        } else {
-            kind
-        };
+        let kind = if kind == "eus" && !target.is_eus() { "stable" } else { kind };
         let known = &version.status.desired.channels;
         let candidates = [kind, "stable", "eus"].map(|kind| format!("{kind}-{target}"));
         let listed = candidates.iter().find(|name| known.contains(name));
@@ -324,32 +308,20 @@ impl HostedPathQuery {
         from: &Release,
     ) -> Result<(UpdateGraph, String), String> {
         if !self.graphs.is_empty() {
-            return saved::read(&self.graphs, from)
-                .await
-                .map_err(|error| error.message);
+            return saved::read(&self.graphs, from).await.map_err(|error| error.message);
         }
         // Older operators report no architecture, and their clusters keep the tag in the status.
         let multi = "multi".to_owned();
-        let payload = if from.image.ends_with("-multi") {
-            &multi
-        } else {
-            &state.hosted.status.payload_arch
-        };
+        let payload =
+            if from.image.ends_with("-multi") { &multi } else { &state.hosted.status.payload_arch };
         let known = std::iter::once(payload).chain(state.pools.iter().map(|pool| &pool.spec.arch));
-        let architecture = known
-            .map(|name| name.to_lowercase())
-            .find(|name| !name.is_empty());
+        let architecture = known.map(|name| name.to_lowercase()).find(|name| !name.is_empty());
         let query = GraphQuery {
             channel,
             architecture: architecture.unwrap_or_else(|| "amd64".to_owned()),
             from,
         };
-        service::fetch(
-            management,
-            state.hosted.spec.update_service.as_deref(),
-            &query,
-        )
-        .await
+        service::fetch(management, state.hosted.spec.update_service.as_deref(), &query).await
     }
 
     /// The cluster's own list has only the next hop, and only in its own channel.
@@ -378,9 +350,7 @@ impl HostedPathQuery {
 
 fn accepted_risks(hop: &Successor) -> impl Iterator<Item = String> {
     let version = &hop.release.version;
-    hop.risks
-        .iter()
-        .map(move |risk| format!("{version} has the accepted risk {}", risk_text(risk)))
+    hop.risks.iter().map(move |risk| format!("{version} has the accepted risk {}", risk_text(risk)))
 }
 
 #[cfg(test)]
@@ -397,20 +367,13 @@ mod tests {
         let graph: UpdateGraph = serde_json::from_value(graph).unwrap();
         let mut version = ClusterVersion::default();
         version.spec.channel = "fast-5.0".to_owned();
-        let chooser = ReleaseChooser {
-            graph: Some(&graph),
-            version: &version,
-            accepted: &[],
-        };
-        for (to, release, channel) in [
-            ("4.23", "4.23.2", "fast-4.23"),
-            ("5.0", "5.0.3", "fast-5.0"),
-        ] {
+        let chooser = ReleaseChooser { graph: Some(&graph), version: &version, accepted: &[] };
+        for (to, release, channel) in
+            [("4.23", "4.23.2", "fast-4.23"), ("5.0", "5.0.3", "fast-5.0")]
+        {
             let query: HostedPathQuery = serde_json::from_value(json!({"to": to})).unwrap();
             let minors = query.to.minors_from(Minor::new(4, 22));
-            let hops = chooser
-                .hops(&Version::new(4, 22, 8), &minors, None)
-                .unwrap();
+            let hops = chooser.hops(&Version::new(4, 22, 8), &minors, None).unwrap();
             assert_eq!(hops[0].release.title(), release);
             assert_eq!(query.channel_for(&version).as_str(), channel);
         }

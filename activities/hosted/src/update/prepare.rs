@@ -26,11 +26,7 @@ use crate::target::HostedRef;
 
 fn request_line(cluster: &HostedRef, patch: &Patch) -> Vec<String> {
     let name = &cluster.name;
-    vec![patch_line::<HostedCluster>(
-        Some(&name.namespace),
-        &name.name,
-        patch,
-    )]
+    vec![patch_line::<HostedCluster>(Some(&name.namespace), &name.name, patch)]
 }
 
 /// Sends a patch to a HostedCluster unless `is_done`.
@@ -177,17 +173,12 @@ impl AwaitHostedOffer {
         let management = self.cluster.management(world).await?;
         let hosted = self.cluster.read(&management).await?;
         let version = as_cluster_version(&hosted);
-        let chooser = ReleaseChooser {
-            graph: None,
-            version: &version,
-            accepted: &self.accepted_risks,
-        };
+        let chooser =
+            ReleaseChooser { graph: None, version: &version, accepted: &self.accepted_risks };
         let here = version.status.desired.version.parse();
         let offers = here.map_or_default(|here| chooser.offers(&here));
         let wanted = &self.release.version;
-        let offer = offers
-            .iter()
-            .find(|offer| offer.release.digest() == self.release.digest());
+        let offer = offers.iter().find(|offer| offer.release.digest() == self.release.digest());
         let reason = match offer.map(|offer| chooser.open_risks(offer)) {
             Some(open) if open.is_empty() => {
                 let evidence = format!("{wanted} is offered, without unaccepted risks");
@@ -240,10 +231,7 @@ impl ClusterActivity for AwaitHostedOffer {
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "wait until {} offers {}",
-            self.cluster, self.release.version
-        )
+        format!("wait until {} offers {}", self.cluster, self.release.version)
     }
 
     fn assumed(&self) -> Option<String> {

@@ -66,10 +66,7 @@ impl ReleaseChange {
     /// `the control plane`, `node pool shop-a`.
     pub fn subject(&self) -> String {
         let pool = self.pool.as_ref();
-        pool.map_or_else(
-            || "the control plane".to_owned(),
-            |pool| format!("node pool {pool}"),
-        )
+        pool.map_or_else(|| "the control plane".to_owned(), |pool| format!("node pool {pool}"))
     }
 
     /// `4.18.5`, `a new configuration`.
@@ -161,14 +158,8 @@ impl ReleaseChange {
         let name = &self.cluster.name;
         let namespace = Some(name.namespace.as_str());
         let sent = match &self.pool {
-            None => management
-                .patch::<HostedCluster>(namespace, &name.name, patch)
-                .await
-                .map(drop),
-            Some(pool) => management
-                .patch::<NodePool>(namespace, pool, patch)
-                .await
-                .map(drop),
+            None => management.patch::<HostedCluster>(namespace, &name.name, patch).await.map(drop),
+            Some(pool) => management.patch::<NodePool>(namespace, pool, patch).await.map(drop),
         };
         sent.map_err(retry_on_conflict)
     }
@@ -189,10 +180,7 @@ impl ReleaseChange {
         } else if image != self.to.image || is_held && self.held.is_some() {
             OutcomeCheck::DidNotHappen(evidence)
         } else {
-            OutcomeCheck::Happened {
-                output: evidence.clone(),
-                evidence,
-            }
+            OutcomeCheck::Happened { output: evidence.clone(), evidence }
         }
     }
 
@@ -307,10 +295,7 @@ impl ReleaseChange {
         let answer = match failed_validation(pool) {
             _ if self.has_started(seen) => OperatorAnswer::Accepted,
             Some(refusal) => OperatorAnswer::Refused(condition_text(refusal)),
-            None if pool
-                .current("ValidReleaseImage", pool.generation())
-                .is_some() =>
-            {
+            None if pool.current("ValidReleaseImage", pool.generation()).is_some() => {
                 OperatorAnswer::Pending
             }
             None => OperatorAnswer::Silent,
@@ -333,10 +318,9 @@ fn allow_for_others(
     by_other: bool,
 ) -> Result<OutcomeCheck<String>, ActivityError> {
     match (outcome, beyond) {
-        (OutcomeCheck::Happened { evidence, .. }, _) if by_other => Ok(OutcomeCheck::Happened {
-            output: already(&evidence),
-            evidence,
-        }),
+        (OutcomeCheck::Happened { evidence, .. }, _) if by_other => {
+            Ok(OutcomeCheck::Happened { output: already(&evidence), evidence })
+        }
         (OutcomeCheck::DidNotHappen(_) | OutcomeCheck::CannotTell(_), Some(why)) => {
             Err(overtaken(why))
         }

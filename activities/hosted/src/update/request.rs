@@ -120,13 +120,8 @@ impl ClusterActivity for RequestPoolRelease {
         }
         let management = cluster.management(cx.world()).await?;
         let version = as_cluster_version(&cluster.read(&management).await?);
-        let completed = version
-            .completed()
-            .map_or("no release", |entry| &entry.version);
-        if !completed
-            .parse()
-            .is_ok_and(|completed| to.version <= completed)
-        {
+        let completed = version.completed().map_or("no release", |entry| &entry.version);
+        if !completed.parse().is_ok_and(|completed| to.version <= completed) {
             let message = format!(
                 "{} would get ahead of the control plane, which has completed {completed}; wait \
                  until that has completed {}",
@@ -182,10 +177,9 @@ impl AwaitReleaseAccepted {
                 (format!("fails to pass on {release}: {why}"), LONGEST_ANSWER)
             }
             OperatorAnswer::Pending => (format!("has not passed on {release}"), LONGEST_ANSWER),
-            OperatorAnswer::Silent if waited < USUAL_ANSWER => (
-                format!("has not seen the request for {release} yet"),
-                LONGEST_ANSWER,
-            ),
+            OperatorAnswer::Silent if waited < USUAL_ANSWER => {
+                (format!("has not seen the request for {release} yet"), LONGEST_ANSWER)
+            }
             OperatorAnswer::Silent => (
                 format!(
                     "has not reacted to the request for {release}: it is down, or does not serve \
@@ -197,11 +191,7 @@ impl AwaitReleaseAccepted {
         if waited >= limit {
             return failed("update-refused", format!("the HyperShift operator {what}"));
         }
-        let concern = if waited < USUAL_ANSWER {
-            Concern::Waiting
-        } else {
-            Concern::Broken
-        };
+        let concern = if waited < USUAL_ANSWER { Concern::Waiting } else { Concern::Broken };
         let reason = Reason::waiting("the HyperShift operator", what).look(look);
         Ok(Verdict::not_yet(reason.graded(concern)))
     }
@@ -213,11 +203,7 @@ impl ClusterActivity for AwaitReleaseAccepted {
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "wait until {} is accepted for {}",
-            self.0.what(),
-            self.0.subject()
-        )
+        format!("wait until {} is accepted for {}", self.0.what(), self.0.subject())
     }
 
     fn assumed(&self) -> Option<String> {
@@ -239,10 +225,7 @@ impl ClusterActivity for AwaitReleaseAccepted {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<String, ActivityError> {
         let began = cx.now();
-        poll::until_met(&cx, 1, &|| {
-            Box::pin(self.observe(cx.world(), cx.now().since(began)))
-        })
-        .await
+        poll::until_met(&cx, 1, &|| Box::pin(self.observe(cx.world(), cx.now().since(began)))).await
     }
 }
 
@@ -296,11 +279,7 @@ impl ClusterActivity for WithdrawHostedRelease {
     type Output = ReleaseWithdrawal;
 
     fn summary(&self) -> String {
-        format!(
-            "withdraw {} for {}, unless it was accepted",
-            self.0.what(),
-            self.0.subject()
-        )
+        format!("withdraw {} for {}, unless it was accepted", self.0.what(), self.0.subject())
     }
 
     fn requests(&self) -> Vec<String> {

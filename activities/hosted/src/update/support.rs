@@ -34,9 +34,7 @@ impl AwaitHostedSupport {
         }
         let what = format!("does not support {minor} yet; the engine's add-on reinstalls it");
         let look = format!("oc -n {OPERATOR_NAMESPACE} get pods");
-        Ok(Verdict::not_yet(
-            Reason::waiting("the HyperShift operator", what).look(look),
-        ))
+        Ok(Verdict::not_yet(Reason::waiting("the HyperShift operator", what).look(look)))
     }
 }
 

@@ -69,11 +69,7 @@ impl AwaitHostedControlPlane {
             entry.state == HistoryState::Completed && self.is_ours(&entry.version, &entry.image)
         }) && state.hosted.says("ClusterVersionProgressing") != Status::True;
         // An operator that fails after its update is for the next step's recheck to judge.
-        let mut reasons = if is_complete {
-            state.own_troubles()
-        } else {
-            state.plane_troubles()
-        };
+        let mut reasons = if is_complete { state.own_troubles() } else { state.plane_troubles() };
         add_new_subjects(&mut reasons, self.outdated(state, is_complete).into_iter());
         if !has_begun {
             let what = format!("starts on {wanted} once the API servers have it");
@@ -106,9 +102,7 @@ impl AwaitHostedControlPlane {
         let workloads = state.workloads.iter().filter(|one| {
             one.wanted > 0
                 && (!is_complete && state.has_nodes() || one.name == API_SERVER)
-                && one
-                    .annotation(RELEASE_IMAGE)
-                    .is_some_and(|image| image != self.release.image)
+                && one.annotation(RELEASE_IMAGE).is_some_and(|image| image != self.release.image)
         });
         let components = state.components.iter();
         let components =
@@ -121,23 +115,14 @@ impl AwaitHostedControlPlane {
 }
 
 impl ClusterActivity for AwaitHostedControlPlane {
-    card!(
-        "await-hosted-control-plane",
-        Observe,
-        KeyRead,
-        OwnLine,
-        Unstoppable
-    );
+    card!("await-hosted-control-plane", Observe, KeyRead, OwnLine, Unstoppable);
     const PLANNING: Planning<Self> = Planning::Assume;
     const MEANING: Meaning<Self> = Meaning::<Self>::NONE
         .moves_release(|step, _| Some(ReleaseStage::Awaited.of(None, &step.release)));
     type Output = String;
 
     fn summary(&self) -> String {
-        format!(
-            "wait until the control plane is at {}",
-            self.release.version
-        )
+        format!("wait until the control plane is at {}", self.release.version)
     }
 
     fn assumed(&self) -> Option<String> {

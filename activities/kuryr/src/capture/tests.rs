@@ -32,11 +32,7 @@ fn in_cluster() -> InCluster {
     });
     InCluster {
         cluster: "ocp-1".to_owned(),
-        networks: vec![
-            net("shop", "net-1"),
-            net("gone", "net-9"),
-            net("odd", "net-3"),
-        ],
+        networks: vec![net("shop", "net-1"), net("gone", "net-9"), net("odd", "net-3")],
         balancers: vec![read(balancer)],
         policies: vec![read(policy)],
         ..InCluster::default()
@@ -49,25 +45,10 @@ fn security_groups() -> Vec<SecurityGroup> {
     };
     vec![
         group("sg-1", "ocp-1-kuryr-pods-security-group", "", TAG),
-        group(
-            "sg-2",
-            "sg-shop",
-            "Kuryr-Kubernetes Network Policy deny SG",
-            TAG,
-        ),
-        group(
-            "sg-3",
-            "sg-shop",
-            "Kuryr-Kubernetes Network Policy deny SG",
-            OTHER,
-        ),
+        group("sg-2", "sg-shop", "Kuryr-Kubernetes Network Policy deny SG", TAG),
+        group("sg-3", "sg-shop", "Kuryr-Kubernetes Network Policy deny SG", OTHER),
         group("sg-4", "ocp-1-worker", "", TAG),
-        group(
-            "sg-5",
-            "sg-other",
-            "Kuryr-Kubernetes Network Policy deny SG",
-            OTHER,
-        ),
+        group("sg-5", "sg-other", "Kuryr-Kubernetes Network Policy deny SG", OTHER),
     ]
 }
 
@@ -150,10 +131,7 @@ fn row_000_security_groups_by_description_alone() {
         ("load balancer lb-3", "KuryrLoadBalancer shop/web"),
         ("group sg-3", "KuryrNetworkPolicy"),
     ] {
-        assert!(
-            lines.contains(what) && lines.contains(who),
-            "{what}: {lines}"
-        );
+        assert!(lines.contains(what) && lines.contains(who), "{what}: {lines}");
     }
 }
 
@@ -180,10 +158,7 @@ fn row_000_router_id_of_the_first_line() {
         found.routers.get_mut("router-1").unwrap().description = text.to_owned();
     };
     check(&|_, _| {}, Ok(Some(None)));
-    check(
-        &|_, found| describe(found, INSTALLERS),
-        Ok(Some(Some("the installer created it"))),
-    );
+    check(&|_, found| describe(found, INSTALLERS), Ok(Some(Some("the installer created it"))));
     check(
         &|_, found| found.routers.get_mut("router-1").unwrap().tags.clear(),
         Ok(Some(Some("it lacks the tag openshiftClusterID=ocp-1"))),
@@ -201,10 +176,7 @@ fn row_000_router_id_of_the_first_line() {
     // The router no longer exists.
     check(&|named, _| names_another(named), Ok(Some(None)));
     let unnamed = |named: &mut InCluster| {
-        named
-            .networks
-            .iter_mut()
-            .for_each(|net| net.status.router_id.clear());
+        named.networks.iter_mut().for_each(|net| net.status.router_id.clear());
     };
     check(&|named, _| unnamed(named), Ok(Some(None)));
     check(

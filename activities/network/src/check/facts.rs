@@ -81,9 +81,7 @@ impl NetworkFacts {
             policies: cluster.list_if_served(&all).await?,
             states: cluster.list_if_served(&all).await?,
             namespace: cluster.get(None, from.namespace()).await?,
-            installed: cluster
-                .get(Some(INSTALL_CONFIG.0), INSTALL_CONFIG.1)
-                .await?,
+            installed: cluster.get(Some(INSTALL_CONFIG.0), INSTALL_CONFIG.1).await?,
             login_needs_pods: cluster.login_needs_pods().await,
             infrastructure: cluster.get(None, CLUSTER).await?.unwrap_or_default(),
             unconvertible: Unconvertible::among(cluster, &egress).await?,
@@ -151,10 +149,8 @@ impl NetworkFacts {
         self.webhooks = webhooks.into_iter().map(|(_, hook)| hook).collect();
         self.mirrors = unchecked.note("image mirrors", MirrorRules::read(cluster).await)?;
         if from != NetworkPlugin::Kuryr {
-            self.feature_gates = unchecked.note(
-                "feature gates",
-                objects("config.openshift.io/v1", "featuregates").await,
-            )?;
+            self.feature_gates = unchecked
+                .note("feature gates", objects("config.openshift.io/v1", "featuregates").await)?;
         }
         if from != NetworkPlugin::OvnKubernetes {
             self.attachments = unchecked.note(
@@ -183,16 +179,12 @@ impl NetworkFacts {
                 unchecked.note("your own DaemonSets", daemons_of(cluster, from).await)?;
         }
         if from == NetworkPlugin::OvnKubernetes {
-            self.ovn_only_kinds = unchecked.note(
-                "features that OpenShift SDN lacks",
-                ovn_only_kinds(cluster).await,
-            )?;
+            self.ovn_only_kinds = unchecked
+                .note("features that OpenShift SDN lacks", ovn_only_kinds(cluster).await)?;
         }
         if from == NetworkPlugin::OpenShiftSdn {
-            self.services = unchecked.note(
-                "external IPs",
-                cluster.list_if_served(&Query::default()).await,
-            )?;
+            self.services =
+                unchecked.note("external IPs", cluster.list_if_served(&Query::default()).await)?;
             self.cluster_roles = unchecked.note(
                 "rights to egress firewalls",
                 objects("rbac.authorization.k8s.io/v1", "clusterroles").await,
@@ -207,9 +199,7 @@ impl NetworkFacts {
 
     /// Whether the release is 4.`minor` or later.
     pub(super) fn is_at_least(&self, minor: u64) -> bool {
-        self.release
-            .as_ref()
-            .is_some_and(|release| (release.major, release.minor) >= (4, minor))
+        self.release.as_ref().is_some_and(|release| (release.major, release.minor) >= (4, minor))
     }
 
     /// The target of a requested offline migration.
@@ -224,21 +214,11 @@ impl NetworkFacts {
     }
 
     pub(super) fn ovn(&self) -> OvnConfig {
-        self.operator
-            .spec
-            .default_network
-            .ovn
-            .clone()
-            .unwrap_or_default()
+        self.operator.spec.default_network.ovn.clone().unwrap_or_default()
     }
 
     pub(super) fn sdn(&self) -> SdnConfig {
-        self.operator
-            .spec
-            .default_network
-            .sdn
-            .clone()
-            .unwrap_or_default()
+        self.operator.spec.default_network.sdn.clone().unwrap_or_default()
     }
 }
 
@@ -254,8 +234,7 @@ impl Unchecked {
     ) -> Result<T, CallError> {
         match read {
             Err(error) if error.is_forbidden() => {
-                self.0
-                    .push(format!("{subject} ({})", error.call.permission()));
+                self.0.push(format!("{subject} ({})", error.call.permission()));
                 Ok(T::default())
             }
             outcome => outcome,
@@ -298,25 +277,16 @@ async fn has_proxy(cluster: &Cluster) -> Result<bool, CallError> {
 }
 
 async fn daemons_of(cluster: &Cluster, plugin: NetworkPlugin) -> Result<Vec<DaemonSet>, CallError> {
-    let within = Query {
-        namespace: Some(plugin.namespace().to_owned()),
-        ..Query::default()
-    };
+    let within = Query { namespace: Some(plugin.namespace().to_owned()), ..Query::default() };
     cluster.list_if_served(&within).await
 }
 
 async fn ovn_only_kinds(cluster: &Cluster) -> Result<Vec<&'static str>, CallError> {
     let mut used = Vec::new();
     for kind in ONLY_ON_OVN {
-        let version = if kind.group == OVN {
-            "k8s.ovn.org/v1"
-        } else {
-            "policy.networking.k8s.io/v1alpha1"
-        };
-        if !list_objects(cluster, version, kind.resource)
-            .await?
-            .is_empty()
-        {
+        let version =
+            if kind.group == OVN { "k8s.ovn.org/v1" } else { "policy.networking.k8s.io/v1alpha1" };
+        if !list_objects(cluster, version, kind.resource).await?.is_empty() {
             used.push(kind.resource);
         }
     }
@@ -328,13 +298,8 @@ async fn list_objects(
     api_version: &'static str,
     plural: &'static str,
 ) -> Result<Vec<Value>, CallError> {
-    let resource = ApiResource {
-        api_version,
-        plural,
-    };
+    let resource = ApiResource { api_version, plural };
     let mut objects = Vec::new();
-    cluster
-        .each_object(resource, None, |object| objects.push(object))
-        .await?;
+    cluster.each_object(resource, None, |object| objects.push(object)).await?;
     Ok(objects)
 }

@@ -21,9 +21,7 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     if asked.from == NetworkPlugin::OpenShiftSdn {
         found.both.warnings.extend(static_routes(facts));
     }
-    found
-        .live
-        .block_acceptably(NODE_IP, node_ip_elsewhere(facts));
+    found.live.block_acceptably(NODE_IP, node_ip_elsewhere(facts));
     let taken = taken_interfaces(&facts.states);
     // Without nmstate, any interface may be the default one.
     let is_taken =
@@ -31,11 +29,9 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     let uses = if taken.is_empty() { "may use" } else { "use" };
     let mut warn =
         |what: &str, objects: &[Value], interfaces: fn(&Value) -> Vec<String>, remedy: &str| {
-            let affected = objects.iter().filter(|object| {
-                interfaces(object)
-                    .iter()
-                    .any(|interface| is_taken(interface))
-            });
+            let affected = objects
+                .iter()
+                .filter(|object| interfaces(object).iter().any(|interface| is_taken(interface)));
             let name = |object: &Value| {
                 format!(
                     "{}/{}",
@@ -53,18 +49,8 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
             }
         };
     let remedy = "remove them from that interface first";
-    warn(
-        "secondary networks of pods",
-        &facts.attachments,
-        attached_interfaces,
-        remedy,
-    );
-    warn(
-        "SR-IOV virtual functions",
-        &facts.sriov_states,
-        sriov_interfaces,
-        remedy,
-    );
+    warn("secondary networks of pods", &facts.attachments, attached_interfaces, remedy);
+    warn("SR-IOV virtual functions", &facts.sriov_states, sriov_interfaces, remedy);
     warn(
         "PTP profiles over UDP",
         &facts.ptp_configs,
@@ -118,10 +104,7 @@ fn other_gateways(state: &NodeNetworkState) -> impl Iterator<Item = &HostRoute> 
 
 fn node_ip_elsewhere(facts: &NetworkFacts) -> Option<String> {
     let elsewhere = facts.states.iter().filter_map(|state| {
-        let node = facts
-            .nodes
-            .iter()
-            .find(|node| node.name() == state.name())?;
+        let node = facts.nodes.iter().find(|node| node.name() == state.name())?;
         let addresses = &default_interface(state)?.ipv4.address;
         let has_node_ip = node
             .internal_addresses()
@@ -156,10 +139,7 @@ fn sriov_interfaces(state: &Value) -> Vec<String> {
     let divided = items(&state["spec"]["interfaces"])
         .iter()
         .filter(|interface| interface["numVfs"].as_u64() > Some(0));
-    divided
-        .filter_map(|interface| interface["name"].as_str())
-        .map(str::to_owned)
-        .collect()
+    divided.filter_map(|interface| interface["name"].as_str()).map(str::to_owned).collect()
 }
 
 /// ptp4l uses UDP unless its options, or else its file, choose Ethernet. The file has a section for
@@ -176,9 +156,7 @@ fn ptp_udp_interfaces(config: &Value) -> Vec<String> {
             .map(str::trim)
             .collect();
         let udp_by_file = transports.is_empty()
-            || transports
-                .iter()
-                .any(|transport| transport.starts_with("UDP"));
+            || transports.iter().any(|transport| transport.starts_with("UDP"));
         if option.map_or(udp_by_file, |option| option != "-2") {
             let sections = lines().filter_map(|line| line.strip_prefix('[')?.strip_suffix(']'));
             let names = sections

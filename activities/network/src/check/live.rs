@@ -27,10 +27,7 @@ pub(super) fn is_annotated(facts: &NetworkFacts) -> bool {
 }
 
 fn is_in_progress(facts: &NetworkFacts) -> bool {
-    facts
-        .network
-        .holds("NetworkTypeMigrationInProgress")
-        .is_some()
+    facts.network.holds("NetworkTypeMigrationInProgress").is_some()
 }
 
 /// The target of a live migration that is requested and not finished.
@@ -58,11 +55,7 @@ pub(super) fn is_accepted(facts: &NetworkFacts, to: NetworkPlugin) -> bool {
 }
 
 pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
-    if let Some(release) = facts
-        .release
-        .as_ref()
-        .filter(|release| **release < FIRST_RELEASE)
-    {
+    if let Some(release) = facts.release.as_ref().filter(|release| **release < FIRST_RELEASE) {
         found.live.blockers.push(format!(
             "{TOO_OLD}{FIRST_RELEASE} or later, and the cluster runs {release}; \
              update it first, or migrate offline"
@@ -97,17 +90,11 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
              live migration, when nodes may reboot",
         ),
     ];
-    found.live.blockers.extend(
-        unsupported
-            .into_iter()
-            .filter(|(holds, _)| *holds)
-            .map(|(_, why)| why.to_owned()),
-    );
-    for pool in facts
-        .pools
-        .iter()
-        .filter(|pool| pool.status.machine_count == 0)
-    {
+    found
+        .live
+        .blockers
+        .extend(unsupported.into_iter().filter(|(holds, _)| *holds).map(|(_, why)| why.to_owned()));
+    for pool in facts.pools.iter().filter(|pool| pool.status.machine_count == 0) {
         let (state, remedy) = if pool.spec.paused {
             ("paused", "unpause")
         } else if pool.holds("Degraded").is_some() {
@@ -130,10 +117,7 @@ fn warn_of_disabled_features(asked: &CheckMigration, facts: &NetworkFacts, found
         ("egress IPs are", egress.ips.keys().collect::<Vec<_>>()),
         ("multicast is", egress.multicast.iter().collect()),
     ];
-    for (what, namespaces) in disabled
-        .iter()
-        .filter(|(_, namespaces)| !namespaces.is_empty())
-    {
+    for (what, namespaces) in disabled.iter().filter(|(_, namespaces)| !namespaces.is_empty()) {
         found.live.warnings.push(format!(
             "{what} disabled until the live migration ends, in {}",
             named(namespaces)
@@ -142,12 +126,8 @@ fn warn_of_disabled_features(asked: &CheckMigration, facts: &NetworkFacts, found
 }
 
 fn is_gated(facts: &NetworkFacts) -> bool {
-    let by_release = facts
-        .feature_gates
-        .iter()
-        .flat_map(|gates| items(&gates["status"]["featureGates"]));
+    let by_release =
+        facts.feature_gates.iter().flat_map(|gates| items(&gates["status"]["featureGates"]));
     let current = by_release.filter(|gates| text(&gates["version"]).parse().ok() == facts.release);
-    current
-        .flat_map(|gates| items(&gates["disabled"]))
-        .any(|gate| gate["name"] == FEATURE_GATE)
+    current.flat_map(|gates| items(&gates["disabled"])).any(|gate| gate["name"] == FEATURE_GATE)
 }

@@ -174,10 +174,8 @@ pub struct MigrationReport {
 impl MigrationReport {
     pub fn findings(&self) -> PlanFindings {
         let nodes: u32 = self.pools.iter().map(|pool| pool.nodes).sum();
-        let passed = format!(
-            "the network can be migrated on {nodes} nodes in {} pools",
-            self.pools.len()
-        );
+        let passed =
+            format!("the network can be migrated on {nodes} nodes in {} pools", self.pools.len());
         let mut findings =
             NETWORK_CHECKS.findings(&self.blockers, &self.check_ids, &self.warnings, &passed);
         findings.checks.extend(self.checks.iter().cloned());
@@ -215,10 +213,7 @@ impl ClusterActivity for CheckMigration {
     type Output = MigrationReport;
 
     fn summary(&self) -> String {
-        format!(
-            "check what blocks the migration from {} to {}",
-            self.from, self.to
-        )
+        format!("check what blocks the migration from {} to {}", self.from, self.to)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -245,10 +240,7 @@ impl ClusterActivity for CheckMigration {
         // A rollback, or the rest of a migration, may be what brings the cluster back.
         let is_repair = self.adopt || self.to == NetworkPlugin::OpenShiftSdn;
         let found = shared::before_reboots(&cx, &self.max_unavailable, is_repair).await?;
-        let mut report = MigrationReport {
-            checks: found.checks,
-            ..self.judge(&facts)
-        };
+        let mut report = MigrationReport { checks: found.checks, ..self.judge(&facts) };
         if let Some(schedule) = &self.schedule {
             report.headroom = found.headroom;
             let fit = schedule.fit(&report.pools, self.stretch(&report, schedule), cx.now());
@@ -262,10 +254,9 @@ impl ClusterActivity for CheckMigration {
 /// The rollback to this plugin is not requested yet. The run first clears any other request.
 fn not_requested(to: NetworkPlugin) -> Premise {
     Premise::about::<NetworkOperator>(None, "cluster", "spec.migration")
-        .broken_if(
-            format!("the migration to {to} was requested"),
-            move |found| found.is_some_and(|it| it.spec.migration.network_type == to.name()),
-        )
+        .broken_if(format!("the migration to {to} was requested"), move |found| {
+            found.is_some_and(|it| it.spec.migration.network_type == to.name())
+        })
         .only_until(PrepareMigration::NAME)
         .yields_to_repairs()
 }
@@ -360,22 +351,13 @@ impl CheckMigration {
             live: found.live.blockers.clone(),
         };
         let chosen = if self.live { found.live } else { found.offline };
-        let mut pools: Vec<PoolState> = facts
-            .pools
-            .iter()
-            .map(PoolState::of)
-            .filter(|pool| pool.nodes > 0)
-            .collect();
+        let mut pools: Vec<PoolState> =
+            facts.pools.iter().map(PoolState::of).filter(|pool| pool.nodes > 0).collect();
         pools.sort_by(|a, b| a.name.cmp(&b.name));
         let needs_bridge = self.to == NetworkPlugin::OvnKubernetes && !accepted;
         MigrationReport {
             blockers: [found.both.blockers, chosen.blockers].concat(),
-            check_ids: found
-                .both
-                .check_ids
-                .into_iter()
-                .chain(chosen.check_ids)
-                .collect(),
+            check_ids: found.both.check_ids.into_iter().chain(chosen.check_ids).collect(),
             warnings: [found.both.warnings, chosen.warnings].concat(),
             checks: Vec::new(),
             headroom: BTreeMap::new(),
@@ -417,26 +399,15 @@ impl CheckMigration {
             (true, true) => Moment::Live,
         };
         for object in &facts.unconvertible {
-            found
-                .both
-                .blockers
-                .extend(object.describe(features, moment));
+            found.both.blockers.extend(object.describe(features, moment));
         }
-        found
-            .both
-            .block_acceptably(EGRESS, facts.egress.blockers(features));
-        found
-            .offline
-            .warnings
-            .extend(facts.egress.early_removal(features));
+        found.both.block_acceptably(EGRESS, facts.egress.blockers(features));
+        found.offline.warnings.extend(facts.egress.early_removal(features));
         found.both.warnings.extend(facts.egress.warnings(features));
         if self.to == NetworkPlugin::OpenShiftSdn
             && self.carried(facts).is_some_and(|egress| egress.has_ips())
         {
-            found
-                .offline
-                .warnings
-                .extend(ranges_unknown(&facts.nodes, facts.is_at_least(16)));
+            found.offline.warnings.extend(ranges_unknown(&facts.nodes, facts.is_at_least(16)));
         }
         found.live.blockers.extend(
             stalls_live_rollback(&facts.nodes).filter(|_| self.to == NetworkPlugin::OpenShiftSdn),
@@ -446,22 +417,12 @@ impl CheckMigration {
     /// The egress config that the new plugin must end up with.
     fn carried(&self, facts: &NetworkFacts) -> Option<Egress> {
         let moved = facts.moved_egress.egress().unwrap_or_default();
-        Some(
-            facts
-                .egress
-                .egress()?
-                .with_moved(moved)
-                .carried(self.features(facts)),
-        )
+        Some(facts.egress.egress()?.with_moved(moved).carried(self.features(facts)))
     }
 
     /// An adopted migration's features are read from the cluster.
     fn features(&self, facts: &NetworkFacts) -> Features {
-        if self.adopt {
-            Features::requested(&facts.operator)
-        } else {
-            self.features
-        }
+        if self.adopt { Features::requested(&facts.operator) } else { self.features }
     }
 }
 

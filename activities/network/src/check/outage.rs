@@ -98,10 +98,7 @@ impl OutageWebhooks {
     /// Before the first run, the lease's namespace may not exist. It will have its name as a label.
     fn sees(&self, hook: &Webhook, namespace: &str) -> bool {
         let mut labels = self.namespaces.get(namespace).cloned().unwrap_or_default();
-        labels.insert(
-            "kubernetes.io/metadata.name".to_owned(),
-            namespace.to_owned(),
-        );
+        labels.insert("kubernetes.io/metadata.name".to_owned(), namespace.to_owned());
         hook.namespace_selector.selects(Some(&labels))
     }
 
@@ -128,10 +125,7 @@ impl OutageWebhooks {
 }
 
 async fn needs_pod_network(cluster: &Cluster, at: &ObjectReference) -> Result<bool, CallError> {
-    let within = Query {
-        namespace: Some(at.namespace.clone()),
-        ..Query::default()
-    };
+    let within = Query { namespace: Some(at.namespace.clone()), ..Query::default() };
     let services: Vec<Service> = cluster.list(&within).await?;
     let Some(service) = services.iter().find(|it| it.name() == at.name) else {
         return Ok(true);
@@ -146,10 +140,8 @@ pub(super) fn outlasts_pod_network(service: &Service, pods: &[Pod]) -> bool {
     if service.spec.kind == "ExternalName" {
         return true;
     }
-    let selector = LabelSelector {
-        match_labels: service.spec.selector.clone(),
-        ..LabelSelector::default()
-    };
+    let selector =
+        LabelSelector { match_labels: service.spec.selector.clone(), ..LabelSelector::default() };
     let is_behind = |pod: &&Pod| !pod.has_ended() && selector.selects(pod.metadata.labels.as_ref());
     let behind: Vec<&Pod> = pods.iter().filter(is_behind).collect();
     !selector.is_empty() && !behind.is_empty() && behind.iter().all(|pod| pod.spec.host_network)
@@ -188,10 +180,9 @@ fn check_webhook(
             "the writes to the run's lease, and `exec` in the machine-config daemon",
             format!("exempt the namespaces {own} and {of_daemon} from it"),
         ),
-        (true, false) => (
-            "the writes to the run's lease",
-            format!("exempt the namespace {own} from it"),
-        ),
+        (true, false) => {
+            ("the writes to the run's lease", format!("exempt the namespace {own} from it"))
+        }
         (false, true) => (
             "`exec` in the machine-config daemon",
             format!("exempt the namespace {of_daemon} from it, start with --reboot-by ssh"),
@@ -230,9 +221,7 @@ pub(super) fn own_mirror(rules: &MirrorRules, api_url: &str) -> Option<String> {
         .map(|domain| format!(".apps.{}", without_port(domain)));
     let is_own = |mirror: &Repository| {
         let host = without_port(mirror.host());
-        let mut endings = [".svc", ".svc.cluster.local"]
-            .into_iter()
-            .chain(routes.as_deref());
+        let mut endings = [".svc", ".svc.cluster.local"].into_iter().chain(routes.as_deref());
         endings.any(|ending| host.ends_with(ending))
     };
     let first = mirrors.first()?;

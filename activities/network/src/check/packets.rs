@@ -27,11 +27,7 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
         overhead: overhead(asked.to, facts),
         back,
     };
-    match asked.settings.mtu.or(if back {
-        facts.sdn().mtu
-    } else {
-        facts.ovn().mtu
-    }) {
+    match asked.settings.mtu.or(if back { facts.sdn().mtu } else { facts.ovn().mtu }) {
         Some(mtu) => sizes.given(mtu, facts, found),
         None => sizes.left_to_operator(facts, found),
     }
@@ -83,12 +79,7 @@ impl Sizes {
     }
 
     fn given(&self, mtu: u32, facts: &NetworkFacts, found: &mut ByMode) {
-        let has_ipv6 = facts
-            .network
-            .spec
-            .service_network
-            .iter()
-            .any(|range| range.contains(':'));
+        let has_ipv6 = facts.network.spec.service_network.iter().any(|range| range.contains(':'));
         let least = if has_ipv6 { LEAST_MTU_IPV6 } else { LEAST_MTU };
         if !(least..=LARGEST_MTU).contains(&mtu) {
             return found.both.blockers.push(format!(
@@ -163,34 +154,18 @@ fn ports(asked: &CheckMigration, facts: &NetworkFacts, found: &mut ByMode) {
                 .to_owned(),
         );
     } else if !back && settings.vxlan_port.is_some() {
+        found.both.blockers.push("OVN-Kubernetes has no VXLAN port; drop that setting".to_owned());
+    }
+    let geneve =
+        ("Geneve", settings.geneve_port.or(facts.ovn().geneve_port).unwrap_or(GENEVE_PORT));
+    let vxlan = ("VXLAN", settings.vxlan_port.or(facts.sdn().vxlan_port).unwrap_or(VXLAN_PORT));
+    let ((new, port), (old, taken), option) =
+        if back { (vxlan, geneve, "--vxlan-port") } else { (geneve, vxlan, "--geneve-port") };
+    if port == 0 {
         found
             .both
             .blockers
-            .push("OVN-Kubernetes has no VXLAN port; drop that setting".to_owned());
-    }
-    let geneve = (
-        "Geneve",
-        settings
-            .geneve_port
-            .or(facts.ovn().geneve_port)
-            .unwrap_or(GENEVE_PORT),
-    );
-    let vxlan = (
-        "VXLAN",
-        settings
-            .vxlan_port
-            .or(facts.sdn().vxlan_port)
-            .unwrap_or(VXLAN_PORT),
-    );
-    let ((new, port), (old, taken), option) = if back {
-        (vxlan, geneve, "--vxlan-port")
-    } else {
-        (geneve, vxlan, "--geneve-port")
-    };
-    if port == 0 {
-        found.both.blockers.push(format!(
-            "the operator refuses the {new} port 0; choose another with {option}"
-        ));
+            .push(format!("the operator refuses the {new} port 0; choose another with {option}"));
     } else if port == taken {
         found.both.blockers.push(format!(
             "the {new} port {port} is the {old} port of the current network; choose another with \

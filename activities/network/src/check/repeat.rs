@@ -30,10 +30,7 @@ impl CheckMigration {
         let keeps_request = !self.live
             && next != MigrationStage::TakeBack
             && facts.offline_migration() == Some(self.to.name());
-        let mut asked = Self {
-            adopt: self.adopt || keeps_request,
-            ..self.clone()
-        };
+        let mut asked = Self { adopt: self.adopt || keeps_request, ..self.clone() };
         if !self.live && next == MigrationStage::Rollouts {
             // The start has found no such pause, so it is this run's, and its history has lost it.
             let pools = facts.pools.iter().map(PoolState::of);

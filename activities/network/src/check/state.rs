@@ -41,10 +41,7 @@ pub(super) fn nodes(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
         let silent = facts.nodes.iter().filter_map(silent::describe);
         found.both.warnings.extend(silent);
     } else {
-        found
-            .both
-            .blockers
-            .extend(facts.nodes.iter().filter_map(node_trouble));
+        found.both.blockers.extend(facts.nodes.iter().filter_map(node_trouble));
     }
 }
 
@@ -93,10 +90,7 @@ fn plugin(asked: &CheckMigration, facts: &NetworkFacts) -> Vec<String> {
     let desired = &facts.network.spec.network_type;
     let applied = &facts.network.status.network_type;
     if applied != asked.from.name() {
-        found.push(format!(
-            "the cluster's network is {applied}, not {}",
-            asked.from.name()
-        ));
+        found.push(format!("the cluster's network is {applied}, not {}", asked.from.name()));
     } else if desired != applied && live::requested(facts).is_none() {
         found.push(format!(
             "spec.networkType is {desired} while {applied} is applied: someone started to switch \
@@ -112,9 +106,8 @@ fn plugin(asked: &CheckMigration, facts: &NetworkFacts) -> Vec<String> {
     }
     let mode = facts.sdn().mode;
     if asked.from == NetworkPlugin::OpenShiftSdn && !matches!(mode.as_str(), "" | "NetworkPolicy") {
-        found.push(format!(
-            "OpenShift SDN runs in mode {mode}; only NetworkPolicy can be migrated"
-        ));
+        found
+            .push(format!("OpenShift SDN runs in mode {mode}; only NetworkPolicy can be migrated"));
     }
     found
 }
@@ -144,10 +137,7 @@ fn earlier_migration(asked: &CheckMigration, facts: &NetworkFacts, found: &mut B
         return;
     }
     if facts.operator.spec.migration.mtu.is_some() || facts.network.status.migration.mtu.is_some() {
-        found
-            .both
-            .blockers
-            .push("an MTU change is in progress; finish it first".to_owned());
+        found.both.blockers.push("an MTU change is in progress; finish it first".to_owned());
     }
     if live::is_annotated(facts) {
         found.offline.blockers.push(format!(
@@ -155,10 +145,7 @@ fn earlier_migration(asked: &CheckMigration, facts: &NetworkFacts, found: &mut B
              an offline switch; remove it: `oc annotate network.config cluster {ANNOTATION}-`"
         ));
     }
-    let Some(to) = facts
-        .offline_migration()
-        .filter(|to| *to != asked.from.name())
-    else {
+    let Some(to) = facts.offline_migration().filter(|to| *to != asked.from.name()) else {
         if asked.adopt {
             found.live.blockers.push(format!(
                 "no live migration to {} was requested; start one with `windlass start {} --live`",
@@ -188,18 +175,11 @@ fn earlier_migration(asked: &CheckMigration, facts: &NetworkFacts, found: &mut B
 }
 
 fn procedure(to: &str) -> &'static str {
-    if to == NetworkPlugin::OpenShiftSdn.name() {
-        "ovn-to-sdn"
-    } else {
-        "sdn-to-ovn"
-    }
+    if to == NetworkPlugin::OpenShiftSdn.name() { "ovn-to-sdn" } else { "sdn-to-ovn" }
 }
 
 fn with_nodes(facts: &NetworkFacts) -> impl Iterator<Item = &MachineConfigPool> {
-    facts
-        .pools
-        .iter()
-        .filter(|pool| pool.status.machine_count > 0)
+    facts.pools.iter().filter(|pool| pool.status.machine_count > 0)
 }
 
 /// The pools of an adopted migration may be rolling. Those of an adopted offline rollback, and those
@@ -239,21 +219,14 @@ fn pool_trouble(
 
 /// The pools that a running live migration would wait for indefinitely.
 pub(super) fn stalled_pools(facts: &NetworkFacts) -> impl Iterator<Item = String> {
-    facts
-        .pools
-        .iter()
-        .filter(|_| live::requested(facts).is_some())
-        .filter_map(|pool| {
-            let state = pool
-                .spec
-                .paused
-                .then_some("paused")
-                .or(pool.holds("Degraded").map(|_| "degraded"))?;
-            Some(format!(
-                "pool {} is {state}: the live migration can't finish until that is resolved",
-                pool.name()
-            ))
-        })
+    facts.pools.iter().filter(|_| live::requested(facts).is_some()).filter_map(|pool| {
+        let state =
+            pool.spec.paused.then_some("paused").or(pool.holds("Degraded").map(|_| "degraded"))?;
+        Some(format!(
+            "pool {} is {state}: the live migration can't finish until that is resolved",
+            pool.name()
+        ))
+    })
 }
 
 fn node_trouble(node: &Node) -> Option<String> {

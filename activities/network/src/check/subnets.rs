@@ -33,18 +33,10 @@ fn judge(
     found: &mut Objections,
 ) -> Result<(), String> {
     let spec = &facts.network.spec;
-    let services: Vec<IpNet> = spec
-        .service_network
-        .iter()
-        .map(|range| parse(range))
-        .collect::<Result<_, _>>()?;
+    let services: Vec<IpNet> =
+        spec.service_network.iter().map(|range| parse(range)).collect::<Result<_, _>>()?;
     let pods = pod_ranges(asked, facts)?;
-    let mut used = UsedRanges(
-        services
-            .iter()
-            .map(|range| ("service network", *range))
-            .collect(),
-    );
+    let mut used = UsedRanges(services.iter().map(|range| ("service network", *range)).collect());
     used.0.extend(
         machines::ranges(facts.installed.as_ref(), &facts.nodes)
             .into_iter()
@@ -55,11 +47,8 @@ fn judge(
         (found.blockers).extend(clash.map(|it| format!("{it}; {OTHER_RANGES}")));
     }
     for family in [Family::V4, Family::V6] {
-        let pods: Vec<ClusterRange> = pods
-            .iter()
-            .copied()
-            .filter(|range| family.has(&range.cidr))
-            .collect();
+        let pods: Vec<ClusterRange> =
+            pods.iter().copied().filter(|range| family.has(&range.cidr)).collect();
         if pods.is_empty() == services.iter().any(|range| family.has(range)) {
             found.blockers.push(format!(
                 "only one of the cluster network and the service network has IP{}; give \
@@ -69,11 +58,7 @@ fn judge(
         }
         let room = room_for_nodes(&pods)?;
         if room > 0 && room < facts.nodes.len() as u128 {
-            let ranges = pods
-                .iter()
-                .map(ToString::to_string)
-                .collect::<Vec<_>>()
-                .join(", ");
+            let ranges = pods.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
             found.blockers.push(format!(
                 "the cluster network {ranges} has room for {room} nodes, but the cluster has {}; \
                  {OTHER_RANGES}",
@@ -101,17 +86,13 @@ fn pod_ranges(asked: &CheckMigration, facts: &NetworkFacts) -> Result<Vec<Cluste
         return Ok(asked.cluster_network.clone());
     }
     let current = facts.network.spec.cluster_network.iter().map(|range| {
-        Ok(ClusterRange {
-            cidr: parse(&range.cidr)?,
-            host_prefix: range.host_prefix,
-        })
+        Ok(ClusterRange { cidr: parse(&range.cidr)?, host_prefix: range.host_prefix })
     });
     current.collect()
 }
 
 fn parse(text: &str) -> Result<IpNet, String> {
-    text.parse()
-        .map_err(|_| format!("{text:?} of the cluster's network is not a valid CIDR"))
+    text.parse().map_err(|_| format!("{text:?} of the cluster's network is not a valid CIDR"))
 }
 
 fn power_of_two(exponent: u8) -> u128 {
@@ -120,15 +101,14 @@ fn power_of_two(exponent: u8) -> u128 {
 
 /// How many nodes could get a subnet from these ranges.
 fn room_for_nodes(pods: &[ClusterRange]) -> Result<u128, String> {
-    pods.iter()
-        .try_fold(0_u128, |room, ClusterRange { cidr, host_prefix }| {
-            if !(cidr.prefix_len()..=cidr.max_prefix_len() - 2).contains(host_prefix) {
-                return Err(format!(
-                    "a host prefix of /{host_prefix} does not fit into the cluster network {cidr}"
-                ));
-            }
-            Ok(room.saturating_add(power_of_two(host_prefix - cidr.prefix_len())))
-        })
+    pods.iter().try_fold(0_u128, |room, ClusterRange { cidr, host_prefix }| {
+        if !(cidr.prefix_len()..=cidr.max_prefix_len() - 2).contains(host_prefix) {
+            return Err(format!(
+                "a host prefix of /{host_prefix} does not fit into the cluster network {cidr}"
+            ));
+        }
+        Ok(room.saturating_add(power_of_two(host_prefix - cidr.prefix_len())))
+    })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -201,9 +181,7 @@ fn internal_subnets(
     let ip = &format!("ip{}", family.name());
     let configurable = facts.is_at_least(14);
     let move_it = |fields| advice_to_move(&fields, configurable);
-    let legacy = option
-        .map(|subnet| subnet.trunc().to_string())
-        .or(legacy.and_then(set));
+    let legacy = option.map(|subnet| subnet.trunc().to_string()).or(legacy.and_then(set));
     let (configured, remedy) = match (set(own.internal_join_subnet), legacy) {
         (Some(join), Some(legacy)) if join != legacy => {
             return Err(format!(
@@ -211,10 +189,7 @@ fn internal_subnets(
                  the operator refuses; use --{v}-internal-subnet {join}"
             ));
         }
-        (Some(join), _) => (
-            Some(join),
-            move_it(json!({ip: {"internalJoinSubnet": "CIDR"}})),
-        ),
+        (Some(join), _) => (Some(join), move_it(json!({ip: {"internalJoinSubnet": "CIDR"}}))),
         (None, legacy) => (legacy, format!("choose another with --{v}-internal-subnet")),
     };
     let join = InternalSubnet {
@@ -254,11 +229,7 @@ fn default_subnets(family: Family) -> [&'static str; 3] {
 }
 
 fn advice_to_move(fields: &serde_json::Value, configurable: bool) -> String {
-    let when = if configurable {
-        ""
-    } else {
-        "update to 4.14 before you migrate, then "
-    };
+    let when = if configurable { "" } else { "update to 4.14 before you migrate, then " };
     format!("{when}move it: {}", patch_command(fields))
 }
 
@@ -277,16 +248,12 @@ impl InternalSubnet {
                 "the {name} {range} is of an IP family that the cluster network does not have; \
                  drop that setting"
             );
-            found
-                .blockers
-                .extend(self.configured.is_some().then_some(refused));
+            found.blockers.extend(self.configured.is_some().then_some(refused));
             return Ok(());
         }
         match used.claim(name, range) {
             Some(overlap) if self.in_use => found.blockers.push(format!("{overlap}; {remedy}")),
-            Some(overlap) => found
-                .warnings
-                .push(format!("from 4.14 on, {overlap}; {remedy}")),
+            Some(overlap) => found.warnings.push(format!("from 4.14 on, {overlap}; {remedy}")),
             None => {}
         }
         // Three addresses are reserved, and for IPv4 the operator wants one to spare.

@@ -80,10 +80,7 @@ fn live() -> CheckMigration {
 }
 
 fn with(settings: Value) -> CheckMigration {
-    CheckMigration {
-        settings: of(settings),
-        ..offline()
-    }
+    CheckMigration { settings: of(settings), ..offline() }
 }
 
 /// Expects exactly these blockers and warnings, matched by substring.
@@ -93,10 +90,7 @@ fn expect(asked: &CheckMigration, facts: &NetworkFacts, blockers: &[&str], warni
     for (found, parts) in [(&report.blockers, blockers), (&report.warnings, warnings)] {
         assert!(
             found.len() == parts.len()
-                && found
-                    .iter()
-                    .zip(parts)
-                    .all(|(line, part)| line.contains(part)),
+                && found.iter().zip(parts).all(|(line, part)| line.contains(part)),
             "{report:#?}"
         );
     }
@@ -106,49 +100,25 @@ fn expect(asked: &CheckMigration, facts: &NetworkFacts, blockers: &[&str], warni
 fn healthy_cluster_passes_for_both_methods_and_directions() {
     for input in [json!({}), json!({"live": true})] {
         expect(&forward(input.clone()), &on_sdn(), &[], &[]);
-        expect(
-            &forward(input.clone()),
-            &with_host("10.0.0.5", &json!({})),
-            &[],
-            &[],
-        );
+        expect(&forward(input.clone()), &with_host("10.0.0.5", &json!({})), &[], &[]);
         expect(&back(input), &on_ovn(), &[], &[]);
     }
+    assert_eq!(offline().judge(&on_sdn()).ways, Some(ModeBlockers::default()));
     assert_eq!(
-        offline().judge(&on_sdn()).ways,
-        Some(ModeBlockers::default())
-    );
-    assert_eq!(
-        CheckMigration {
-            from: NetworkPlugin::Kuryr,
-            ..offline()
-        }
-        .judge(&on_sdn())
-        .ways,
+        CheckMigration { from: NetworkPlugin::Kuryr, ..offline() }.judge(&on_sdn()).ways,
         None
     );
 }
 
 #[test]
 fn login_and_annotation_block_only_offline_migration() {
-    let mut facts = NetworkFacts {
-        login_needs_pods: true,
-        ..on_sdn()
-    };
+    let mut facts = NetworkFacts { login_needs_pods: true, ..on_sdn() };
     facts.network.metadata.annotations = of(json!({ANNOTATION: ""}));
-    expect(
-        &offline(),
-        &facts,
-        &["network-type-migration-`", "token from `oc login`"],
-        &[],
-    );
+    expect(&offline(), &facts, &["network-type-migration-`", "token from `oc login`"], &[]);
     expect(&live(), &facts, &[], &[]);
     assert_eq!(
         live().judge(&facts).ways,
-        Some(ModeBlockers {
-            offline: offline().judge(&facts).blockers,
-            live: Vec::new()
-        })
+        Some(ModeBlockers { offline: offline().judge(&facts).blockers, live: Vec::new() })
     );
     facts.release = "4.14.9".parse().ok();
     expect(&offline(), &facts, &["token from `oc login`"], &[]);
@@ -160,12 +130,7 @@ fn a_custom_mtu_is_named_and_can_be_kept() {
     let mut facts = on_sdn();
     facts.network.status.mtu = 1350;
     expect(&offline(), &facts, &[], &["--mtu 1300"]);
-    expect(
-        &with(json!({"mtu": 1350})),
-        &facts,
-        &[],
-        &["needs 1450 between all hosts"],
-    );
+    expect(&with(json!({"mtu": 1350})), &facts, &[], &["needs 1450 between all hosts"]);
     facts.probed_mtu = Some(1500);
     expect(&offline(), &facts, &["would set 1400; --mtu 1300"], &[]);
     expect(&with(json!({"mtu": 1350})), &facts, &[], &[]);
@@ -191,45 +156,18 @@ fn settings_that_the_operator_would_refuse_are_refused_first() {
         (json!({"geneve_port": 0}), "Geneve port 0"),
         (json!({"geneve_port": 4789}), "is the VXLAN port"),
         (json!({"vxlan_port": 4790}), "has no VXLAN port"),
-        (
-            json!({"v6_internal_subnet": "fd99::/64"}),
-            "an IP family that",
-        ),
-        (
-            json!({"v4_internal_subnet": "100.68.0.0/23"}),
-            "room for 512 nodes",
-        ),
-        (
-            json!({"v4_internal_subnet": "10.129.0.0/16"}),
-            "overlaps the cluster network",
-        ),
-        (
-            json!({"v4_internal_subnet": "10.0.0.0/16"}),
-            "overlaps the machine network",
-        ),
-        (
-            json!({"v4_internal_subnet": "100.88.0.0/17"}),
-            "overlaps the transit subnet",
-        ),
-        (
-            json!({"v4_internal_subnet": "169.254.0.0/16"}),
-            "overlaps the masquerade subnet",
-        ),
+        (json!({"v6_internal_subnet": "fd99::/64"}), "an IP family that"),
+        (json!({"v4_internal_subnet": "100.68.0.0/23"}), "room for 512 nodes"),
+        (json!({"v4_internal_subnet": "10.129.0.0/16"}), "overlaps the cluster network"),
+        (json!({"v4_internal_subnet": "10.0.0.0/16"}), "overlaps the machine network"),
+        (json!({"v4_internal_subnet": "100.88.0.0/17"}), "overlaps the transit subnet"),
+        (json!({"v4_internal_subnet": "169.254.0.0/16"}), "overlaps the masquerade subnet"),
     ] {
         expect(&with(settings), &on_sdn(), &[blocker], &[]);
     }
-    expect(
-        &with(json!({"mtu": 576, "v4_internal_subnet": "100.68.0.0/22"})),
-        &on_sdn(),
-        &[],
-        &[],
-    );
+    expect(&with(json!({"mtu": 576, "v4_internal_subnet": "100.68.0.0/22"})), &on_sdn(), &[], &[]);
     for (cidr, prefix, blocker) in [
-        (
-            "10.132.0.0/22",
-            23,
-            "room for 2 nodes, but the cluster has 3",
-        ),
+        ("10.132.0.0/22", 23, "room for 2 nodes, but the cluster has 3"),
         ("10.132.0.0/22", 20, "/20 does not fit"),
         ("10.132.0.0/22", 31, "/31 does not fit"),
         ("172.30.128.0/17", 23, "overlaps the service network"),
@@ -254,47 +192,21 @@ fn a_masked_range_is_not_checked_and_an_invalid_one_blocks() {
 
 #[test]
 fn rollback_has_its_own_limits() {
-    let mut facts = NetworkFacts {
-        states: with_host("10.0.0.5", &json!({})).states,
-        ..on_ovn()
-    };
-    expect(
-        &back(json!({"settings": {"mtu": 1450, "vxlan_port": 4790}})),
-        &facts,
-        &[],
-        &[],
-    );
+    let mut facts = NetworkFacts { states: with_host("10.0.0.5", &json!({})).states, ..on_ovn() };
+    expect(&back(json!({"settings": {"mtu": 1450, "vxlan_port": 4790}})), &facts, &[], &[]);
     expect(
         &back(json!({"settings": {"mtu": 1451, "vxlan_port": 6081}})),
         &facts,
         &["--mtu 1450", "--vxlan-port"],
         &[],
     );
-    expect(
-        &back(json!({"live": true, "settings": {"mtu": 1399}})),
-        &facts,
-        &["--mtu 1450"],
-        &[],
-    );
+    expect(&back(json!({"live": true, "settings": {"mtu": 1399}})), &facts, &["--mtu 1450"], &[]);
     facts.network.status.mtu = 1354;
     facts.operator.spec.default_network.ovn = of(json!({"ipsecConfig": {}}));
     expect(&back(json!({"live": true})), &facts, &["IPsec"], &[]);
-    facts
-        .network
-        .spec
-        .service_network
-        .push("fd02::/112".to_owned());
-    facts
-        .network
-        .spec
-        .cluster_network
-        .push(of(json!({"cidr": "fd01::/48", "hostPrefix": 64})));
-    expect(
-        &back(json!({})),
-        &facts,
-        &["dual stack"],
-        &["no longer be encrypted"],
-    );
+    facts.network.spec.service_network.push("fd02::/112".to_owned());
+    facts.network.spec.cluster_network.push(of(json!({"cidr": "fd01::/48", "hostPrefix": 64})));
+    expect(&back(json!({})), &facts, &["dual stack"], &["no longer be encrypted"]);
 }
 
 #[test]
@@ -306,25 +218,16 @@ fn only_an_adopted_offline_rollback_may_have_paused_pools() {
             "status": {"machineCount": nodes},
         }]))
     };
-    let facts = NetworkFacts {
-        pools: pool(3),
-        ..on_ovn()
-    };
+    let facts = NetworkFacts { pools: pool(3), ..on_ovn() };
     expect(&back(json!({"adopt": true})), &facts, &[], &[]);
     expect(&back(json!({})), &facts, &["is paused"], &[]);
     expect(
         &forward(json!({"adopt": true})),
-        &NetworkFacts {
-            pools: pool(3),
-            ..on_sdn()
-        },
+        &NetworkFacts { pools: pool(3), ..on_sdn() },
         &["is paused"],
         &[],
     );
-    let empty = NetworkFacts {
-        pools: pool(0),
-        ..on_sdn()
-    };
+    let empty = NetworkFacts { pools: pool(0), ..on_sdn() };
     expect(&offline(), &empty, &[], &[]);
     expect(&live(), &empty, &["without nodes"], &[]);
 }
@@ -334,18 +237,10 @@ fn only_an_adopted_offline_rollback_may_have_paused_pools() {
 fn subnets_that_were_moved_beforehand_count() {
     let mut facts = on_sdn();
     facts.network.spec.service_network = vec!["100.64.0.0/11".to_owned()];
-    expect(
-        &offline(),
-        &facts,
-        &["internalTransitSwitchSubnet", "--v4-internal-subnet"],
-        &[],
-    );
+    expect(&offline(), &facts, &["internalTransitSwitchSubnet", "--v4-internal-subnet"], &[]);
     let other = with(json!({"v4_internal_subnet": "100.97.0.0/16"}));
-    let early = NetworkFacts {
-        release: "4.13.9".parse().ok(),
-        network: facts.network.clone(),
-        ..on_sdn()
-    };
+    let early =
+        NetworkFacts { release: "4.13.9".parse().ok(), network: facts.network.clone(), ..on_sdn() };
     expect(&other, &early, &[], &["from 4.14 on, the transit subnet"]);
     let moved = json!({
         "internalJoinSubnet": "100.98.0.0/16",
@@ -353,22 +248,14 @@ fn subnets_that_were_moved_beforehand_count() {
     });
     facts.operator.spec.default_network.ovn = of(json!({"ipv4": moved}));
     expect(&offline(), &facts, &[], &[]);
-    expect(
-        &other,
-        &facts,
-        &["differs from ipv4.internalJoinSubnet"],
-        &[],
-    );
+    expect(&other, &facts, &["differs from ipv4.internalJoinSubnet"], &[]);
 }
 
 /// upstream: migration-considerations
 #[test]
 fn static_routes_need_routing_via_the_host() {
     let via = |gateway: &str| {
-        with_host(
-            "10.0.0.5",
-            &json!({"destination": "192.0.2.0/24", "next-hop-address": gateway}),
-        )
+        with_host("10.0.0.5", &json!({"destination": "192.0.2.0/24", "next-hop-address": gateway}))
     };
     for gateway in ["", "0.0.0.0", "10.0.0.1"] {
         expect(&offline(), &via(gateway), &[], &[]);
@@ -392,18 +279,12 @@ fn users_of_the_default_interface_are_named() {
     let attachment = |name, config: Value| object(name, &json!({"config": config.to_string()}));
     let functions = |name| object(name, &json!({"interfaces": [{"name": name, "numVfs": 4}]}));
     let ptp = |name, options: &str, file: &str| {
-        object(
-            name,
-            &json!({"profile": [{"ptp4lOpts": options, "ptp4lConf": file}]}),
-        )
+        object(name, &json!({"profile": [{"ptp4lOpts": options, "ptp4lConf": file}]}))
     };
     let facts = NetworkFacts {
         attachments: vec![
             attachment("implied", json!({"type": "macvlan"})),
-            attachment(
-                "chained",
-                json!({"plugins": [{"type": "ipvlan", "master": "ens3"}]}),
-            ),
+            attachment("chained", json!({"plugins": [{"type": "ipvlan", "master": "ens3"}]})),
             attachment("apart", json!({"type": "macvlan", "master": "ens4"})),
         ],
         sriov_states: vec![functions("ens3"), functions("ens4")],
@@ -415,12 +296,7 @@ fn users_of_the_default_interface_are_named() {
         ],
         ..with_host("10.0.0.5", &json!({}))
     };
-    expect(
-        &offline(),
-        &facts,
-        &[],
-        &[": implied/x, chained/x;", ": ens3/x;", ": udp/x;"],
-    );
+    expect(&offline(), &facts, &[], &[": implied/x, chained/x;", ": ens3/x;", ": udp/x;"]);
 }
 
 #[test]
@@ -458,12 +334,7 @@ fn pod_webhooks_are_reported_for_offline_migration() {
         network_policies: vec![object("quick", &rule), object("shop", &rule)],
         ..facts
     };
-    expect(
-        &live(),
-        &facts,
-        &[],
-        &["webhooks in these namespaces: quick;"],
-    );
+    expect(&live(), &facts, &[], &["webhooks in these namespaces: quick;"]);
 }
 
 #[test]
@@ -481,11 +352,7 @@ fn daemon_sets_roles_and_policies_of_users_are_named() {
     let facts = NetworkFacts {
         egress_routers: vec!["pier/router".to_owned()],
         old_daemons: of(json!([{"metadata": {"name": "sdn"}}, {"metadata": {"name": "capture"}}])),
-        cluster_roles: vec![
-            role("owners", "create"),
-            role("readers", "get"),
-            of_operator,
-        ],
+        cluster_roles: vec![role("owners", "create"), role("readers", "get"), of_operator],
         network_policies: vec![
             from("closed", json!({"podSelector": {}})),
             from(
@@ -501,18 +368,8 @@ fn daemon_sets_roles_and_policies_of_users_are_named() {
         ],
         ..on_sdn()
     };
-    expect(
-        &offline(),
-        &facts,
-        &[],
-        &[": owners;", ": closed;", ": pier/router;", ": capture;"],
-    );
-    expect(
-        &live(),
-        &facts,
-        &[": pier/router;", ": capture;"],
-        &[": owners;", ": closed;"],
-    );
+    expect(&offline(), &facts, &[], &[": owners;", ": closed;", ": pier/router;", ": capture;"]);
+    expect(&live(), &facts, &[": pier/router;", ": capture;"], &[": owners;", ": closed;"]);
 }
 
 /// upstream: live-preconditions
@@ -527,20 +384,8 @@ fn live_migration_has_its_own_preconditions() {
         },
     });
     for (facts, blocker) in [
-        (
-            NetworkFacts {
-                release: "4.15.30".parse().ok(),
-                ..on_sdn()
-            },
-            "4.15.31 or later",
-        ),
-        (
-            NetworkFacts {
-                feature_gates: vec![gates],
-                ..on_sdn()
-            },
-            "feature gate",
-        ),
+        (NetworkFacts { release: "4.15.30".parse().ok(), ..on_sdn() }, "4.15.31 or later"),
+        (NetworkFacts { feature_gates: vec![gates], ..on_sdn() }, "feature gate"),
         (
             NetworkFacts {
                 infrastructure: of(json!({"status": {"controlPlaneTopology": "External"}})),
@@ -553,24 +398,11 @@ fn live_migration_has_its_own_preconditions() {
         expect(&live(), &facts, &[blocker], &[]);
         expect(&offline(), &facts, &[], &[]);
     }
-    expect(
-        &live(),
-        &NetworkFacts {
-            release: "4.15.31".parse().ok(),
-            ..on_sdn()
-        },
-        &[],
-        &[],
-    );
+    expect(&live(), &NetworkFacts { release: "4.15.31".parse().ok(), ..on_sdn() }, &[], &[]);
     let ranges = json!([{"cidr": "10.132.0.0/14", "hostPrefix": 23}]);
     let options =
         json!({"live": true, "features": {"multicast": false}, "cluster_network": ranges});
-    expect(
-        &forward(options),
-        &on_sdn(),
-        &["--cluster-network", "--leave-behind"],
-        &[],
-    );
+    expect(&forward(options), &on_sdn(), &["--cluster-network", "--leave-behind"], &[]);
 }
 
 #[test]
@@ -584,20 +416,13 @@ fn a_live_migration_is_adopted_only_as_such() {
     expect(&adopt, &facts, &["an offline migration"], &[]);
     facts.network.metadata.annotations = of(json!({ANNOTATION: ""}));
     facts.network.spec.network_type = "OVNKubernetes".to_owned();
-    for migration in [
-        json!({}),
-        json!({"networkType": "OVNKubernetes", "mode": "Live", "mtu": {}}),
-    ] {
+    for migration in [json!({}), json!({"networkType": "OVNKubernetes", "mode": "Live", "mtu": {}})]
+    {
         facts.operator.spec.migration = of(migration);
         expect(&adopt, &facts, &[], &[]);
         assert_eq!(adopt.judge(&facts).leftover, None);
         for other in [live(), offline()] {
-            expect(
-                &other,
-                &facts,
-                &["`windlass adopt-procedure sdn-to-ovn --live`"],
-                &[],
-            );
+            expect(&other, &facts, &["`windlass adopt-procedure sdn-to-ovn --live`"], &[]);
         }
     }
     expect(&adopt, &on_ovn(), &[], &[]);
@@ -609,10 +434,7 @@ async fn a_forbidden_read_is_a_warning_and_an_outage_is_an_error() {
     let mut facts = on_sdn();
     let cluster = server.cluster().await;
     server.fail_next(&http::Method::GET, Fault::Code(403));
-    facts
-        .read_optional(&cluster, NetworkPlugin::OpenShiftSdn)
-        .await
-        .unwrap();
+    facts.read_optional(&cluster, NetworkPlugin::OpenShiftSdn).await.unwrap();
     expect(
         &offline(),
         &facts,
@@ -620,22 +442,14 @@ async fn a_forbidden_read_is_a_warning_and_an_outage_is_an_error() {
         &["lacks permissions: the hosts' MTU (get configmaps in namespace"],
     );
     server.fail_all(Some(Fault::ResetBefore));
-    assert!(
-        facts
-            .read_optional(&cluster, NetworkPlugin::OpenShiftSdn)
-            .await
-            .is_err()
-    );
+    assert!(facts.read_optional(&cluster, NetworkPlugin::OpenShiftSdn).await.is_err());
 }
 
 /// upstream: switch-renders-again
 #[test]
 fn settings_that_cost_a_third_reboot_block() {
     let ranges = |cidr| forward(json!({"cluster_network": [{"cidr": cidr, "hostPrefix": 23}]}));
-    let mut facts = NetworkFacts {
-        has_proxy: true,
-        ..on_sdn()
-    };
+    let mut facts = NetworkFacts { has_proxy: true, ..on_sdn() };
     expect(&ranges("10.128.0.0/14"), &facts, &[], &[]);
     expect(&ranges("10.132.0.0/14"), &facts, &["a third time"], &[]);
     facts.operator.spec.default_network.ovn = of(json!({"ipsecConfig": {}}));
@@ -675,12 +489,7 @@ fn a_rollback_names_what_only_ovn_provides() {
     let mut facts = on_ovn();
     facts.nodes[0].metadata.labels = of(json!({"kubernetes.io/os": "windows"}));
     facts.ovn_only_kinds = vec!["egressqoses"];
-    expect(
-        &back(json!({})),
-        &facts,
-        &["runs Windows"],
-        &["egressqoses stop"],
-    );
+    expect(&back(json!({})), &facts, &["runs Windows"], &["egressqoses stop"]);
 }
 
 /// upstream: live-waits-for-all
@@ -690,9 +499,6 @@ fn a_degraded_empty_pool_and_foreign_daemons_block_a_live_rollback() {
     let status = json!({"conditions": [{"type": "Degraded", "status": "True"}]});
     facts.pools = of(json!([{"metadata": {"name": "spare"}, "status": status}]));
     facts.old_daemons = of(json!([{"metadata": {"name": "capture"}}]));
-    let blockers = [
-        "pool spare is degraded",
-        "openshift-ovn-kubernetes has DaemonSets",
-    ];
+    let blockers = ["pool spare is degraded", "openshift-ovn-kubernetes has DaemonSets"];
     expect(&back(json!({"live": true})), &facts, &blockers, &[]);
 }

@@ -71,12 +71,8 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
         "the operator refuses a live migration until they are removed",
     ));
 
-    let daemons: Vec<&str> = facts
-        .old_daemons
-        .iter()
-        .filter(|daemons| !is_operators(daemons))
-        .map(View::name)
-        .collect();
+    let daemons: Vec<&str> =
+        facts.old_daemons.iter().filter(|daemons| !is_operators(daemons)).map(View::name).collect();
     let namespace = asked.from.namespace();
     let what = &format!("{namespace} has DaemonSets that are not the network operator's");
     found.offline.warnings.extend(line(
@@ -86,23 +82,14 @@ pub(super) fn check(asked: &CheckMigration, facts: &NetworkFacts, found: &mut By
     ));
     found.live.block_acceptably(
         DAEMON_SETS,
-        line(
-            what,
-            &daemons,
-            "a live migration does not finish until they are removed",
-        ),
+        line(what, &daemons, "a live migration does not finish until they are removed"),
     );
 
-    let roles = facts
-        .cluster_roles
-        .iter()
-        .filter(|role| loses_egress_rights(role));
+    let roles = facts.cluster_roles.iter().filter(|role| loses_egress_rights(role));
     found.both.warnings.extend(line(
         "cluster roles allow changing egress network policies, but not the egress firewalls that \
          replace them",
-        &roles
-            .map(|role| text(&role["metadata"]["name"]))
-            .collect::<Vec<_>>(),
+        &roles.map(|role| text(&role["metadata"]["name"])).collect::<Vec<_>>(),
         "add egressfirewalls of k8s.ovn.org to them",
     ));
     check_policies(facts, found);
@@ -132,10 +119,7 @@ fn check_policies(facts: &NetworkFacts, found: &mut ByMode) {
     ));
     let mut closed = closed_to(&API_SERVER_LABELS, &facts.network_policies);
     closed.retain(|namespace| {
-        let mut services = facts
-            .webhooks
-            .iter()
-            .flat_map(|hook| &hook.client_config.service);
+        let mut services = facts.webhooks.iter().flat_map(|hook| &hook.client_config.service);
         services.any(|service| service.namespace == *namespace)
     });
     found.both.warnings.extend(line(
@@ -190,25 +174,16 @@ fn holds_up(hook: &Webhook, facts: &NetworkFacts) -> bool {
 }
 
 fn is_operators(daemons: &DaemonSet) -> bool {
-    matches!(
-        daemons.name(),
-        "sdn" | "sdn-controller" | "ovnkube-node" | "ovnkube-master"
-    ) || daemons
-        .metadata
-        .owner_references
-        .iter()
-        .flatten()
-        .any(|owner| owner.kind == "Network")
+    matches!(daemons.name(), "sdn" | "sdn-controller" | "ovnkube-node" | "ovnkube-master")
+        || daemons.metadata.owner_references.iter().flatten().any(|owner| owner.kind == "Network")
 }
 
 /// An aggregated role only repeats the rules of others.
 fn loses_egress_rights(role: &Value) -> bool {
     let changes = |resource: &str| {
-        let rules = items(&role["rules"]).iter().filter(|rule| {
-            items(&rule["resources"])
-                .iter()
-                .any(|name| name == resource)
-        });
+        let rules = items(&role["rules"])
+            .iter()
+            .filter(|rule| items(&rule["resources"]).iter().any(|name| name == resource));
         rules
             .flat_map(|rule| items(&rule["verbs"]))
             .any(|verb| !matches!(text(verb), "get" | "list" | "watch"))
@@ -222,10 +197,8 @@ fn closed_to<'a>(
     labels: &[(&str, &str)],
     policies: impl IntoIterator<Item = &'a Value>,
 ) -> Vec<&'a str> {
-    let labels = labels
-        .iter()
-        .map(|(key, value)| ((*key).to_owned(), (*value).to_owned()))
-        .collect();
+    let labels =
+        labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
     let is_source = |peer: &Value| {
         LabelSelector::deserialize(&peer["namespaceSelector"])
             .is_ok_and(|selector| selector.selects(Some(&labels)))
@@ -244,8 +217,5 @@ fn closed_to<'a>(
                 items(&policy["spec"]["ingress"]).iter().any(admits);
         }
     }
-    open.into_iter()
-        .filter(|(_, open)| !open)
-        .map(|(namespace, _)| namespace)
-        .collect()
+    open.into_iter().filter(|(_, open)| !open).map(|(namespace, _)| namespace).collect()
 }

@@ -66,17 +66,12 @@ impl ClusterActivity for AwaitEgress {
         refuse_stalled(cx.world()).await?;
         let limit = Duration::from_secs(u64::from(self.minutes) * 60);
         poll::until(&cx, PAUSE, Limit::After(limit), || async {
-            let astray = EgressObjects::read(cx.world(), self.plugin)
-                .await?
-                .astray(&self.expected);
+            let astray = EgressObjects::read(cx.world(), self.plugin).await?.astray(&self.expected);
             if astray.is_empty() {
                 return Ok(Look::Done(EgressObservation { astray }));
             }
             Ok(Look::NotYet {
-                why: format!(
-                    "not everything has been migrated yet: {}",
-                    astray.join("; ")
-                ),
+                why: format!("not everything has been migrated yet: {}", astray.join("; ")),
                 at_limit: Ok(EgressObservation { astray }),
             })
         })

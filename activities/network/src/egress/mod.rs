@@ -103,10 +103,7 @@ impl EgressObjects {
         };
         let is_kept = |ip: &String| {
             sdn.can_host(ip)
-                && sdn
-                    .namespaces
-                    .iter()
-                    .any(|namespace| namespace.egress_ips.contains(ip))
+                && sdn.namespaces.iter().any(|namespace| namespace.egress_ips.contains(ip))
         };
         let lost: Vec<&String> = ovn
             .ips
@@ -129,10 +126,8 @@ impl EgressObjects {
         let now = self.egress().unwrap_or_default();
         let mut lines = expected.astray(&now);
         let Self::Sdn(sdn) = self else { return lines };
-        for (namespace, ips) in now
-            .ips
-            .iter()
-            .filter(|(namespace, _)| expected.ips.contains_key(*namespace))
+        for (namespace, ips) in
+            now.ips.iter().filter(|(namespace, _)| expected.ips.contains_key(*namespace))
         {
             let unhosted = ips.iter().filter(|ip| !sdn.can_host(ip));
             lines.extend(unhosted.map(|ip| {
@@ -195,11 +190,7 @@ impl EgressObjects {
             Self::Sdn(sdn) => sdn.warnings(features),
             Self::Ovn(ovn) => ovn.warnings(features),
         };
-        found.extend(
-            self.egress()
-                .iter()
-                .flat_map(|egress| egress.left_behind(features)),
-        );
+        found.extend(self.egress().iter().flat_map(|egress| egress.left_behind(features)));
         found
     }
 }
@@ -246,21 +237,15 @@ impl Egress {
     }
 
     fn left_behind(&self, features: Features) -> Vec<String> {
-        let ips = (
-            features.keeps_egress_ips(),
-            "with egress IPs",
-            self.ips.keys().collect::<Vec<_>>(),
-        );
+        let ips =
+            (features.keeps_egress_ips(), "with egress IPs", self.ips.keys().collect::<Vec<_>>());
         let firewalls = (
             features.keeps_egress_firewalls(),
             "with an egress firewall",
             self.firewalls.keys().collect(),
         );
-        let multicast = (
-            features.keeps_multicast(),
-            "with multicast",
-            self.multicast.iter().collect(),
-        );
+        let multicast =
+            (features.keeps_multicast(), "with multicast", self.multicast.iter().collect());
         let left = [ips, firewalls, multicast]
             .into_iter()
             .filter(|(kept, _, namespaces)| !kept && !namespaces.is_empty());
@@ -281,11 +266,7 @@ impl Egress {
             .map(|namespaces| format!("multicast in {namespaces}"));
         let ips = of(self.ips.values().map(Vec::len).sum(), "egress IP");
         let firewalls = of(self.firewalls.len(), "egress firewall");
-        [ips, firewalls, multicast]
-            .into_iter()
-            .flatten()
-            .collect::<Vec<_>>()
-            .join(", ")
+        [ips, firewalls, multicast].into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
 
     /// Items missing, duplicated or changed in `now`: one line each, with enough detail to recreate
@@ -319,32 +300,22 @@ fn ip_mismatches(namespace: &str, was: &[String], now: &[String]) -> Option<Stri
     }
     let had = before.join(", ");
     if after.is_empty() {
-        return Some(format!(
-            "{namespace} no longer has an egress IP; it had {had}"
-        ));
+        return Some(format!("{namespace} no longer has an egress IP; it had {had}"));
     }
     let all = after.join(", ");
     after.dedup();
     let twice = if before == after { " twice" } else { "" };
-    Some(format!(
-        "{namespace} has the egress IPs {all}{twice}; it had {had}"
-    ))
+    Some(format!("{namespace} has the egress IPs {all}{twice}; it had {had}"))
 }
 
 fn firewall_mismatch(namespace: &str, was: &[Vec<String>], now: &[Vec<String>]) -> Option<String> {
     let describe = |firewalls: &[Vec<String>]| {
-        firewalls
-            .iter()
-            .map(|rules| rules.join(", "))
-            .collect::<Vec<_>>()
-            .join("; and ")
+        firewalls.iter().map(|rules| rules.join(", ")).collect::<Vec<_>>().join("; and ")
     };
     let had = describe(was);
     match now {
         now if now == was => None,
-        [] => Some(format!(
-            "{namespace} no longer has an egress firewall; it had: {had}"
-        )),
+        [] => Some(format!("{namespace} no longer has an egress firewall; it had: {had}")),
         [_] => Some(format!(
             "{namespace} has another egress firewall: {}; it had: {had}",
             describe(now)
@@ -363,11 +334,7 @@ fn describe(rules: &EgressRules) -> Vec<String> {
     let more = lines.split_off(lines.len().min(MAX_RULES));
     if !more.is_empty() {
         let digest = hex(&digest(&SHA256, more.join("\n").as_bytes()));
-        lines.push(format!(
-            "and {} more (sha256 {})",
-            more.len(),
-            &digest[..16]
-        ));
+        lines.push(format!("and {} more (sha256 {})", more.len(), &digest[..16]));
     }
     lines
 }
@@ -375,23 +342,15 @@ fn describe(rules: &EgressRules) -> Vec<String> {
 fn describe_rule(rule: &EgressRule) -> String {
     let to = &rule.to;
     let nodes = to.node_selector.iter().map(|selector| {
-        let labels = selector
-            .match_labels
-            .iter()
-            .map(|(key, value)| format!("{key}={value}"));
+        let labels = selector.match_labels.iter().map(|(key, value)| format!("{key}={value}"));
         let others = selector
             .match_expressions
             .iter()
             .map(|one| format!("{} {} {}", one.key, one.operator, one.values.join("|")));
-        format!(
-            "nodes {}",
-            labels.chain(others).collect::<Vec<_>>().join(" ")
-        )
+        format!("nodes {}", labels.chain(others).collect::<Vec<_>>().join(" "))
     });
-    let names = [&to.cidr_selector, &to.dns_name]
-        .into_iter()
-        .filter(|name| !name.is_empty())
-        .cloned();
+    let names =
+        [&to.cidr_selector, &to.dns_name].into_iter().filter(|name| !name.is_empty()).cloned();
     let to: Vec<String> = names.chain(nodes).collect();
     let ports: Vec<String> = rule
         .ports

@@ -33,11 +33,8 @@ const RANGES: [&str; 2] = [
 /// use the node's subnet.
 pub(crate) fn ranges_unknown(nodes: &[Node], may_use_subnet: bool) -> Option<String> {
     let names = without_range(nodes);
-    let unless = if may_use_subnet {
-        ", unless this 4.16 release is from April 2025 or later"
-    } else {
-        ""
-    };
+    let unless =
+        if may_use_subnet { ", unless this 4.16 release is from April 2025 or later" } else { "" };
     (!names.is_empty()).then(|| {
         format!(
             "egress IPs will not work after the switch{unless}: the operator finds no address \
@@ -91,16 +88,10 @@ impl OvnEgress {
         for namespace in &self.namespaces {
             let name = namespace.name().to_owned();
             let selects = |ip: &&EgressIp| {
-                ip.spec
-                    .namespace_selector
-                    .selects(namespace.metadata.labels.as_ref())
+                ip.spec.namespace_selector.selects(namespace.metadata.labels.as_ref())
             };
-            let ips: Vec<String> = self
-                .ips
-                .iter()
-                .filter(selects)
-                .flat_map(|ip| ip.spec.egress_ips.clone())
-                .collect();
+            let ips: Vec<String> =
+                self.ips.iter().filter(selects).flat_map(|ip| ip.spec.egress_ips.clone()).collect();
             if !ips.is_empty() {
                 egress.ips.insert(name.clone(), ips);
             }
@@ -109,10 +100,8 @@ impl OvnEgress {
             }
         }
         for firewall in &self.firewalls {
-            let of_namespace = egress
-                .firewalls
-                .entry(firewall.namespace_name().to_owned())
-                .or_default();
+            let of_namespace =
+                egress.firewalls.entry(firewall.namespace_name().to_owned()).or_default();
             of_namespace.push(describe(&firewall.spec));
         }
         egress

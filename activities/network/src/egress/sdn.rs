@@ -14,11 +14,7 @@ use crate::settings::Features;
 pub(super) const KINDS: [(&str, &str, &str); 3] = [
     ("network.openshift.io/v1", "netnamespaces", "NetNamespace"),
     ("network.openshift.io/v1", "hostsubnets", "HostSubnet"),
-    (
-        "network.openshift.io/v1",
-        "egressnetworkpolicies",
-        "EgressNetworkPolicy",
-    ),
+    ("network.openshift.io/v1", "egressnetworkpolicies", "EgressNetworkPolicy"),
 ];
 
 /// Allows multicast in a namespace, with the value `true`.
@@ -37,9 +33,7 @@ pub(crate) async fn egress_routers(
     }
     let pods: Vec<Pod> = cluster.list_metadata(&Query::default()).await?;
     let routers = pods.iter().filter(|pod| pod.annotation(ROUTER).is_some());
-    Ok(routers
-        .map(|pod| format!("{}/{}", pod.namespace_name(), pod.name()))
-        .collect())
+    Ok(routers.map(|pod| format!("{}/{}", pod.namespace_name(), pod.name())).collect())
 }
 
 /// OpenShift SDN's objects.
@@ -60,34 +54,20 @@ impl SdnEgress {
     }
 
     pub(super) fn egress(&self) -> Egress {
-        let with_ips = self
-            .namespaces
-            .iter()
-            .filter(|namespace| !namespace.egress_ips.is_empty());
+        let with_ips = self.namespaces.iter().filter(|namespace| !namespace.egress_ips.is_empty());
         let with_multicast = self
             .namespaces
             .iter()
             .filter(|namespace| namespace.annotation(MULTICAST) == Some("true"));
-        let firewalls = self
-            .by_namespace()
-            .into_iter()
-            .map(|(namespace, policies)| {
-                (
-                    namespace.to_owned(),
-                    policies
-                        .iter()
-                        .map(|policy| describe(&policy.spec))
-                        .collect(),
-                )
-            });
+        let firewalls = self.by_namespace().into_iter().map(|(namespace, policies)| {
+            (namespace.to_owned(), policies.iter().map(|policy| describe(&policy.spec)).collect())
+        });
         Egress {
             ips: with_ips
                 .map(|namespace| (namespace.name().to_owned(), namespace.egress_ips.clone()))
                 .collect(),
             firewalls: firewalls.collect(),
-            multicast: with_multicast
-                .map(|namespace| namespace.name().to_owned())
-                .collect(),
+            multicast: with_multicast.map(|namespace| namespace.name().to_owned()).collect(),
         }
     }
 
@@ -113,10 +93,7 @@ impl SdnEgress {
         if !features.keeps_egress_firewalls() {
             return Vec::new();
         }
-        let several = self
-            .by_namespace()
-            .into_iter()
-            .filter(|(_, policies)| policies.len() > 1);
+        let several = self.by_namespace().into_iter().filter(|(_, policies)| policies.len() > 1);
         several
             .map(|(namespace, policies)| {
                 let names: Vec<&str> = policies.iter().map(|policy| policy.name()).collect();
@@ -135,18 +112,12 @@ impl SdnEgress {
     /// only those assigned from a range.
     pub(super) fn warnings(&self, features: Features) -> Vec<String> {
         if !features.keeps_egress_ips()
-            || self
-                .namespaces
-                .iter()
-                .all(|namespace| namespace.egress_ips.is_empty())
+            || self.namespaces.iter().all(|namespace| namespace.egress_ips.is_empty())
         {
             return Vec::new();
         }
-        let with_ips: Vec<&HostSubnet> = self
-            .hosts
-            .iter()
-            .filter(|host| !host.egress_ips.is_empty())
-            .collect();
+        let with_ips: Vec<&HostSubnet> =
+            self.hosts.iter().filter(|host| !host.egress_ips.is_empty()).collect();
         if with_ips.is_empty() {
             let line = "no node has an egress IP now (`oc get hostsubnets`): the network operator \
                  will migrate none";

@@ -29,10 +29,7 @@ pub(crate) fn policy(namespace: &str, name: &str, rules: &Value) -> Value {
 fn check_lines(found: &[String], expected: &[&str]) {
     assert!(
         found.len() == expected.len()
-            && found
-                .iter()
-                .zip(expected)
-                .all(|(line, part)| line.contains(part)),
+            && found.iter().zip(expected).all(|(line, part)| line.contains(part)),
         "{found:#?}"
     );
 }
@@ -87,16 +84,11 @@ fn both_plugins_map_to_the_same_egress_model() {
         json!([of_mail("10.0.0.7"), of_mail("10.0.0.8")]),
         json!([policy("mail", "default", &rules)]),
     );
-    let expected = egress(
-        json!({"ips": {"mail": ["10.0.0.7", "10.0.0.8"]}, "multicast": ["mail"],
-        "firewalls": {"mail": [["Allow smtp.example.com", "Deny 0.0.0.0/0"]]}}),
-    );
+    let expected = egress(json!({"ips": {"mail": ["10.0.0.7", "10.0.0.8"]}, "multicast": ["mail"],
+        "firewalls": {"mail": [["Allow smtp.example.com", "Deny 0.0.0.0/0"]]}}));
     assert_eq!(before.egress(), Some(expected.clone()));
     assert_eq!(after.egress(), Some(expected.clone()));
-    assert_eq!(
-        expected.describe(),
-        "2 egress IPs, 1 egress firewall, multicast in 1 namespace"
-    );
+    assert_eq!(expected.describe(), "2 egress IPs, 1 egress firewall, multicast in 1 namespace");
     assert_eq!(EgressObjects::None.egress(), None);
 }
 
@@ -111,10 +103,7 @@ fn reports_lost_duplicated_and_changed_items_with_old_values() {
     let check = |now: Value, expected: &[&str]| check_lines(&was.astray(&egress(now)), expected);
     let firewall = json!({"mail": [["Allow a", "Deny b"]]});
     let ip = json!({"mail": ["10.0.0.7"], "shop": ["10.0.0.9"]});
-    check(
-        json!({"ips": ip, "firewalls": firewall, "multicast": ["mail", "shop"]}),
-        &[],
-    );
+    check(json!({"ips": ip, "firewalls": firewall, "multicast": ["mail", "shop"]}), &[]);
     check(
         json!({}),
         &[
@@ -163,10 +152,7 @@ fn excluded_features_are_counted_and_not_expected() {
             policy("shop", "a", &json!([]))
         ]),
     );
-    let features = Features {
-        egress_firewall: Some(false),
-        ..Features::default()
-    };
+    let features = Features { egress_firewall: Some(false), ..Features::default() };
     check_lines(&objects.blockers(features), &[]);
     check_lines(
         &objects.warnings(features),
@@ -193,25 +179,14 @@ fn reports_sdn_config_that_migrates_differently() {
         let objects = sdn(namespaces.clone(), hosts, policies);
         check_lines(&objects.blockers(Features::default()), blockers);
         let early = Vec::from_iter(objects.early_removal(Features::default()));
-        check_lines(
-            &[early, objects.warnings(Features::default())].concat(),
-            warnings,
-        );
+        check_lines(&[early, objects.warnings(Features::default())].concat(), warnings);
     };
     let given = host(json!(["10.0.0.7"]), json!(["10.0.0.0/24"]));
     let early = "mail may have no egress IPs from the preparation of the nodes";
-    check(
-        given.clone(),
-        json!([policy("mail", "a", &json!([]))]),
-        &[],
-        &[early],
-    );
+    check(given.clone(), json!([policy("mail", "a", &json!([]))]), &[], &[early]);
     check(
         given,
-        json!([
-            policy("mail", "a", &json!([])),
-            policy("mail", "b", &json!([]))
-        ]),
+        json!([policy("mail", "a", &json!([])), policy("mail", "b", &json!([]))]),
         &["namespace mail has 2 egress network policies (a, b)"],
         &[early],
     );
@@ -236,10 +211,7 @@ fn reports_config_that_sdn_does_not_support() {
     let by_name = json!({"matchLabels": {"kubernetes.io/metadata.name": "mail"}});
     let ips = json!([
         selects("by-name", json!({"namespaceSelector": by_name})),
-        selects(
-            "by-team",
-            json!({"namespaceSelector": {"matchLabels": {"team": "mail"}}})
-        ),
+        selects("by-team", json!({"namespaceSelector": {"matchLabels": {"team": "mail"}}})),
         selects(
             "of-some",
             json!({"namespaceSelector": by_name, "podSelector": {"matchLabels": {"app": "smtp"}}})
@@ -251,41 +223,26 @@ fn reports_config_that_sdn_does_not_support() {
         "ports": [{"protocol": "TCP", "port": 25}],
     }]);
     let objects = ovn(json!([]), ips, json!([policy("mail", "default", &port)]));
-    let warnings = [
-        "merge those of mail",
-        "to all pods of a namespace, not to some of them: of-some",
-    ];
+    let warnings =
+        ["merge those of mail", "to all pods of a namespace, not to some of them: of-some"];
     check_lines(&objects.warnings(Features::default()), &warnings);
-    let none = Features {
-        egress_ip: Some(false),
-        egress_firewall: Some(false),
-        multicast: None,
-    };
+    let none = Features { egress_ip: Some(false), egress_firewall: Some(false), multicast: None };
     check_lines(&objects.warnings(none), &["will be without: mail"]);
-    assert_eq!(
-        objects.egress().unwrap().firewalls["mail"],
-        [["Allow 10.1.0.0/16 TCP 25"]]
-    );
+    assert_eq!(objects.egress().unwrap().firewalls["mail"], [["Allow 10.1.0.0/16 TCP 25"]]);
 }
 
 /// Catches: rules beyond the limit are ignored.
 #[test]
 fn rules_beyond_the_limit_are_still_compared() {
     let rules = |last: &str| -> EgressRules {
-        let names = (0..=MAX_RULES)
-            .map(|number| format!("host-{number}"))
-            .chain([last.to_owned()]);
-        let rules: Vec<Value> = names
-            .map(|name| json!({"type": "Allow", "to": {"dnsName": name}}))
-            .collect();
+        let names = (0..=MAX_RULES).map(|number| format!("host-{number}")).chain([last.to_owned()]);
+        let rules: Vec<Value> =
+            names.map(|name| json!({"type": "Allow", "to": {"dnsName": name}})).collect();
         serde_json::from_value(json!({ "egress": rules })).unwrap()
     };
     let one = describe(&rules("a"));
     let other = describe(&rules("b"));
-    assert_eq!(
-        (one.len(), one[..MAX_RULES] == other[..MAX_RULES]),
-        (MAX_RULES + 1, true)
-    );
+    assert_eq!((one.len(), one[..MAX_RULES] == other[..MAX_RULES]), (MAX_RULES + 1, true));
     assert!(
         one[MAX_RULES].starts_with("and 2 more (sha256 ") && one != other,
         "{}",
@@ -296,25 +253,14 @@ fn rules_beyond_the_limit_are_still_compared() {
 /// upstream: egress-ips-moved-early
 #[test]
 fn egress_ips_are_lost_exactly_where_only_the_new_plugin_has_them() {
-    let moved = ovn(
-        json!([]),
-        json!([{"spec": {"egressIPs": ["10.0.0.7"]}}]),
-        json!([]),
-    );
+    let moved = ovn(json!([]), json!([{"spec": {"egressIPs": ["10.0.0.7"]}}]), json!([]));
     let has = json!([{"egressIPs": ["10.0.0.7"]}]);
     let none = json!([]);
     let old = |namespaces: &Value, hosts: &Value| sdn(namespaces.clone(), hosts.clone(), json!([]));
-    assert!(
-        old(&none, &has)
-            .egress_ips_lost(&moved)
-            .is_some_and(|why| why.contains("(10.0.0.7)"))
-    );
+    assert!(old(&none, &has).egress_ips_lost(&moved).is_some_and(|why| why.contains("(10.0.0.7)")));
     assert!(old(&has, &none).egress_ips_lost(&moved).is_some());
     assert_eq!(old(&has, &has).egress_ips_lost(&moved), None);
-    assert_eq!(
-        old(&has, &has).egress_ips_lost(&ovn(json!([]), json!([]), json!([]))),
-        None
-    );
+    assert_eq!(old(&has, &has).egress_ips_lost(&ovn(json!([]), json!([]), json!([]))), None);
     assert_eq!(moved.egress_ips_lost(&old(&has, &has)), None);
 }
 

@@ -75,11 +75,9 @@ impl Unconvertible {
     pub(crate) fn describe(&self, features: Features, moment: Moment) -> Option<String> {
         let (is_kept, option, field) = match self.feature {
             Feature::EgressIp => (features.keeps_egress_ips(), "egress-ip", "egressIP"),
-            Feature::EgressFirewall => (
-                features.keeps_egress_firewalls(),
-                "egress-firewall",
-                "egressFirewall",
-            ),
+            Feature::EgressFirewall => {
+                (features.keeps_egress_firewalls(), "egress-firewall", "egressFirewall")
+            }
             Feature::Multicast => (features.keeps_multicast(), "multicast", "multicast"),
         };
         if !is_kept {
@@ -113,19 +111,8 @@ pub(crate) async fn cause_of_stall(cluster: &Cluster) -> Result<Option<String>, 
     let Some(to) = NetworkPlugin::named(&migration.network_type) else {
         return Ok(None);
     };
-    let moment = if migration.mode == "Live" {
-        Moment::Live
-    } else {
-        Moment::AfterRequest
-    };
-    find(
-        cluster,
-        &operator,
-        to,
-        Features::requested(&operator),
-        moment,
-    )
-    .await
+    let moment = if migration.mode == "Live" { Moment::Live } else { Moment::AfterRequest };
+    find(cluster, &operator, to, Features::requested(&operator), moment).await
 }
 
 /// [`cause_of_stall`] for a wait that polls.
@@ -204,10 +191,7 @@ async fn find(
         read => read?,
     };
     let all = Unconvertible::among(cluster, &objects).await?;
-    let lines: Vec<String> = all
-        .iter()
-        .filter_map(|one| one.describe(features, moment))
-        .collect();
+    let lines: Vec<String> = all.iter().filter_map(|one| one.describe(features, moment)).collect();
     Ok((!lines.is_empty()).then(|| list::entries(&lines, MAX_LISTED).join("; ")))
 }
 
@@ -269,9 +253,7 @@ fn ip_trouble(ip: &EgressIp, namespaces: &[Namespace]) -> Option<String> {
     };
     let namespace = namespaces.iter().find(|it| it.name() == name);
     if namespace.is_none_or(|it| it.metadata.deletion_timestamp.is_some()) {
-        return Some(format!(
-            "selects the namespace {name}, which is gone or being deleted"
-        ));
+        return Some(format!("selects the namespace {name}, which is gone or being deleted"));
     }
     let mut addresses = ip.spec.egress_ips.iter();
     let other = addresses.find(|it| it.parse::<Ipv4Addr>().is_err())?;
@@ -297,10 +279,7 @@ fn to_ovn(sdn: &SdnEgress, namespaces: &[Namespace], nodes: &[Node]) -> Vec<Unco
         if has_egress && nodes.iter().all(|it| it.name() != host.name()) {
             found.push(Unconvertible {
                 feature: Feature::EgressIp,
-                what: format!(
-                    "hostsubnet {} has egress addresses, but no node",
-                    host.name()
-                ),
+                what: format!("hostsubnet {} has egress addresses, but no node", host.name()),
             });
         }
     }
@@ -328,10 +307,7 @@ mod tests {
             (json!({"to": name, "ports": [{"port": 25}]}), Some("ports")),
             (json!({"to": name, "ports": []}), Some("ports")),
             (json!({"to": {"nodeSelector": {}}}), Some("a nodeSelector")),
-            (
-                json!({"to": {"dnsName": "*.example.com"}}),
-                Some("a wildcard dnsName"),
-            ),
+            (json!({"to": {"dnsName": "*.example.com"}}), Some("a wildcard dnsName")),
             (
                 json!({"to": {"cidrSelector": "::/0"}}),
                 Some("a cidrSelector that is not an IPv4 range"),
@@ -362,10 +338,7 @@ mod tests {
             let selector = json!({"matchLabels": {label: value}});
             let ip = json!({"spec": {"egressIPs": [address], "namespaceSelector": selector}});
             let found = ip_trouble(&of(ip), &namespaces);
-            assert!(
-                found.as_deref().unwrap_or("fine").starts_with(why),
-                "{found:?}"
-            );
+            assert!(found.as_deref().unwrap_or("fine").starts_with(why), "{found:?}");
         }
     }
 
@@ -376,11 +349,7 @@ mod tests {
             {"metadata": used, "egressCIDRs": ["10.0.0.0/24"]},
             {"metadata": {"name": "unused"}},
         ]);
-        let sdn = SdnEgress {
-            namespaces: of(both.clone()),
-            hosts: of(both),
-            policies: Vec::new(),
-        };
+        let sdn = SdnEgress { namespaces: of(both.clone()), hosts: of(both), policies: Vec::new() };
         assert_eq!(to_ovn(&sdn, &[], &[]).len(), 2);
         let subject = json!({"metadata": {"name": "a"}});
         assert!(to_ovn(&sdn, &[of(subject.clone())], &[of(subject)]).is_empty());

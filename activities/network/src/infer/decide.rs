@@ -38,10 +38,8 @@ pub(super) fn decide(picture: &MigrationSnapshot) -> Inferred {
             inferred.step = Some(step);
             (inferred.done, inferred.next) = describe(picture, &fates, step);
             if step == MigrationStep::Switched {
-                inferred.left = Boots {
-                    control_plane: boots(&control_plane),
-                    workers: boots(&workers),
-                };
+                inferred.left =
+                    Boots { control_plane: boots(&control_plane), workers: boots(&workers) };
             }
         }
         Err(refusals) => inferred.refusals = refusals,
@@ -59,11 +57,7 @@ struct RebootProgress<'a> {
 
 impl<'a> RebootProgress<'a> {
     fn of(picture: &'a MigrationSnapshot) -> Self {
-        let mut fates = Self {
-            rebooted: Vec::new(),
-            left: Vec::new(),
-            unknown: Vec::new(),
-        };
+        let mut fates = Self { rebooted: Vec::new(), left: Vec::new(), unknown: Vec::new() };
         for node in picture.nodes.iter().filter(|_| picture.is_switched()) {
             match has_rebooted(picture, node) {
                 Ok(true) => fates.rebooted.push(node),
@@ -136,7 +130,7 @@ fn standing(
         }
         Some(OtherNetworkChange::Mtu) => {
             return one(
-                "a change of the MTU is in progress; finish it the way it was started".to_owned(),
+                "a change of the MTU is in progress; finish it the way it was started".to_owned()
             );
         }
         None => {}
@@ -161,9 +155,7 @@ fn standing(
     match picture.applied.as_str() {
         _ if picture.is_switched() => after_the_switch(picture, fates),
         applied if applied == from => before_the_switch(picture),
-        other => one(format!(
-            "the cluster's network is {other}, neither {from} nor {to}"
-        )),
+        other => one(format!("the cluster's network is {other}, neither {from} nor {to}")),
     }
 }
 
@@ -194,11 +186,7 @@ fn before_the_switch(picture: &MigrationSnapshot) -> Result<MigrationStep, Vec<S
             picture.wished
         ));
     }
-    let prepared = picture
-        .nodes
-        .iter()
-        .filter(|node| node.unprepared.is_none())
-        .count();
+    let prepared = picture.nodes.iter().filter(|node| node.unprepared.is_none()).count();
     if picture.asked.is_empty() {
         if prepared == 0 && picture.accepted.is_empty() {
             let workflow = picture.from.workflow();
@@ -219,11 +207,7 @@ fn before_the_switch(picture: &MigrationSnapshot) -> Result<MigrationStep, Vec<S
         return pools_paused(picture).map(|()| MigrationStep::Prepared);
     }
     let all = prepared == picture.nodes.len() && picture.accepted == to;
-    Ok(if all {
-        MigrationStep::Prepared
-    } else {
-        MigrationStep::Preparing
-    })
+    Ok(if all { MigrationStep::Prepared } else { MigrationStep::Preparing })
 }
 
 fn after_the_switch(
@@ -311,10 +295,7 @@ fn unless_operator_fails(picture: &MigrationSnapshot) -> String {
 /// The same for the advice to wait for the pools.
 fn unless_pools_stand(picture: &MigrationSnapshot) -> String {
     if let Some((pool, _)) = picture.pools.iter().find(|(pool, _)| pool.paused) {
-        format!(
-            "; pool {} is paused, and must be unpaused for that",
-            pool.name
-        )
+        format!("; pool {} is paused, and must be unpaused for that", pool.name)
     } else if picture.unwell.iter().any(|name| name == "machine-config") {
         "; the machine-config operator is degraded or unavailable, so first check `oc describe \
          clusteroperator machine-config`"
@@ -342,11 +323,7 @@ fn pools_paused(picture: &MigrationSnapshot) -> Result<(), Vec<String>> {
         )
     });
     let refusals: Vec<String> = running.collect();
-    if refusals.is_empty() {
-        Ok(())
-    } else {
-        Err(refusals)
-    }
+    if refusals.is_empty() { Ok(()) } else { Err(refusals) }
 }
 
 /// Whether a rollback still has pools to roll out.
@@ -357,11 +334,7 @@ fn pools_are_left(picture: &MigrationSnapshot) -> bool {
 
 fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<String> {
     let or_none = |text: &str| {
-        if text.is_empty() {
-            "none".to_owned()
-        } else {
-            text.to_owned()
-        }
+        if text.is_empty() { "none".to_owned() } else { text.to_owned() }
     };
     let mut lines = vec![
         format!(
@@ -379,21 +352,14 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
     ];
     for (pool, prepares) in &picture.pools {
         let paused = if pool.paused { ", paused" } else { "" };
-        let not = if *prepares {
-            "prepares them"
-        } else {
-            "does not prepare them"
-        };
+        let not = if *prepares { "prepares them" } else { "does not prepare them" };
         lines.push(format!(
             "pool {}: {} nodes, target {}, which {not}{paused}",
             pool.name, pool.nodes, pool.target
         ));
     }
-    let unprepared: Vec<&str> = picture
-        .nodes
-        .iter()
-        .filter_map(|node| node.unprepared.as_deref())
-        .collect();
+    let unprepared: Vec<&str> =
+        picture.nodes.iter().filter_map(|node| node.unprepared.as_deref()).collect();
     let prepared = picture.nodes.len() - unprepared.len();
     lines.push(format!(
         "{prepared} of {} nodes are prepared for {}",
@@ -404,19 +370,11 @@ fn evidence(picture: &MigrationSnapshot, fates: &RebootProgress<'_>) -> Vec<Stri
     lines.push(old_plugin_evidence(picture));
     lines.push(new_plugin_evidence(picture));
     if picture.is_switched() {
-        lines.extend(
-            fates
-                .rebooted
-                .iter()
-                .map(|node| boot_evidence(node, "after")),
-        );
+        lines.extend(fates.rebooted.iter().map(|node| boot_evidence(node, "after")));
         lines.extend(fates.left.iter().map(|node| boot_evidence(node, "before")));
     }
-    let unwell = if picture.unwell.is_empty() {
-        "none".to_owned()
-    } else {
-        picture.unwell.join(", ")
-    };
+    let unwell =
+        if picture.unwell.is_empty() { "none".to_owned() } else { picture.unwell.join(", ") };
     lines.push(format!("unhealthy operators: {unwell}"));
     lines
 }
@@ -428,11 +386,7 @@ fn presence(exists: bool) -> &'static str {
 fn old_plugin_evidence(picture: &MigrationSnapshot) -> String {
     let namespace = picture.old_namespace.as_ref();
     let going = namespace.is_some_and(|(_, going)| *going);
-    let state = if going {
-        "there, being deleted"
-    } else {
-        presence(namespace.is_some())
-    };
+    let state = if going { "there, being deleted" } else { presence(namespace.is_some()) };
     format!(
         "namespace {}: {state}, its daemons {}",
         picture.from.namespace(),
@@ -446,24 +400,15 @@ fn new_plugin_evidence(picture: &MigrationSnapshot) -> String {
     };
     let namespace = since(picture.new_namespace);
     let daemons = since(picture.new_daemons);
-    format!(
-        "namespace {}: {namespace}, its daemons {daemons}",
-        picture.to.namespace()
-    )
+    format!("namespace {}: {namespace}, its daemons {daemons}", picture.to.namespace())
 }
 
 fn boot_evidence(node: &MigratingNode, relation: &str) -> String {
     if let Some(silence) = &node.silent {
         return silence.clone();
     }
-    let booted = node
-        .booted
-        .as_ref()
-        .map_or_else(Clone::clone, ToString::to_string);
-    format!(
-        "{} booted at {booted}, {relation} the switch",
-        node.boot.node
-    )
+    let booted = node.booted.as_ref().map_or_else(Clone::clone, ToString::to_string);
+    format!("{} booted at {booted}, {relation} the switch", node.boot.node)
 }
 
 /// Describes the completed steps, which are not repeated, and the next ones.
@@ -488,9 +433,7 @@ fn describe(
         "end the migration, remove the settings of {from}, delete namespace {}",
         from.namespace()
     );
-    let clean = pools
-        .as_ref()
-        .map_or(clean.clone(), |pools| format!("{pools}; then {clean}"));
+    let clean = pools.as_ref().map_or(clean.clone(), |pools| format!("{pools}; then {clean}"));
     let switch = format!(
         "switch the network from {from} to {to}, after gate switch-network and in a window if one \
          is named"
@@ -516,18 +459,11 @@ fn describe(
         MigrationStep::Rebooted => (vec![asked, prepared, switched, rebooted], vec![clean]),
         MigrationStep::CleanedInPart => {
             let done = vec![switched, rebooted, "ending the migration".to_owned()];
-            (
-                done,
-                pools
-                    .into_iter()
-                    .chain(remaining_cleanup(picture))
-                    .collect(),
-            )
+            (done, pools.into_iter().chain(remaining_cleanup(picture)).collect())
         }
-        MigrationStep::Done => (
-            vec!["everything".to_owned()],
-            vec!["wait until the cluster is healthy".to_owned()],
-        ),
+        MigrationStep::Done => {
+            (vec!["everything".to_owned()], vec!["wait until the cluster is healthy".to_owned()])
+        }
     }
 }
 
@@ -541,22 +477,14 @@ fn paused_workers(picture: &MigrationSnapshot) -> impl Iterator<Item = String> {
 
 fn remaining_cleanup(picture: &MigrationSnapshot) -> Vec<String> {
     let from = picture.from;
-    let settings = picture
-        .old_settings
-        .then(|| format!("remove the settings of {from}"));
-    let namespace = picture
-        .old_namespace
-        .as_ref()
-        .map(|_| format!("delete namespace {}", from.namespace()));
+    let settings = picture.old_settings.then(|| format!("remove the settings of {from}"));
+    let namespace =
+        picture.old_namespace.as_ref().map(|_| format!("delete namespace {}", from.namespace()));
     [settings, namespace].into_iter().flatten().collect()
 }
 
 fn names(nodes: &[&MigratingNode]) -> String {
-    nodes
-        .iter()
-        .map(|node| node.boot.node.as_str())
-        .collect::<Vec<_>>()
-        .join(", ")
+    nodes.iter().map(|node| node.boot.node.as_str()).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

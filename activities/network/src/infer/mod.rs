@@ -105,10 +105,7 @@ impl ClusterActivity for InferStep {
     type Output = Inferred;
 
     fn summary(&self) -> String {
-        format!(
-            "find out how far the migration from {} to {} got",
-            self.from, self.to
-        )
+        format!("find out how far the migration from {} to {} got", self.from, self.to)
     }
 
     fn permissions() -> Vec<Permission> {

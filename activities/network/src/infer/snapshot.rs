@@ -125,10 +125,7 @@ pub(super) async fn take(
             NetworkPlugin::Kuryr => default.kuryr.is_some(),
         },
         old_namespace: old_namespace.map(|found| {
-            (
-                found.uid_text().to_owned(),
-                found.metadata.deletion_timestamp.is_some(),
-            )
+            (found.uid_text().to_owned(), found.metadata.deletion_timestamp.is_some())
         }),
         old_daemons: old_daemons.is_some(),
         new_namespace: new_namespace
@@ -169,10 +166,7 @@ async fn deployment(
 }
 
 async fn objects(cluster: &Cluster) -> Result<(ClusterNetwork, NetworkOperator), ActivityError> {
-    Ok((
-        cluster.must_get(None, CLUSTER).await?,
-        cluster.must_get(None, CLUSTER).await?,
-    ))
+    Ok((cluster.must_get(None, CLUSTER).await?, cluster.must_get(None, CLUSTER).await?))
 }
 
 /// The non-empty pools and their target configs.
@@ -189,10 +183,7 @@ async fn pools(
         let state = PoolState::of(pool);
         let target = state.target.as_str().to_owned();
         let config: Option<MachineConfig> = cluster.get(None, &target).await?;
-        pools.push((
-            state,
-            config.as_ref().is_some_and(|config| prepares(config, to)),
-        ));
+        pools.push((state, config.as_ref().is_some_and(|config| prepares(config, to))));
         configs.insert(target, config);
     }
     Ok((pools, configs))
@@ -206,9 +197,7 @@ async fn seen(
     ask: bool,
 ) -> Result<Vec<MigratingNode>, ActivityError> {
     nodes.sort_by(|a, b| a.name().cmp(b.name()));
-    let configs = CheckPrepared { to }
-        .configs(cx.world(), &nodes, known)
-        .await?;
+    let configs = CheckPrepared { to }.configs(cx.world(), &nodes, known).await?;
     let mut all = Vec::new();
     for (number, node) in (1..).zip(&nodes) {
         let boot = Boot::of(node);
@@ -243,18 +232,13 @@ async fn booted(
         return Ok(Err("it is not ready".to_owned()));
     }
     let output = match Daemon::on(cluster, name).await {
-        Ok(daemon) => {
-            daemon
-                .command(&BOOT_TIME, CommandEffect::Read, CommandLimits::QUICK)
-                .await
-        }
+        Ok(daemon) => daemon.command(&BOOT_TIME, CommandEffect::Read, CommandLimits::QUICK).await,
         Err(error) => Err(error),
     };
     match output {
-        Ok(ended) if ended.code == 0 => Ok(read_boot(
-            &String::from_utf8_lossy(&ended.stdout),
-            &node.status.node_info.boot_id,
-        )),
+        Ok(ended) if ended.code == 0 => {
+            Ok(read_boot(&String::from_utf8_lossy(&ended.stdout), &node.status.node_info.boot_id))
+        }
         Ok(ended) => Ok(Err(format!("its daemon says: {}", ended.describe()))),
         Err(error) if ["forbidden", "unauthorized"].contains(&error.code.as_str()) => Err(error),
         Err(error) => Ok(Err(error.message)),

@@ -81,15 +81,10 @@ fn prepared() -> MigrationSnapshot {
 fn switched(seconds: [i64; 2]) -> MigrationSnapshot {
     let mut picture = prepared();
     (picture.wished, picture.applied) = (OVN.to_owned(), OVN.to_owned());
-    (
-        picture.old_daemons,
-        picture.new_namespace,
-        picture.new_daemons,
-    ) = (false, Some(switch()), Some(switch()));
+    (picture.old_daemons, picture.new_namespace, picture.new_daemons) =
+        (false, Some(switch()), Some(switch()));
     for (node, seconds) in picture.nodes.iter_mut().zip(seconds) {
-        node.booted = Ok(Timestamp::from_micros(
-            switch().as_micros() + seconds * 1_000_000,
-        ));
+        node.booted = Ok(Timestamp::from_micros(switch().as_micros() + seconds * 1_000_000));
     }
     picture
 }
@@ -109,10 +104,7 @@ fn each_step_is_inferred_from_cluster_state() {
         let mut picture = picture;
         edit(&mut picture);
         let found = decide(&picture);
-        assert_eq!(
-            (found.step, found.refusals.as_slice()),
-            (Some(step), [].as_slice())
-        );
+        assert_eq!((found.step, found.refusals.as_slice()), (Some(step), [].as_slice()));
         let names: Vec<&str> = found.left.all().map(|boot| boot.node.as_str()).collect();
         assert_eq!(names, left);
         assert!(
@@ -121,37 +113,17 @@ fn each_step_is_inferred_from_cluster_state() {
         );
     };
     check(prepared(), &|_| {}, MigrationStep::Prepared, &[]);
-    check(
-        prepared(),
-        &|picture| picture.accepted = String::new(),
-        MigrationStep::Preparing,
-        &[],
-    );
+    check(prepared(), &|picture| picture.accepted = String::new(), MigrationStep::Preparing, &[]);
     check(
         prepared(),
         &|picture| picture.nodes[1].unprepared = Some("behind".to_owned()),
         MigrationStep::Preparing,
         &[],
     );
-    check(
-        switched([-900, -900]),
-        &|_| {},
-        MigrationStep::Switched,
-        &["worker-0", "master-0"],
-    );
-    check(
-        switched([-900, 300]),
-        &|_| {},
-        MigrationStep::Switched,
-        &["master-0"],
-    );
+    check(switched([-900, -900]), &|_| {}, MigrationStep::Switched, &["worker-0", "master-0"]);
+    check(switched([-900, 300]), &|_| {}, MigrationStep::Switched, &["master-0"]);
     check(switched([300, 300]), &|_| {}, MigrationStep::Rebooted, &[]);
-    check(
-        ended([300, 300]),
-        &|_| {},
-        MigrationStep::CleanedInPart,
-        &[],
-    );
+    check(ended([300, 300]), &|_| {}, MigrationStep::CleanedInPart, &[]);
     check(
         ended([300, 300]),
         &|picture| picture.old_settings = false,
@@ -174,10 +146,7 @@ fn assert_refused(
     edit(&mut picture);
     let found = decide(&picture);
     let refusals = found.refusals.join("\n");
-    assert!(
-        found.step.is_none() && found.left.all().next().is_none(),
-        "{found:?}"
-    );
+    assert!(found.step.is_none() && found.left.all().next().is_none(), "{found:?}");
     for part in parts {
         assert!(refusals.contains(part), "{refusals}");
     }
@@ -195,10 +164,7 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
     assert_refused(
         before(),
         &|_| {},
-        &[
-            "no migration to OVNKubernetes has started yet",
-            "windlass start sdn-to-ovn",
-        ],
+        &["no migration to OVNKubernetes has started yet", "windlass start sdn-to-ovn"],
     );
     assert_refused(
         before(),
@@ -222,10 +188,7 @@ fn mixed_or_contradictory_state_is_refused_with_advice() {
     assert_refused(
         prepared(),
         &refused,
-        &[
-            "cannot change ServiceNetwork",
-            "oc get clusteroperator network",
-        ],
+        &["cannot change ServiceNetwork", "oc get clusteroperator network"],
     );
     assert_refused(
         prepared(),
@@ -311,11 +274,7 @@ fn uncertain_unsafe_or_missed_reboot_is_refused() {
     assert_refused(
         switched([30, 300]),
         &|_| {},
-        &[
-            "whether master-0 has rebooted",
-            "too close to the switch",
-            "oc debug node/master-0",
-        ],
+        &["whether master-0 has rebooted", "too close to the switch", "oc debug node/master-0"],
     );
     assert_refused(switched([-30, 300]), &|_| {}, &["too close to the switch"]);
     let hangs = |picture: &mut MigrationSnapshot| {
@@ -347,20 +306,13 @@ fn uncertain_unsafe_or_missed_reboot_is_refused() {
     assert_refused(
         ended([-900, 300]),
         &|_| {},
-        &[
-            "the migration was ended, but master-0 have not rebooted",
-            "shutdown -r +1",
-        ],
+        &["the migration was ended, but master-0 have not rebooted", "shutdown -r +1"],
     );
     let unwell = |picture: &mut MigrationSnapshot| {
         (picture.old_settings, picture.old_namespace) = (false, None);
         picture.unwell = vec!["ingress".to_owned()];
     };
-    assert_refused(
-        ended([-900, 300]),
-        &unwell,
-        &["the migration was ended, but master-0"],
-    );
+    assert_refused(ended([-900, 300]), &unwell, &["the migration was ended, but master-0"]);
 }
 
 #[test]
@@ -371,10 +323,7 @@ fn an_approval_covers_fewer_reboots_and_no_other_step() {
     again.left.control_plane[0].boot_id = "another".to_owned();
     assert!(both.covers(&one) && both.covers(&both));
     assert!(!one.covers(&both), "a node more would reboot");
-    assert!(
-        !one.covers(&again),
-        "it is in another boot than the one that was agreed to end"
-    );
+    assert!(!one.covers(&again), "it is in another boot than the one that was agreed to end");
     assert!(!both.covers(&decide(&switched([300, 300]))), "another step");
     assert!(!both.covers(&decide(&ended([-900, 300]))), "refused");
 }

@@ -27,11 +27,7 @@ pub use wait::AwaitLivePhase;
 pub const ANNOTATION: &str = "network.openshift.io/network-type-migration";
 
 pub(crate) fn is_annotated(network: &ClusterNetwork) -> bool {
-    network
-        .metadata
-        .annotations
-        .as_ref()
-        .is_some_and(|all| all.contains_key(ANNOTATION))
+    network.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(ANNOTATION))
 }
 
 /// Requests the live migration. The annotation and the new type go in one patch: the type alone is
@@ -53,10 +49,7 @@ impl StartLiveMigration {
     }
 
     fn started(&self, already: bool) -> PluginSwitched {
-        PluginSwitched {
-            network_type: self.to.name().to_owned(),
-            already,
-        }
+        PluginSwitched { network_type: self.to.name().to_owned(), already }
     }
 
     fn is_requested(&self, network: &ClusterNetwork) -> bool {
@@ -100,9 +93,7 @@ impl ClusterActivity for StartLiveMigration {
                  see `oc get network.config,network.operator cluster -o yaml`, then plan again";
             return Err(ActivityError::permanent("network-changed", message));
         }
-        cx.world()
-            .patch::<ClusterNetwork>(None, CLUSTER, &self.patch())
-            .await?;
+        cx.world().patch::<ClusterNetwork>(None, CLUSTER, &self.patch()).await?;
         Ok(self.started(false))
     }
 
@@ -111,11 +102,7 @@ impl ClusterActivity for StartLiveMigration {
         cx: ActivityContext<Cluster>,
     ) -> Result<OutcomeCheck<PluginSwitched>, ActivityError> {
         let network: ClusterNetwork = cx.world().must_get(None, CLUSTER).await?;
-        let with = if is_annotated(&network) {
-            "with"
-        } else {
-            "without"
-        };
+        let with = if is_annotated(&network) { "with" } else { "without" };
         let seen = format!(
             "spec.networkType is {}, {with} the annotation {ANNOTATION}",
             network.spec.network_type
@@ -182,9 +169,7 @@ impl ClusterActivity for EndLiveMigration {
         }
         let already = !is_annotated(&network);
         if !already {
-            cx.world()
-                .patch::<ClusterNetwork>(None, CLUSTER, &Self::patch())
-                .await?;
+            cx.world().patch::<ClusterNetwork>(None, CLUSTER, &Self::patch()).await?;
         }
         Ok(LiveMigrationEnded { already })
     }

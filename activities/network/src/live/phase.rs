@@ -111,37 +111,13 @@ mod tests {
         check(ovn, sdn, &Value::Null, &[], None);
         check(ovn, sdn, &Value::Null, &["InProgress"], None);
         check(ovn, sdn, &with_mtu, &["InProgress"], Some(Deployed));
-        check(
-            ovn,
-            sdn,
-            &with_mtu,
-            &["InProgress", "MTUReady"],
-            Some(MtuReady),
-        );
-        check(
-            ovn,
-            ovn,
-            &without_mtu,
-            &["InProgress", "TargetCNIAvailable"],
-            Some(MtuReady),
-        );
-        check(
-            ovn,
-            ovn,
-            &Value::Null,
-            &["InProgress", "TargetCNIInUse"],
-            Some(InUse),
-        );
+        check(ovn, sdn, &with_mtu, &["InProgress", "MTUReady"], Some(MtuReady));
+        check(ovn, ovn, &without_mtu, &["InProgress", "TargetCNIAvailable"], Some(MtuReady));
+        check(ovn, ovn, &Value::Null, &["InProgress", "TargetCNIInUse"], Some(InUse));
         check(ovn, ovn, &Value::Null, &[], Some(Finished));
         // An offline migration after its switch.
         check(ovn, ovn, &without_mtu, &[], None);
         // On rollback, the type changes with the first rollout.
-        check(
-            sdn,
-            sdn,
-            &with_mtu,
-            &["InProgress", "TargetCNIAvailable"],
-            Some(Deployed),
-        );
+        check(sdn, sdn, &with_mtu, &["InProgress", "TargetCNIAvailable"], Some(Deployed));
     }
 }

@@ -56,20 +56,14 @@ impl ClusterActivity for AwaitLivePhase {
     }
 
     fn assumed(&self) -> Option<NetworkApplied> {
-        Some(NetworkApplied {
-            evidence: ASSUMED.to_owned(),
-            stall: None,
-        })
+        Some(NetworkApplied { evidence: ASSUMED.to_owned(), stall: None })
     }
 
     fn permissions() -> Vec<Permission> {
         [
             WAIT,
             &FIND_STALL.concat(),
-            &[
-                READ_CONFIG,
-                on("get", CONFIG, "clusteroperators").named("network"),
-            ],
+            &[READ_CONFIG, on("get", CONFIG, "clusteroperators").named("network")],
         ]
         .concat()
     }
@@ -77,9 +71,7 @@ impl ClusterActivity for AwaitLivePhase {
     fn duration(&self, plan: &PlanState) -> Spread {
         if self.phase.reboots() {
             let pools = plan.pools.iter().map(|(_, rollout)| *rollout);
-            pools
-                .max_by_key(|it| it.p90_seconds)
-                .unwrap_or(Spread::ZERO)
+            pools.max_by_key(|it| it.p90_seconds).unwrap_or(Spread::ZERO)
         } else {
             Spread::DAEMON_ROLLOUT
         }
@@ -164,9 +156,7 @@ impl AwaitLivePhase {
         }
         if let Some(cause) = stall.cause(cx).await? {
             let stalled = Reason::waiting("the migration", format!("can't finish: {cause}"));
-            let stalled = stalled
-                .look(OPERATOR_LOG.to_owned())
-                .remedy(RESTART_OPERATOR);
+            let stalled = stalled.look(OPERATOR_LOG.to_owned()).remedy(RESTART_OPERATOR);
             return Ok(Some(stalled.graded(Concern::Broken)));
         }
         if is_in_progress(&network) {
@@ -200,16 +190,9 @@ impl AwaitLivePhase {
 fn why_not_yet(of_operator: Reason, snapshot: &Snapshot) -> Verdict {
     // Each phase waits for a plugin's pods, or a reboot, on every node.
     let mut reasons = silent::unplanned(snapshot);
-    let operator = snapshot
-        .operators
-        .values()
-        .find(|operator| operator.name() == "network");
+    let operator = snapshot.operators.values().find(|operator| operator.name() == "network");
     if let Some(degraded) = operator.and_then(|operator| operator.holds("Degraded")) {
-        let what = format!(
-            "is degraded ({}): {}",
-            degraded.reason,
-            degraded.explanation()
-        );
+        let what = format!("is degraded ({}): {}", degraded.reason, degraded.explanation());
         reasons.push(
             Reason::waiting("operator network", what)
                 .since(degraded.since())

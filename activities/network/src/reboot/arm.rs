@@ -66,10 +66,8 @@ pub enum RebootArmed {
 impl ClusterActivity for ArmReboot {
     card!("arm-reboot", Guarded);
     const PLANNING: Planning<Self> = Planning::Assume;
-    const MEANING: Meaning<Self> = Meaning::<Self>::NONE.marks(&[
-        WorkMark::FindsBegun(Harm::NetworkOutage),
-        WorkMark::Mends(Harm::NetworkOutage),
-    ]);
+    const MEANING: Meaning<Self> = Meaning::<Self>::NONE
+        .marks(&[WorkMark::FindsBegun(Harm::NetworkOutage), WorkMark::Mends(Harm::NetworkOutage)]);
     type Output = RebootArmed;
 
     fn summary(&self) -> String {
@@ -77,10 +75,9 @@ impl ClusterActivity for ArmReboot {
             HostAccess::Daemon | HostAccess::Pod { .. } => {
                 format!("reboot {} once, unless it already has", self.boot.node)
             }
-            HostAccess::Ssh { user } => format!(
-                "reboot {} once over ssh as {user}, unless it already has",
-                self.boot.node
-            ),
+            HostAccess::Ssh { user } => {
+                format!("reboot {} once over ssh as {user}, unless it already has", self.boot.node)
+            }
         }
     }
 
@@ -174,13 +171,7 @@ impl ArmReboot {
             return Ok(RebootArmed::Armed);
         }
         let timer = format!("{}.timer", self.unit);
-        let show = [
-            "systemctl",
-            "show",
-            "--property=ActiveState",
-            "--value",
-            &timer,
-        ];
+        let show = ["systemctl", "show", "--property=ActiveState", "--value", &timer];
         let shown = host.command(&show, CommandEffect::Read).await?;
         if String::from_utf8_lossy(&shown.stdout).trim() == "active" {
             return Ok(RebootArmed::AlreadyArmed);
@@ -195,11 +186,7 @@ impl ArmReboot {
     }
 
     fn delay(&self, now: Timestamp) -> Duration {
-        let shortest = if self.boot.control_plane {
-            CONTROL_PLANE_AFTER
-        } else {
-            SHORTEST_DELAY
-        };
+        let shortest = if self.boot.control_plane { CONTROL_PLANE_AFTER } else { SHORTEST_DELAY };
         self.at.since(now).max(shortest)
     }
 
@@ -268,22 +255,9 @@ mod tests {
         let exec = "EXEC openshift-machine-config-operator/machine-config-daemon on a: \
              systemd-run … systemctl reboot";
         check(&daemon, "reboot a once, unless it already has", exec);
-        let boot = Boot {
-            addresses: vec!["10.0.0.5".parse().unwrap()],
-            ..daemon.boot.clone()
-        };
-        let ssh = ArmReboot {
-            boot,
-            way: HostAccess::Ssh {
-                user: "core".to_owned(),
-            },
-            ..daemon
-        };
+        let boot = Boot { addresses: vec!["10.0.0.5".parse().unwrap()], ..daemon.boot.clone() };
+        let ssh = ArmReboot { boot, way: HostAccess::Ssh { user: "core".to_owned() }, ..daemon };
         let words = "ssh core@10.0.0.5 sudo -n systemd-run … systemctl reboot";
-        check(
-            &ssh,
-            "reboot a once over ssh as core, unless it already has",
-            words,
-        );
+        check(&ssh, "reboot a once over ssh as core, unless it already has", words);
     }
 }

@@ -43,10 +43,8 @@ const UNATTENDED: Duration = minutes(10);
 pub(crate) const BOOT_TIME: [&str; 3] = ["cat", "/proc/stat", BOOT_ID];
 
 /// A host that does not answer must not hold up the others' reboots for long.
-const LIMITS: CommandLimits = CommandLimits {
-    time: Duration::from_secs(20),
-    ..CommandLimits::QUICK
-};
+const LIMITS: CommandLimits =
+    CommandLimits { time: Duration::from_secs(20), ..CommandLimits::QUICK };
 const HOSTS_AT_A_TIME: usize = 16;
 
 /// Fails if the plugin is no longer the requested one.
@@ -93,9 +91,7 @@ impl ClusterActivity for FindRebooted {
         require_requested(&network, self.plugin)?;
         let mut found = RebootedNodes::default();
         let Some(deployed) = deployed_at(cluster, self.plugin).await? else {
-            found
-                .unknown
-                .push("the time of the switch is unknown".to_owned());
+            found.unknown.push("the time of the switch is unknown".to_owned());
             return Ok(found);
         };
         let hosts = HostSurvey {
@@ -105,9 +101,8 @@ impl ClusterActivity for FindRebooted {
             daemons: OnceCell::new(),
         };
         let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-        let (likely, others): (Vec<&Node>, Vec<&Node>) = nodes
-            .iter()
-            .partition(|node| may_have_booted(node, hosts.since, cluster.time()));
+        let (likely, others): (Vec<&Node>, Vec<&Node>) =
+            nodes.iter().partition(|node| may_have_booted(node, hosts.since, cluster.time()));
         hosts.ask(&likely, &mut found).await;
         // While the control plane was down, nothing recorded that other nodes were.
         if likely.iter().any(|node| {
@@ -146,14 +141,9 @@ struct HostSurvey<'a> {
 
 impl HostSurvey<'_> {
     async fn ask(&self, nodes: &[&Node], found: &mut RebootedNodes) {
-        let reads: Vec<_> = nodes
-            .iter()
-            .map(|node| self.has_booted(node).boxed())
-            .collect();
-        let answers: Vec<_> = futures::stream::iter(reads)
-            .buffered(HOSTS_AT_A_TIME)
-            .collect()
-            .await;
+        let reads: Vec<_> = nodes.iter().map(|node| self.has_booted(node).boxed()).collect();
+        let answers: Vec<_> =
+            futures::stream::iter(reads).buffered(HOSTS_AT_A_TIME).collect().await;
         for (node, answer) in nodes.iter().zip(answers) {
             match answer {
                 Ok(true) => {
@@ -183,15 +173,12 @@ impl HostSurvey<'_> {
         }
         let output = if let RebootMethod::Ssh { user } = self.by {
             let host = SshHost::to(self.cluster, &boot, user)?;
-            host.command(&BOOT_TIME, CommandEffect::Read, LIMITS)
-                .await?
+            host.command(&BOOT_TIME, CommandEffect::Read, LIMITS).await?
         } else {
             let daemons = self.daemons.get_or_init(|| Daemon::all(self.cluster)).await;
             let daemon = daemons.as_ref().map_err(Clone::clone)?.get(&boot.node);
             let daemon = daemon.ok_or_else(|| unknown("it has no daemon".to_owned()))?;
-            daemon
-                .command(&BOOT_TIME, CommandEffect::Read, LIMITS)
-                .await?
+            daemon.command(&BOOT_TIME, CommandEffect::Read, LIMITS).await?
         };
         let booted = read_boot(&String::from_utf8_lossy(&output.stdout), &boot.boot_id);
         Ok(booted.map_err(unknown)? >= self.since)
@@ -200,9 +187,8 @@ impl HostSurvey<'_> {
 
 /// The boot time in `/proc/stat`, if the host's boot ID matches the node's.
 pub(crate) fn read_boot(text: &str, boot_id: &str) -> Result<Timestamp, String> {
-    let seconds = text
-        .lines()
-        .find_map(|line| line.strip_prefix("btime ")?.trim().parse::<i64>().ok());
+    let seconds =
+        text.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<i64>().ok());
     let seconds = seconds.ok_or_else(|| "its kernel does not report when it booted".to_owned())?;
     if text.lines().last().map(str::trim) != Some(boot_id) {
         return Err("it rebooted just now".to_owned());
@@ -245,18 +231,9 @@ mod tests {
             let found = read_boot(text, "b1").map(|at| at.as_micros() / 1_000_000);
             assert_eq!(found, expect.map_err(str::to_owned), "{text}");
         };
-        check(
-            "cpu  1 2\nbtime 1772431200\nprocesses 9\nb1\n",
-            Ok(1_772_431_200),
-        );
-        check(
-            "cpu  1 2\nbtime 1772431200\nb2\n",
-            Err("it rebooted just now"),
-        );
-        check(
-            "cpu  1 2\nbtime soon\nb1\n",
-            Err("its kernel does not report when it booted"),
-        );
+        check("cpu  1 2\nbtime 1772431200\nprocesses 9\nb1\n", Ok(1_772_431_200));
+        check("cpu  1 2\nbtime 1772431200\nb2\n", Err("it rebooted just now"));
+        check("cpu  1 2\nbtime soon\nb1\n", Err("its kernel does not report when it booted"));
         check("", Err("its kernel does not report when it booted"));
     }
 }

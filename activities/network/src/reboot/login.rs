@@ -47,10 +47,7 @@ impl ClusterActivity for CheckLogins {
     type Output = Logins;
 
     fn summary(&self) -> String {
-        format!(
-            "check that {} can log in to every host and use sudo there",
-            self.user
-        )
+        format!("check that {} can log in to every host and use sudo there", self.user)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -64,20 +61,16 @@ impl ClusterActivity for CheckLogins {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Logins, ActivityError> {
         let boots = reporting_hosts(cx.world()).await?;
-        let logins: Vec<_> = boots
-            .iter()
-            .map(|boot| self.trouble(cx.world(), boot).boxed())
-            .collect();
+        let logins: Vec<_> =
+            boots.iter().map(|boot| self.trouble(cx.world(), boot).boxed()).collect();
         let found = futures::future::join_all(logins).await;
-        let blockers = by_cause(boots.iter().zip(found))
-            .into_iter()
-            .map(|(names, cause)| {
-                format!(
-                    "{names} can't be rebooted over ssh as {}: {cause}; fix that, or choose \
+        let blockers = by_cause(boots.iter().zip(found)).into_iter().map(|(names, cause)| {
+            format!(
+                "{names} can't be rebooted over ssh as {}: {cause}; fix that, or choose \
                      --reboot-by daemon",
-                    self.user
-                )
-            });
+                self.user
+            )
+        });
         Ok(Logins {
             hosts: u32::try_from(boots.len()).unwrap_or(u32::MAX),
             blockers: blockers.collect(),
@@ -105,10 +98,7 @@ pub(super) fn by_cause<'a>(
             causes.entry(cause).or_default().push(boot.node.as_str());
         }
     }
-    causes
-        .into_iter()
-        .map(|(cause, names)| (names.join(", "), cause))
-        .collect()
+    causes.into_iter().map(|(cause, names)| (names.join(", "), cause)).collect()
 }
 
 impl CheckLogins {

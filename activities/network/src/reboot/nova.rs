@@ -72,10 +72,7 @@ impl ClusterActivity for RebootServer {
     type Output = ServerRebooted;
 
     fn summary(&self) -> String {
-        format!(
-            "have cloud {} reboot {} once, unless it already has",
-            self.cloud, self.host.node
-        )
+        format!("have cloud {} reboot {} once, unless it already has", self.cloud, self.host.node)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -83,9 +80,7 @@ impl ClusterActivity for RebootServer {
     }
 
     fn assumed(&self) -> Option<ServerRebooted> {
-        Some(ServerRebooted {
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(ServerRebooted { evidence: ASSUMED.to_owned() })
     }
 
     fn node(&self) -> Option<&NodeName> {
@@ -93,9 +88,7 @@ impl ClusterActivity for RebootServer {
     }
 
     fn without_node(&self) -> Result<Self::Output, ActivityError> {
-        Ok(ServerRebooted {
-            evidence: GoneNode::new(&self.host.node).to_string(),
-        })
+        Ok(ServerRebooted { evidence: GoneNode::new(&self.host.node).to_string() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -129,10 +122,7 @@ impl ClusterActivity for RebootServer {
             }
         }
         let cloud = cluster.cloud(&self.cloud).await?;
-        match cloud
-            .change::<Server>(Method::POST, id.as_str(), "action", &soft())
-            .await
-        {
+        match cloud.change::<Server>(Method::POST, id.as_str(), "action", &soft()).await {
             Ok(_) => Ok(ServerRebooted {
                 evidence: format!("cloud {} is rebooting server {id}", self.cloud),
             }),
@@ -156,9 +146,7 @@ impl ClusterActivity for RebootServer {
             match self.look(&cx, None).await? {
                 RebootState::Requested(evidence) => {
                     return Ok(OutcomeCheck::Happened {
-                        output: ServerRebooted {
-                            evidence: evidence.clone(),
-                        },
+                        output: ServerRebooted { evidence: evidence.clone() },
                         evidence,
                     });
                 }
@@ -206,9 +194,7 @@ impl RebootServer {
         boot_id: Option<&str>,
         seen: Result<Option<ServerObservation>, ActivityError>,
     ) -> Result<RebootState, ActivityError> {
-        let HostServer {
-            node, id, reboots, ..
-        } = &self.host;
+        let HostServer { node, id, reboots, .. } = &self.host;
         if let Some(now) = boot_id.filter(|now| !now.is_empty() && *now != self.host.boot_id) {
             return Ok(RebootState::Requested(format!(
                 "{node} has rebooted, its boot ID is now {now}"
@@ -221,10 +207,8 @@ impl RebootServer {
             );
             return Err(ActivityError::permanent("no-server", message));
         };
-        if let Some(reboot) = seen
-            .reboots
-            .iter()
-            .find(|reboot| !reboots.contains(&reboot.request_id))
+        if let Some(reboot) =
+            seen.reboots.iter().find(|reboot| !reboots.contains(&reboot.request_id))
         {
             let request = &reboot.request_id;
             let at = &reboot.start_time;
@@ -260,11 +244,7 @@ mod tests {
             id: "s1".into(),
             reboots: vec!["old".to_owned()],
         };
-        let reboot = RebootServer {
-            cloud: "prod".to_owned(),
-            host,
-            plugin: None,
-        };
+        let reboot = RebootServer { cloud: "prod".to_owned(), host, plugin: None };
         let check = |boot_id: Option<&str>,
                      seen: Result<Option<ServerObservation>, ActivityError>,
                      expect: &str| {
@@ -285,29 +265,17 @@ mod tests {
         check(Some("1"), seen("ACTIVE", "", &["old"]), "idle");
         check(None, seen("ACTIVE", "", &["old"]), "idle");
         check(Some("1"), seen("ACTIVE", "", &["new", "old"]), by_request);
-        check(
-            None,
-            seen("REBOOT", "rebooting", &["new", "old"]),
-            by_request,
-        );
+        check(None, seen("REBOOT", "rebooting", &["new", "old"]), by_request);
         check(
             Some("2"),
             seen("ACTIVE", "", &["old"]),
             "told: a has rebooted, its boot ID is now 2",
         );
-        check(
-            Some("2"),
-            away(),
-            "told: a has rebooted, its boot ID is now 2",
-        );
+        check(Some("2"), away(), "told: a has rebooted, its boot ID is now 2");
         check(Some("1"), away(), "unreachable");
         // Nova has started but not yet recorded the action.
         check(Some("1"), seen("REBOOT", "rebooting", &["old"]), "busy");
-        check(
-            Some("1"),
-            seen("ACTIVE", "image_snapshot", &["old"]),
-            "busy",
-        );
+        check(Some("1"), seen("ACTIVE", "image_snapshot", &["old"]), "busy");
         check(Some("1"), seen("SHUTOFF", "", &["old"]), "off");
         check(Some("1"), Ok(None), "no-server");
         // An empty boot ID does not imply a reboot.

@@ -56,10 +56,7 @@ pub(super) async fn report_reachability(
             let seen = seen.unwrap_or_default();
             // The API may be back by now.
             if matches!(snapshots.borrow().api(), ApiState::Lost { .. }) {
-                cx.progress(format!(
-                    "{}{seen}{servers}; {error}",
-                    away(since, cx.now(), budget)
-                ));
+                cx.progress(format!("{}{seen}{servers}; {error}", away(since, cx.now(), budget)));
             }
         }
         cx.sleep(EVERY).await;
@@ -75,11 +72,7 @@ fn away(since: Timestamp, now: Timestamp, budget: Duration) -> String {
 /// Reports which hosts answer, without a connection to their cluster; `None` if the transport
 /// cannot tell.
 pub async fn describe_reachability(external: &ExternalTransport, boots: &[Boot]) -> Option<String> {
-    look(
-        &|address, port| external.port_is_open(address, port, LIMIT).boxed(),
-        boots,
-    )
-    .await
+    look(&|address, port| external.port_is_open(address, port, LIMIT).boxed(), boots).await
 }
 
 /// Checks whether a host's port accepts a connection.
@@ -90,20 +83,13 @@ async fn look<'a>(ask: &'a PortCheck<'a>, boots: &'a [Boot]) -> Option<String> {
         let address = *boot.addresses.first()?;
         let check = async move {
             let ssh = ask(address, SSH).await?;
-            let api = if boot.control_plane {
-                ask(address, API).await
-            } else {
-                None
-            };
+            let api = if boot.control_plane { ask(address, API).await } else { None };
             Some(HostReachability { boot, ssh, api })
         };
         Some(check.boxed())
     };
     let checks: Vec<_> = boots.iter().filter_map(one).collect();
-    let hosts: Vec<_> = futures::stream::iter(checks)
-        .buffered(CONCURRENCY)
-        .collect()
-        .await;
+    let hosts: Vec<_> = futures::stream::iter(checks).buffered(CONCURRENCY).collect().await;
     Some(describe(&hosts.into_iter().collect::<Option<Vec<_>>>()?))
 }
 
@@ -129,20 +115,14 @@ fn of_servers(boots: &[Boot], servers: &[Server]) -> String {
                 .map_or("gone", |server| server.status.as_str()),
         )
     };
-    let all: Vec<(&Boot, &str)> = boots
-        .iter()
-        .filter_map(|boot| Some((boot, status(boot)?)))
-        .collect();
+    let all: Vec<(&Boot, &str)> =
+        boots.iter().filter_map(|boot| Some((boot, status(boot)?))).collect();
     let others: Vec<String> = all
         .iter()
         .filter(|(_, status)| *status != "ACTIVE")
         .map(|(boot, status)| format!("{} {status}", boot.node))
         .collect();
-    let words = format!(
-        "{} of {} servers ACTIVE",
-        all.len() - others.len(),
-        all.len()
-    );
+    let words = format!("{} of {} servers ACTIVE", all.len() - others.len(), all.len());
     if others.is_empty() {
         return words;
     }
@@ -168,22 +148,13 @@ fn describe(looks: &[HostReachability<'_>]) -> String {
     let ssh = looks.iter().filter(|look| look.ssh).count();
     let all = looks.iter().filter(|look| look.api.is_some()).count();
     let api = looks.iter().filter(|look| look.api == Some(true));
-    let control_plane = if all > 0 {
-        format!(", {} of {all} on {API}", api.count())
-    } else {
-        String::new()
-    };
-    let words = format!(
-        "{ssh} of {} hosts answer on port {SSH}{control_plane}",
-        looks.len()
-    );
+    let control_plane =
+        if all > 0 { format!(", {} of {all} on {API}", api.count()) } else { String::new() };
+    let words = format!("{ssh} of {} hosts answer on port {SSH}{control_plane}", looks.len());
     if silent.is_empty() {
         return words;
     }
-    format!(
-        "{words}; not answering: {}",
-        list::with_ellipsis(&silent, MAX_LISTED)
-    )
+    format!("{words}; not answering: {}", list::with_ellipsis(&silent, MAX_LISTED))
 }
 
 #[cfg(test)]
@@ -206,17 +177,12 @@ mod tests {
     /// Catches: control-plane ports are checked on every host; unreachable hosts are not listed.
     #[test]
     fn summarizes_reachable_hosts_in_one_line() {
-        let boots: Vec<Boot> = (0..8_u8)
-            .map(|at| boot(&format!("n{at}"), [10, 0, 0, at], at < 3))
-            .collect();
+        let boots: Vec<Boot> =
+            (0..8_u8).map(|at| boot(&format!("n{at}"), [10, 0, 0, at], at < 3)).collect();
         let check = |ssh: &[usize], api: &[usize], expect: &str| {
             let looks = boots.iter().enumerate().map(|(at, boot)| {
                 let api = boot.control_plane.then(|| api.contains(&at));
-                HostReachability {
-                    boot,
-                    ssh: ssh.contains(&at),
-                    api,
-                }
+                HostReachability { boot, ssh: ssh.contains(&at), api }
             });
             assert_eq!(describe(&looks.collect::<Vec<_>>()), expect);
         };
@@ -256,11 +222,7 @@ mod tests {
             let servers = statuses.iter().enumerate().map(|(at, status)| {
                 let id = format!("s{at}");
                 let status = (*status).to_owned();
-                Server {
-                    id,
-                    status,
-                    ..Server::default()
-                }
+                Server { id, status, ..Server::default() }
             });
             assert_eq!(of_servers(&boots, &servers.collect::<Vec<_>>()), expect);
         };
@@ -269,18 +231,16 @@ mod tests {
             "0 of 7 servers ACTIVE, n1 gone, n2 gone, n3 gone, n4 gone, n5 gone, …",
         );
         check(&["ACTIVE"; 12], "7 of 7 servers ACTIVE");
-        let some = [
-            "ACTIVE", "REBOOT", "ACTIVE", "SHUTOFF", "ACTIVE", "ACTIVE", "ACTIVE", "ACTIVE",
-        ];
+        let some =
+            ["ACTIVE", "REBOOT", "ACTIVE", "SHUTOFF", "ACTIVE", "ACTIVE", "ACTIVE", "ACTIVE"];
         check(&some, "5 of 7 servers ACTIVE, n1 REBOOT, n3 SHUTOFF");
     }
 
     /// Catches: a closed port is reported as reachable.
     #[tokio::test]
     async fn a_port_answers_if_it_takes_a_connection() {
-        let cluster = testing::FakeApiServer::healthy()
-            .cluster_with(ExternalTransport::default())
-            .await;
+        let cluster =
+            testing::FakeApiServer::healthy().cluster_with(ExternalTransport::default()).await;
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let at = listener.local_addr().unwrap();
         assert!(cluster.port_is_open(at.ip(), at.port(), LIMIT).await);

@@ -46,10 +46,7 @@ impl ServerObservation {
         let cloud = cluster.cloud(cloud).await?;
         // Nova reports the reboot before it records the action, so the next read covers anything
         // missed here.
-        let actions = match cloud
-            .look::<Server>(id.as_str(), "os-instance-actions")
-            .await
-        {
+        let actions = match cloud.look::<Server>(id.as_str(), "os-instance-actions").await {
             Err(error) if error.code == "not-found" => return Ok(None),
             outcome => outcome?,
         };
@@ -59,11 +56,7 @@ impl ServerObservation {
                 format!("the action log of server {id} can't be read: {error}"),
             )
         })?;
-        let reboots = actions
-            .all
-            .into_iter()
-            .filter(|action| action.action == "reboot")
-            .collect();
+        let reboots = actions.all.into_iter().filter(|action| action.action == "reboot").collect();
         let server = cloud.get::<Server>(id.as_str()).await?;
         Ok(server.map(|server| Self { server, reboots }))
     }
@@ -96,15 +89,9 @@ impl ServerObservation {
             start_time: "noon".to_owned(),
             message: None,
         };
-        let server = Server {
-            status: status.to_owned(),
-            task_state: task.to_owned(),
-            ..Server::default()
-        };
-        Self {
-            server,
-            reboots: reboots.iter().map(reboot).collect(),
-        }
+        let server =
+            Server { status: status.to_owned(), task_state: task.to_owned(), ..Server::default() };
+        Self { server, reboots: reboots.iter().map(reboot).collect() }
     }
 }
 
@@ -126,11 +113,7 @@ mod tests {
             let mut seen = ServerObservation::new(status, "", &["a"]);
             seen.reboots[0].start_time = start_time.to_owned();
             seen.reboots[0].message = message.map(str::to_owned);
-            assert_eq!(
-                seen.rebooted_at(),
-                expected.map(Timestamp::from_micros),
-                "{seen:?}"
-            );
+            assert_eq!(seen.rebooted_at(), expected.map(Timestamp::from_micros), "{seen:?}");
         }
     }
 }

@@ -43,10 +43,7 @@ impl ClusterActivity for CheckServers {
     type Output = Logins;
 
     fn summary(&self) -> String {
-        format!(
-            "check that every host is a running server in cloud {}",
-            self.cloud
-        )
+        format!("check that every host is a running server in cloud {}", self.cloud)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -112,10 +109,7 @@ impl ClusterActivity for ReadServers {
     type Output = HostServers;
 
     fn summary(&self) -> String {
-        format!(
-            "read the earlier reboots of every host in cloud {}",
-            self.cloud
-        )
+        format!("read the earlier reboots of every host in cloud {}", self.cloud)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -131,9 +125,7 @@ impl ClusterActivity for ReadServers {
         let mut boots = Vec::new();
         let mut found = Vec::new();
         for (boot, server) in self.boots.all().zip(read) {
-            let is_lost = server
-                .as_ref()
-                .is_err_and(|error| error.code == "no-server");
+            let is_lost = server.as_ref().is_err_and(|error| error.code == "no-server");
             if !is_lost || !is_gone_or_silent(cx.world(), &boot.node).await? {
                 boots.push(boot);
                 found.push(server);
@@ -146,34 +138,20 @@ impl ClusterActivity for ReadServers {
                 .iter()
                 .filter_map(|found| found.as_ref().err())
                 .any(|error| error.kind == FailureKind::Transient);
-            let error = if passes {
-                ActivityError::transient
-            } else {
-                ActivityError::permanent
-            };
+            let error = if passes { ActivityError::transient } else { ActivityError::permanent };
             return Err(error("servers", message));
         }
-        let (control_plane, workers) = found.into_iter().flatten().partition(|host| {
-            self.boots
-                .control_plane
-                .iter()
-                .any(|it| it.node == host.node)
-        });
-        Ok(HostServers {
-            control_plane,
-            workers,
-        })
+        let (control_plane, workers) = found
+            .into_iter()
+            .flatten()
+            .partition(|host| self.boots.control_plane.iter().any(|it| it.node == host.node));
+        Ok(HostServers { control_plane, workers })
     }
 }
 
 impl HostServer {
     fn new(boot: &Boot, id: ServerId, reboots: Vec<String>) -> Self {
-        Self {
-            node: boot.node.clone(),
-            boot_id: boot.boot_id.clone(),
-            id,
-            reboots,
-        }
+        Self { node: boot.node.clone(), boot_id: boot.boot_id.clone(), id, reboots }
     }
 
     /// Reads one server. The same failure gives the same text on every host.
@@ -183,28 +161,20 @@ impl HostServer {
             .server
             .clone()
             .ok_or_else(|| off("its spec.providerID is not an OpenStack server".to_owned()))?;
-        let seen = ServerObservation::of(cluster, cloud, &id)
-            .await
-            .map_err(|error| {
-                let message = error.message.replace(&format!("/{id}"), "");
-                ActivityError {
-                    message: message
-                        .trim_end_matches("; fix that, then retry")
-                        .to_owned(),
-                    ..error
-                }
-            })?;
+        let seen = ServerObservation::of(cluster, cloud, &id).await.map_err(|error| {
+            let message = error.message.replace(&format!("/{id}"), "");
+            ActivityError {
+                message: message.trim_end_matches("; fix that, then retry").to_owned(),
+                ..error
+            }
+        })?;
         let seen = seen.ok_or_else(|| off(format!("cloud {cloud} does not have its server")))?;
         if !seen.runs() {
             return Err(off(format!("its server is {}", seen.server.status)));
         }
         // A reboot already in progress suffices; no new request is needed.
         let under_way = usize::from(seen.is_rebooting());
-        let before = seen
-            .reboots
-            .into_iter()
-            .skip(under_way)
-            .map(|reboot| reboot.request_id);
+        let before = seen.reboots.into_iter().skip(under_way).map(|reboot| reboot.request_id);
         Ok(Self::new(boot, id, before.collect()))
     }
 }
@@ -221,13 +191,8 @@ async fn read_all(
     cloud: &str,
     boots: impl Iterator<Item = &Boot>,
 ) -> Vec<Result<HostServer, ActivityError>> {
-    let reads: Vec<_> = boots
-        .map(|boot| HostServer::read(cluster, cloud, boot).boxed())
-        .collect();
-    futures::stream::iter(reads)
-        .buffered(CONCURRENCY)
-        .collect()
-        .await
+    let reads: Vec<_> = boots.map(|boot| HostServer::read(cluster, cloud, boot).boxed()).collect();
+    futures::stream::iter(reads).buffered(CONCURRENCY).collect().await
 }
 
 /// Hosts that cannot be rebooted, one line per cause.
@@ -235,10 +200,7 @@ fn troubles<'a>(
     boots: impl Iterator<Item = &'a Boot>,
     found: &[Result<HostServer, ActivityError>],
 ) -> Vec<String> {
-    let causes = found
-        .iter()
-        .map(|found| found.as_ref().err().map(|error| error.message.clone()));
+    let causes = found.iter().map(|found| found.as_ref().err().map(|error| error.message.clone()));
     let each = by_cause(boots.zip(causes)).into_iter();
-    each.map(|(names, cause)| format!("{names} can't be rebooted by OpenStack: {cause}"))
-        .collect()
+    each.map(|(names, cause)| format!("{names} can't be rebooted by OpenStack: {cause}")).collect()
 }

@@ -78,13 +78,7 @@ pub(super) struct RebootTracker<'a> {
 
 impl<'a> RebootTracker<'a> {
     pub(super) fn new(wait: &'a AwaitReboots, stale_after: Duration) -> Self {
-        Self {
-            wait,
-            stale_after,
-            looked_at: None,
-            progress: 0,
-            moved_at: Timestamp::default(),
-        }
+        Self { wait, stale_after, looked_at: None, progress: 0, moved_at: Timestamp::default() }
     }
 
     pub(super) fn judge(&mut self, snapshot: &Snapshot, pods: &PluginPods) -> Verdict {
@@ -150,9 +144,7 @@ impl<'a> RebootTracker<'a> {
 
 /// Whether a node of this role that is still out has half of its peers back.
 fn are_half_back(nodes: &[(&Node, RebootStage)], is_control_plane: bool) -> bool {
-    let role = nodes
-        .iter()
-        .filter(|(node, _)| node.is_control_plane() == is_control_plane);
+    let role = nodes.iter().filter(|(node, _)| node.is_control_plane() == is_control_plane);
     let peers = role.clone().count().saturating_sub(1);
     let back = role.filter(|(_, it)| *it == RebootStage::Back).count();
     back > 0 && back * 2 >= peers
@@ -199,9 +191,7 @@ fn diagnose(node: &Node, stage: RebootStage, pods: &PluginPods) -> Reason {
         }
         None => Reason::waiting(subject, what),
     };
-    reason
-        .since(since)
-        .remedy("repair the node, or reboot it once more by hand")
+    reason.since(since).remedy("repair the node, or reboot it once more by hand")
 }
 
 #[cfg(test)]
@@ -224,11 +214,7 @@ mod tests {
                 'u' => ("new", "False"),
                 _ => ("new", "True"),
             };
-            let role = if name.starts_with('m') {
-                "master"
-            } else {
-                "worker"
-            };
+            let role = if name.starts_with('m') { "master" } else { "worker" };
             let ready = json!({"type": "Ready", "status": ready, "message": "no CNI file",
                 "lastTransitionTime": at(0).to_datetime()});
             let labels = json!({format!("node-role.kubernetes.io/{role}"): ""});
@@ -248,10 +234,8 @@ mod tests {
         let boots = NAMES.map(|name| json!({"node": name, "boot_id": "old"}));
         let wait = json!({"boots": boots, "outage_minutes": 60, "is_staggered": is_staggered});
         let wait = serde_json::from_value(wait).unwrap();
-        let pod = PluginPod {
-            state: "pod ovn/a crashes".to_owned(),
-            log: "oc -n ovn logs a".to_owned(),
-        };
+        let pod =
+            PluginPod { state: "pod ovn/a crashes".to_owned(), log: "oc -n ovn logs a".to_owned() };
         let pods = PluginPods::from([("w2".to_owned(), pod)]);
         let mut tracker = RebootTracker::new(&wait, minutes(3));
         let mut minute = 0;

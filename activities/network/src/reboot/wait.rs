@@ -61,17 +61,11 @@ impl ClusterActivity for AwaitReboots {
     type Output = Rebooted;
 
     fn summary(&self) -> String {
-        format!(
-            "wait until {} nodes have rebooted and are ready",
-            self.boots.len()
-        )
+        format!("wait until {} nodes have rebooted and are ready", self.boots.len())
     }
 
     fn assumed(&self) -> Option<Rebooted> {
-        Some(Rebooted {
-            boots: self.boots.clone(),
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(Rebooted { boots: self.boots.clone(), evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -109,10 +103,7 @@ impl ClusterActivity for AwaitReboots {
             let node = seen.snapshot.nodes.get(boot.node.as_str())?;
             Some(Boot::of(node))
         });
-        Ok(Rebooted {
-            boots: boots.collect(),
-            evidence: seen.evidence,
-        })
+        Ok(Rebooted { boots: boots.collect(), evidence: seen.evidence })
     }
 }
 
@@ -150,18 +141,11 @@ impl AwaitReboots {
 
 /// `None` also if the pods can't be read: the node's own condition is then reported alone.
 async fn plugin_pod(cluster: &Cluster, node: &str) -> Option<PluginPod> {
-    let query = Query {
-        fields: Some(format!("spec.nodeName={node}")),
-        ..Query::default()
-    };
+    let query = Query { fields: Some(format!("spec.nodeName={node}")), ..Query::default() };
     let pods: Vec<Pod> = cluster.list(&query).await.ok()?;
     let pod = pods.iter().find(|pod| is_of_plugin(pod))?;
     let (namespace, name) = (pod.namespace_name(), pod.name());
-    let otherwise = if pod.is_ready() {
-        "is ready"
-    } else {
-        "is not ready"
-    };
+    let otherwise = if pod.is_ready() { "is ready" } else { "is not ready" };
     let state = pod_trouble(pod, cluster.time()).unwrap_or_else(|| otherwise.to_owned());
     Some(PluginPod {
         state: format!("pod {namespace}/{name} {state}"),

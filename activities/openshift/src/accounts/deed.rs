@@ -63,10 +63,7 @@ impl Deed {
 
     /// Whether it may turn out harmless.
     pub(super) fn is_in_doubt(&self) -> bool {
-        matches!(
-            self,
-            Self::Updated(Sign::Unknown) | Self::Moved(_, Sign::Unknown)
-        )
+        matches!(self, Self::Updated(Sign::Unknown) | Self::Moved(_, Sign::Unknown))
     }
 
     /// `cause` is what happened to the pause of the pool, if anything.
@@ -77,11 +74,7 @@ impl Deed {
         cause: Option<String>,
     ) -> String {
         let names: Vec<&str> = nodes.iter().map(|node| node.as_str()).collect();
-        let (noun, was) = if nodes.len() == 1 {
-            ("node", "was")
-        } else {
-            ("nodes", "were")
-        };
+        let (noun, was) = if nodes.len() == 1 { ("node", "was") } else { ("nodes", "were") };
         let subject = format!("{noun} {}", names.join(", "));
         match self {
             Self::JoinedRound(sign) => format!(
@@ -99,10 +92,7 @@ impl Deed {
                 let cause = cause.unwrap_or_else(|| {
                     format!("pool {pool} was open, and had another configuration for its nodes")
                 });
-                format!(
-                    "{subject} {} unasked{detail} (likely cause: {cause})",
-                    sign.verb()
-                )
+                format!("{subject} {} unasked{detail} (likely cause: {cause})", sign.verb())
             }
             Self::Rebooted => format!(
                 "{subject} rebooted unasked, without a new configuration (likely cause: a crash, a \
@@ -116,10 +106,7 @@ impl Deed {
                 format!("{subject} joined pool {pool}, and may have rebooted unasked since")
             }
             Self::Moved(from, sign) => {
-                format!(
-                    "{subject} moved from pool {from} to pool {pool}, and {}",
-                    sign.verb()
-                )
+                format!("{subject} moved from pool {from} to pool {pool}, and {}", sign.verb())
             }
             Self::Replaced => format!("{subject} {was} replaced under the same name"),
             Self::RolledByHand => format!(

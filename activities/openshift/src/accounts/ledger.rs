@@ -184,11 +184,8 @@ impl NodeLedger {
         let mut sentences = Vec::new();
         let mut marks = BTreeMap::new();
         let mut by_hand = Vec::new();
-        let mut deeds: Vec<_> = survey
-            .0
-            .iter()
-            .map(|(name, pool)| self.deeds(name, pool))
-            .collect();
+        let mut deeds: Vec<_> =
+            survey.0.iter().map(|(name, pool)| self.deeds(name, pool)).collect();
         for of_pool in &mut deeds {
             of_pool.retain(|deed, _| is_due(deed));
         }
@@ -207,11 +204,7 @@ impl NodeLedger {
                     by_hand.extend(pool.by_hand.clone().map(|config| (name.clone(), config)));
                 }
                 sentences.push(deed.sentence(&nodes, name, self.cause(name, pool)));
-                marks.extend(
-                    nodes
-                        .into_iter()
-                        .map(|it| (it.clone(), pool.nodes[it].clone())),
-                );
+                marks.extend(nodes.into_iter().map(|it| (it.clone(), pool.nodes[it].clone())));
             }
         }
         let mut gone = Vec::new();
@@ -219,9 +212,7 @@ impl NodeLedger {
             gone = self.gone(survey);
         }
         for node in &gone {
-            sentences.push(format!(
-                "node {node} is gone, and may have rebooted unasked before"
-            ));
+            sentences.push(format!("node {node} is gone, and may have rebooted unasked before"));
         }
         (!sentences.is_empty()).then(|| Unasked {
             what: sentences.join("; "),
@@ -257,11 +248,7 @@ impl NodeLedger {
             Opened::PoolOnceUnpaused(open) if open == name && pool.is_unpaused_by_us() => {
                 return deeds;
             }
-            Opened::Round {
-                pool: open,
-                target,
-                taken,
-            } if open == name => {
+            Opened::Round { pool: open, target, taken } if open == name => {
                 round = Some(target);
                 free_slots = pool.slots.saturating_sub(*taken);
             }
@@ -314,11 +301,7 @@ impl NodeLedger {
             (now.is_cordoned && !before.is_cordoned && !is_routine).then_some(Deed::Cordoned);
         if now.config == before.config {
             let has_booted = before.boot.is_some() && now.boot.is_some() && now.boot != before.boot;
-            return if has_booted && !is_reboot_planned {
-                Some(Deed::Rebooted)
-            } else {
-                cordoned
-            };
+            return if has_booted && !is_reboot_planned { Some(Deed::Rebooted) } else { cordoned };
         }
         if self.by_hand.contains(&(name.clone(), now.config.clone())) {
             return None;
@@ -328,11 +311,7 @@ impl NodeLedger {
         }
         if round.is_some_and(is_at) {
             // They count together, however far each has come.
-            let sign = if now.uid.is_some() {
-                Sign::Unknown
-            } else {
-                Sign::Assumed
-            };
+            let sign = if now.uid.is_some() { Sign::Unknown } else { Sign::Assumed };
             return Some(Deed::JoinedRound(sign));
         }
         let has_booted = match now.has_booted_since(before) {
@@ -377,10 +356,9 @@ mod tests {
             is_down: false,
             uid: Some("first".to_owned()),
             pool: Some("worker".into()),
-            unsettled: boot.is_empty().then(|| Unsettled {
-                boot: "1".to_owned(),
-                phase: UpdatePhase::Draining,
-            }),
+            unsettled: boot
+                .is_empty()
+                .then(|| Unsettled { boot: "1".to_owned(), phase: UpdatePhase::Draining }),
         };
         let names = ["a", "b", "c"].map(NodeName::new);
         let pool = PoolSurvey {
@@ -400,10 +378,7 @@ mod tests {
     const NEW: (&str, &str) = ("new", "2");
 
     fn ledger(opened: Opened) -> NodeLedger {
-        let mut ledger = NodeLedger {
-            opened,
-            ..NodeLedger::default()
-        };
+        let mut ledger = NodeLedger { opened, ..NodeLedger::default() };
         ledger.start_from(survey([OLD; 3]));
         ledger
     }
@@ -417,11 +392,9 @@ mod tests {
 
     #[test]
     fn a_cordon_is_news_only_on_a_node_that_is_not_finished() {
-        for (config, has_update, is_news) in [
-            ("old", true, true),
-            ("new", false, true),
-            ("new", true, false),
-        ] {
+        for (config, has_update, is_news) in
+            [("old", true, true), ("new", false, true), ("new", true, false)]
+        {
             let mut now = survey([(config, "1"); 3]);
             let mut ledger = NodeLedger::default();
             ledger.start_from(now.clone());
@@ -462,11 +435,7 @@ mod tests {
         assert!(!is_expected(&after("worker-1", send)));
         for name in ["master-0", "worker-0", "worker-1"] {
             assert!(!is_expected(&after(name, |it| it.spec.unschedulable = true)));
-            assert!(!is_expected(&after(name, |it| it
-                .status
-                .node_info
-                .boot_id
-                .push('x'))));
+            assert!(!is_expected(&after(name, |it| it.status.node_info.boot_id.push('x'))));
             let mut without = before.clone();
             Arc::make_mut(&mut without.nodes).remove(name);
             without.sort_nodes();
@@ -497,12 +466,8 @@ mod tests {
             change(&mut next);
             next.is_as_expected(&snapshot, last.for_ledger(&next))
         };
-        assert!(is_expected_after(
-            |it| it.note_sent(&"worker-1".into(), &"new".into())
-        ));
-        assert!(!is_expected_after(
-            |it| it.note_sent(&"worker-0".into(), &"other".into())
-        ));
+        assert!(is_expected_after(|it| it.note_sent(&"worker-1".into(), &"new".into())));
+        assert!(!is_expected_after(|it| it.note_sent(&"worker-0".into(), &"other".into())));
         assert!(!is_expected_after(|it| it.sent.clear()));
         assert!(!is_expected_after(|it| {
             it.marks.values_mut().next().unwrap().boot = Some("earlier".to_owned());
@@ -529,17 +494,9 @@ mod tests {
     #[test]
     fn a_node_is_reported_once_for_its_drain_and_its_reboot() {
         let mut ledger = ledger(Opened::ControlPlane);
-        assert_reports(
-            &mut ledger,
-            [MOVING, OLD, OLD],
-            "node a began to drain unasked",
-        );
+        assert_reports(&mut ledger, [MOVING, OLD, OLD], "node a began to drain unasked");
         assert_eq!(ledger.unasked(&survey([NEW, OLD, OLD])), None);
-        assert_reports(
-            &mut ledger,
-            [NEW, ("old", "2"), OLD],
-            "node b rebooted unasked",
-        );
+        assert_reports(&mut ledger, [NEW, ("old", "2"), OLD], "node b rebooted unasked");
     }
 
     #[test]
@@ -625,11 +582,7 @@ mod tests {
         ledger.defer_undecided(&mut chosen);
         assert_eq!(ledger.unasked(&chosen), None);
         ledger.start_from(chosen);
-        assert_reports(
-            &mut ledger,
-            [NEW, OLD, OLD],
-            "node a rebooted unasked, with a new",
-        );
+        assert_reports(&mut ledger, [NEW, OLD, OLD], "node a rebooted unasked, with a new");
     }
 
     #[test]
@@ -643,16 +596,10 @@ mod tests {
         mark(&mut now, "c").uid = Some("second".to_owned());
         let worker = now.0.get_mut(&"worker".into()).unwrap();
         let moved = worker.nodes.remove_entry(&NodeName::new("b"));
-        let infra = PoolSurvey {
-            nodes: moved.into_iter().collect(),
-            ..worker.clone()
-        };
+        let infra = PoolSurvey { nodes: moved.into_iter().collect(), ..worker.clone() };
         now.0.insert("infra".into(), infra);
         let unasked = ledger.unasked(&now).unwrap();
-        assert_eq!(
-            unasked.what,
-            "node b moved from pool worker to pool infra, and rebooted"
-        );
+        assert_eq!(unasked.what, "node b moved from pool worker to pool infra, and rebooted");
         ledger.note_reported(unasked);
         assert_eq!(ledger.unasked(&now), None);
     }

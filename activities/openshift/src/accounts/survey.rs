@@ -158,12 +158,8 @@ impl PoolSurvey {
                 && (!pool.spec.paused
                     || pool.spec.configuration.name != pool.status.configuration.name),
             unpaused_by,
-            by_hand: pool
-                .annotation(ROLL_NOW)
-                .map(|it| content_of(it).to_owned()),
-            nodes: configured
-                .map(|it| (NodeName::new(it.name()), NodeMark::of(it)))
-                .collect(),
+            by_hand: pool.annotation(ROLL_NOW).map(|it| content_of(it).to_owned()),
+            nodes: configured.map(|it| (NodeName::new(it.name()), NodeMark::of(it))).collect(),
         }
     }
 
@@ -186,9 +182,7 @@ impl NodeMark {
     }
 
     pub(super) fn phase(&self) -> UpdatePhase {
-        self.unsettled
-            .as_ref()
-            .map_or(UpdatePhase::Idle, |it| it.phase)
+        self.unsettled.as_ref().map_or(UpdatePhase::Idle, |it| it.phase)
     }
 
     /// `None` if that is unknown, or an earlier update may have rebooted it.
@@ -200,9 +194,7 @@ impl NodeMark {
     }
 
     fn last_boot(&self) -> Option<&String> {
-        self.boot
-            .as_ref()
-            .or(self.unsettled.as_ref().map(|it| &it.boot))
+        self.boot.as_ref().or(self.unsettled.as_ref().map(|it| &it.boot))
     }
 
     pub(super) fn of(node: &Node) -> Self {
@@ -226,10 +218,8 @@ impl NodeMark {
             is_down: is_cordoned && not_ready(node).is_some(),
             uid: Some(shortened(node.uid_text()).to_owned()),
             pool: pool_of(node.desired_config()),
-            unsettled: (!should_rest).then(|| Unsettled {
-                boot: shortened(boot).to_owned(),
-                phase,
-            }),
+            unsettled: (!should_rest)
+                .then(|| Unsettled { boot: shortened(boot).to_owned(), phase }),
         }
     }
 }

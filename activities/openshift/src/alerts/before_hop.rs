@@ -64,10 +64,10 @@ impl AlertsBeforeHop {
         });
         alerts.sort_by_cached_key(PrometheusAlert::subject);
         alerts.dedup_by_key(|it| it.subject());
-        let named = alerts.iter().take(MOST_NAMED).map(|it| NewAlert {
-            subject: it.subject(),
-            text: it.describe(),
-        });
+        let named = alerts
+            .iter()
+            .take(MOST_NAMED)
+            .map(|it| NewAlert { subject: it.subject(), text: it.describe() });
         named.collect()
     }
 }

@@ -56,13 +56,8 @@ fn firing(alerts: &[PrometheusAlert]) -> impl Iterator<Item = &PrometheusAlert> 
 
 /// P19, on the cluster's own monitoring. It never blocks a plan: the run may be days away.
 pub async fn check(cluster: &Cluster, settings: &AlertSettings) -> Check {
-    let alerts = async {
-        if settings.reads() {
-            Some(connect_and_read(cluster).await)
-        } else {
-            None
-        }
-    };
+    let alerts =
+        async { if settings.reads() { Some(connect_and_read(cluster).await) } else { None } };
     let silences = async {
         match settings.silence {
             Some(_) => can_silence(cluster).await.err(),
@@ -77,11 +72,7 @@ pub async fn check(cluster: &Cluster, settings: &AlertSettings) -> Check {
 pub fn check_saved(saved: &[serde_json::Value], settings: &AlertSettings) -> Check {
     let alerts: Result<Vec<_>, _> = saved.iter().map(PrometheusAlert::deserialize).collect();
     let alerts = alerts.map_err(|_| "the saved alerts are damaged".to_owned());
-    verdict(
-        settings.reads().then(|| alerts.and_then(trusted)),
-        None,
-        settings,
-    )
+    verdict(settings.reads().then(|| alerts.and_then(trusted)), None, settings)
 }
 
 fn verdict(
@@ -103,12 +94,7 @@ fn verdict(
                 firing(&alerts).partition(|it| it.counts(settings));
             stops = settings.blocks() && !grave.is_empty();
             let slowing = others.into_iter().filter(|it| it.slows_updates(settings));
-            found.warn(
-                grave
-                    .into_iter()
-                    .chain(slowing)
-                    .map(PrometheusAlert::describe),
-            );
+            found.warn(grave.into_iter().chain(slowing).map(PrometheusAlert::describe));
             found.fine("Watchdog is firing, and no alert that concerns the run");
         }
     }
@@ -187,10 +173,7 @@ impl FindNewAlerts {
             let unread = |why| format!("{NOT_CHECKED} for alerts that have resolved: {why}");
             notes.extend(past.err().map(unread));
         }
-        Ok(AlertsSeen {
-            firing: Some(now),
-            notes,
-        })
+        Ok(AlertsSeen { firing: Some(now), notes })
     }
 }
 
@@ -274,13 +257,7 @@ impl FindBlockingAlerts {
             Err(why) if is_open(NOT_CHECKED) => {
                 let text = format!("{NOT_CHECKED}: {why}");
                 let subject = NOT_CHECKED.to_owned();
-                return (
-                    vec![Objection {
-                        subject,
-                        text: text.clone(),
-                    }],
-                    vec![text],
-                );
+                return (vec![Objection { subject, text: text.clone() }], vec![text]);
             }
             Err(_) => Vec::new(),
         };

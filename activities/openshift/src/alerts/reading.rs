@@ -72,9 +72,7 @@ pub fn active(answer: &HttpResponse) -> Result<Vec<PrometheusAlert>, String> {
 
 pub(super) fn trusted(mut alerts: Vec<PrometheusAlert>) -> Result<Vec<PrometheusAlert>, String> {
     if !(alerts.iter()).any(|alert| alert.name() == WATCHDOG && alert.is_firing()) {
-        return Err(format!(
-            "the alert {WATCHDOG} is not firing, so others may be missing too"
-        ));
+        return Err(format!("the alert {WATCHDOG} is not firing, so others may be missing too"));
     }
     alerts.sort();
     Ok(alerts)
@@ -95,11 +93,9 @@ fn data(answer: &HttpResponse) -> Result<ReplyData, String> {
     let reply: Result<PrometheusReply, _> = serde_json::from_slice(&answer.body);
     match (answer.status.as_u16(), reply) {
         (200, Ok(reply)) if reply.status == "success" => Ok(reply.data),
-        (200, Ok(reply)) => Err(format!(
-            "it answered {:?}: {}",
-            reply.status,
-            trimmed(&reply.error)
-        )),
+        (200, Ok(reply)) => {
+            Err(format!("it answered {:?}: {}", reply.status, trimmed(&reply.error)))
+        }
         (200, Err(error)) => Err(format!("it did not answer with alerts: {error}")),
         _ => Err(refusal(answer)),
     }
@@ -178,14 +174,7 @@ impl PrometheusAlert {
     }
 
     pub fn describe(&self) -> String {
-        let keys = [
-            "namespace",
-            "name",
-            "node",
-            "poddisruptionbudget",
-            "pod",
-            "job",
-        ];
+        let keys = ["namespace", "name", "node", "poddisruptionbudget", "pod", "job"];
         let whose = bracketed(&self.whose(&keys));
         let name = self.name();
         let since = &self.active_at;
@@ -207,11 +196,7 @@ impl PrometheusAlert {
 }
 
 fn bracketed(details: &[String]) -> String {
-    if details.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", details.join(", "))
-    }
+    if details.is_empty() { String::new() } else { format!(" ({})", details.join(", ")) }
 }
 
 #[cfg(test)]

@@ -14,10 +14,8 @@ use crate::graph::service::authorities;
 
 const NAMESPACE: &str = "openshift-monitoring";
 
-const ROUTES: ApiResource<'static> = ApiResource {
-    api_version: "route.openshift.io/v1",
-    plural: "routes",
-};
+const ROUTES: ApiResource<'static> =
+    ApiResource { api_version: "route.openshift.io/v1", plural: "routes" };
 
 /// A check that only warns must not hold up a run.
 const LIMIT: Duration = Duration::from_secs(10);
@@ -42,10 +40,8 @@ pub(super) const THANOS: MonitoringService = MonitoringService {
     uses_account: true,
 };
 
-pub(super) const THANOS_AS_LOGIN: MonitoringService = MonitoringService {
-    uses_account: false,
-    ..THANOS
-};
+pub(super) const THANOS_AS_LOGIN: MonitoringService =
+    MonitoringService { uses_account: false, ..THANOS };
 
 pub(super) const ALERTMANAGER: MonitoringService = MonitoringService {
     route: "alertmanager-main",

@@ -119,10 +119,7 @@ impl SilenceAlerts {
         ]];
         if !self.names.is_empty() {
             let names: Vec<String> = self.names.iter().map(|name| literal(name)).collect();
-            wanted.push(vec![
-                no_watchdog,
-                matcher("alertname", &names.join("|"), true),
-            ]);
+            wanted.push(vec![no_watchdog, matcher("alertname", &names.join("|"), true)]);
         }
         wanted
     }
@@ -351,10 +348,7 @@ impl ClusterActivity for SilenceAlerts {
             if let Some(why) = why {
                 AlertNote::record(&format!("the silence is not renewed: {why}"));
             }
-            let tail = Self {
-                names: self.names.clone(),
-                goal: SilenceGoal::Tail,
-            };
+            let tail = Self { names: self.names.clone(), goal: SilenceGoal::Tail };
             tail.apply(&cx).await;
         }
     }

@@ -37,10 +37,9 @@ impl WatchedAlert {
         });
         alerts.sort_by_cached_key(|it| (!it.is_critical(), it.subject(), it.active_since()));
         alerts.dedup_by_key(|it| it.subject());
-        let shown = alerts.iter().map(|it| Self {
-            text: it.subject() + &it.summary(),
-            since: it.active_since(),
-        });
+        let shown = alerts
+            .iter()
+            .map(|it| Self { text: it.subject() + &it.summary(), since: it.active_since() });
         shown.collect()
     }
 }
@@ -72,11 +71,7 @@ mod tests {
         let texts: Vec<&str> = shown.iter().map(|it| it.text.as_str()).collect();
         assert_eq!(
             texts,
-            [
-                "Severe (critical)",
-                "New (warning)",
-                "PodDisruptionBudgetAtLimit (warning)"
-            ]
+            ["Severe (critical)", "New (warning)", "PodDisruptionBudgetAtLimit (warning)"]
         );
         assert_eq!(shown[1].since, Some(at(5)));
     }

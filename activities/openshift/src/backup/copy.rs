@@ -73,18 +73,12 @@ impl ClusterActivity for CopyEtcdBackup {
 
 impl CopyEtcdBackup {
     async fn fetch(&self, cx: &ActivityContext<Cluster>) -> Result<PathBuf, ActivityError> {
-        let Self {
-            backup, settings, ..
-        } = self;
-        let kept = settings
-            .place(cx.world(), cx.attempt().run)?
-            .join(&backup.name);
+        let Self { backup, settings, .. } = self;
+        let kept = settings.place(cx.world(), cx.attempt().run)?.join(&backup.name);
         let dir = if kept.is_dir() {
             kept.clone()
         } else {
-            settings
-                .unfinished(cx.world(), cx.attempt().run)?
-                .join(&backup.name)
+            settings.unfinished(cx.world(), cx.attempt().run)?.join(&backup.name)
         };
         command::make_private(&dir).await?;
         let mut sums = Vec::new();
@@ -122,11 +116,7 @@ impl CopyEtcdBackup {
         let count = format!("count={}", LIMITS.bytes / BLOCK);
         while done < part.bytes {
             let total = bytes_text(part.bytes);
-            cx.progress(format!(
-                "{} of {total} copied from {}",
-                bytes_text(done),
-                shell.node
-            ));
+            cx.progress(format!("{} of {total} copied from {}", bytes_text(done), shell.node));
             let skip = format!("skip={}", done / BLOCK);
             let words = ["dd", &source, &size, &skip, &count, "status=none"];
             let range = shell.run(&words, CommandEffect::Read).await?;
@@ -160,10 +150,7 @@ impl CopyEtcdBackup {
             Ok(_) => "it has no checksum at its end".to_owned(),
             Err(why) => why,
         };
-        let message = format!(
-            "the snapshot of {} can't be restored: {why}",
-            self.host.node()
-        );
+        let message = format!("the snapshot of {} can't be restored: {why}", self.host.node());
         Err(ActivityError::permanent(BACKUP_FAILED, message))
     }
 

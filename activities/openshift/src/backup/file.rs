@@ -53,9 +53,7 @@ fn examine(path: &Path) -> io::Result<Result<EtcdFile, &'static str>> {
     let mut head = Vec::new();
     (&mut file).take(SECTOR).read_to_end(&mut head)?;
     if head.starts_with(b"<?xml") {
-        return Ok(Err(
-            "is an XML document, not an etcd snapshot; had its download URL expired?",
-        ));
+        return Ok(Err("is an XML document, not an etcd snapshot; had its download URL expired?"));
     }
     if head.get(MAGIC_AT..MAGIC_AT + MAGIC.len()) != Some(&MAGIC) {
         return Ok(Err("is not an etcd snapshot"));

@@ -31,18 +31,11 @@ const DATABASE: &str = "/var/lib/etcd/member/snap/db";
 const PAUSE: Duration = Duration::from_secs(20);
 
 /// Each has an operator of the same name, and the script refuses while one of those progresses.
-pub(super) const STATIC_PODS: [&str; 4] = [
-    "etcd",
-    "kube-apiserver",
-    "kube-controller-manager",
-    "kube-scheduler",
-];
+pub(super) const STATIC_PODS: [&str; 4] =
+    ["etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
 /// Enough for the checksum of 8 GiB, or for one range of a copy over a slow link.
-pub(super) const LIMITS: CommandLimits = CommandLimits {
-    time: minutes(10),
-    bytes: 32 << 20,
-};
+pub(super) const LIMITS: CommandLimits = CommandLimits { time: minutes(10), bytes: 32 << 20 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct BackupHost {
@@ -131,23 +124,15 @@ impl HostShell<'_> {
     /// Ends the run's scripts first: one that went on would write its files again.
     pub(super) async fn clear(&self, run: RunId) -> Result<(), ActivityError> {
         let units = format!("{}*", unit_prefix(run));
-        self.run(&["systemctl", "stop", &units], CommandEffect::Write)
-            .await?;
+        self.run(&["systemctl", "stop", &units], CommandEffect::Write).await?;
         let scratch = format!("{SCRATCH}{run}");
-        self.run(&["rm", "-rf", &scratch], CommandEffect::Write)
-            .await
-            .map(drop)
+        self.run(&["rm", "-rf", &scratch], CommandEffect::Write).await.map(drop)
     }
 
     /// upstream: backup-room
     async fn check_room(&self) -> Result<(), ActivityError> {
-        let needed = self
-            .number(&["du", "-b", DATABASE])
-            .await?
-            .saturating_mul(2);
-        let free = self
-            .number(&["df", "-B1", "--output=avail", "/var/lib"])
-            .await?;
+        let needed = self.number(&["du", "-b", DATABASE]).await?.saturating_mul(2);
+        let free = self.number(&["df", "-B1", "--output=avail", "/var/lib"]).await?;
         if free >= needed {
             return Ok(());
         }
@@ -176,10 +161,7 @@ pub(super) async fn try_host(
     node: &Node,
     access: &HostAccess,
 ) -> Result<BackupHost, String> {
-    let host = BackupHost {
-        boot: Boot::of(node),
-        access: access.clone(),
-    };
+    let host = BackupHost { boot: Boot::of(node), access: access.clone() };
     let cause = if node.says("Ready") != Status::True {
         "it is not ready".to_owned()
     } else if node.holds("DiskPressure").is_some() {
@@ -209,10 +191,7 @@ pub(super) async fn choose_host(
             Err(cause) => causes.push(cause),
         }
     }
-    let message = format!(
-        "no control-plane host can take an etcd backup: {}",
-        causes.join("; ")
-    );
+    let message = format!("no control-plane host can take an etcd backup: {}", causes.join("; "));
     Err(ActivityError::transient("no-backup-host", message))
 }
 
@@ -234,10 +213,7 @@ impl ClusterActivity for FindBackupHost {
     }
 
     fn assumed(&self) -> Option<BackupHost> {
-        let boot = Boot {
-            node: NodeName::new("NODE"),
-            ..Boot::of(&Node::default())
-        };
+        let boot = Boot { node: NodeName::new("NODE"), ..Boot::of(&Node::default()) };
         let access = self.access.clone();
         Some(BackupHost { boot, access })
     }
@@ -258,10 +234,7 @@ impl ClusterActivity for FindBackupHost {
                 STATIC_PODS.contains(&operator.name())
                     && operator.says("Progressing") != Status::False
             });
-            let busy = busy
-                .map(ClusterOperator::name)
-                .collect::<Vec<_>>()
-                .join(", ");
+            let busy = busy.map(ClusterOperator::name).collect::<Vec<_>>().join(", ");
             if busy.is_empty() {
                 return Ok(Look::Done(()));
             }
@@ -362,10 +335,7 @@ mod tests {
             occasion: String::new(),
         };
         assert_eq!(start.run(cx.clone()).await.unwrap_err().code, BACKUP_FAILED);
-        let find = FindBackupHost {
-            access: HostAccess::Daemon,
-            failed: Vec::new(),
-        };
+        let find = FindBackupHost { access: HostAccess::Daemon, failed: Vec::new() };
         assert_eq!(find.run(cx).await.unwrap_err().code, SilentNode::CODE);
     }
 }

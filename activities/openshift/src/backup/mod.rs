@@ -60,9 +60,7 @@ impl BackupSettings {
     /// Says why this machine can't keep or upload a backup. Writes nothing.
     pub fn check(&self) -> Result<(), String> {
         if let Some(program) = self.upload.as_ref().filter(|program| !is_there(program)) {
-            return Err(format!(
-                "this machine has no program {program:?} to upload etcd backups"
-            ));
+            return Err(format!("this machine has no program {program:?} to upload etcd backups"));
         }
         let Some(dir) = &self.dir else {
             return Ok(());
@@ -74,10 +72,7 @@ impl BackupSettings {
             Ok(()) => return Ok(()),
             Err(error) => error.to_string(),
         };
-        Err(format!(
-            "etcd backups can't be written to {dir}: {}: {cause}",
-            nearest.display()
-        ))
+        Err(format!("etcd backups can't be written to {dir}: {}: {cause}", nearest.display()))
     }
 
     /// Whether a copy stays on this machine.

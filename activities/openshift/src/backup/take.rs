@@ -121,15 +121,7 @@ impl ClusterActivity for StartEtcdBackup {
         shell.run(&make, CommandEffect::Write).await?;
         let unit = format!("--unit={}{name}", unit_prefix(attempt.run));
         let script = format!("{SCRIPT} {dir} >{dir}/log 2>&1; echo $? >{dir}/exit");
-        let start = [
-            "systemd-run",
-            &unit,
-            "--collect",
-            PROXY,
-            "sh",
-            "-c",
-            &script,
-        ];
+        let start = ["systemd-run", &unit, "--collect", PROXY, "sh", "-c", &script];
         shell.run(&start, CommandEffect::Write).await?;
         Ok(name)
     }
@@ -187,10 +179,7 @@ impl ClusterActivity for AwaitEtcdBackup {
         let code = await_exit(&cx, &shell, &unit, &source).await?;
         let log = shell.text(&["cat", &format!("{source}/log")]).await?;
         if code != "0" {
-            return Err(failed(
-                &shell,
-                &format!("ended with {code}: {}", tail(&log)),
-            ));
+            return Err(failed(&shell, &format!("ended with {code}: {}", tail(&log))));
         }
         let files = shell.text(&["ls", "-1", &source]).await?;
         let part = |prefix, suffix| describe_part(&shell, &source, &files, prefix, suffix);
@@ -202,10 +191,7 @@ impl ClusterActivity for AwaitEtcdBackup {
         let release = present(&version)?.version.to_string();
         let infrastructure: Infrastructure = cluster.must_get(None, "cluster").await?;
         let time = cx.now().to_datetime().format("%Y%m%dT%H%M%SZ");
-        let name = format!(
-            "{}-{release}-{time}",
-            infrastructure.status.infrastructure_name
-        );
+        let name = format!("{}-{release}-{time}", infrastructure.status.infrastructure_name);
         Ok(EtcdBackup {
             name: name.replace(|c| !is_plain(c), "_"),
             source,
@@ -224,28 +210,17 @@ async fn await_exit(
     unit: &str,
     dir: &str,
 ) -> Result<String, ActivityError> {
-    let show = [
-        "systemctl",
-        "show",
-        "--property=ActiveState",
-        "--value",
-        unit,
-    ];
+    let show = ["systemctl", "show", "--property=ActiveState", "--value", unit];
     cx.progress(format!("cluster-backup.sh runs on {}", shell.node));
     poll::until(cx, PAUSE, Limit::After(SCRIPT_LIMIT), || async {
         if matches!(shell.text(&show).await?.trim(), "inactive" | "failed") {
             return Ok(Look::Done(()));
         }
-        Ok(Look::Silent {
-            at_limit: Err(failed(shell, "did not end within 30 min")),
-        })
+        Ok(Look::Silent { at_limit: Err(failed(shell, "did not end within 30 min")) })
     })
     .await?;
     let marker = format!("{dir}/exit");
-    let read = shell
-        .host
-        .command(&["cat", &marker], CommandEffect::Read)
-        .await?;
+    let read = shell.host.command(&["cat", &marker], CommandEffect::Read).await?;
     match String::from_utf8_lossy(&read.stdout).trim() {
         "" => Err(failed(shell, "was interrupted, or has filled the disk")),
         code => Ok(code.to_owned()),
@@ -277,19 +252,13 @@ async fn describe_part(
 /// Done on the host: the copy must have the same digest.
 async fn check_archive(shell: &HostShell<'_>, path: &str) -> Result<(), ActivityError> {
     let list = ["tar", "-tzf", path];
-    let listed = shell
-        .host
-        .command_within(&list, CommandEffect::Read, LIMITS)
-        .await?;
+    let listed = shell.host.command_within(&list, CommandEffect::Read, LIMITS).await?;
     if listed.code != 0 {
         return Err(failed(shell, "wrote an archive that tar can't read"));
     }
     match missing_pods(&String::from_utf8_lossy(&listed.stdout)).as_slice() {
         [] => Ok(()),
-        missing => Err(failed(
-            shell,
-            &format!("wrote an archive without {}", missing.join(", ")),
-        )),
+        missing => Err(failed(shell, &format!("wrote an archive without {}", missing.join(", ")))),
     }
 }
 

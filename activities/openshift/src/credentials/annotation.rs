@@ -22,9 +22,7 @@ pub const UPGRADEABLE_TO: &str = "cloudcredential.openshift.io/upgradeable-to";
 /// The minor release of `4.17`, `4.17.3` or `v4.17.3`.
 pub fn minor_in(text: &str) -> Option<Minor> {
     let text = text.trim().trim_start_matches('v');
-    text.parse()
-        .ok()
-        .or_else(|| Some(Minor::of(&text.parse().ok()?)))
+    text.parse().ok().or_else(|| Some(Minor::of(&text.parse().ok()?)))
 }
 
 /// Records which release the manually maintained credentials are prepared for.
@@ -51,18 +49,11 @@ impl ClusterActivity for SetUpgradeableTo {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![patch_line::<CloudCredential>(
-            None,
-            "cluster",
-            &self.patch(),
-        )]
+        vec![patch_line::<CloudCredential>(None, "cluster", &self.patch())]
     }
 
     fn assumed(&self) -> Option<UpgradeableToSet> {
-        Some(UpgradeableToSet {
-            to: self.to.clone(),
-            before: None,
-        })
+        Some(UpgradeableToSet { to: self.to.clone(), before: None })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -74,18 +65,10 @@ impl ClusterActivity for SetUpgradeableTo {
         let credential: CloudCredential = cx.world().must_get(None, "cluster").await?;
         let before = credential.annotation(UPGRADEABLE_TO).map(str::to_owned);
         if self.is_change(&present(&version)?.version, before.as_deref())? {
-            cx.world()
-                .patch::<CloudCredential>(None, "cluster", &self.patch())
-                .await?;
-            return Ok(UpgradeableToSet {
-                to: self.to,
-                before,
-            });
+            cx.world().patch::<CloudCredential>(None, "cluster", &self.patch()).await?;
+            return Ok(UpgradeableToSet { to: self.to, before });
         }
-        Ok(UpgradeableToSet {
-            to: before.clone().unwrap_or(self.to),
-            before,
-        })
+        Ok(UpgradeableToSet { to: before.clone().unwrap_or(self.to), before })
     }
 }
 
@@ -118,9 +101,7 @@ impl SetUpgradeableTo {
                  use one of {next}"
             ));
         }
-        Ok(before
-            .and_then(minor_in)
-            .is_none_or(|before| before < Minor::of(&to)))
+        Ok(before.and_then(minor_in).is_none_or(|before| before < Minor::of(&to)))
     }
 }
 
@@ -143,9 +124,7 @@ impl ClusterActivity for AwaitCredentialsUpgradeable {
     }
 
     fn assumed(&self) -> Option<CredentialsUpgradeable> {
-        Some(CredentialsUpgradeable {
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(CredentialsUpgradeable { evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -162,17 +141,13 @@ impl ClusterActivity for AwaitCredentialsUpgradeable {
         cx: ActivityContext<Cluster>,
     ) -> Result<CredentialsUpgradeable, ActivityError> {
         let seen = wait_for(&cx, WaitOptions::default(), upgradeable).await?;
-        Ok(CredentialsUpgradeable {
-            evidence: seen.evidence,
-        })
+        Ok(CredentialsUpgradeable { evidence: seen.evidence })
     }
 }
 
 fn upgradeable(snapshot: &Snapshot) -> Verdict {
     let Some(operator) = snapshot.operators.get(OPERATOR) else {
-        return Verdict::Met {
-            evidence: format!("the cluster has no operator {OPERATOR}"),
-        };
+        return Verdict::Met { evidence: format!("the cluster has no operator {OPERATOR}") };
     };
     match operator.condition("Upgradeable") {
         Some(condition) if condition.status == Status::False => {
@@ -194,9 +169,9 @@ fn upgradeable(snapshot: &Snapshot) -> Verdict {
                     .graded(concern),
             )
         }
-        Some(_) | None => Verdict::Met {
-            evidence: format!("operator {OPERATOR} allows the next minor release"),
-        },
+        Some(_) | None => {
+            Verdict::Met { evidence: format!("operator {OPERATOR} allows the next minor release") }
+        }
     }
 }
 
@@ -215,10 +190,7 @@ mod tests {
         let check = |to: &str, before: Option<&str>, expect: Result<bool, &str>| {
             let set = SetUpgradeableTo { to: to.to_owned() };
             let outcome = set.is_change(&"4.16.20".parse().unwrap(), before);
-            assert_eq!(
-                outcome.map_err(|error| error.message),
-                expect.map_err(str::to_owned)
-            );
+            assert_eq!(outcome.map_err(|error| error.message), expect.map_err(str::to_owned));
         };
         check("4.17.9", None, Ok(true));
         check("4.17.9", Some("4.16.2"), Ok(true));
@@ -230,18 +202,14 @@ mod tests {
         check(
             "4.17",
             None,
-            Err(
-                "\"4.17\" is not a version (unexpected end of input while parsing minor version \
-                 number); write it in full, such as 4.17.9",
-            ),
+            Err("\"4.17\" is not a version (unexpected end of input while parsing minor version \
+                 number); write it in full, such as 4.17.9"),
         );
         check(
             "4.16.25",
             None,
-            Err(
-                "4.16.25 is not a later minor release than 4.16.20, so the cluster would ignore \
-                 it; use one of 4.17",
-            ),
+            Err("4.16.25 is not a later minor release than 4.16.20, so the cluster would ignore \
+                 it; use one of 4.17"),
         );
     }
 
@@ -255,16 +223,10 @@ mod tests {
                 status.reason = reason.to_owned();
                 status
             }));
-            let snapshot = Snapshot {
-                operators: by_name([operator]),
-                ..healthy()
-            };
+            let snapshot = Snapshot { operators: by_name([operator]), ..healthy() };
             assert_eq!(upgradeable(&snapshot).to_string(), expect);
         };
-        check(
-            None,
-            "operator cloud-credential allows the next minor release",
-        );
+        check(None, "operator cloud-credential allows the next minor release");
         check(
             Some("MissingUpgradeableAnnotation"),
             "operator cloud-credential blocks the next minor release \

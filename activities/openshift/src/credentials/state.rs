@@ -87,11 +87,7 @@ impl CredentialsState {
 
     /// The minor release to prepare for; the next one while only a digest is known.
     pub fn minor_of(&self, release: &Release) -> Minor {
-        if release.is_named() {
-            Minor::of(&release.version)
-        } else {
-            self.at.next()
-        }
+        if release.is_named() { Minor::of(&release.version) } else { self.at.next() }
     }
 }
 
@@ -114,10 +110,7 @@ impl ClusterActivity for ReadCredentials {
         let version: ClusterVersion = cluster.must_get(None, "version").await?;
         let infrastructure: Option<Infrastructure> = cluster.get(None, "cluster").await?;
         let platform = infrastructure.map_or_default(|found| found.status.platform_status.kind);
-        let root_name = ROOT
-            .iter()
-            .find(|(name, _)| *name == platform)
-            .map(|(_, secret)| *secret);
+        let root_name = ROOT.iter().find(|(name, _)| *name == platform).map(|(_, secret)| *secret);
         let root = match root_name {
             Some(name) => look_up(cluster, "kube-system", name).await?,
             None => SecretLookup::Absent,
@@ -190,13 +183,10 @@ async fn look_up(
     namespace: &str,
     name: &str,
 ) -> Result<SecretLookup, ActivityError> {
-    match cluster
-        .get_metadata::<TlsSecret>(Some(namespace), name)
-        .await
-    {
-        Ok(found) => Ok(found.map_or(SecretLookup::Absent, |secret| {
-            SecretLookup::There(Box::new(secret))
-        })),
+    match cluster.get_metadata::<TlsSecret>(Some(namespace), name).await {
+        Ok(found) => {
+            Ok(found.map_or(SecretLookup::Absent, |secret| SecretLookup::There(Box::new(secret))))
+        }
         Err(error) if error.is_forbidden() => Ok(SecretLookup::Hidden),
         Err(error) => Err(error.into()),
     }
@@ -215,10 +205,8 @@ struct CredentialFacts {
 
 impl CredentialFacts {
     fn state(self) -> CredentialsState {
-        let wished = self
-            .credential
-            .as_ref()
-            .map_or_default(|found| found.spec.credentials_mode.as_str());
+        let wished =
+            self.credential.as_ref().map_or_default(|found| found.spec.credentials_mode.as_str());
         let found = match &self.root {
             SecretLookup::There(root) => root.annotation(ROOT_MODE).unwrap_or_default(),
             SecretLookup::Absent | SecretLookup::Hidden => "",
@@ -233,13 +221,9 @@ impl CredentialFacts {
         let root_missing = self.root_name.filter(|_| {
             matches!(self.root, SecretLookup::Absent) && mode != CredentialsMode::Manual
         });
-        let issuer = self
-            .authentication
-            .map_or_default(|found| found.spec.service_account_issuer);
-        let objection = self
-            .operator
-            .as_ref()
-            .and_then(|operator| operator.condition("Upgradeable"));
+        let issuer = self.authentication.map_or_default(|found| found.spec.service_account_issuer);
+        let objection =
+            self.operator.as_ref().and_then(|operator| operator.condition("Upgradeable"));
         let objection = objection.filter(|upgradeable| upgradeable.status == Status::False);
         CredentialsState {
             mode,
@@ -275,10 +259,7 @@ mod tests {
         issuer: &str,
         platform: &'static str,
     ) -> CredentialFacts {
-        let root_name = ROOT
-            .iter()
-            .find(|(name, _)| *name == platform)
-            .map(|(_, secret)| *secret);
+        let root_name = ROOT.iter().find(|(name, _)| *name == platform).map(|(_, secret)| *secret);
         let from = |value| serde_json::from_value::<CloudCredential>(value).unwrap();
         CredentialFacts {
             at: "4.16".parse().unwrap(),
@@ -312,42 +293,19 @@ mod tests {
                 assert_eq!(state.missing_secrets, missing);
             };
         check(facts("", Some("mint"), "", "AWS"), Mint, false, &[]);
-        check(
-            facts("", Some("passthrough"), "", "AWS"),
-            Passthrough,
-            false,
-            &[],
-        );
+        check(facts("", Some("passthrough"), "", "AWS"), Passthrough, false, &[]);
         check(facts("Mint", Some("mint"), "", "AWS"), Mint, false, &[]);
+        check(facts("Mint", None, "", "AWS"), Mint, false, &["kube-system/aws-creds"]);
         check(
-            facts("Mint", None, "", "AWS"),
-            Mint,
-            false,
-            &["kube-system/aws-creds"],
-        );
-        check(
-            CredentialFacts {
-                root: SecretLookup::Hidden,
-                ..facts("Mint", None, "", "AWS")
-            },
+            CredentialFacts { root: SecretLookup::Hidden, ..facts("Mint", None, "", "AWS") },
             Mint,
             false,
             &[],
         );
         check(facts("", None, "", "BareMetal"), Passthrough, false, &[]);
         check(facts("Manual", None, "", "Azure"), Manual, false, &[]);
-        check(
-            facts("Manual", None, "https://issuer.example.com", "AWS"),
-            Manual,
-            true,
-            &[],
-        );
-        check(
-            facts("Mint", Some("mint"), "https://issuer.example.com", "AWS"),
-            Mint,
-            false,
-            &[],
-        );
+        check(facts("Manual", None, "https://issuer.example.com", "AWS"), Manual, true, &[]);
+        check(facts("Mint", Some("mint"), "https://issuer.example.com", "AWS"), Mint, false, &[]);
     }
 
     /// upstream: credentials-upgradeable-to
@@ -361,43 +319,15 @@ mod tests {
             let mut state = facts("Manual", None, "", "AWS").state();
             (state.mode, state.upgradeable_to) = (mode, to.map(str::to_owned));
             state.objection = objection.then(|| "MissingUpgradeableAnnotation: set it".to_owned());
-            assert_eq!(
-                state.needs_preparation(&release(target)),
-                expect,
-                "{mode} {to:?} {target}"
-            );
+            assert_eq!(state.needs_preparation(&release(target)), expect, "{mode} {to:?} {target}");
         };
         check(CredentialsMode::Mint, None, true, "4.17.9", false);
         check(CredentialsMode::Manual, None, true, "4.17.9", true);
         check(CredentialsMode::Manual, None, true, "4.16.25", false);
-        check(
-            CredentialsMode::Manual,
-            Some("4.17.9"),
-            false,
-            "4.17.9",
-            false,
-        );
-        check(
-            CredentialsMode::Manual,
-            Some("4.17.9"),
-            true,
-            "4.17.9",
-            true,
-        );
-        check(
-            CredentialsMode::Manual,
-            Some("4.17.9"),
-            false,
-            "4.18.1",
-            true,
-        );
-        check(
-            CredentialsMode::Manual,
-            Some("v4.17"),
-            false,
-            "4.17.9",
-            false,
-        );
+        check(CredentialsMode::Manual, Some("4.17.9"), false, "4.17.9", false);
+        check(CredentialsMode::Manual, Some("4.17.9"), true, "4.17.9", true);
+        check(CredentialsMode::Manual, Some("4.17.9"), false, "4.18.1", true);
+        check(CredentialsMode::Manual, Some("v4.17"), false, "4.17.9", false);
         check(CredentialsMode::Manual, Some("soon"), false, "4.17.9", true);
     }
 }

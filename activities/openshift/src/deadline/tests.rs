@@ -25,12 +25,7 @@ fn signer(namespace: &str, name: &str, from: Option<i64>, until: i64) -> TlsSecr
 }
 
 fn kubelet_signer(from: Option<i64>, until: i64) -> TlsSecret {
-    signer(
-        "openshift-kube-apiserver-operator",
-        KUBELET_SIGNER,
-        from,
-        until,
-    )
+    signer("openshift-kube-apiserver-operator", KUBELET_SIGNER, from, until)
 }
 
 fn version(applied: &str) -> ClusterVersion {
@@ -57,22 +52,15 @@ fn pool(name: &str, paused: bool, expiries: &[(&str, i64)]) -> MachineConfigPool
 }
 
 fn paused(name: &str, since: i64) -> PausedPool {
-    PausedPool {
-        pool: name.into(),
-        since: days(since),
-    }
+    PausedPool { pool: name.into(), since: days(since) }
 }
 
 /// `expect` lists each event and the days until it.
 fn check(facts: &DeadlineFacts, expect: &[(&str, i64)]) {
-    let found: Vec<(String, Timestamp)> = deadlines(facts)
-        .into_iter()
-        .map(|deadline| (deadline.what, deadline.at))
-        .collect();
-    let expect: Vec<(String, Timestamp)> = expect
-        .iter()
-        .map(|(what, day)| ((*what).to_owned(), days(*day)))
-        .collect();
+    let found: Vec<(String, Timestamp)> =
+        deadlines(facts).into_iter().map(|deadline| (deadline.what, deadline.at)).collect();
+    let expect: Vec<(String, Timestamp)> =
+        expect.iter().map(|(what, day)| ((*what).to_owned(), days(*day))).collect();
     assert_eq!(found, expect);
 }
 
@@ -80,40 +68,20 @@ fn check(facts: &DeadlineFacts, expect: &[(&str, i64)]) {
 fn paused_pools_miss_the_new_signer_until_4_12() {
     let ends = ("signer kube-apiserver-to-kubelet-signer expires", 165);
     let replaced = ("signer kube-apiserver-to-kubelet-signer is rotated", 92);
-    let missed = (
-        "pool worker missed the rotation of signer kube-apiserver-to-kubelet-signer",
-        -200,
-    );
+    let missed =
+        ("pool worker missed the rotation of signer kube-apiserver-to-kubelet-signer", -200);
     let limit = |since: i64| ("pool worker has been paused for 60 days", since + 60);
     let judge = |applied: &str, from: Option<i64>, since: Option<i64>, expect: &[(&str, i64)]| {
-        let paused = since
-            .map(|since| paused("worker", since))
-            .into_iter()
-            .collect();
+        let paused = since.map(|since| paused("worker", since)).into_iter().collect();
         let signers = vec![kubelet_signer(from, 165)];
         check(
-            &DeadlineFacts {
-                version: version(applied),
-                pools: Vec::new(),
-                signers,
-                paused,
-            },
+            &DeadlineFacts { version: version(applied), pools: Vec::new(), signers, paused },
             expect,
         );
     };
     judge("4.12.40", Some(-200), None, &[replaced, ends]);
-    judge(
-        "4.12.40",
-        Some(-200),
-        Some(-10),
-        &[limit(-10), replaced, ends],
-    );
-    judge(
-        "4.12.40",
-        Some(-200),
-        Some(-201),
-        &[missed, limit(-201), replaced, ends],
-    );
+    judge("4.12.40", Some(-200), Some(-10), &[limit(-10), replaced, ends]);
+    judge("4.12.40", Some(-200), Some(-201), &[missed, limit(-201), replaced, ends]);
     judge("4.12.40", None, None, &[replaced, ends]);
     judge("4.13.0", Some(-200), Some(-201), &[limit(-201), ends]);
     judge("4.16.20", Some(-200), Some(-10), &[limit(-10), ends]);
@@ -125,10 +93,8 @@ fn paused_pools_miss_the_new_signer_until_4_12() {
 fn the_applied_release_counts_not_the_one_under_way() {
     let mut version = version("4.12.40");
     let mut under_way = version.status.history[0].clone();
-    (under_way.state, under_way.version) = (
-        windlass_cluster::views::HistoryState::Partial,
-        "4.13.1".to_owned(),
-    );
+    (under_way.state, under_way.version) =
+        (windlass_cluster::views::HistoryState::Partial, "4.13.1".to_owned());
     version.status.history.insert(0, under_way);
     let facts = DeadlineFacts {
         version,
@@ -143,18 +109,8 @@ fn the_applied_release_counts_not_the_one_under_way() {
 #[test]
 fn signers_and_pauses_set_deadlines_but_pool_certificates_do_not() {
     let signers = vec![
-        signer(
-            "openshift-kube-apiserver-operator",
-            "loadbalancer-serving-signer",
-            None,
-            3000,
-        ),
-        signer(
-            "openshift-kube-controller-manager-operator",
-            "csr-signer-signer",
-            None,
-            31,
-        ),
+        signer("openshift-kube-apiserver-operator", "loadbalancer-serving-signer", None, 3000),
+        signer("openshift-kube-controller-manager-operator", "csr-signer-signer", None, 31),
     ];
     let pools = vec![
         pool("infra", false, &[]),
@@ -162,10 +118,7 @@ fn signers_and_pauses_set_deadlines_but_pool_certificates_do_not() {
         pool(
             "worker",
             false,
-            &[
-                ("CN=admin-kubeconfig-signer", 900),
-                ("CN=kube-csr-signer_@1772000000", 2),
-            ],
+            &[("CN=admin-kubeconfig-signer", 900), ("CN=kube-csr-signer_@1772000000", 2)],
         ),
     ];
     let facts = DeadlineFacts {
@@ -185,8 +138,7 @@ fn signers_and_pauses_set_deadlines_but_pool_certificates_do_not() {
     );
     let all = deadlines(&facts);
     assert!(
-        all.iter()
-            .all(|deadline| !deadline.source.is_empty() && !deadline.consequence.is_empty())
+        all.iter().all(|deadline| !deadline.source.is_empty() && !deadline.consequence.is_empty())
     );
 }
 
@@ -197,10 +149,7 @@ fn warns_two_weeks_before_and_escalates_one_week_before() {
         (deadline.warn_at(), deadline.escalate_at(), deadline.at),
         (days(46), days(53), days(60))
     );
-    let earliest = Deadline {
-        at: Timestamp::from_micros(i64::MIN),
-        ..deadline
-    };
+    let earliest = Deadline { at: Timestamp::from_micros(i64::MIN), ..deadline };
     assert_eq!(earliest.warn_at(), earliest.at);
 }
 
@@ -233,48 +182,22 @@ async fn deadlines_are_read_from_the_cluster() {
     });
     let cluster = server.cluster().await;
     let read = async |paused: Vec<PausedPool>| {
-        let found = ReadDeadlines { paused }
-            .run(attempt(&cluster).0)
-            .await
-            .unwrap();
-        found
-            .into_iter()
-            .map(|deadline| (deadline.what, deadline.at))
-            .collect::<Vec<_>>()
+        let found = ReadDeadlines { paused }.run(attempt(&cluster).0).await.unwrap();
+        found.into_iter().map(|deadline| (deadline.what, deadline.at)).collect::<Vec<_>>()
     };
-    let replaced = (
-        "signer kube-apiserver-to-kubelet-signer is rotated".to_owned(),
-        days(7),
-    );
-    let ends = (
-        "signer kube-apiserver-to-kubelet-signer expires".to_owned(),
-        days(80),
-    );
-    let limit = |day: i64| {
-        (
-            "pool worker has been paused for 60 days".to_owned(),
-            days(day),
-        )
-    };
-    assert_eq!(
-        read(Vec::new()).await,
-        [replaced.clone(), limit(55), ends.clone()]
-    );
+    let replaced = ("signer kube-apiserver-to-kubelet-signer is rotated".to_owned(), days(7));
+    let ends = ("signer kube-apiserver-to-kubelet-signer expires".to_owned(), days(80));
+    let limit = |day: i64| ("pool worker has been paused for 60 days".to_owned(), days(day));
+    assert_eq!(read(Vec::new()).await, [replaced.clone(), limit(55), ends.clone()]);
     // An explicit pause time overrides the field's last write.
-    assert_eq!(
-        read(vec![paused("worker", -20)]).await,
-        [replaced, limit(40), ends]
-    );
+    assert_eq!(read(vec![paused("worker", -20)]).await, [replaced, limit(40), ends]);
     assert!(server.writes().is_empty());
 }
 
 #[test]
 fn deadlines_are_read_as_released() {
     let since = Timestamp::from_micros(0);
-    let mut deadline = pause_limit(&PausedPool {
-        pool: PoolName::new("gpu-2"),
-        since,
-    });
+    let mut deadline = pause_limit(&PausedPool { pool: PoolName::new("gpu-2"), since });
     assert!(deadline.what.starts_with("pool gpu-2 "));
     assert!(deadline.is_of_pool("gpu-2") && !deadline.is_of_pool("gpu"));
     assert!(!deadline.will_move(since));

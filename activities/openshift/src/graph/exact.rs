@@ -43,15 +43,11 @@ impl UpdateGraph {
 
     fn without_edges_to(&self, is_other: &dyn Fn(&Version) -> bool) -> Self {
         let mut graph = self.clone();
-        graph.edges.retain(|(_, end)| {
-            self.nodes
-                .get(*end)
-                .is_some_and(|node| !is_other(&node.version))
-        });
+        graph
+            .edges
+            .retain(|(_, end)| self.nodes.get(*end).is_some_and(|node| !is_other(&node.version)));
         for group in &mut graph.conditional_edges {
-            group
-                .edges
-                .retain(|edge| edge.to.parse::<Version>().is_ok_and(|to| !is_other(&to)));
+            group.edges.retain(|edge| edge.to.parse::<Version>().is_ok_and(|to| !is_other(&to)));
         }
         graph
     }
@@ -68,10 +64,7 @@ impl UpdateGraph {
         let mut reached = BTreeSet::from([self.index_of(from)?]);
         let mut last = from;
         for (hop, minor) in minors.iter().enumerate() {
-            reached = reached
-                .iter()
-                .flat_map(|it| self.next(*it, *minor, allowed))
-                .collect();
+            reached = reached.iter().flat_map(|it| self.next(*it, *minor, allowed)).collect();
             allowed.judged = &[];
             let Some(named) = named_in(exact, *minor) else {
                 continue;
@@ -96,10 +89,7 @@ impl UpdateGraph {
             return Some(if others.is_empty() {
                 format!("{named} {fault}; from {last}, no release of {minor} can take its place")
             } else {
-                format!(
-                    "{named} {fault}; from {last}, choose one of: {}",
-                    others.join(", ")
-                )
+                format!("{named} {fault}; from {last}, choose one of: {}", others.join(", "))
             });
         }
         None
@@ -116,17 +106,12 @@ mod tests {
     use super::*;
 
     fn check(exact: &str, accepted: &[String], expect: &str) {
-        let nodes = [
-            "4.16.1", "4.17.1", "4.17.2", "4.17.3", "4.18.1", "4.18.2", "4.18.3",
-        ];
+        let nodes = ["4.16.1", "4.17.1", "4.17.2", "4.17.3", "4.18.1", "4.18.2", "4.18.3"];
         let edges = [(0, 1), (0, 2), (0, 3), (1, 4), (1, 5), (2, 5)]
             .map(|(from, to)| (nodes[from], nodes[to]));
         let graph = graph(&nodes, &edges, &[("4.17.2", "4.18.3", "SlowBoot")]);
         let exact: Vec<Version> = exact.split(' ').map(|it| it.parse().unwrap()).collect();
-        let allowed = Allowed {
-            judged: &[],
-            accepted,
-        };
+        let allowed = Allowed { judged: &[], accepted };
         let shown =
             match graph.path_through(&Version::new(4, 16, 1), Minor::new(4, 18), &exact, allowed) {
                 Ok(path) => format!("{} {}", path.releases[0].version, path.releases[1].version),
@@ -141,18 +126,9 @@ mod tests {
             ("4.18.2", "4.17.2 4.18.2"),
             ("4.18.1", "4.17.1 4.18.1"),
             ("4.17.1", "4.17.1 4.18.2"),
-            (
-                "4.18.9",
-                "4.18.9 is not in the channel; from 4.16.1, choose one of: 4.18.2, 4.18.1",
-            ),
-            (
-                "4.17.2 4.18.1",
-                "4.18.1 can't be reached; from 4.17.2, choose one of: 4.18.2",
-            ),
-            (
-                "4.17.3",
-                "path to 4.18; from 4.16.1, choose one of: 4.17.2, 4.17.1",
-            ),
+            ("4.18.9", "4.18.9 is not in the channel; from 4.16.1, choose one of: 4.18.2, 4.18.1"),
+            ("4.17.2 4.18.1", "4.18.1 can't be reached; from 4.17.2, choose one of: 4.18.2"),
+            ("4.17.3", "path to 4.18; from 4.16.1, choose one of: 4.17.2, 4.17.1"),
             ("4.18.3", "--accept-risk SlowBoot"),
         ] {
             check(exact, &[], expect);

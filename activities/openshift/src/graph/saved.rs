@@ -35,10 +35,7 @@ pub async fn read(
         if let Some(here) = graph.nodes.iter().find(|node| node.version == from.version)
             && !graph.has(from)
         {
-            let found = Release {
-                version: here.version.clone(),
-                image: here.payload.clone(),
-            };
+            let found = Release { version: here.version.clone(), image: here.payload.clone() };
             let why = format!(
                 "is for another architecture: it has {} as {}, the cluster runs {}",
                 from.version,
@@ -49,11 +46,7 @@ pub async fn read(
         }
         whole.join(graph);
     }
-    let source = if files.len() == 1 {
-        "the saved graph"
-    } else {
-        "the saved graphs"
-    };
+    let source = if files.len() == 1 { "the saved graph" } else { "the saved graphs" };
     Ok((whole, format!("{source} {}", files.join(", "))))
 }
 
@@ -62,9 +55,7 @@ fn parse(text: &str) -> Result<UpdateGraph, String> {
     let (before, json) = text.split_at(text.find('{').ok_or("is not JSON")?);
     let json = json.rfind('}').map_or(json, |end| &json[..=end]);
     let graph = UpdateGraph::parse(json).map_err(|mut error| {
-        error.line = error
-            .line
-            .map(|line| line + before.matches('\n').count() as u64);
+        error.line = error.line.map(|line| line + before.matches('\n').count() as u64);
         format!("is not an update graph: {error}")
     })?;
     if !graph.nodes.is_empty() {
@@ -98,23 +89,12 @@ impl UpdateGraph {
                 self.edges.push((from, to));
             }
         }
-        let known: BTreeSet<_> = self
-            .conditional_edges
-            .iter()
-            .flat_map(|group| group.edges.clone())
-            .collect();
-        self.conditional_edges
-            .extend(other.conditional_edges.into_iter().map(|group| {
-                let edges = group
-                    .edges
-                    .into_iter()
-                    .filter(|edge| !known.contains(edge))
-                    .collect();
-                ConditionalEdges {
-                    edges,
-                    risks: group.risks,
-                }
-            }));
+        let known: BTreeSet<_> =
+            self.conditional_edges.iter().flat_map(|group| group.edges.clone()).collect();
+        self.conditional_edges.extend(other.conditional_edges.into_iter().map(|group| {
+            let edges = group.edges.into_iter().filter(|edge| !known.contains(edge)).collect();
+            ConditionalEdges { edges, risks: group.risks }
+        }));
     }
 }
 
@@ -139,9 +119,7 @@ mod tests {
                 .into_bytes(),
         ] {
             assert!(
-                parse(&windlass_input::decode(bytes).unwrap())
-                    .unwrap()
-                    .has(&release("4.17.9"))
+                parse(&windlass_input::decode(bytes).unwrap()).unwrap().has(&release("4.17.9"))
             );
         }
     }
@@ -155,14 +133,8 @@ mod tests {
             "is an error from the update service (invalid_params: mandatory client parameters \
              missing: channel)",
         );
-        check(
-            r#"{"nodes": [], "edges": []}"#,
-            "has no releases: is the channel's name right?",
-        );
-        check(
-            &GRAPH[..100],
-            "is not an update graph: line 1: it is cut off",
-        );
+        check(r#"{"nodes": [], "edges": []}"#, "has no releases: is the channel's name right?");
+        check(&GRAPH[..100], "is not an update graph: line 1: it is cut off");
         check(
             &format!("HTTP/1.1 200 OK\n\n{GRAPH}\n{GRAPH}"),
             "is not an update graph: line 6: a second document begins here",
@@ -182,29 +154,18 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             path
         };
-        let later = GRAPH
-            .replace("4.17.9", "4.18.3")
-            .replace("4.16.20", "4.17.9");
-        let files = [
-            write("one", GRAPH),
-            write("again", GRAPH),
-            write("later", &later),
-        ];
+        let later = GRAPH.replace("4.17.9", "4.18.3").replace("4.16.20", "4.17.9");
+        let files = [write("one", GRAPH), write("again", GRAPH), write("later", &later)];
         let (graph, source) = read(&files, &release("4.16.20")).await.unwrap();
         assert_eq!(source, format!("the saved graphs {}", files.join(", ")));
         // An edge present in both files still counts once, with its risk.
-        assert_eq!(
-            graph.successors(&"4.16.20".parse().unwrap())[0].risks.len(),
-            1
-        );
+        assert_eq!(graph.successors(&"4.16.20".parse().unwrap())[0].risks.len(), 1);
         assert_eq!(graph.successors(&"4.17.9".parse().unwrap()).len(), 1);
 
         let other = write("other", &GRAPH.replace("sha256:4.16.20", "sha256:arm"));
         let error = read(&[other], &release("4.16.20")).await.unwrap_err();
         assert!(
-            error
-                .message
-                .contains("it has 4.16.20 as sha256:arm, the cluster runs sha256:4.16.20"),
+            error.message.contains("it has 4.16.20 as sha256:arm, the cluster runs sha256:4.16.20"),
             "{error}"
         );
     }

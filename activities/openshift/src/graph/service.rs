@@ -23,11 +23,8 @@ const MULTI: &str = "multi";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The cluster's trusted CAs, and the CA of its ingress, which fronts a private update service.
-const AUTHORITIES: (&str, [&str; 2], &str) = (
-    "openshift-config-managed",
-    ["trusted-ca-bundle", "default-ingress-cert"],
-    "ca-bundle.crt",
-);
+const AUTHORITIES: (&str, [&str; 2], &str) =
+    ("openshift-config-managed", ["trusted-ca-bundle", "default-ingress-cert"], "ca-bundle.crt");
 
 /// Returns the graph and its source. Reads from the API server if that is the upstream, as in
 /// simulated clusters. The error names the server and the cause.
@@ -78,11 +75,7 @@ fn shown(url: &Uri) -> String {
 
 fn base(url: &Uri) -> String {
     let port = url.port().map_or_default(|port| format!(":{port}"));
-    format!(
-        "{}://{}{port}",
-        url.scheme_str().unwrap_or("https"),
-        url.host().unwrap_or_default()
-    )
+    format!("{}://{}{port}", url.scheme_str().unwrap_or("https"), url.host().unwrap_or_default())
 }
 
 /// Preserves the URL's existing query.
@@ -97,15 +90,8 @@ async fn ask(cluster: &Cluster, url: &Uri, path: &str) -> Result<Vec<u8>, String
     let mut trusted = ClusterCaBundle::default();
     let mut causes = Vec::new();
     let mut tried: Vec<Option<Uri>> = Vec::new();
-    for place in [
-        ProxySource::Kubeconfig,
-        ProxySource::Environment,
-        ProxySource::Cluster,
-    ] {
-        let Some(proxy) = place
-            .proxy(cluster, url)
-            .await
-            .filter(|proxy| !tried.contains(proxy))
+    for place in [ProxySource::Kubeconfig, ProxySource::Environment, ProxySource::Cluster] {
+        let Some(proxy) = place.proxy(cluster, url).await.filter(|proxy| !tried.contains(proxy))
         else {
             continue;
         };
@@ -134,9 +120,7 @@ impl ProxySource {
     /// This source's proxy for a URL: `Some(None)` for a direct connection, `None` if unspecified.
     async fn proxy(self, cluster: &Cluster, url: &Uri) -> Option<Option<Uri>> {
         let first = |names: &[&str]| {
-            names
-                .iter()
-                .find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+            names.iter().find_map(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
         };
         let of_environment = match url.scheme_str() {
             Some("http") => first(&["http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY"]),
@@ -157,17 +141,9 @@ impl ProxySource {
                 Some(of_environment.and_then(|proxy| unless(&without, &proxy, url)))
             }
             Self::Cluster => {
-                let set = cluster
-                    .get::<Proxy>(None, "cluster")
-                    .await
-                    .ok()
-                    .flatten()?
-                    .status;
-                let proxy = if url.scheme_str() == Some("http") {
-                    set.http_proxy
-                } else {
-                    set.https_proxy
-                };
+                let set = cluster.get::<Proxy>(None, "cluster").await.ok().flatten()?.status;
+                let proxy =
+                    if url.scheme_str() == Some("http") { set.http_proxy } else { set.https_proxy };
                 unless(&set.no_proxy, &proxy, url).map(Some)
             }
         }
@@ -176,22 +152,14 @@ impl ProxySource {
 
 /// The proxy for a URL, unless the no-proxy list matches it.
 fn unless(without: &str, proxy: &str, url: &Uri) -> Option<Uri> {
-    Matcher::builder()
-        .all(proxy)
-        .no(without)
-        .build_lossy()
-        .intercept(url)?;
+    Matcher::builder().all(proxy).no(without).build_lossy().intercept(url)?;
     proxy_address(proxy)
 }
 
 /// As in curl, the scheme defaults to HTTP.
 fn proxy_address(text: &str) -> Option<Uri> {
     let text = text.replacen("socks5h://", "socks5://", 1);
-    let text = if text.contains("://") {
-        text
-    } else {
-        format!("http://{text}")
-    };
+    let text = if text.contains("://") { text } else { format!("http://{text}") };
     text.parse().ok()
 }
 
@@ -212,14 +180,10 @@ pub async fn authorities(cluster: &Cluster) -> Result<Vec<Vec<u8>>, String> {
     let (namespace, names, key) = AUTHORITIES;
     let mut found = Vec::new();
     for name in names {
-        let map: Option<ConfigMap> = cluster
-            .get(Some(namespace), name)
-            .await
-            .map_err(|error| error.to_string())?;
+        let map: Option<ConfigMap> =
+            cluster.get(Some(namespace), name).await.map_err(|error| error.to_string())?;
         found.extend(
-            map.iter()
-                .filter_map(|map| map.data.get(key))
-                .flat_map(|pem| certificates(pem)),
+            map.iter().filter_map(|map| map.data.get(key)).flat_map(|pem| certificates(pem)),
         );
     }
     Ok(found)
@@ -249,9 +213,9 @@ async fn attempt(
     match trusted.read(cluster).await {
         Ok(authorities) if authorities.is_empty() => Err(cause),
         Ok(authorities) => exchange(cluster, url, path, proxy, Some(authorities)).await,
-        Err(unread) => Err(format!(
-            "{cause}, and the cluster's own CA bundle can't be read: {unread}"
-        )),
+        Err(unread) => {
+            Err(format!("{cause}, and the cluster's own CA bundle can't be read: {unread}"))
+        }
     }
 }
 
@@ -282,11 +246,7 @@ async fn exchange(
 fn refusal(answer: &HttpResponse) -> String {
     let detail = serde_json::from_slice::<serde_json::Value>(&answer.body).ok();
     let detail = detail.and_then(|detail| detail["value"].as_str().map(|text| format!(": {text}")));
-    format!(
-        "it answered {}{}",
-        answer.status,
-        detail.unwrap_or_default()
-    )
+    format!("it answered {}{}", answer.status, detail.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -301,10 +261,7 @@ mod tests {
     fn an_address_is_shown_without_secrets_and_keeps_its_own_query() {
         let url = uri("https://me:secret@osus.example.com:8443/graph?token=secret");
         assert_eq!(shown(&url), "https://osus.example.com:8443/graph");
-        assert_eq!(
-            path_and_query(&url, "arch=amd64"),
-            "/graph?token=secret&arch=amd64"
-        );
+        assert_eq!(path_and_query(&url, "arch=amd64"), "/graph?token=secret&arch=amd64");
         assert_eq!(
             path_and_query(&uri("https://osus.example.com/graph"), "arch=amd64"),
             "/graph?arch=amd64"
@@ -316,33 +273,15 @@ mod tests {
         let url = uri("https://osus.apps.example.com/graph");
         let check = |without: &str, proxy: &str, expect: Option<&str>| {
             assert_eq!(
-                unless(without, proxy, &url)
-                    .map(|proxy| proxy.to_string())
-                    .as_deref(),
+                unless(without, proxy, &url).map(|proxy| proxy.to_string()).as_deref(),
                 expect,
                 "{proxy} without {without}"
             );
         };
-        check(
-            "",
-            "http://proxy.example.com:3128",
-            Some("http://proxy.example.com:3128/"),
-        );
-        check(
-            "",
-            "proxy.example.com:3128",
-            Some("http://proxy.example.com:3128/"),
-        );
-        check(
-            "",
-            "socks5h://127.0.0.1:1080",
-            Some("socks5://127.0.0.1:1080/"),
-        );
-        check(
-            ".svc,.apps.example.com,10.0.0.0/16",
-            "proxy.example.com:3128",
-            None,
-        );
+        check("", "http://proxy.example.com:3128", Some("http://proxy.example.com:3128/"));
+        check("", "proxy.example.com:3128", Some("http://proxy.example.com:3128/"));
+        check("", "socks5h://127.0.0.1:1080", Some("socks5://127.0.0.1:1080/"));
+        check(".svc,.apps.example.com,10.0.0.0/16", "proxy.example.com:3128", None);
         check("", "", None);
     }
 

@@ -27,25 +27,17 @@ pub struct Grants {
 impl Grants {
     pub(super) fn variables(&self) -> [(&'static str, String); 2] {
         let [tickets, released] = NAMES;
-        [
-            (tickets, json!(self.tickets).to_string()),
-            (released, json!(self.released).to_string()),
-        ]
+        [(tickets, json!(self.tickets).to_string()), (released, json!(self.released).to_string())]
     }
 
     /// `None` if there is no guard; a person may have lifted it.
     pub async fn read(cluster: &Cluster) -> Result<Option<Self>, ActivityError> {
-        let Some(policy) = cluster
-            .get::<AdmissionPolicy>(None, TICKETS)
-            .await
-            .map_err(naming_role)?
+        let Some(policy) =
+            cluster.get::<AdmissionPolicy>(None, TICKETS).await.map_err(naming_role)?
         else {
             return Ok(None);
         };
-        Ok(Some(Self {
-            tickets: variable(&policy, 0)?,
-            released: variable(&policy, 1)?,
-        }))
+        Ok(Some(Self { tickets: variable(&policy, 0)?, released: variable(&policy, 1)? }))
     }
 
     /// A guard that was lifted stays so.
@@ -62,10 +54,7 @@ impl Grants {
             return Ok(());
         }
         let patch = after.patch();
-        match cluster
-            .patch::<AdmissionPolicy>(None, TICKETS, &patch)
-            .await
-        {
+        match cluster.patch::<AdmissionPolicy>(None, TICKETS, &patch).await {
             Err(error) if !error.is_not_found() => Err(naming_role(error)),
             Ok(_) | Err(_) => Ok(()),
         }

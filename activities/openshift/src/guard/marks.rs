@@ -36,10 +36,7 @@ pub(super) const HELD_BY_RUN: &str = "windlass run ";
 /// The run that holds the pool, unless it is this one. A run that takes the guard over marks all
 /// held pools as its own.
 pub(crate) fn other_holder(pool: &MachineConfigPool, run: RunId) -> Option<String> {
-    let (holder, _) = pool
-        .annotation(HELD)?
-        .strip_prefix(HELD_BY_RUN)?
-        .split_once(' ')?;
+    let (holder, _) = pool.annotation(HELD)?.strip_prefix(HELD_BY_RUN)?.split_once(' ')?;
     (holder != format!("{run:#}")).then(|| format!("run {holder}"))
 }
 
@@ -99,9 +96,7 @@ pub async fn refuses(cluster: &Cluster, pool: &MachineConfigPool) -> Result<bool
     let Some(grants) = Grants::read(cluster).await? else {
         return Ok(false);
     };
-    let ticket = grants
-        .tickets
-        .get(&RenderedConfig::new(&pool.spec.configuration.name));
+    let ticket = grants.tickets.get(&RenderedConfig::new(&pool.spec.configuration.name));
     let has_ticket = ticket.is_some_and(|until| *until > cluster.time().to_datetime());
     let binding: Option<AdmissionPolicyBinding> = cluster.get(None, TICKETS).await?;
     Ok(binding.is_some() && !has_ticket && !grants.released.contains(&PoolName::new(pool.name())))

@@ -79,14 +79,8 @@ async fn create_policies(
     cluster: &Cluster,
     released: BTreeSet<PoolName>,
 ) -> Result<(), ActivityError> {
-    let grants = Grants {
-        released,
-        ..Grants::default()
-    };
-    for (name, policy) in [
-        (TICKETS, tickets_policy(&grants)),
-        (VERSION, version_policy()),
-    ] {
+    let grants = Grants { released, ..Grants::default() };
+    for (name, policy) in [(TICKETS, tickets_policy(&grants)), (VERSION, version_policy())] {
         create_named::<AdmissionPolicy>(cluster, name, policy).await?;
         create_named::<AdmissionPolicyBinding>(cluster, name, binding(name)).await?;
     }
@@ -177,10 +171,7 @@ impl ClusterActivity for GuardPools {
         let all: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
         let is_named = |name: &str| self.pools.iter().any(|it| it.as_str() == name);
         // The annotations come first: by them a later run finds the guard of a lost one.
-        for pool in all
-            .iter()
-            .filter(|it| is_named(it.name()) || it.annotation(HELD).is_some())
-        {
+        for pool in all.iter().filter(|it| is_named(it.name()) || it.annotation(HELD).is_some()) {
             mark_held(cluster, pool, cx.attempt().run).await?;
         }
         if !self.only_adds {
@@ -217,11 +208,7 @@ impl ClusterActivity for CloseHeldPools {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            vec![on("get", GROUP, POLICIES).named(TICKETS)],
-            ReturnPool::permissions(),
-        ]
-        .concat()
+        [vec![on("get", GROUP, POLICIES).named(TICKETS)], ReturnPool::permissions()].concat()
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
@@ -270,10 +257,7 @@ impl ClusterActivity for LiftGuard {
     }
 
     fn left_to_others(&self, holder: &Self::Output) -> Option<String> {
-        Some(format!(
-            "admission policy {TICKETS} stays for {}",
-            holder.as_ref()?
-        ))
+        Some(format!("admission policy {TICKETS} stays for {}", holder.as_ref()?))
     }
 
     fn permissions() -> Vec<Permission> {
@@ -283,10 +267,7 @@ impl ClusterActivity for LiftGuard {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
         let cluster = cx.world();
         let pools: Vec<MachineConfigPool> = cluster.list(&Query::default()).await?;
-        if let Some(holder) = pools
-            .iter()
-            .find_map(|it| other_holder(it, cx.attempt().run))
-        {
+        if let Some(holder) = pools.iter().find_map(|it| other_holder(it, cx.attempt().run)) {
             return Ok(Some(holder));
         }
         for name in [VERSION, TICKETS] {
@@ -308,10 +289,9 @@ mod tests {
     fn a_held_pool_names_its_run_as_released() {
         let run: RunId = serde_json::from_str(r#""00000000-0000-7000-8000-000000000001""#).unwrap();
         let released = "windlass run 30684041 keeps this pool paused.".to_owned();
-        for (text, expect) in [
-            (held_text(&format!("{run:#}"), "worker"), None),
-            (released, Some("run 30684041")),
-        ] {
+        for (text, expect) in
+            [(held_text(&format!("{run:#}"), "worker"), None), (released, Some("run 30684041"))]
+        {
             let mut pool = MachineConfigPool::default();
             pool.metadata.annotations = Some([(HELD.to_owned(), text)].into());
             assert_eq!(other_holder(&pool, run).as_deref(), expect);

@@ -41,14 +41,8 @@ impl ClusterActivity for FindGuardObstacle {
 
 /// Says so if the policy on nodes is no longer in force.
 pub async fn find_lifted(cluster: &Cluster) -> Result<Option<String>, ActivityError> {
-    let exists = cluster
-        .get::<AdmissionPolicy>(None, TICKETS)
-        .await?
-        .is_some()
-        && cluster
-            .get::<AdmissionPolicyBinding>(None, TICKETS)
-            .await?
-            .is_some();
+    let exists = cluster.get::<AdmissionPolicy>(None, TICKETS).await?.is_some()
+        && cluster.get::<AdmissionPolicyBinding>(None, TICKETS).await?.is_some();
     Ok((!exists).then(|| {
         format!("admission policy {TICKETS} was lifted, so only their pauses hold the pools")
     }))

@@ -36,10 +36,9 @@ pub(super) async fn look(
     match run_in_group(command, limit).await {
         Err(why) => ProbeFinding::unhealthy(who, why),
         Ok(status) if status.success() => ProbeFinding::healthy(who, "succeeded"),
-        Ok(status) => ProbeFinding::unhealthy(
-            who,
-            format!("ended with {status} (run it by hand to see why)"),
-        ),
+        Ok(status) => {
+            ProbeFinding::unhealthy(who, format!("ended with {status} (run it by hand to see why)"))
+        }
     }
 }
 
@@ -54,22 +53,15 @@ mod tests {
 
     async fn shell(script: &str, timeout_seconds: u32) -> String {
         let args = vec!["-c".to_owned(), script.to_owned()];
-        finding(&CommandProbe {
-            program: "/bin/sh".to_owned(),
-            args,
-            timeout_seconds,
-        })
-        .await
-        .to_string()
+        finding(&CommandProbe { program: "/bin/sh".to_owned(), args, timeout_seconds })
+            .await
+            .to_string()
     }
 
     #[tokio::test]
     async fn exit_status_decides_the_result() {
         let check = async |script: &str, expect: &str| {
-            assert_eq!(
-                shell(script, 20).await,
-                format!("command /bin/sh: {expect}")
-            );
+            assert_eq!(shell(script, 20).await, format!("command /bin/sh: {expect}"));
         };
         check("exit 0", "succeeded").await;
         check("echo all; echo well", "succeeded").await;
@@ -78,11 +70,7 @@ mod tests {
             "ended with exit status: 3 (run it by hand to see why)",
         )
         .await;
-        check(
-            "kill -9 $$",
-            "ended with signal: 9 (SIGKILL) (run it by hand to see why)",
-        )
-        .await;
+        check("kill -9 $$", "ended with signal: 9 (SIGKILL) (run it by hand to see why)").await;
     }
 
     #[tokio::test]

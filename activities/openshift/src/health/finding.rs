@@ -19,27 +19,15 @@ pub(super) enum ProbeState {
 
 impl ProbeFinding {
     pub(super) fn healthy(probe: impl Into<String>, message: impl Into<String>) -> Self {
-        Self {
-            probe: probe.into(),
-            message: message.into(),
-            state: ProbeState::Healthy,
-        }
+        Self { probe: probe.into(), message: message.into(), state: ProbeState::Healthy }
     }
 
     pub(super) fn unhealthy(probe: impl Into<String>, message: impl Into<String>) -> Self {
-        Self {
-            probe: probe.into(),
-            message: message.into(),
-            state: ProbeState::Unhealthy,
-        }
+        Self { probe: probe.into(), message: message.into(), state: ProbeState::Unhealthy }
     }
 
     pub(super) fn unknown(probe: impl Into<String>, message: impl Into<String>) -> Self {
-        Self {
-            probe: probe.into(),
-            message: message.into(),
-            state: ProbeState::Unknown,
-        }
+        Self { probe: probe.into(), message: message.into(), state: ProbeState::Unknown }
     }
 }
 

@@ -23,10 +23,7 @@ pub(super) async fn look(cluster: &Cluster, probe: &HttpProbe) -> ProbeFinding {
     match ask(
         cluster,
         &url,
-        ProbeCredentials {
-            token_file: None,
-            ca_file: probe.ca_file.as_deref(),
-        },
+        ProbeCredentials { token_file: None, ca_file: probe.ca_file.as_deref() },
     )
     .await
     {
@@ -79,17 +76,10 @@ mod tests {
                 status: StatusCode::from_u16(code).unwrap(),
                 body: body.as_bytes().to_vec(),
             };
-            assert_eq!(
-                judge("http shop".to_owned(), &probe, &answer).to_string(),
-                expect
-            );
+            assert_eq!(judge("http shop".to_owned(), &probe, &answer).to_string(), expect);
         };
         check(200, "all ready", "http shop: answered 200");
-        check(
-            200,
-            "starting",
-            "http shop: answered 200 without \"ready\": starting",
-        );
+        check(200, "starting", "http shop: answered 200 without \"ready\": starting");
         check(302, "ready", "http shop: answered 302, not 200: ready");
         check(
             500,

@@ -42,9 +42,7 @@ impl ClusterActivity for ProbeHealth {
     }
 
     fn assumed(&self) -> Option<ProbesPassed> {
-        Some(ProbesPassed {
-            evidence: vec![ASSUMED.to_owned()],
-        })
+        Some(ProbesPassed { evidence: vec![ASSUMED.to_owned()] })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -59,18 +57,12 @@ impl ClusterActivity for ProbeHealth {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<ProbesPassed, ActivityError> {
         let findings = poll::until(&cx, BETWEEN_TRIES, Limit::Looks(TRIES), || async {
             let findings = look(&cx, &self).await;
-            let troubles = describe(
-                findings
-                    .iter()
-                    .filter(|finding| finding.state != ProbeState::Healthy),
-            );
+            let troubles =
+                describe(findings.iter().filter(|finding| finding.state != ProbeState::Healthy));
             if troubles.is_empty() {
                 return Ok(Look::Done(findings));
             }
-            Ok(Look::NotYet {
-                why: format!("retrying: {troubles}"),
-                at_limit: Ok(findings),
-            })
+            Ok(Look::NotYet { why: format!("retrying: {troubles}"), at_limit: Ok(findings) })
         })
         .await?;
         judge(&findings)
@@ -86,12 +78,7 @@ async fn look(cx: &ActivityContext<Cluster>, step: &ProbeHealth) -> Vec<ProbeFin
             None => None,
         }
     };
-    let answers = join_all(
-        probes
-            .http
-            .iter()
-            .map(|probe| http_probe::look(cluster, probe)),
-    );
+    let answers = join_all(probes.http.iter().map(|probe| http_probe::look(cluster, probe)));
     let command = |probe| command::look(probe, cluster, cx.attempt().run, label);
     let commands = join_all(probes.commands.iter().map(command));
     let (alerts, answers, commands) = futures::join!(alerts, answers, commands);
@@ -99,20 +86,13 @@ async fn look(cx: &ActivityContext<Cluster>, step: &ProbeHealth) -> Vec<ProbeFin
 }
 
 fn judge(findings: &[ProbeFinding]) -> Result<ProbesPassed, ActivityError> {
-    let of = |state: ProbeState| {
-        findings
-            .iter()
-            .filter(move |finding| finding.state == state)
-    };
+    let of = |state: ProbeState| findings.iter().filter(move |finding| finding.state == state);
     if of(ProbeState::Unhealthy).next().is_some() {
         let message = describe(of(ProbeState::Unhealthy).chain(of(ProbeState::Unknown)));
         return Err(ActivityError::permanent("not-well", message));
     }
     if of(ProbeState::Unknown).next().is_some() {
-        return Err(ActivityError::transient(
-            "not-known",
-            describe(of(ProbeState::Unknown)),
-        ));
+        return Err(ActivityError::transient("not-known", describe(of(ProbeState::Unknown))));
     }
     let mut evidence: Vec<String> = findings.iter().map(ToString::to_string).collect();
     if evidence.is_empty() {
@@ -122,10 +102,7 @@ fn judge(findings: &[ProbeFinding]) -> Result<ProbesPassed, ActivityError> {
 }
 
 fn describe<'a>(findings: impl Iterator<Item = &'a ProbeFinding>) -> String {
-    findings
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join("; ")
+    findings.map(ToString::to_string).collect::<Vec<_>>().join("; ")
 }
 
 #[cfg(test)]
@@ -141,29 +118,20 @@ mod tests {
                 .map(|healthy| healthy.evidence)
                 .map_err(|error| (error.kind, error.message));
             let expect = expect.map(|lines| lines.iter().map(ToString::to_string).collect());
-            assert_eq!(
-                outcome,
-                expect.map_err(|(kind, text)| (kind, text.to_owned()))
-            );
+            assert_eq!(outcome, expect.map_err(|(kind, text)| (kind, text.to_owned())));
         };
         let healthy = ProbeFinding::healthy("http shop", "answered 200");
         let unhealthy = ProbeFinding::unhealthy("command check", "ended with 1");
         let unknown = ProbeFinding::unknown("alerts", "no token");
         check(&[], Ok(&["no probes are configured"]));
-        check(
-            std::slice::from_ref(&healthy),
-            Ok(&["http shop: answered 200"]),
-        );
+        check(std::slice::from_ref(&healthy), Ok(&["http shop: answered 200"]));
         check(
             &[unknown.clone(), healthy.clone()],
             Err((FailureKind::Transient, "alerts: no token")),
         );
         check(
             &[unknown, healthy, unhealthy],
-            Err((
-                FailureKind::Permanent,
-                "command check: ended with 1; alerts: no token",
-            )),
+            Err((FailureKind::Permanent, "command check: ended with 1; alerts: no token")),
         );
     }
 }

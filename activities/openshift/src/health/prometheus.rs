@@ -17,23 +17,20 @@ pub(super) async fn look(cluster: &Cluster, probe: &PrometheusProbe) -> ProbeFin
         token_file: probe.token_file.as_deref(),
         ca_file: probe.ca_file.as_deref(),
     };
-    let alerts = ask(cluster, &url, access)
-        .await
-        .and_then(|answer| read(&answer));
+    let alerts = ask(cluster, &url, access).await.and_then(|answer| read(&answer));
     match alerts {
         Ok(alerts) => judge(alerts, &probe.allow),
-        Err(cause) => ProbeFinding::unknown(
-            "alerts",
-            format!("can't be read from {}: {cause}", probe.url),
-        ),
+        Err(cause) => {
+            ProbeFinding::unknown("alerts", format!("can't be read from {}: {cause}", probe.url))
+        }
     }
 }
 
 fn read(answer: &HttpResponse) -> Result<Vec<PrometheusAlert>, String> {
     match answer.status.as_u16() {
-        code @ (401 | 403) => Err(format!(
-            "it answered {code}; name a token_file that may read alerts"
-        )),
+        code @ (401 | 403) => {
+            Err(format!("it answered {code}; name a token_file that may read alerts"))
+        }
         _ => active(answer),
     }
 }
@@ -79,32 +76,18 @@ mod tests {
     fn critical_alerts_block_and_allowed_ones_are_listed() {
         let check = |alerts: &[serde_json::Value], expect: &str| {
             let alerts = [alerts, &[alert("Watchdog", "none", "firing")]].concat();
-            let body = json!({"status": "success", "data": {"alerts": alerts}})
-                .to_string()
-                .into_bytes();
-            let alerts = read(&HttpResponse {
-                status: StatusCode::OK,
-                body,
-            })
-            .unwrap();
-            assert_eq!(
-                judge(alerts, &["TargetDown".to_owned()]).to_string(),
-                expect
-            );
+            let body =
+                json!({"status": "success", "data": {"alerts": alerts}}).to_string().into_bytes();
+            let alerts = read(&HttpResponse { status: StatusCode::OK, body }).unwrap();
+            assert_eq!(judge(alerts, &["TargetDown".to_owned()]).to_string(), expect);
         };
         check(&[], "alerts: no critical alert is firing");
         check(
-            &[
-                alert("ShopDown", "warning", "firing"),
-                alert("ShopDown", "critical", "pending"),
-            ],
+            &[alert("ShopDown", "warning", "firing"), alert("ShopDown", "critical", "pending")],
             "alerts: no critical alert is firing",
         );
         check(
-            &[
-                alert("ShopDown", "critical", "firing"),
-                alert("TargetDown", "critical", "firing"),
-            ],
+            &[alert("ShopDown", "critical", "firing"), alert("TargetDown", "critical", "firing")],
             "alerts: ShopDown has been firing since 2026-03-01T12:00:00Z (namespace shop): all is \
              lost",
         );

@@ -40,14 +40,6 @@ pub fn trimmed(text: &str) -> String {
     const SHOWN: usize = 300;
     // Scrub before truncating: half a secret is no longer recognizable.
     let line = scrub(text).split_whitespace().collect::<Vec<_>>().join(" ");
-    let printable: String = line
-        .chars()
-        .filter(|c| !c.is_control())
-        .take(SHOWN)
-        .collect();
-    if line.chars().count() > SHOWN {
-        format!("{printable}…")
-    } else {
-        printable
-    }
+    let printable: String = line.chars().filter(|c| !c.is_control()).take(SHOWN).collect();
+    if line.chars().count() > SHOWN { format!("{printable}…") } else { printable }
 }

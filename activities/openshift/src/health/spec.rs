@@ -21,19 +21,11 @@ pub struct HealthProbes {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prometheus: Option<PrometheusProbe>,
     /// URLs that must respond. The probe follows no redirect, and uses no proxy.
-    #[serde(
-        default,
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub http: Vec<HttpProbe>,
     /// Commands that must succeed. They run without a shell, with `KUBECONFIG`, `WINDLASS_CLUSTER`,
     /// `WINDLASS_RUN` and `WINDLASS_STEP`.
-    #[serde(
-        default,
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub commands: Vec<CommandProbe>,
 }
 
@@ -50,11 +42,7 @@ pub struct PrometheusProbe {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<String>,
     /// Alerts that may fire.
-    #[serde(
-        default,
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub allow: Vec<String>,
 }
 
@@ -86,11 +74,7 @@ pub struct CommandProbe {
     /// Looked up as a shell would.
     pub program: String,
     /// These are journaled, so they must not contain secrets.
-    #[serde(
-        default,
-        skip_serializing_if = "Vec::is_empty",
-        deserialize_with = "one_or_many"
-    )]
+    #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "one_or_many")]
     pub args: Vec<String>,
     /// By default 60, and at most 600. The command and its children are then killed.
     #[serde(default = "usual_command_seconds")]
@@ -123,28 +107,15 @@ impl HealthProbes {
     /// Parses and validates a file in the format of docs/update/canary.md. Probes may be nested
     /// under `probes`, as in a canary file.
     pub fn parse(yaml: &str) -> Result<Self, String> {
-        let is_blank = yaml
-            .lines()
-            .all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
-        let ProbesFile {
-            prometheus,
-            http,
-            commands,
-            probes,
-        } = if is_blank {
-            ProbesFile::default()
-        } else {
-            read_yaml(yaml)?
-        };
-        let beside = Self {
-            prometheus,
-            http,
-            commands,
-        };
+        let is_blank =
+            yaml.lines().all(|line| line.trim().is_empty() || line.trim_start().starts_with('#'));
+        let ProbesFile { prometheus, http, commands, probes } =
+            if is_blank { ProbesFile::default() } else { read_yaml(yaml)? };
+        let beside = Self { prometheus, http, commands };
         let probes = match probes {
             Some(_) if !beside.is_empty() => {
                 return Err(
-                    "it has probes under `probes` and beside it; keep them in one place".to_owned(),
+                    "it has probes under `probes` and beside it; keep them in one place".to_owned()
                 );
             }
             Some(probes) => probes,
@@ -177,21 +148,15 @@ impl HealthProbes {
             .iter()
             .filter(|probe| probe.token_file.is_some())
             .map(|probe| Ok(probe.url.clone()));
-        let secret = self
-            .http
-            .iter()
-            .filter(|probe| probe.url_file.is_some())
-            .map(HttpProbe::address);
-        with_token
-            .chain(secret)
-            .try_for_each(|address| allowed.check(&address?))
+        let secret =
+            self.http.iter().filter(|probe| probe.url_file.is_some()).map(HttpProbe::address);
+        with_token.chain(secret).try_for_each(|address| allowed.check(&address?))
     }
 
     /// The programs, files and URLs that the probes use from this machine, one line each.
     pub fn local_uses(&self) -> Vec<String> {
         let trusting = |file: &Option<String>| {
-            file.as_ref()
-                .map_or_default(|file| format!(", trusting {}", shell::quote(file)))
+            file.as_ref().map_or_default(|file| format!(", trusting {}", shell::quote(file)))
         };
         let alerts = self.prometheus.iter().map(|probe| match &probe.token_file {
             Some(file) => format!(
@@ -207,10 +172,7 @@ impl HealthProbes {
             .iter()
             .map(|probe| format!("request {}{}", probe.name(), trusting(&probe.ca_file)));
         let commands = self.commands.iter().map(|probe| {
-            format!(
-                "run {}",
-                shell::join([&probe.program].into_iter().chain(&probe.args))
-            )
+            format!("run {}", shell::join([&probe.program].into_iter().chain(&probe.args)))
         });
         commands.chain(alerts).chain(requests).collect()
     }
@@ -287,22 +249,12 @@ mod tests {
             contains: None,
             ca_file: None,
         };
-        HealthProbes {
-            http: vec![probe],
-            ..HealthProbes::default()
-        }
+        HealthProbes { http: vec![probe], ..HealthProbes::default() }
     }
 
     fn command(program: &str, timeout_seconds: u32) -> HealthProbes {
-        let probe = CommandProbe {
-            program: program.to_owned(),
-            args: Vec::new(),
-            timeout_seconds,
-        };
-        HealthProbes {
-            commands: vec![probe],
-            ..HealthProbes::default()
-        }
+        let probe = CommandProbe { program: program.to_owned(), args: Vec::new(), timeout_seconds };
+        HealthProbes { commands: vec![probe], ..HealthProbes::default() }
     }
 
     #[test]
@@ -319,10 +271,7 @@ mod tests {
         check(&http("shop.example.com", 200), "neither an http");
         check(&http("/healthz", 200), "not a complete address");
         check(&http("ftp://shop.example.com/", 200), "neither an http");
-        check(
-            &http("https://shop.example.com/", 42),
-            "can never answer with status 42",
-        );
+        check(&http("https://shop.example.com/", 42), "can never answer with status 42");
         check(&command(" ", 5), "names no program");
         check(&command("true", 0), "not 0");
         check(&command("true", 601), "not 601");
@@ -385,10 +334,8 @@ mod tests {
         check("sh", Ok(()));
         check(
             "/nonexistent/check",
-            Err(
-                "probe \"/nonexistent/check\": this machine has no such program; install it, or \
-                 correct its path",
-            ),
+            Err("probe \"/nonexistent/check\": this machine has no such program; install it, or \
+                 correct its path"),
         );
         check(
             "/bin",
@@ -403,12 +350,7 @@ mod tests {
 
     #[test]
     fn a_password_in_an_address_is_refused_and_not_repeated() {
-        let problem = http("https://bob:hunter2@shop.example.com/", 200)
-            .check()
-            .unwrap_err();
-        assert!(
-            problem.contains("shop.example.com") && !problem.contains("hunter2"),
-            "{problem}"
-        );
+        let problem = http("https://bob:hunter2@shop.example.com/", 200).check().unwrap_err();
+        assert!(problem.contains("shop.example.com") && !problem.contains("hunter2"), "{problem}");
     }
 }

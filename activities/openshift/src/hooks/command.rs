@@ -119,10 +119,7 @@ impl HookCommand {
         let ended = ended.map_or_else(|why| why, |status| format!("ended with {status}"));
         let evidence = format!("its check {ended}{}", output.quoted());
         Ok(match code {
-            Some(0) => OutcomeCheck::Happened {
-                output: HookOutput::default(),
-                evidence,
-            },
+            Some(0) => OutcomeCheck::Happened { output: HookOutput::default(), evidence },
             Some(1) => OutcomeCheck::DidNotHappen(evidence),
             Some(_) | None => OutcomeCheck::CannotTell(evidence),
         })
@@ -187,14 +184,7 @@ impl<'a> Execution<'a> {
             within(LOCK_INTERVAL, std::future::pending::<()>()).await;
             waited += LOCK_INTERVAL;
         }
-        Ok(Self {
-            cx,
-            directory,
-            limit,
-            variables,
-            input,
-            path,
-        })
+        Ok(Self { cx, directory, limit, variables, input, path })
     }
 
     async fn run(

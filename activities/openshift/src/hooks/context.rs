@@ -226,10 +226,7 @@ impl HookOutput {
         let text: Vec<char> = printable(text.trim()).collect();
         let cut = text.len().saturating_sub(LONGEST_OUTPUT);
         let mark = (cut > 0).then_some(&'…');
-        Self {
-            printed: mark.into_iter().chain(&text[cut..]).collect(),
-            ..Self::default()
-        }
+        Self { printed: mark.into_iter().chain(&text[cut..]).collect(), ..Self::default() }
     }
 
     /// Each line marked as foreign text, after a line break.

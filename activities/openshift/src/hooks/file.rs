@@ -154,9 +154,7 @@ impl HookEntry {
             (None, Some(stage), None) => (HookPoint::After, stage),
             (None, None, Some(HookEvent::Failure)) => (HookPoint::Failure, StageKind::Run),
             _ => {
-                return Err(refuse(
-                    "it needs one point; write `before`, `after` or `on`",
-                ));
+                return Err(refuse("it needs one point; write `before`, `after` or `on`"));
             }
         };
         let work = ActionEntry {

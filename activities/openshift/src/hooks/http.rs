@@ -78,14 +78,10 @@ impl HookRequest {
             return Err("http needs either url or url_file".to_owned());
         }
         let body = self.body.as_ref().map_or_default(Value::to_string);
-        let mut used = [&self.url, &body]
-            .into_iter()
-            .flat_map(|it| placeholders(it));
+        let mut used = [&self.url, &body].into_iter().flat_map(|it| placeholders(it));
         if let Some(name) = used.find(|name| !NAMES.contains(&name.as_str())) {
             let known = NAMES.join(", ");
-            return Err(format!(
-                "there is no value {{{{{name}}}}}; known are {known}"
-            ));
+            return Err(format!("there is no value {{{{{name}}}}}; known are {known}"));
         }
         if self.url_file.is_none() {
             let [one, other] = ["a", "b"].map(|value| fill(&self.url, |_| value.to_owned()));
@@ -125,9 +121,7 @@ impl HookRequest {
 
     pub(super) fn local_use(&self) -> String {
         let with = |words: &str, file: &Option<String>| {
-            let detail = file
-                .as_ref()
-                .map(|it| format!("{words} {}", shell::quote(it)));
+            let detail = file.as_ref().map(|it| format!("{words} {}", shell::quote(it)));
             detail.unwrap_or_default()
         };
         let token = with(" with the token in", &self.token_file);
@@ -152,8 +146,7 @@ impl HookRequest {
         variables: &Variables,
         limit: Duration,
     ) -> Result<HookOutput, ActivityError> {
-        self.check_transport(cluster.plain_http())
-            .permanent("hook-failed")?;
+        self.check_transport(cluster.plain_http()).permanent("hook-failed")?;
         let url = self.url_file.as_deref().map(read_url);
         let url = url.unwrap_or_else(|| Ok(variables.fill_url(&self.url)));
         let (server, path) = (url.and_then(|it| split_url(&it))).permanent("hook-failed")?;
@@ -176,14 +169,10 @@ impl HookRequest {
         }
         match cluster.http_send(&get).await {
             Ok(answer) => self.judge(&answer),
-            Err(CallFailure::NotSent(cause)) => Err(ActivityError::transient(
-                "hook-not-sent",
-                format!("it was not sent: {cause}"),
-            )),
-            Err(lost) => Err(ActivityError::unknown(
-                "hook-unanswered",
-                why_unanswered(&lost),
-            )),
+            Err(CallFailure::NotSent(cause)) => {
+                Err(ActivityError::transient("hook-not-sent", format!("it was not sent: {cause}")))
+            }
+            Err(lost) => Err(ActivityError::unknown("hook-unanswered", why_unanswered(&lost))),
         }
     }
 
@@ -195,10 +184,8 @@ impl HookRequest {
 
     /// The file's headers replace ours.
     fn headers<'a>(&'a self, variables: &'a Variables) -> Vec<(&'a str, &'a str)> {
-        let mut headers = vec![
-            ("User-Agent", "windlass"),
-            ("Idempotency-Key", variables.get("key")),
-        ];
+        let mut headers =
+            vec![("User-Agent", "windlass"), ("Idempotency-Key", variables.get("key"))];
         let media = ("Content-Type", "application/json");
         headers.extend(self.body.is_some().then_some(media));
         headers.retain(|(name, _)| self.header(name).is_none());

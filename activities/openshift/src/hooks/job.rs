@@ -69,11 +69,7 @@ impl HookJob {
 
     fn object<'a>(&'a self, resource: &'a str, name: &'a str) -> HookObject<'a> {
         HookObject {
-            api_version: if resource.starts_with("pods") {
-                "v1"
-            } else {
-                "batch/v1"
-            },
+            api_version: if resource.starts_with("pods") { "v1" } else { "batch/v1" },
             resource,
             namespace: Some(&self.namespace),
             name,
@@ -96,10 +92,7 @@ impl HookJob {
 
     pub(super) fn describe(&self) -> String {
         let of = self.cronjob.as_ref().map(|it| format!("CronJob {it}"));
-        let of = of
-            .as_ref()
-            .or(self.image.as_ref())
-            .map_or("", String::as_str);
+        let of = of.as_ref().or(self.image.as_ref()).map_or("", String::as_str);
         format!("create a Job of {of} in namespace {}", self.namespace)
     }
 
@@ -126,9 +119,7 @@ impl HookJob {
 
     fn own_pod(&self) -> Option<Value> {
         let secrets = self.secrets.iter();
-        let secrets: Value = secrets
-            .map(|it| json!({"secretRef": {"name": it}}))
-            .collect();
+        let secrets: Value = secrets.map(|it| json!({"secretRef": {"name": it}})).collect();
         Some(json!({"spec": {
             "serviceAccountName": self.service_account.as_deref().unwrap_or("default"),
             "containers": [{
@@ -148,11 +139,7 @@ impl HookJob {
         let added: Vec<Value> = (ours.chain(self.env.clone()))
             .map(|(name, value)| json!({"name": name, "value": value}))
             .collect();
-        for container in pod["spec"]["containers"]
-            .as_array_mut()
-            .into_iter()
-            .flatten()
-        {
+        for container in pod["spec"]["containers"].as_array_mut().into_iter().flatten() {
             let own = container["env"].as_array().into_iter().flatten();
             let env = own.chain(&added).cloned().collect();
             container["env"] = env;

@@ -51,10 +51,7 @@ impl ClusterActivity for KeepHookPatch {
                 ),
                 Some(_) | None => " by another actor".to_owned(),
             };
-            format!(
-                "the patch of hook {hook} was removed from {}{actor}",
-                patch.object()
-            )
+            format!("the patch of hook {hook} was removed from {}{actor}", patch.object())
         }))
     }
 }

@@ -17,10 +17,7 @@ pub(super) struct HookObject<'a> {
 
 impl HookObject<'_> {
     pub(super) fn check(self) -> Result<(), String> {
-        if self
-            .resource
-            .contains(|c: char| c.is_uppercase() || c == '.')
-        {
+        if self.resource.contains(|c: char| c.is_uppercase() || c == '.') {
             return Err(format!(
                 "{:?} is not a resource; write the plural that `oc api-resources` shows",
                 self.resource
@@ -31,16 +28,11 @@ impl HookObject<'_> {
             return Err(why.to_owned());
         }
         let parts = self.api_version.splitn(2, '/').chain(self.namespace);
-        parts
-            .chain([self.resource, self.name])
-            .try_for_each(check_name)
+        parts.chain([self.resource, self.name]).try_for_each(check_name)
     }
 
     fn served(&self) -> ApiResource<'_> {
-        ApiResource {
-            api_version: self.api_version,
-            plural: self.resource,
-        }
+        ApiResource { api_version: self.api_version, plural: self.resource }
     }
 
     fn group(&self) -> &str {

@@ -10,12 +10,8 @@ use super::context::{HookOutput, PriorValues};
 use super::object::HookObject;
 
 /// The API groups and annotations of the GitOps tools end in these.
-const GITOPS_DOMAINS: [&str; 4] = [
-    "argoproj.io",
-    "fleet.cattle.io",
-    "fluxcd.io",
-    "policy.open-cluster-management.io",
-];
+const GITOPS_DOMAINS: [&str; 4] =
+    ["argoproj.io", "fleet.cattle.io", "fluxcd.io", "policy.open-cluster-management.io"];
 
 /// Others may add keys to these. Any other map is removed whole: an empty one may switch something on.
 const SHARED_MAPS: [&str; 4] = ["annotations", "data", "labels", "nodeSelector"];
@@ -77,10 +73,7 @@ impl HookPatch {
             return Err(ActivityError::permanent("hook-failed", why));
         }
         let uid = uid_of(&object).to_owned();
-        Ok(HookOutput {
-            prior: Some(PriorValues { uid, values }),
-            ..HookOutput::default()
-        })
+        Ok(HookOutput { prior: Some(PriorValues { uid, values }), ..HookOutput::default() })
     }
 
     pub(super) async fn apply(
@@ -132,9 +125,7 @@ impl HookPatch {
         };
         let annotations = &self.set["metadata"]["annotations"];
         let only_annotates = self.set == json!({"metadata": {"annotations": annotations}})
-            && annotations
-                .as_object()
-                .is_some_and(|it| it.keys().all(is_of_tool));
+            && annotations.as_object().is_some_and(|it| it.keys().all(is_of_tool));
         (is_of_tool(&self.api_version) || only_annotates)
             && all.filter(|it| it.object().path() == path).count() == 1
     }
@@ -213,9 +204,9 @@ pub(super) fn contains(object: &Value, wanted: &Value) -> bool {
 /// The parts of `object` that the merge patch `set` replaces.
 pub(super) fn replaced(set: &Value, object: &Value) -> Value {
     match set.as_object().filter(|_| object.is_object()) {
-        Some(fields) => (fields.iter())
-            .map(|(name, it)| (name.clone(), replaced(it, &object[name])))
-            .collect(),
+        Some(fields) => {
+            (fields.iter()).map(|(name, it)| (name.clone(), replaced(it, &object[name]))).collect()
+        }
         None => object.clone(),
     }
 }
@@ -240,10 +231,7 @@ pub(super) fn undoing(
     };
     let of_field = |(name, set): (&String, &Value)| {
         let values = [set, &prior[name], &now[name]];
-        Some((
-            name.clone(),
-            undoing(&format!("{path}.{name}"), values, foreign)?,
-        ))
+        Some((name.clone(), undoing(&format!("{path}.{name}"), values, foreign)?))
     };
     let back: Map<String, Value> = fields.iter().filter_map(of_field).collect();
     (!back.is_empty()).then(|| back.into())

@@ -139,9 +139,9 @@ impl Hooks {
         let needed = self.actions().flat_map(|(_, action)| match action {
             HookAction::Command(_) | HookAction::Http(_) => Vec::new(),
             HookAction::Job(job) => job.permissions(),
-            HookAction::Patch(it) => ["get", "patch"]
-                .map(|verb| it.object().permission(verb))
-                .into(),
+            HookAction::Patch(it) => {
+                ["get", "patch"].map(|verb| it.object().permission(verb)).into()
+            }
             HookAction::Wait(wait) => vec![wait.object().permission("get")],
         });
         needed.collect()
@@ -158,11 +158,7 @@ impl Hooks {
                     (lacking.iter()).partition(|it| it.resource == "pods/log" || it.verb == "list");
                 let no_log = |it: &Permission| format!("no log of Jobs: this login may not {it}");
                 found.warn(logs.into_iter().map(no_log));
-                found.block(
-                    others
-                        .into_iter()
-                        .map(|it| format!("this login may not {it}")),
-                );
+                found.block(others.into_iter().map(|it| format!("this login may not {it}")));
             }
         }
         for (name, action) in self.actions() {

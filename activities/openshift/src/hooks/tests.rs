@@ -33,10 +33,7 @@ fn variables(error: &str) -> Variables {
         number: 1234,
         ..HookContext::default()
     };
-    context.variables_of(
-        RunId::from_bytes([1; 16]),
-        "default/api:6443/ana".to_owned(),
-    )
+    context.variables_of(RunId::from_bytes([1; 16]), "default/api:6443/ana".to_owned())
 }
 
 #[test]
@@ -85,10 +82,7 @@ fn a_bad_hook_is_refused_with_its_line() {
         let (fields, expected) = case.trim().split_once(" => ").unwrap();
         let fields = fields.replace("TRUE", "command: {program: 'true'}");
         let refusal = parse(&fields.replace('X', "name: x, before: run")).unwrap_err();
-        assert!(
-            refusal.starts_with("line 3: ") && refusal.contains(expected),
-            "{case}: {refusal}"
-        );
+        assert!(refusal.starts_with("line 3: ") && refusal.contains(expected), "{case}: {refusal}");
         assert!(!refusal.contains("hunter2"), "{refusal}");
     }
     for empty in ["", "hooks:\n", "hooks: []"] {
@@ -102,10 +96,7 @@ fn local_uses_name_each_program_address_and_file_beside_the_file() {
         "name: x, before: pool, command: {program: bin/env, args: ['{{.go}}'], check: {program: \
          'false'}}, undo: {http: {url: 'http://a.test/{{run}}', token_file: t, body: {a: 1}}}",
     );
-    let mut hooks = Hooks {
-        all: vec![hook.unwrap()],
-        ..Hooks::default()
-    };
+    let mut hooks = Hooks { all: vec![hook.unwrap()], ..Hooks::default() };
     let expected = [
         "run /usr/bin/env '{{.go}}' in /usr",
         "run false in /usr",
@@ -168,10 +159,7 @@ fn a_job_from_a_cronjob_keeps_its_pod_and_runs_it_once() {
     assert_eq!(pod["restartPolicy"], "Never");
     for (name, value) in [("OWN", "1"), ("A", "b"), ("WINDLASS_ERROR", "$$(OWN)")] {
         let env = pod["containers"][0]["env"].as_array().unwrap();
-        assert!(
-            env.contains(&json!({"name": name, "value": value})),
-            "{name}"
-        );
+        assert!(env.contains(&json!({"name": name, "value": value})), "{name}");
     }
 }
 
@@ -217,20 +205,14 @@ fn a_wait_does_not_believe_the_status_of_an_older_generation() {
     };
     assert_eq!(judge(2, "True", 2), Ok(()));
     assert!(judge(1, "True", 2).unwrap_err().contains("latest change"));
-    assert_eq!(
-        judge(2, "False", 2).unwrap_err(),
-        "it is not Available: Slow"
-    );
+    assert_eq!(judge(2, "False", 2).unwrap_err(), "it is not Available: Slow");
     let short = r#"it has {"status":{"replicas":1}}"#;
     assert_eq!(judge(2, "True", 1).unwrap_err(), short);
 }
 
 #[test]
 fn the_api_version_may_be_spelled_as_in_kubernetes() {
-    for fields in [
-        "wait: {OBJECT, condition: A}",
-        "patch: {OBJECT, set: {a: b}}",
-    ] {
+    for fields in ["wait: {OBJECT, condition: A}", "patch: {OBJECT, set: {a: b}}"] {
         let object = OBJECT.replace("api_version", "apiVersion");
         assert_eq!(action(&fields.replace("OBJECT", &object)), action(fields));
     }

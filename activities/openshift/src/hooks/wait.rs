@@ -77,16 +77,12 @@ impl HookWait {
         let first = OnceLock::new();
         let look = || async {
             let object = self.object().get(cx.world()).await?;
-            Ok(
-                object.map_or(Err("there is no such object".to_owned()), |it| {
-                    self.judge_change(&it, &first)?;
-                    self.judge(&it)
-                }),
-            )
+            Ok(object.map_or(Err("there is no such object".to_owned()), |it| {
+                self.judge_change(&it, &first)?;
+                self.judge(&it)
+            }))
         };
-        await_result(cx, limit, look)
-            .await
-            .map(|()| HookOutput::default())
+        await_result(cx, limit, look).await.map(|()| HookOutput::default())
     }
 
     /// Compares the field of `changes` with its `first` value, so that no two clocks are compared.
@@ -110,10 +106,7 @@ impl HookWait {
             return old();
         }
         if let Some(kind) = &self.condition {
-            let entries = object["status"]["conditions"]
-                .as_array()
-                .into_iter()
-                .flatten();
+            let entries = object["status"]["conditions"].as_array().into_iter().flatten();
             let mut conditions = entries.flat_map(Condition::deserialize);
             match conditions.find(|it| it.kind.eq_ignore_ascii_case(kind)) {
                 None => return Err(format!("it has no condition {kind}")),

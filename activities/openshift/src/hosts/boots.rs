@@ -74,10 +74,7 @@ impl ClusterActivity for ReadBoots {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Boots, ActivityError> {
         let mut nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         nodes.sort_by(|a, b| a.name().cmp(b.name()));
-        if let Some(silent) = nodes
-            .iter()
-            .find(|node| node.status.node_info.boot_id.is_empty())
-        {
+        if let Some(silent) = nodes.iter().find(|node| node.status.node_info.boot_id.is_empty()) {
             let message = format!(
                 "node {} does not report its boot ID, so its reboot could not be verified",
                 silent.name()

@@ -37,11 +37,7 @@ impl<'a> Daemon<'a> {
         cluster: &'a Cluster,
         fields: Option<String>,
     ) -> Result<BTreeMap<NodeName, Self>, ActivityError> {
-        let query = Query {
-            namespace: Some(NAMESPACE.to_owned()),
-            fields,
-            labels: None,
-        };
+        let query = Query { namespace: Some(NAMESPACE.to_owned()), fields, labels: None };
         let mut found = BTreeMap::new();
         for pod in cluster.list::<Pod>(&query).await? {
             let mut owners = pod.metadata.owner_references.iter().flatten();
@@ -50,9 +46,7 @@ impl<'a> Daemon<'a> {
                 && let Some(node) = pod.spec.node_name.as_deref()
             {
                 let pod = pod.name().to_owned();
-                found
-                    .entry(NodeName::new(node))
-                    .or_insert(Self { cluster, pod });
+                found.entry(NodeName::new(node)).or_insert(Self { cluster, pod });
             }
         }
         Ok(found)

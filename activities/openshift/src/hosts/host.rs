@@ -58,8 +58,7 @@ impl<'a> NodeHost<'a> {
         words: &[&str],
         effect: CommandEffect,
     ) -> Result<CommandOutput, ActivityError> {
-        self.command_within(words, effect, CommandLimits::QUICK)
-            .await
+        self.command_within(words, effect, CommandLimits::QUICK).await
     }
 
     /// The same for a command that takes longer, or prints more.

@@ -23,18 +23,12 @@ pub struct SshHost<'a> {
 impl<'a> SshHost<'a> {
     pub fn to(cluster: &'a Cluster, boot: &'a Boot, user: &'a str) -> Result<Self, ActivityError> {
         let nowhere = || {
-            let message = format!(
-                "node {} has no address to log in to; nothing was changed",
-                boot.node
-            );
+            let message =
+                format!("node {} has no address to log in to; nothing was changed", boot.node);
             ActivityError::permanent("no-address", message)
         };
         let address = boot.addresses.first().copied().ok_or_else(nowhere)?;
-        Ok(Self {
-            cluster,
-            boot,
-            ssh: Ssh::new(cluster, address, user)?,
-        })
+        Ok(Self { cluster, boot, ssh: Ssh::new(cluster, address, user)? })
     }
 
     pub async fn command(
@@ -52,28 +46,17 @@ impl<'a> SshHost<'a> {
 
     /// Reads the host's boot ID. If it is not the journaled one, looks it up among the nodes.
     pub async fn identify(&self) -> Result<BootComparison, ActivityError> {
-        let output = self
-            .ssh
-            .command(&["cat", BOOT_ID], CommandEffect::Read)
-            .await?;
+        let output = self.ssh.command(&["cat", BOOT_ID], CommandEffect::Read).await?;
         let printed = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         if output.code != 0 || printed.is_empty() {
-            let message = format!(
-                "{} does not report its boot ID: {}",
-                self.ssh.place(),
-                output.describe()
-            );
+            let message =
+                format!("{} does not report its boot ID: {}", self.ssh.place(), output.describe());
             return Err(ActivityError::transient("no-boot-id", message));
         }
         if printed == self.boot.boot_id {
             return Ok(BootComparison::SameBoot);
         }
-        judge(
-            &printed,
-            self.boot,
-            &self.ssh.place(),
-            &self.cluster.list(&Query::default()).await?,
-        )
+        judge(&printed, self.boot, &self.ssh.place(), &self.cluster.list(&Query::default()).await?)
     }
 }
 
@@ -84,10 +67,7 @@ fn judge(
     place: &str,
     nodes: &[Node],
 ) -> Result<BootComparison, ActivityError> {
-    let owner = nodes
-        .iter()
-        .find(|node| node.status.node_info.boot_id == stdout)
-        .map(Node::name);
+    let owner = nodes.iter().find(|node| node.status.node_info.boot_id == stdout).map(Node::name);
     match owner {
         Some(name) if name == boot.node.as_str() => {
             Ok(BootComparison::OtherBoot(stdout.to_owned()))
@@ -137,11 +117,7 @@ mod tests {
         let nodes = [node("a", "2"), node("b", "3")];
         let check = |stdout: &str| judge(stdout, &boot, "core@10.0.0.5", &nodes);
         assert!(matches!(check("2"), Ok(BootComparison::OtherBoot(boot)) if boot == "2"));
-        let code = |stdout: &str| {
-            check(stdout)
-                .err()
-                .map(|error| error.code.as_str().to_owned())
-        };
+        let code = |stdout: &str| check(stdout).err().map(|error| error.code.as_str().to_owned());
         assert_eq!(code("3").as_deref(), Some("wrong-host"));
         assert_eq!(code("4").as_deref(), Some("unknown-boot"));
     }

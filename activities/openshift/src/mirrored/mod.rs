@@ -82,10 +82,7 @@ impl FindMirrored {
         for release in &releases {
             survey.ask(&puller, release, &release.title()).await;
         }
-        let mut found = MirrorFindings {
-            unread,
-            ..MirrorFindings::default()
-        };
+        let mut found = MirrorFindings { unread, ..MirrorFindings::default() };
         if !releases.is_empty() {
             survey.note_unread(&puller.restrictions);
             for minor in &self.unpinned {
@@ -133,9 +130,7 @@ async fn signatures(
         match holder.seen() {
             Some(Some(name)) => found.fine(format!("{title}: its signature is in {name}")),
             Some(None) if reaches_store => {
-                found.warn([format!(
-                    "{lacks}, so the cluster must reach a signature store"
-                )]);
+                found.warn([format!("{lacks}, so the cluster must reach a signature store")]);
             }
             Some(None) => found.block([lacks]),
             None => {}
@@ -177,13 +172,7 @@ impl ClusterActivity for FindMirrored {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            &[READ_VERSION],
-            READ_RULES,
-            READ_RESTRICTIONS,
-            READ_SIGNATURES,
-        ]
-        .concat()
+        [&[READ_VERSION], READ_RULES, READ_RESTRICTIONS, READ_SIGNATURES].concat()
     }
 
     fn limits(&self) -> ActivityOptions {
@@ -239,17 +228,12 @@ impl MirrorFindings {
         let mut report = self.findings.report(accepted);
         // A person decides whether the run goes on without an answer.
         if let Some(line) = self.unread.as_deref().map(not_read) {
-            report
-                .checks
-                .retain(|check| check.evidence.first() != Some(&line));
+            report.checks.retain(|check| check.evidence.first() != Some(&line));
         }
         let missing: Vec<String> = report.blockers().map(Check::line).collect();
         if missing.is_empty() {
             return Ok(self.unread);
         }
-        Err(ActivityError::permanent(
-            "not-mirrored",
-            missing.join(" | "),
-        ))
+        Err(ActivityError::permanent("not-mirrored", missing.join(" | ")))
     }
 }

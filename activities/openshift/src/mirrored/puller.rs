@@ -175,10 +175,8 @@ impl<'a> MirrorSurvey<'a> {
 
     /// Notes the restrictions that the login may not read.
     pub fn note_unread(&mut self, restrictions: &PullRestrictions) {
-        self.found
-            .unread("the mirror rules by tag", &restrictions.by_tag);
-        self.found
-            .unread("the allowed registries", &restrictions.config);
+        self.found.unread("the mirror rules by tag", &restrictions.by_tag);
+        self.found.unread("the allowed registries", &restrictions.config);
     }
 
     /// For a hop whose release is not known.
@@ -249,11 +247,7 @@ impl<'a> MirrorSurvey<'a> {
         title: &str,
         repository: &Repository,
     ) -> bool {
-        let ImagePuller {
-            rules,
-            restrictions,
-            ..
-        } = puller;
+        let ImagePuller { rules, restrictions, .. } = puller;
         if !restrictions.allows(repository) {
             self.found.block([format!(
                 "{title}: nodes refuse {repository}, also from a mirror; add it to \
@@ -283,9 +277,7 @@ impl<'a> MirrorSurvey<'a> {
 
     /// Returns whether all of the group is there.
     async fn ask_for(&mut self, puller: &ImagePuller, group: &ImageGroup<'_>) -> bool {
-        let ImageGroup {
-            title, repository, ..
-        } = *group;
+        let ImageGroup { title, repository, .. } = *group;
         if !self.check_restrictions(puller, title, repository) {
             return false;
         }
@@ -357,9 +349,8 @@ async fn search<'a>(
     let mut damaged = Vec::new();
     let mut unread = None;
     for place in places {
-        let images: Vec<(Image, bool)> = (wanted.iter())
-            .map(|(_, digest)| (place.at(digest), group.is_signed))
-            .collect();
+        let images: Vec<(Image, bool)> =
+            (wanted.iter()).map(|(_, digest)| (place.at(digest), group.is_signed)).collect();
         match registries.contents_of(&images).await {
             Ok(answers) => {
                 let answers = wanted.into_iter().zip(answers);
@@ -394,10 +385,7 @@ fn incomplete(title: &str, place: &Repository, images: &[(&str, Contents)]) -> V
     let lists = lists.into_iter().filter(|(_, names)| !names.is_empty());
     lists
         .map(|(what, names)| {
-            format!(
-                "{title}: {place} lacks {what}{}",
-                and_more(&names, MOST_NAMED)
-            )
+            format!("{title}: {place} lacks {what}{}", and_more(&names, MOST_NAMED))
         })
         .collect()
 }

@@ -19,11 +19,7 @@ pub fn why_firm(name: &str) -> Option<&'static str> {
     if name == PLAN_CHECK {
         return Some("there is no run without a plan");
     }
-    TABLES
-        .into_iter()
-        .flatten()
-        .filter(|row| row.is_named(name))
-        .find_map(CheckRow::why_firm)
+    TABLES.into_iter().flatten().filter(|row| row.is_named(name)).find_map(CheckRow::why_firm)
 }
 
 /// Why a check can't be accepted.
@@ -49,11 +45,9 @@ impl fmt::Display for NotAcceptable {
             Self::Unknown { name, close } if close.is_empty() => {
                 write!(f, "there is no check {name}")
             }
-            Self::Unknown { name, close } => write!(
-                f,
-                "there is no check {name}; did you mean {}?",
-                close.join(" or ")
-            ),
+            Self::Unknown { name, close } => {
+                write!(f, "there is no check {name}; did you mean {}?", close.join(" or "))
+            }
             Self::Firm { check, why } => write!(f, "the check {check} can't be accepted: {why}"),
         }
     }
@@ -123,9 +117,7 @@ impl AcceptChecks for PlanFindings {
     fn report(&self, accepted: &[AcceptedCheck]) -> PreflightReport {
         let checks = self.checks.iter().cloned();
         PreflightReport {
-            checks: checks
-                .map(|check| with_acceptance(check, accepted))
-                .collect(),
+            checks: checks.map(|check| with_acceptance(check, accepted)).collect(),
             drains: self.drains.clone(),
             headroom: self.headroom.clone(),
             side_pools: self.side_pools.clone(),
@@ -153,34 +145,19 @@ mod tests {
         check("budgets", Ok(&["budgets"]));
         check("P09", Ok(&["budgets"]));
         check("p05", Ok(&["version", "upgradeable"]));
-        check(
-            "budgts",
-            Err("there is no check budgts; did you mean budgets?"),
-        );
+        check("budgts", Err("there is no check budgts; did you mean budgets?"));
         check("P99", Err("there is no check P99"));
         check(
             "etcd",
-            Err(
-                "the check etcd can't be accepted: a reboot could lose etcd's quorum, and the \
-                 cluster with it",
-            ),
+            Err("the check etcd can't be accepted: a reboot could lose etcd's quorum, and the \
+                 cluster with it"),
         );
     }
 
     #[test]
     fn checks_that_guard_data_or_the_run_itself_stay_firm() {
-        for id in [
-            "platform",
-            "access",
-            "etcd",
-            "risks",
-            "lock",
-            "enforce-pause",
-        ] {
-            assert!(
-                matches!(acceptable(id), Err(NotAcceptable::Firm { .. })),
-                "{id}"
-            );
+        for id in ["platform", "access", "etcd", "risks", "lock", "enforce-pause"] {
+            assert!(matches!(acceptable(id), Err(NotAcceptable::Firm { .. })), "{id}");
         }
     }
 

@@ -33,10 +33,7 @@ pub(super) fn capacity(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             }));
         }
         for (also, gone) in cases {
-            let down = format!(
-                "pool {}: with {away} of {members} nodes down{also}",
-                pool.name()
-            );
+            let down = format!("pool {}: with {away} of {members} nodes down{also}", pool.name());
             let crowded = look.crowded_out(&gone).into_iter();
             let crowded = crowded.map(|pod| format!("{}/{}", pod.namespace_name(), pod.name()));
             let crowded: Vec<String> = crowded.collect();
@@ -126,9 +123,7 @@ pub(super) fn evictable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let jobs = doomed_jobs(&facts.pods, facts.all::<BatchJob>());
     if !jobs.is_empty() {
         let jobs = named(&jobs);
-        found.warn([format!(
-            "{jobs}: is a Job without another attempt: it fails for good"
-        )]);
+        found.warn([format!("{jobs}: is a Job without another attempt: it fails for good")]);
         remedy.push_str("; let a Job end first, or have a command of --probes FILE wait for it");
     }
     found.conclude(&remedy)

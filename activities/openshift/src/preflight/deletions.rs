@@ -49,13 +49,8 @@ impl<'a> Deletions<'a> {
             return Self { facts, refusals };
         };
         let budgets = BudgetIndex::new(&facts.budgets, &facts.pods);
-        let pools = facts
-            .pools
-            .iter()
-            .filter(|it| !it.is_required_for_upgrade());
-        let nodes = pools
-            .flat_map(|pool| facts.members(pool))
-            .collect::<Vec<_>>();
+        let pools = facts.pools.iter().filter(|it| !it.is_required_for_upgrade());
+        let nodes = pools.flat_map(|pool| facts.members(pool)).collect::<Vec<_>>();
         for pod in &facts.pods {
             if deletion.namespaces.contains(pod.namespace_name()) {
                 let place = pod.spec.node_name.as_deref();
@@ -100,11 +95,8 @@ impl<'a> Deletions<'a> {
 
     /// A recheck reports no warnings, so it needs only the drains that `evictable` may block on.
     pub(super) fn predict(&self) -> Vec<PredictedDrain> {
-        let mut drains = if self.facts.is_recheck {
-            predict_doubtful(self.facts)
-        } else {
-            predict(self.facts)
-        };
+        let mut drains =
+            if self.facts.is_recheck { predict_doubtful(self.facts) } else { predict(self.facts) };
         for blocker in drains.iter_mut().flat_map(|drain| &mut drain.blockers) {
             let pod = format!("{}/{}", blocker.namespace, blocker.pod);
             if blocker.for_ever && blocker.budget.is_some() && self.covers(&pod) {

@@ -80,13 +80,7 @@ impl<'a> DrainPredictor<'a> {
             .filter(|vm| vm.blocks_drain())
             .map(|vm| (vm.namespace_name(), vm.name()))
             .collect();
-        Self {
-            facts,
-            by_node,
-            budgets,
-            fixed,
-            places: OnceCell::new(),
-        }
+        Self { facts, by_node, budgets, fixed, places: OnceCell::new() }
     }
 
     fn places(&self) -> &ClusterCapacity<'a> {
@@ -145,11 +139,7 @@ impl<'a> DrainPredictor<'a> {
         found.extend(self.without_place(&lacking));
         let stays = |pod: &Pod| self.budgets.hold(pod).is_some_and(|hold| hold.is_lasting());
         let is_lost = |pod: &&&Pod| !self.is_recreated(pod) && !stays(pod);
-        found.extend(
-            pods.iter()
-                .filter(is_lost)
-                .map(|pod| blocker(pod, BlockCause::Bare, false)),
-        );
+        found.extend(pods.iter().filter(is_lost).map(|pod| blocker(pod, BlockCause::Bare, false)));
         found.sort_by(|a, b| {
             (b.for_ever, a.cause, &a.namespace, &a.pod).cmp(&(
                 a.for_ever,
@@ -179,11 +169,8 @@ impl<'a> DrainPredictor<'a> {
     fn held(&self, pod: &Pod) -> Option<Blocker> {
         if let Some(told) = &pod.metadata.deletion_timestamp {
             // The timestamp marks the end of the grace period.
-            let lasts = self
-                .facts
-                .now
-                .since(Timestamp::from_micros(told.0.as_microsecond()))
-                > STUCK;
+            let lasts =
+                self.facts.now.since(Timestamp::from_micros(told.0.as_microsecond())) > STUCK;
             return lasts.then(|| blocker(pod, BlockCause::Terminating, true));
         }
         if is_of_machine(pod) {
@@ -268,24 +255,15 @@ impl<'a> DrainPredictor<'a> {
                 .min(STOP_SECONDS);
             longest = longest.max(stop);
             if let [one] = self.budgets.on(pod).as_slice() {
-                let (round, left) = rounds
-                    .entry((one.namespace_name(), one.name()))
-                    .or_default();
+                let (round, left) = rounds.entry((one.namespace_name(), one.name())).or_default();
                 if *left == 0 {
-                    *left = u64::try_from(one.status.disruptions_allowed)
-                        .unwrap_or(0)
-                        .max(1);
+                    *left = u64::try_from(one.status.disruptions_allowed).unwrap_or(0).max(1);
                     *round += stop + READY_SECONDS;
                 }
                 *left -= 1;
             }
         }
-        rounds
-            .values()
-            .map(|(seconds, _)| *seconds)
-            .chain([longest])
-            .max()
-            .unwrap_or(0)
+        rounds.values().map(|(seconds, _)| *seconds).chain([longest]).max().unwrap_or(0)
     }
 }
 

@@ -42,10 +42,7 @@ impl CheckFamily {
         if ids.contains(&name) {
             Ok(vec![name.to_owned()])
         } else if let Some(why) = super::why_firm(name) {
-            Err(NotAcceptable::Firm {
-                check: name.to_owned(),
-                why,
-            })
+            Err(NotAcceptable::Firm { check: name.to_owned(), why })
         } else {
             Err(NotAcceptable::Unknown {
                 name: name.to_owned(),
@@ -63,15 +60,12 @@ impl CheckFamily {
         passed: &str,
     ) -> PlanFindings {
         let id_of = |line: &String| ids.get(line).map_or(self.row.id, String::as_str);
-        let passed = blockers
-            .is_empty()
-            .then(|| self.check(self.row.id, CheckVerdict::Pass, passed));
-        let blockers = blockers
-            .iter()
-            .map(|line| self.check(id_of(line), CheckVerdict::Block, line));
-        let warnings = warnings
-            .iter()
-            .map(|line| self.check(self.row.id, CheckVerdict::Warn, line));
+        let passed =
+            blockers.is_empty().then(|| self.check(self.row.id, CheckVerdict::Pass, passed));
+        let blockers =
+            blockers.iter().map(|line| self.check(id_of(line), CheckVerdict::Block, line));
+        let warnings =
+            warnings.iter().map(|line| self.check(self.row.id, CheckVerdict::Warn, line));
         PlanFindings::of(passed.into_iter().chain(blockers).chain(warnings).collect())
     }
 

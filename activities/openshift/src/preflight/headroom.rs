@@ -11,10 +11,8 @@ use super::Facts;
 use super::drains::DrainPredictor;
 
 /// A side pool's nodes all have one of these. upstream: side-pool-labels
-const SIDE_LABELS: [&str; 2] = [
-    "node-role.kubernetes.io/infra",
-    "cluster.ocs.openshift.io/openshift-storage",
-];
+const SIDE_LABELS: [&str; 2] =
+    ["node-role.kubernetes.io/infra", "cluster.ocs.openshift.io/openshift-storage"];
 
 /// How the names of the pods begin that keep replicated storage.
 const STORAGE_PODS: [&str; 4] = ["rook-ceph-osd-", "rook-ceph-mon-", "portworx-", "longhorn-"];
@@ -93,9 +91,7 @@ pub(super) fn of_pools(facts: &Facts) -> BTreeMap<String, Headroom> {
         let has_room = |down: &Vec<&str>| look.crowded_out(&[&own[..], down].concat()).is_empty();
         let headroom = Headroom {
             nodes: alone,
-            nodes_beside: beside
-                .iter()
-                .fold(alone, |most, it| most.min(most_beside(it))),
+            nodes_beside: beside.iter().fold(alone, |most, it| most.min(most_beside(it))),
             has_room_beside: beside.iter().all(has_room),
             ..of_workloads(facts, &budgets, &pods)
         };

@@ -15,10 +15,7 @@ use super::{CheckFindings, Facts, Preflight};
 
 impl Facts {
     pub(super) fn snapshot(&self) -> Snapshot {
-        Snapshot {
-            nodes: by_name(self.nodes.iter().cloned()),
-            ..self.snapshot_without_nodes()
-        }
+        Snapshot { nodes: by_name(self.nodes.iter().cloned()), ..self.snapshot_without_nodes() }
     }
 
     pub(super) fn snapshot_without_nodes(&self) -> Snapshot {

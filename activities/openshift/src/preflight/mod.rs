@@ -80,9 +80,7 @@ pub fn judge(facts: &Facts, plan: &Preflight) -> PreflightReport {
     PreflightReport {
         checks: checks.collect(),
         drains: Deletions::new(facts, plan).predict(),
-        headroom: (plan
-            .window_seconds
-            .map_or_default(|_| headroom::of_pools(facts))),
+        headroom: (plan.window_seconds.map_or_default(|_| headroom::of_pools(facts))),
         side_pools: (headroom::side_pools(facts).map(|pool| pool.name().into())).collect(),
         max_unavailable: (facts.pools.iter().map(PoolState::of))
             .map(|pool| (pool.name, pool.max_unavailable))
@@ -185,10 +183,7 @@ impl ClusterActivity for Preflight {
         if self.rolls_changes {
             return "check whether the cluster is ready for the changes".to_owned();
         }
-        format!(
-            "check whether the cluster is ready for the update to {}",
-            self.target
-        )
+        format!("check whether the cluster is ready for the update to {}", self.target)
     }
 
     /// It stands for the pauses that a plan does not list.
@@ -213,10 +208,7 @@ impl ClusterActivity for Preflight {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<PreflightReport, ActivityError> {
-        let own = RunActivities {
-            required: vec![Self::card()],
-            known: Vec::new(),
-        };
+        let own = RunActivities { required: vec![Self::card()], known: Vec::new() };
         self.check(cx, Arc::new(own)).await
     }
 }

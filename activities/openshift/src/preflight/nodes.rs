@@ -64,10 +64,7 @@ pub(super) fn nodes(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             unmanaged(node, plan, &mut found);
         }
     }
-    found.fine.push(format!(
-        "{} ready, none being configured",
-        count(facts.nodes.len(), "node")
-    ));
+    found.fine.push(format!("{} ready, none being configured", count(facts.nodes.len(), "node")));
     let (are_all_healthy, cure) = (unhealthy.is_empty(), cure(&unhealthy));
     // A healthy node gets a warning only if it needs the playbook for RHEL.
     let remedy = if are_all_healthy && !found.blocks() {
@@ -123,9 +120,7 @@ fn add_unhealthy(found: &mut CheckFindings, facts: &Facts, plan: &Preflight) -> 
     unhealthy.retain(|it| it.bearing != Bearing::Passes);
     let reasons = unhealthy.iter().map(|it| it.reason.clone()).collect();
     for mut finding in unhealthy {
-        let name = SubjectKind::Node
-            .name_in(&finding.key.object)
-            .unwrap_or_default();
+        let name = SubjectKind::Node.name_in(&finding.key.object).unwrap_or_default();
         let stops_at_it = |pool| Round::of(&snapshot, pool).would_stop_at(name);
         if left.iter().any(|node| node.name.as_str() == name) {
             finding.bearing = Bearing::Passes;
@@ -150,10 +145,7 @@ fn outdated(node: &Node, plan: &Preflight) -> Option<String> {
     let to = plan.last_hop();
     let least = to.oldest_kubelet();
     (has < least).then(|| {
-        format!(
-            "node {} runs kubelet 1.{has}, but {to} needs at least 1.{least}",
-            node.name()
-        )
+        format!("node {} runs kubelet 1.{has}, but {to} needs at least 1.{least}", node.name())
     })
 }
 
@@ -166,29 +158,15 @@ fn never_chosen(node: &Node, facts: &Facts) -> Option<String> {
     } else {
         return None;
     };
-    Some(format!(
-        "node {} would not be updated: {cause}",
-        node.name()
-    ))
+    Some(format!("node {} would not be updated: {cause}", node.name()))
 }
 
 /// The operator refuses to configure a node that two custom pools select.
 fn torn(node: &Node, facts: &Facts) -> Option<String> {
-    let custom = facts
-        .pools
-        .iter()
-        .filter(|pool| !matches!(pool.name(), "master" | "worker"));
-    let names: Vec<&str> = custom
-        .filter(|pool| pool.selects(node))
-        .map(View::name)
-        .collect();
-    (names.len() > 1).then(|| {
-        format!(
-            "node {} is in several custom pools: {}",
-            node.name(),
-            names.join(", ")
-        )
-    })
+    let custom = facts.pools.iter().filter(|pool| !matches!(pool.name(), "master" | "worker"));
+    let names: Vec<&str> = custom.filter(|pool| pool.selects(node)).map(View::name).collect();
+    (names.len() > 1)
+        .then(|| format!("node {} is in several custom pools: {}", node.name(), names.join(", ")))
 }
 
 /// Nodes with plain RHEL get their packages from the vendor's playbook.
@@ -207,9 +185,8 @@ fn unmanaged(node: &Node, plan: &Preflight, found: &mut CheckFindings) {
             "{runs}, which {ONLY_COREOS} no longer supports: replace it with a CoreOS node"
         )]);
     } else if version.is_some_and(|version| version < (8, 4)) {
-        found.block([format!(
-            "{runs}, which the vendor's playbook refuses: it needs 8.4 or later"
-        )]);
+        found
+            .block([format!("{runs}, which the vendor's playbook refuses: it needs 8.4 or later")]);
     } else {
         found.warn([format!(
             "{runs}: it needs the vendor's playbook, which reboots it a second time"
@@ -229,10 +206,8 @@ pub(super) fn left_rhel_nodes(facts: &Facts, plan: &Preflight) -> Vec<RhelNode> 
 /// `maxUnavailable` (F4).
 pub(super) fn cordons(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    for node in facts
-        .nodes
-        .iter()
-        .filter(|node| node.spec.unschedulable && !node.is_drained_by_operator())
+    for node in
+        facts.nodes.iter().filter(|node| node.spec.unschedulable && !node.is_drained_by_operator())
     {
         let since = node
             .cordoned_at()
@@ -246,10 +221,7 @@ pub(super) fn cordons(facts: &Facts, _: &Preflight) -> CheckOutcome {
     }
     found.warn(facts.pools.iter().filter_map(|pool| eaten(pool, facts)));
     found.fine.push("no node is cordoned".to_owned());
-    let mut workers = facts
-        .pools
-        .iter()
-        .filter(|it| !it.is_required_for_upgrade());
+    let mut workers = facts.pools.iter().filter(|it| !it.is_required_for_upgrade());
     let other_way = if workers.any(|pool| eaten(pool, facts).is_some()) {
         "; with a higher --max-unavailable POOL=N, the other nodes are"
     } else {
@@ -270,10 +242,7 @@ fn who_cordoned(node: &Node) -> Option<&str> {
             .as_ref()
             .is_some_and(|fields| fields.0["f:spec"].get("f:unschedulable").is_some())
     };
-    entries
-        .iter()
-        .filter(cordons)
-        .find_map(|entry| entry.manager.as_deref())
+    entries.iter().filter(cordons).find_map(|entry| entry.manager.as_deref())
 }
 
 /// A pool already at `maxUnavailable` updates no further node.
@@ -316,10 +285,7 @@ mod tests {
         let down = Reason::waiting("node a", "is not ready");
         let degraded = Reason::waiting("node b", "is degraded").remedy("restore the file");
         for (unhealthy, expect) in [
-            (
-                vec![down.clone()],
-                "wait until these nodes are back (`oc describe node`)",
-            ),
+            (vec![down.clone()], "wait until these nodes are back (`oc describe node`)"),
             (vec![degraded.clone()], "for node b: restore the file"),
             (
                 vec![down, degraded],

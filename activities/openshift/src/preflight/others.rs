@@ -13,11 +13,7 @@ use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 pub(super) fn access(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     found.block(
-        facts
-            .denied
-            .all()
-            .iter()
-            .map(|permission| format!("permission missing: {permission}")),
+        facts.denied.all().iter().map(|permission| format!("permission missing: {permission}")),
     );
     found.unread("the permissions of this login", &facts.denied);
     found.fine("every permission that the run needs is granted");
@@ -58,9 +54,8 @@ pub(super) fn lock(facts: &Facts, _: &Preflight) -> CheckOutcome {
                     minute(renewed)
                 )]);
             }
-            None => found.warn([format!(
-                "{holder} holds the lease windlass/windlass and never renewed it"
-            )]),
+            None => found
+                .warn([format!("{holder} holds the lease windlass/windlass and never renewed it")]),
         }
     }
     found.unread("the lease windlass/windlass", &facts.lock);
@@ -93,11 +88,7 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let spec = &facts.version.spec;
     let named = |namespace: &str, name: &str| {
-        if namespace.is_empty() {
-            name.to_owned()
-        } else {
-            format!("{namespace}/{name}")
-        }
+        if namespace.is_empty() { name.to_owned() } else { format!("{namespace}/{name}") }
     };
     let overrides = spec.overrides.iter().filter(|one| one.unmanaged);
     let overrides = overrides.map(|one| {
@@ -109,21 +100,15 @@ pub(super) fn leftovers(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     });
     if plan.rolls_changes
         || !plan.leaves_minor(facts)
-            && facts
-                .minor()
-                .is_some_and(|here| here >= PATCHED_DESPITE_OVERRIDES)
+            && facts.minor().is_some_and(|here| here >= PATCHED_DESPITE_OVERRIDES)
     {
         found.warn(overrides);
     } else {
         found.block(overrides);
     }
-    if spec
-        .desired_update
-        .as_ref()
-        .is_some_and(|update| update.force)
-    {
+    if spec.desired_update.as_ref().is_some_and(|update| update.force) {
         found.warn([
-            "the last update was forced: signature and Upgradeable were not checked".to_owned(),
+            "the last update was forced: signature and Upgradeable were not checked".to_owned()
         ]);
     }
     let of_pools = facts.pools.iter().filter_map(|pool| ours(pool, "pool"));
@@ -155,8 +140,5 @@ fn ours<K: View>(object: &K, kind: &str) -> Option<String> {
     let (key, value) = annotations
         .iter()
         .find(|(key, value)| key.starts_with(OURS) || value.starts_with("windlass/"))?;
-    Some(format!(
-        "{kind} {} still has {key}={value} from an earlier run",
-        object.name()
-    ))
+    Some(format!("{kind} {} still has {key}={value} from an earlier run", object.name()))
 }

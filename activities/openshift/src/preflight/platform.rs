@@ -25,10 +25,8 @@ const PICKUP_LIMIT: Duration = Duration::from_mins(15);
 pub const OLDEST: Minor = Minor::new(4, 12);
 
 /// Removed network plugins, each with the first minor release without it.
-const GONE_PLUGINS: [(&str, Minor); 2] = [
-    ("Kuryr", Minor::new(4, 15)),
-    ("OpenShiftSDN", Minor::new(4, 17)),
-];
+const GONE_PLUGINS: [(&str, Minor); 2] =
+    [("Kuryr", Minor::new(4, 15)), ("OpenShiftSDN", Minor::new(4, 17))];
 
 /// The first minor release without this network plugin, if there is one.
 pub fn first_release_without(plugin: &str) -> Option<Minor> {
@@ -52,10 +50,7 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     for hop in &ways {
         let follows = last.is_none_or(|last| *hop == last || *hop == last.next());
         found.block((!follows).then(|| {
-            format!(
-                "{hop} does not follow {}",
-                last.map_or_default(|last| last.to_string())
-            )
+            format!("{hop} does not follow {}", last.map_or_default(|last| last.to_string()))
         }));
         last = Some(*hop);
     }
@@ -67,10 +62,8 @@ pub(super) fn platform(facts: &Facts, plan: &Preflight) -> CheckOutcome {
                 .to_owned(),
         ]);
     }
-    let plugin = facts
-        .network
-        .seen()
-        .map_or_default(|network| network.status.network_type.as_str());
+    let plugin =
+        facts.network.seen().map_or_default(|network| network.status.network_type.as_str());
     let gone = first_release_without(plugin).filter(|minor| plan.last_hop() >= *minor);
     found.block(gone.map(|minor| {
         format!("network plugin {plugin} is removed in {minor}: migrate to OVNKubernetes first")
@@ -125,9 +118,8 @@ pub(super) fn version(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             found.hold_on(key, line);
         }
     }
-    if let Some(refused) = version
-        .condition("ReleaseAccepted")
-        .filter(|accepted| accepted.status == Status::False)
+    if let Some(refused) =
+        version.condition("ReleaseAccepted").filter(|accepted| accepted.status == Status::False)
     {
         let text = format!(
             "the last requested update was rejected: {}; `oc adm upgrade --clear` withdraws it",
@@ -182,16 +174,8 @@ pub(super) fn acknowledgements(facts: &Facts, plan: &Preflight) -> CheckOutcome 
     let gates = open_gates(&facts.version, &facts.gates, &facts.acks);
     let mut found = CheckFindings::default();
     if plan.leaves_minor(facts) {
-        found.warn(
-            gates
-                .missing
-                .iter()
-                .map(|gate| format!("{}: {}", gate.key, gate.text)),
-        );
-        found.fine(format!(
-            "{} given, none missing for this release",
-            gates.acknowledged.len()
-        ));
+        found.warn(gates.missing.iter().map(|gate| format!("{}: {}", gate.key, gate.text)));
+        found.fine(format!("{} given, none missing for this release", gates.acknowledged.len()));
     } else {
         found.fine("a patch release needs none");
     }
@@ -220,15 +204,11 @@ pub(super) fn operators(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     // No step waits for the operators of other products.
     let snapshot = facts.snapshot_without_nodes();
     for operator in &facts.operators {
-        if snapshot
-            .release_operators()
-            .any(|it| it.name() == operator.name())
-        {
+        if snapshot.release_operators().any(|it| it.name() == operator.name()) {
             continue;
         }
-        let troubles = operator_troubles(operator, facts.now)
-            .into_iter()
-            .map(|trouble| trouble.to_string());
+        let troubles =
+            operator_troubles(operator, facts.now).into_iter().map(|trouble| trouble.to_string());
         if operator.says("Available") == Status::True && operator.says("Degraded") == Status::False
         {
             found.warn(troubles);
@@ -251,9 +231,9 @@ pub(super) fn clock(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     let seconds = facts.clock_skew.as_secs();
     if facts.clock_skew > SKEW_LIMIT {
-        found.worrying.push(format!(
-            "this machine's clock and the cluster's are {seconds} s apart"
-        ));
+        found
+            .worrying
+            .push(format!("this machine's clock and the cluster's are {seconds} s apart"));
     }
     found.fine.push(format!("{seconds} s apart"));
     found.conclude("synchronise this machine's clock: maintenance windows depend on it")

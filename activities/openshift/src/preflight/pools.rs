@@ -59,19 +59,14 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         return paused_control_plane(found, facts);
     }
     let states: Vec<PoolState> = facts.pools.iter().map(PoolState::of).collect();
-    found.block(crate::max_unavailable::refusals(
-        &plan.max_unavailable,
-        &states,
-    ));
+    found.block(crate::max_unavailable::refusals(&plan.max_unavailable, &states));
     let rhel_nodes = super::nodes::left_rhel_nodes(facts, plan);
     let health = plan.health(facts, "pools", &[]);
     for pool in &facts.pools {
         let name = pool.name();
         let key = |symptom| FindingKey::new("pools", SubjectKind::Pool.named(name), symptom);
         let finding = |symptom| health.iter().find(|it| it.key == key(symptom));
-        let by = pool
-            .paused_by()
-            .map_or_default(|(by, since)| format!(", by {by} since {since}"));
+        let by = pool.paused_by().map_or_default(|(by, since)| format!(", by {by} since {since}"));
         // A rollout of changes leaves the pause with its owner, so the next plan shows whose it is.
         let is_left = plan.left_paused.iter().any(|left| left.as_str() == name);
         if pool.spec.paused && pool.is_required_for_upgrade() {
@@ -82,9 +77,7 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             };
             found.hold_on(key("paused"), format!("pool {name} is paused: {why}"));
         } else if pool.spec.paused && is_left_behind(pool, facts) {
-            found.warn([format!(
-                "pool {name} is paused behind the control plane{by}"
-            )]);
+            found.warn([format!("pool {name} is paused behind the control plane{by}")]);
         } else if pool.spec.paused && is_left && !plan.rolls_changes
             || PoolState::of(pool).is_paused_by_us()
         {
@@ -131,13 +124,8 @@ pub(super) fn pools(facts: &Facts, plan: &Preflight) -> CheckOutcome {
                 found.block_on([key("rolling")], moving);
             }
         }
-        let nodes = count(
-            usize::try_from(pool.status.machine_count).unwrap_or_default(),
-            "node",
-        );
-        found
-            .fine
-            .push(format!("pool {name} has {nodes} at {rolled_out}"));
+        let nodes = count(usize::try_from(pool.status.machine_count).unwrap_or_default(), "node");
+        found.fine.push(format!("pool {name} has {nodes} at {rolled_out}"));
     }
     let has_other_warnings = !found.worrying.is_empty();
     found.warn(left_policy(&facts.pools).map(|policy| {
@@ -173,18 +161,12 @@ fn paused_control_plane(mut found: CheckFindings, facts: &Facts) -> CheckOutcome
 /// Whether a pool awaits the second half of an update, so unpausing now would cost an extra reboot.
 fn is_left_behind(pool: &MachineConfigPool, facts: &Facts) -> bool {
     let control_plane = facts.minor().map(Minor::kubernetes);
-    facts
-        .members(pool)
-        .iter()
-        .any(|node| node.kubelet_minor() < control_plane)
+    facts.members(pool).iter().any(|node| node.kubelet_minor() < control_plane)
 }
 
 /// Why the node controller would choose no node of a pool, without a condition that says so.
 fn never_rolls(pool: &MachineConfigPool) -> Option<String> {
-    let is_share = |text: &str| {
-        text.strip_suffix('%')
-            .is_some_and(|it| it.parse::<u32>().is_ok())
-    };
+    let is_share = |text: &str| text.strip_suffix('%').is_some_and(|it| it.parse::<u32>().is_ok());
     let cause = match &pool.spec.max_unavailable {
         _ if pool.status.machine_count == 0 => return None,
         _ if pool.metadata.deletion_timestamp.is_some() => "it is being deleted".to_owned(),
@@ -228,10 +210,7 @@ pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome 
     let mut failed: &[FailedSettings] = &[];
     if plan.last_hop() >= WAITS_SINCE {
         failed = facts.failed_settings.all();
-        found.unread(
-            "KubeletConfigs and ContainerRuntimeConfigs",
-            &facts.failed_settings,
-        );
+        found.unread("KubeletConfigs and ContainerRuntimeConfigs", &facts.failed_settings);
     }
     found.block(facts.pools.iter().flat_map(|pool| obstacles(pool, failed)));
     found.block(facts.outdated_targets.iter().cloned());
@@ -265,20 +244,13 @@ pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome 
     for name in facts.unrendered.seen().into_iter().flatten() {
         let naming = |node: &&Node| node.current_config() == name || node.desired_config() == name;
         let nodes: Vec<&str> = facts.nodes.iter().filter(naming).map(View::name).collect();
-        let whose = if nodes.is_empty() {
-            "a pool".to_owned()
-        } else {
-            named(&nodes)
-        };
+        let whose = if nodes.is_empty() { "a pool".to_owned() } else { named(&nodes) };
         let missing = format!("{name} does not exist");
         found.block_as(&missing, format!("{missing} but is used by {whose}"));
     }
     found.unread("rendered configurations", &facts.unrendered);
     if let Some(worker) = facts.pools.iter().find(|pool| pool.name() == "worker") {
-        let custom = facts
-            .pools
-            .iter()
-            .filter(|pool| !matches!(pool.name(), "master" | "worker"));
+        let custom = facts.pools.iter().filter(|pool| !matches!(pool.name(), "master" | "worker"));
         let same = custom
             .filter(|pool| pool.spec.configuration.source == worker.spec.configuration.source);
         let differing = same.filter(|pool| {
@@ -298,12 +270,7 @@ pub(super) fn rendered_configs(facts: &Facts, plan: &Preflight) -> CheckOutcome 
 
 /// The content hash at the end of a rendered config's name.
 fn contents(pool: &MachineConfigPool) -> &str {
-    pool.spec
-        .configuration
-        .name
-        .rsplit('-')
-        .next()
-        .unwrap_or_default()
+    pool.spec.configuration.name.rsplit('-').next().unwrap_or_default()
 }
 
 /// Which machine and node health checks the run will pause.
@@ -330,9 +297,9 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
         let requests = state.pause_requests.join(", ");
         match check.status.phase.as_str() {
             "Remediating" => found.block([format!("{name} is remediating a node")]),
-            _ if state.is_paused_by_us() => found.warn([format!(
-                "{name} is still paused by an earlier run: {requests}"
-            )]),
+            _ if state.is_paused_by_us() => {
+                found.warn([format!("{name} is still paused by an earlier run: {requests}")])
+            }
             _ if !state.pause_requests.is_empty() => {
                 found.warn([format!("{name} is already paused: {requests}")]);
             }
@@ -343,9 +310,7 @@ pub(super) fn health_checks(facts: &Facts, _: &Preflight) -> CheckOutcome {
         }
     }
     if found.fine.is_empty() {
-        found
-            .fine
-            .push("there is none that needs a pause".to_owned());
+        found.fine.push("there is none that needs a pause".to_owned());
     }
     for check in facts.health_checks.iter().filter(|it| !can_be_paused(it)) {
         if found.worrying.is_empty() && !found.blocks() {
@@ -373,9 +338,7 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             continue;
         };
         if is_short_lived_and_on_time(signer, facts.now) {
-            found.fine(format!(
-                "signer {name} is the installer's, and is replaced by itself"
-            ));
+            found.fine(format!("signer {name} is the installer's, and is replaced by itself"));
             continue;
         }
         let at = Timestamp::from(ends);
@@ -391,10 +354,9 @@ pub(super) fn certificates(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             days if name == MONTHLY => {
                 found.warn((days < MARGIN_DAYS).then(|| format!("{text}; its renewal is overdue")));
             }
-            days if days < needed => found.block([format!(
-                "{text}; pools may stay paused for {} days",
-                plan.pause_days
-            )]),
+            days if days < needed => {
+                found.block([format!("{text}; pools may stay paused for {} days", plan.pause_days)])
+            }
             days if days < NOTEWORTHY_DAYS => found.warn([text]),
             _ => {}
         }

@@ -17,18 +17,13 @@ const VOTERS: usize = 3;
 /// Every control-plane node is a voting member of etcd (F32).
 pub(super) fn etcd(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    let conditions = facts
-        .etcd
-        .seen()
-        .map_or_default(|etcd| etcd.status.conditions.as_slice());
+    let conditions = facts.etcd.seen().map_or_default(|etcd| etcd.status.conditions.as_slice());
     for (kind, good) in [
         ("EtcdMembersAvailable", Status::True),
         ("EtcdMembersDegraded", Status::False),
         ("EtcdMembersProgressing", Status::False),
     ] {
-        let wrong = conditions
-            .iter()
-            .find(|one| one.kind == kind && one.status != good);
+        let wrong = conditions.iter().find(|one| one.kind == kind && one.status != good);
         found.block(wrong.map(describe_etcd_condition));
     }
     let control_plane = facts
@@ -55,10 +50,7 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> CheckOutcome {
             1 => "etcd has one member: the API is down while it reboots".to_owned(),
             _ => format!("etcd has {members} voting members"),
         });
-    } else if conditions
-        .iter()
-        .any(|one| one.kind == "EtcdMembersAvailable")
-    {
+    } else if conditions.iter().any(|one| one.kind == "EtcdMembersAvailable") {
         found.fine("all members of etcd are available");
     }
     found.warn(reboots_together(facts, control_plane));
@@ -79,12 +71,7 @@ pub(super) fn etcd(facts: &Facts, _: &Preflight) -> CheckOutcome {
 }
 
 pub(super) fn describe_etcd_condition(condition: &Condition) -> String {
-    format!(
-        "etcd reports {}={:?}: {}",
-        condition.kind,
-        condition.status,
-        condition.explanation()
-    )
+    format!("etcd reports {}={:?}: {}", condition.kind, condition.status, condition.explanation())
 }
 
 /// The vendor warns against it: only the guards' PDB then keeps the quorum.
@@ -189,16 +176,11 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> CheckOutcome {
             .iter()
             .filter(|host| !host.spec.bmc.address.is_empty())
             .map(|host| {
-                host.spec
-                    .consumer_ref
-                    .as_ref()
-                    .map_or(host.name(), |machine| machine.name.as_str())
+                host.spec.consumer_ref.as_ref().map_or(host.name(), |machine| machine.name.as_str())
             })
             .collect();
         let machine = |node: &Node| {
-            let named = node
-                .annotation("machine.openshift.io/machine")
-                .unwrap_or_default();
+            let named = node.annotation("machine.openshift.io/machine").unwrap_or_default();
             named
                 .rsplit_once('/')
                 .map_or_else(|| node.name().to_owned(), |(_, machine)| machine.to_owned())
@@ -210,10 +192,7 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> CheckOutcome {
             .map(View::name)
             .collect();
         if !lost.is_empty() {
-            found.warn([format!(
-                "no management address (BMC) is known for {}",
-                named(&lost)
-            )]);
+            found.warn([format!("no management address (BMC) is known for {}", named(&lost))]);
         }
         found.fine(format!(
             "{}, each with a management address (BMC)",
@@ -224,10 +203,8 @@ pub(super) fn out_of_band(facts: &Facts, _: &Preflight) -> CheckOutcome {
     }
     found.unread("the platform", &facts.platform);
     if found.fine.is_empty() && found.unchecked.is_empty() {
-        found.unknown(
-            "the platform is unknown",
-            "make sure that you can reach the nodes' consoles",
-        );
+        found
+            .unknown("the platform is unknown", "make sure that you can reach the nodes' consoles");
     }
     found.conclude("have the console addresses and logins ready before the window")
 }

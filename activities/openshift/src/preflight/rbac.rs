@@ -28,11 +28,8 @@ pub(super) const REQUIRED_READS: &[Permission] = &[
 ];
 
 /// What the checks of any run that drains nodes need. The updates require it.
-const DRAIN_READS: &[Permission] = &[
-    on("list", "", "pods"),
-    on("list", "policy", "poddisruptionbudgets"),
-    LIST_HEALTH_CHECKS,
-];
+const DRAIN_READS: &[Permission] =
+    &[on("list", "", "pods"), on("list", "policy", "poddisruptionbudgets"), LIST_HEALTH_CHECKS];
 
 /// Optional preflight reads, like the next two lists. A check without its input reports the missing
 /// permission.
@@ -74,10 +71,7 @@ const ADMISSION: &str = "admissionregistration.k8s.io";
 
 /// The permissions for the kinds that these rows list.
 pub(super) fn of_lists<'a>(rows: impl IntoIterator<Item = &'a CheckRow>) -> Vec<Permission> {
-    listings(rows, false)
-        .iter()
-        .map(Listing::permission)
-        .collect()
+    listings(rows, false).iter().map(Listing::permission).collect()
 }
 
 /// For `shared::before_reboots`.
@@ -110,13 +104,8 @@ impl RunActivities {
             self.known.iter().filter(is_named).collect()
         };
         let permissions = cards.into_iter().flat_map(Card::permissions);
-        let mut optional = [
-            OPTIONAL_READS,
-            REBOOT_READS,
-            WEBHOOK_READS,
-            &of_lists(CHECKS),
-        ]
-        .concat();
+        let mut optional =
+            [OPTIONAL_READS, REBOOT_READS, WEBHOOK_READS, &of_lists(CHECKS)].concat();
         optional.retain(|permission| !REQUIRED_READS.contains(permission));
         permissions
             .filter(|permission| !optional.contains(permission) && !permission.is_on_secrets())

@@ -246,9 +246,7 @@ fn threat(
             }
             let is_change = path.first() == Some(&"spec") && value.as_ref() != Some(present);
             let sign = signs::suspect(meta, &path).filter(|_| is_change)?;
-            Some(Threat::Suspected(format!(
-                "{subject} is {sign}, which probably restores {field}"
-            )))
+            Some(Threat::Suspected(format!("{subject} is {sign}, which probably restores {field}")))
         }
     }
 }

@@ -21,9 +21,8 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     }
     let version = &facts.version;
     let last = plan.last_hop();
-    if let Some(refused) = version
-        .condition("RetrievedUpdates")
-        .filter(|one| one.status == Status::False)
+    if let Some(refused) =
+        version.condition("RetrievedUpdates").filter(|one| one.status == Status::False)
     {
         found.warn([format!(
             "updates can't be retrieved ({}): {}",
@@ -33,11 +32,8 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     }
     let channels = &version.status.desired.channels;
     let ending = format!("-{last}");
-    let leading: Vec<&str> = channels
-        .iter()
-        .map(String::as_str)
-        .filter(|channel| channel.ends_with(&ending))
-        .collect();
+    let leading: Vec<&str> =
+        channels.iter().map(String::as_str).filter(|channel| channel.ends_with(&ending)).collect();
     if !channels.is_empty() && leading.is_empty() && plan.releases.is_empty() {
         found.block([format!(
             "{} is not in any channel of {last}; update paths from older releases appear 45 to 90 \
@@ -45,19 +41,13 @@ pub(super) fn path(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             version.status.desired.version
         )]);
     }
-    let pinned: Vec<String> = plan
-        .releases
-        .iter()
-        .map(|release| release.version.to_string())
-        .collect();
+    let pinned: Vec<String> =
+        plan.releases.iter().map(|release| release.version.to_string()).collect();
     if !pinned.is_empty() {
         found.fine(format!("pinned releases: {}", pinned.join(", ")));
     }
     if !leading.is_empty() {
-        found.fine(format!(
-            "channels that have the target: {}",
-            leading.join(", ")
-        ));
+        found.fine(format!("channels that have the target: {}", leading.join(", ")));
     } else if channels.is_empty() && pinned.is_empty() {
         let channel = &version.spec.channel;
         found.unknown(
@@ -81,9 +71,7 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let conditional = &facts.version.status.conditional_updates;
     for hop in plan.minors() {
         let of_hop = |version: &str| {
-            version
-                .parse::<Version>()
-                .is_ok_and(|version| Minor::of(&version) == hop)
+            version.parse::<Version>().is_ok_and(|version| Minor::of(&version) == hop)
         };
         let pinned = plan
             .releases
@@ -93,26 +81,14 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         let about: Vec<&ConditionalUpdate> = conditional
             .iter()
             .filter(|update| of_hop(&update.release.version))
-            .filter(|update| {
-                pinned
-                    .as_ref()
-                    .is_none_or(|pinned| update.release.version == *pinned)
-            })
+            .filter(|update| pinned.as_ref().is_none_or(|pinned| update.release.version == *pinned))
             .collect();
-        let free = facts
-            .version
-            .recommended()
-            .filter(|release| of_hop(&release.version));
+        let free = facts.version.recommended().filter(|release| of_hop(&release.version));
         let free = free
-            .filter(|release| {
-                pinned
-                    .as_ref()
-                    .is_none_or(|pinned| release.version == *pinned)
-            })
+            .filter(|release| pinned.as_ref().is_none_or(|pinned| release.version == *pinned))
             .count();
-        let Some(newest) = about
-            .iter()
-            .max_by_key(|update| update.release.version.parse::<Version>().ok())
+        let Some(newest) =
+            about.iter().max_by_key(|update| update.release.version.parse::<Version>().ok())
         else {
             let retrieved = facts.version.says("RetrievedUpdates");
             if free > 0 {
@@ -145,10 +121,7 @@ pub(super) fn risks(facts: &Facts, plan: &Preflight) -> CheckOutcome {
 
 impl CheckFindings {
     fn judge_risks(&mut self, update: &ConditionalUpdate, plan: &Preflight) {
-        let detail = update
-            .conditions
-            .iter()
-            .find(|condition| condition.kind == "Recommended");
+        let detail = update.conditions.iter().find(|condition| condition.kind == "Recommended");
         let recommended = detail.map(|condition| condition.status);
         let state = match recommended {
             Some(Status::False) => "applies",
@@ -210,10 +183,7 @@ pub(super) fn installed_operators(facts: &Facts, plan: &Preflight) -> CheckOutco
     }
     found.unread("installed operators", &facts.installed);
     if found.fine.is_empty() {
-        found.fine(format!(
-            "{} installed, none with an upper limit",
-            facts.installed.all().len()
-        ));
+        found.fine(format!("{} installed, none with an upper limit", facts.installed.all().len()));
     }
     found.conclude(
         "update these operators (`oc get subscriptions.operators.coreos.com -A`); those for a later \
@@ -251,11 +221,7 @@ pub(super) fn credentials(facts: &Facts, plan: &Preflight) -> CheckOutcome {
 impl CheckFindings {
     /// Once prepared for a hop, the annotation must be set again for the next.
     fn prepared(&mut self, state: &CredentialsState, plan: &Preflight) {
-        let minors: Vec<Minor> = plan
-            .minors()
-            .into_iter()
-            .filter(|hop| *hop > state.at)
-            .collect();
+        let minors: Vec<Minor> = plan.minors().into_iter().filter(|hop| *hop > state.at).collect();
         let Some(first) = minors.first() else { return };
         match state.upgradeable_to.as_deref().map(|to| (to, minor_in(to))) {
             None => self.warn([format!(
@@ -297,9 +263,8 @@ pub(super) fn images(facts: &Facts, plan: &Preflight) -> CheckOutcome {
             .allocatable
             .get("ephemeral-storage")
             .and_then(windlass_cluster::views::Quantity::milli);
-        if let Some(bytes) = disk
-            .map(|milli| milli / 1000)
-            .filter(|bytes| *bytes < DISK_GIBIBYTES << 30)
+        if let Some(bytes) =
+            disk.map(|milli| milli / 1000).filter(|bytes| *bytes < DISK_GIBIBYTES << 30)
         {
             found.warn([format!(
                 "node {} has only {} GiB of disk for images and pods",

@@ -34,18 +34,14 @@ pub struct PreflightReport {
 impl PreflightReport {
     /// The checks that block the update.
     pub fn blockers(&self) -> impl Iterator<Item = &Check> {
-        self.checks
-            .iter()
-            .filter(|check| check.verdict == CheckVerdict::Block)
+        self.checks.iter().filter(|check| check.verdict == CheckVerdict::Block)
     }
 
     /// What `--accept-check` has accepted. Of findings that name an object, no later ones.
     pub fn accepted_findings(&self) -> AcceptedFindings {
         let accepted = self.checks.iter().filter(|check| check.accepted.is_some());
         let findings = accepted.flat_map(|check| &check.blocks_on);
-        findings
-            .map(|finding| finding.key.as_accepted_check())
-            .collect()
+        findings.map(|finding| finding.key.as_accepted_check()).collect()
     }
 
     /// The checks that warned or could not run.
@@ -61,10 +57,7 @@ impl PreflightReport {
         if blockers.is_empty() {
             Ok(())
         } else {
-            Err(ActivityError::permanent(
-                "preflight-blocked",
-                blockers.join(" | "),
-            ))
+            Err(ActivityError::permanent("preflight-blocked", blockers.join(" | ")))
         }
     }
 }
@@ -147,10 +140,8 @@ impl CheckFindings {
 
     /// Blocks on a finding that would hold the run, and so can't be accepted.
     pub fn hold_on(&mut self, key: FindingKey, line: String) {
-        self.blocks_on.push(BlockingFinding {
-            is_firm: true,
-            ..BlockingFinding::new(key, line.clone())
-        });
+        self.blocks_on
+            .push(BlockingFinding { is_firm: true, ..BlockingFinding::new(key, line.clone()) });
         self.blocking.push(line);
     }
 
@@ -177,8 +168,7 @@ impl CheckFindings {
     /// Records a failed read and its reason.
     pub fn unread<T>(&mut self, what: &str, read: &OptionalRead<T>) {
         self.is_unread |= read.unreadable().is_some();
-        self.unchecked
-            .extend(read.unreadable().map(|why| format!("{what} {why}")));
+        self.unchecked.extend(read.unreadable().map(|why| format!("{what} {why}")));
     }
 
     /// Records something the cluster cannot report, and how to check it.
@@ -195,22 +185,17 @@ impl CheckFindings {
     /// The most severe findings decide the verdict. Passing evidence is shown only if there are no
     /// others.
     pub fn conclude(self, remedy: &str) -> CheckOutcome {
-        let verdict = match (
-            self.blocking.is_empty(),
-            self.worrying.is_empty(),
-            self.unchecked.is_empty(),
-        ) {
-            (false, _, _) => CheckVerdict::Block,
-            (true, false, _) => CheckVerdict::Warn,
-            (true, true, false) => CheckVerdict::NotChecked,
-            (true, true, true) => CheckVerdict::Pass,
-        };
+        let verdict =
+            match (self.blocking.is_empty(), self.worrying.is_empty(), self.unchecked.is_empty()) {
+                (false, _, _) => CheckVerdict::Block,
+                (true, false, _) => CheckVerdict::Warn,
+                (true, true, false) => CheckVerdict::NotChecked,
+                (true, true, true) => CheckVerdict::Pass,
+            };
         let evidence = match verdict {
             CheckVerdict::Pass => self.fine,
             CheckVerdict::NotChecked | CheckVerdict::Warn | CheckVerdict::Block => {
-                [self.blocking, self.worrying, self.unchecked]
-                    .map(shortened)
-                    .concat()
+                [self.blocking, self.worrying, self.unchecked].map(shortened).concat()
             }
         };
         let remedy = match verdict {

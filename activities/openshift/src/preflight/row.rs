@@ -73,10 +73,7 @@ pub(super) fn listings<'a>(
     is_recheck: bool,
 ) -> Vec<Listing> {
     let mut all = Vec::new();
-    for row in rows
-        .into_iter()
-        .filter(|row| !is_recheck || row.is_rechecked(true))
-    {
+    for row in rows.into_iter().filter(|row| !is_recheck || row.is_rechecked(true)) {
         for mut listing in row.lists.into_iter().flatten() {
             listing.is_firm = row.guards_data || row.why_firm().is_some();
             all.push(listing);
@@ -117,26 +114,17 @@ impl CheckRow {
     /// `why` says what would happen if a run ignored the check.
     #[must_use]
     pub const fn firm(self, why: &'static str) -> Self {
-        Self {
-            firmness: Firmness::Firm(why),
-            ..self
-        }
+        Self { firmness: Firmness::Firm(why), ..self }
     }
 
     /// Only some of its findings can be accepted. A recheck insists on its lists, as for a firm row.
     pub(super) const fn guards_data(self) -> Self {
-        Self {
-            guards_data: true,
-            ..self
-        }
+        Self { guards_data: true, ..self }
     }
 
     #[must_use]
     pub const fn only_warns(self) -> Self {
-        Self {
-            firmness: Firmness::OnlyWarns,
-            ..self
-        }
+        Self { firmness: Firmness::OnlyWarns, ..self }
     }
 
     #[must_use]
@@ -155,10 +143,7 @@ impl CheckRow {
     }
 
     pub(super) const fn calls(self, function: CheckFn) -> Self {
-        Self {
-            function: Some(function),
-            ..self
-        }
+        Self { function: Some(function), ..self }
     }
 
     /// Leaves the check out of the report unless `applies` holds.
@@ -255,12 +240,7 @@ impl CheckRow {
         if let Some((_, why)) = unread {
             outcome.mark_unread(why);
         }
-        for why in self
-            .lists
-            .iter()
-            .flatten()
-            .filter_map(|it| it.failure(facts))
-        {
+        for why in self.lists.iter().flatten().filter_map(|it| it.failure(facts)) {
             outcome.mark_unread(why);
         }
         Some(outcome)

@@ -6,11 +6,7 @@ use super::{CheckFindings, CheckOutcome, Facts, Preflight};
 pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
     if facts.are_drained() {
-        let single = facts
-            .replicas
-            .all()
-            .iter()
-            .filter(|component| component.wished == 1);
+        let single = facts.replicas.all().iter().filter(|component| component.wished == 1);
         found.warn(single.map(|one| {
             format!(
                 "{}/{} has a single replica: it is down while its node drains",
@@ -24,12 +20,7 @@ pub(super) fn single_replicas(facts: &Facts, _: &Preflight) -> CheckOutcome {
         _ if !facts.are_drained() => "one control-plane node: no node is drained".to_owned(),
         _ => format!(
             "each of these workloads has several replicas: {}",
-            facts
-                .replicas
-                .all()
-                .iter()
-                .filter(|it| it.wished > 1)
-                .count()
+            facts.replicas.all().iter().filter(|it| it.wished > 1).count()
         ),
     });
     found.conclude("add a second replica, or announce the downtime")

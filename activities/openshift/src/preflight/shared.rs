@@ -30,19 +30,13 @@ fn run_checks<'a>(
     hops: &[Minor],
 ) -> Vec<Check> {
     let plan = plan_through(facts, hops);
-    rows.into_iter()
-        .filter_map(|row| row.run(facts, &plan))
-        .collect()
+    rows.into_iter().filter_map(|row| row.run(facts, &plan)).collect()
 }
 
 fn plan_through(facts: &Facts, hops: &[Minor]) -> Preflight {
     let here = facts.minor().unwrap_or(Minor::new(4, 0));
     let mut plan = Preflight::new(hops.last().copied().unwrap_or(here), 0);
-    plan.hops = if hops.is_empty() {
-        vec![here]
-    } else {
-        hops.to_vec()
-    };
+    plan.hops = if hops.is_empty() { vec![here] } else { hops.to_vec() };
     plan
 }
 
@@ -62,10 +56,7 @@ pub async fn before_reboots(
             check.verdict = check.verdict.min(CheckVerdict::Warn);
         }
     }
-    Ok(PlanFindings {
-        headroom: headroom::of_pools(&facts),
-        ..PlanFindings::of(checks)
-    })
+    Ok(PlanFindings { headroom: headroom::of_pools(&facts), ..PlanFindings::of(checks) })
 }
 
 /// The same in an open run, for a step that `drains` all nodes or none.
@@ -98,11 +89,7 @@ async fn read_for_recheck(cx: &ActivityContext<Cluster>) -> Result<Facts, Activi
 pub(super) fn judge_drains(facts: &Facts, steps: Vec<(&str, BTreeSet<&str>)>) -> RecheckFindings {
     let steps: Vec<StepScope<'_>> = steps
         .into_iter()
-        .map(|(name, drained)| StepScope {
-            name,
-            is_hop: false,
-            drained,
-        })
+        .map(|(name, drained)| StepScope { name, is_hop: false, drained })
         .collect();
     let mut found = RecheckFindings::default();
     let rows = table::of_scopes(BEFORE_REBOOTS);
@@ -122,9 +109,7 @@ pub async fn etcd_troubles(
     nodes: Vec<Node>,
     is_expected: impl Fn(&Condition) -> bool,
 ) -> Result<Vec<String>, ActivityError> {
-    let endpoints = cluster
-        .must_get(Some("openshift-etcd"), "etcd-endpoints")
-        .await?;
+    let endpoints = cluster.must_get(Some("openshift-etcd"), "etcd-endpoints").await?;
     let operator: EtcdOperator = cluster.must_get(None, "cluster").await?;
     let expected: Vec<String> = operator
         .status
@@ -183,9 +168,6 @@ pub async fn before_new_pods(
 
 /// For any run: it may have windows.
 pub fn clock(cluster: &Cluster) -> Vec<Check> {
-    let facts = Facts {
-        clock_skew: cluster.clock_skew(),
-        ..Facts::default()
-    };
+    let facts = Facts { clock_skew: cluster.clock_skew(), ..Facts::default() };
     run_checks(&[table::CLOCK], &facts, &[])
 }

@@ -33,20 +33,14 @@ impl<'a> StepScope<'a> {
                 drained.extend(nodes_to_drain(facts, pool, has_hop));
             }
         }
-        Self {
-            name,
-            is_hop: is_hop(next),
-            drained,
-        }
+        Self { name, is_hop: is_hop(next), drained }
     }
 
     /// At a start, a check only warns of what stops no step.
     pub(super) fn narrow(&self, row: &CheckRow, check: &mut Check) {
         let applies = self.is_hop || !matches!(row.repetition, Repetition::BeforeHops(_));
         let had_findings = !check.blocks_on.is_empty();
-        check
-            .blocks_on
-            .retain(|it| applies && it.concerns(&self.drained));
+        check.blocks_on.retain(|it| applies && it.concerns(&self.drained));
         if had_findings && check.blocks_on.is_empty() {
             check.verdict = CheckVerdict::Warn;
         }
@@ -63,9 +57,7 @@ fn nodes_to_drain<'a>(facts: &'a Facts, pool: &MachineConfigPool, has_hop: bool)
     let is_behind = |node: &&Node| {
         has_hop
             || node.current_config() != pool.spec.configuration.name
-            || rhel_nodes
-                .iter()
-                .any(|it| it.is_behind && it.name.as_str() == node.name())
+            || rhel_nodes.iter().any(|it| it.is_behind && it.name.as_str() == node.name())
     };
     let members = facts.members(pool).into_iter();
     members.filter(is_behind).map(View::name).collect()
@@ -78,14 +70,9 @@ pub(super) fn without_hop<'a>(facts: &'a Facts, plan: &Preflight) -> Option<Step
         return None;
     }
     let pools = facts.pools.iter();
-    let drained: BTreeSet<&str> = pools
-        .flat_map(|pool| nodes_to_drain(facts, pool, false))
-        .collect();
-    (!drained.is_empty()).then_some(StepScope {
-        name: "pools",
-        is_hop: false,
-        drained,
-    })
+    let drained: BTreeSet<&str> =
+        pools.flat_map(|pool| nodes_to_drain(facts, pool, false)).collect();
+    (!drained.is_empty()).then_some(StepScope { name: "pools", is_hop: false, drained })
 }
 
 impl Preflight {

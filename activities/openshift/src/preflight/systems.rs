@@ -14,9 +14,7 @@ pub(super) fn os_images(facts: &Facts, plan: &Preflight) -> CheckOutcome {
              through the update",
             own.pool,
             own.image,
-            config.map_or("a MachineConfig".to_owned(), |name| {
-                format!("MachineConfig {name}")
-            })
+            config.map_or("a MachineConfig".to_owned(), |name| { format!("MachineConfig {name}") })
         )
     });
     if plan.leaves_minor(facts) {

@@ -193,27 +193,21 @@ pub const CHECKS: &[CheckRow] = &[
         .also_before(Reboots),
 ];
 
-pub const ACCESS: CheckRow = CheckRow::new(
-    "P02",
-    "access",
-    "this login has the permissions that the run needs",
-)
-.calls(others::access)
-.needs(&[Fact::Permissions])
-.firm("the run would stop half-way, at the first step that lacks a permission");
+pub const ACCESS: CheckRow =
+    CheckRow::new("P02", "access", "this login has the permissions that the run needs")
+        .calls(others::access)
+        .needs(&[Fact::Permissions])
+        .firm("the run would stop half-way, at the first step that lacks a permission");
 
 /// [`ACCESS`], as a plan makes it from the roles of its workflow.
 pub const ROLE_ACCESS: CheckRow = ACCESS.titled("this login has the permissions");
 
-pub const CLOCK: CheckRow = CheckRow::new(
-    "P03",
-    "clock",
-    "this machine's clock and the cluster's agree",
-)
-.calls(platform::clock)
-.needs(&[Fact::ClockSkew])
-.also_before(Reboots)
-.only_warns();
+pub const CLOCK: CheckRow =
+    CheckRow::new("P03", "clock", "this machine's clock and the cluster's agree")
+        .calls(platform::clock)
+        .needs(&[Fact::ClockSkew])
+        .also_before(Reboots)
+        .only_warns();
 
 pub const WINDOW: CheckRow = CheckRow::new("P28", "window", "each step fits a maintenance window")
     .calls(time::window)
@@ -237,31 +231,22 @@ pub const ALERTS: CheckRow = CheckRow::new("P19", "alerts", "no critical alert i
     .needs(&[Fact::Alerts]);
 
 /// The activity `find-mirrored` makes it.
-pub const MIRROR: CheckRow = CheckRow::new(
-    "P20",
-    "mirror",
-    "the mirror has every image of the releases",
-)
-.repeated(ByOwnStep(ASKS_MIRROR))
-.needs(&[Fact::Mirror]);
+pub const MIRROR: CheckRow =
+    CheckRow::new("P20", "mirror", "the mirror has every image of the releases")
+        .repeated(ByOwnStep(ASKS_MIRROR))
+        .needs(&[Fact::Mirror]);
 
 /// The activity `find-mirrored` makes it.
-pub const RELEASE_SIGNATURE: CheckRow = CheckRow::new(
-    "P20",
-    "release-signature",
-    "the cluster can verify the releases",
-)
-.repeated(ByOwnStep(ASKS_MIRROR))
-.needs(&[Fact::Signatures]);
+pub const RELEASE_SIGNATURE: CheckRow =
+    CheckRow::new("P20", "release-signature", "the cluster can verify the releases")
+        .repeated(ByOwnStep(ASKS_MIRROR))
+        .needs(&[Fact::Signatures]);
 
 /// The plan of every workflow makes it, from its own writes.
-pub const RECONCILERS: CheckRow = CheckRow::new(
-    "P29",
-    "reconcilers",
-    "no controller (GitOps) reverts the run's changes",
-)
-.reads(&[Fact::Pools, Fact::HealthChecks, Fact::FieldOwners])
-.lists::<NodeHealthCheck>();
+pub const RECONCILERS: CheckRow =
+    CheckRow::new("P29", "reconcilers", "no controller (GitOps) reverts the run's changes")
+        .reads(&[Fact::Pools, Fact::HealthChecks, Fact::FieldOwners])
+        .lists::<NodeHealthCheck>();
 
 pub const STORAGE: CheckRow =
     CheckRow::new("P30", "storage", "storage survives the reboot of a node")
@@ -272,15 +257,12 @@ pub const STORAGE: CheckRow =
         .also_before(Drains)
         .guards_data();
 
-pub const WEBHOOKS: CheckRow = CheckRow::new(
-    "P31",
-    "webhooks",
-    "webhooks with failurePolicy Fail stay up while nodes reboot",
-)
-.calls(webhooks::webhooks)
-.reads(&[Fact::Webhooks, Fact::Pods, Fact::Nodes])
-.lists_sparingly::<Service>(|facts| !facts.webhooks.all().is_empty())
-.also_before(Drains);
+pub const WEBHOOKS: CheckRow =
+    CheckRow::new("P31", "webhooks", "webhooks with failurePolicy Fail stay up while nodes reboot")
+        .calls(webhooks::webhooks)
+        .reads(&[Fact::Webhooks, Fact::Pods, Fact::Nodes])
+        .lists_sparingly::<Service>(|facts| !facts.webhooks.all().is_empty())
+        .also_before(Drains);
 
 pub(super) fn of_scopes(scopes: &[CheckScope]) -> impl Iterator<Item = &'static CheckRow> {
     CHECKS.iter().filter(|row| scopes.contains(&row.scope))

@@ -38,9 +38,7 @@ pub(super) fn hosted_clusters(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         let stalled = update.take_if(|(_, age)| *age >= LONGEST_UPDATE);
         let namespace = name.control_plane_namespace();
         let pods = facts.pods.iter();
-        let pods: Vec<&Pod> = pods
-            .filter(|pod| pod.namespace_name() == namespace)
-            .collect();
+        let pods: Vec<&Pod> = pods.filter(|pod| pod.namespace_name() == namespace).collect();
         for (symptom, what, placed) in [
             ("single-replica", single_replica(hosted, facts), Some(&pods)),
             ("etcd-short", etcd_shortage(hosted, &facts.pods), None),
@@ -90,10 +88,7 @@ fn shared_node(members: &[&Pod]) -> Option<String> {
         }
     }
     let (node, pods) = by_node.into_iter().find(|(_, pods)| pods.len() > 1)?;
-    Some(format!(
-        "has {} on node {node}: its quorum depends on that node",
-        pods.join(" and ")
-    ))
+    Some(format!("has {} on node {node}: its quorum depends on that node", pods.join(" and ")))
 }
 
 /// A pool that drains several nodes at once, two of which hold members.
@@ -105,10 +100,7 @@ fn shared_wave(members: &[&Pod], facts: &Facts) -> Option<String> {
             let is_there = |pod: &&Pod| pod.spec.node_name.as_deref() == Some(name);
             members.iter().any(is_there)
         };
-        let holders = nodes
-            .iter()
-            .filter(|node| holds_member(node.name()))
-            .count();
+        let holders = nodes.iter().filter(|node| holds_member(node.name())).count();
         (at_once > 1 && holders > 1).then(|| {
             format!(
                 "has etcd members on {holders} nodes of pool {}, which drains {at_once} at a \
@@ -123,11 +115,7 @@ fn shared_wave(members: &[&Pod], facts: &Facts) -> Option<String> {
 fn updating(hosted: &HostedCluster, now: Timestamp) -> Option<(String, Duration)> {
     let head = hosted.status.version.history.first()?;
     let age = now.since(head.started_time?.into());
-    let what = format!(
-        "is being updated to {}, for {}",
-        head.version,
-        span(age.as_secs())
-    );
+    let what = format!("is being updated to {}, for {}", head.version, span(age.as_secs()));
     (head.state == HistoryState::Partial).then_some((what, age))
 }
 

@@ -66,16 +66,8 @@ fn facts() -> Facts {
             .values()
             .map(|object| Arc::unwrap_or_clone(object.clone()))
             .collect(),
-        pools: snapshot
-            .pools
-            .values()
-            .map(|object| Arc::unwrap_or_clone(object.clone()))
-            .collect(),
-        nodes: snapshot
-            .nodes
-            .values()
-            .map(|object| Arc::unwrap_or_clone(object.clone()))
-            .collect(),
+        pools: snapshot.pools.values().map(|object| Arc::unwrap_or_clone(object.clone())).collect(),
+        nodes: snapshot.nodes.values().map(|object| Arc::unwrap_or_clone(object.clone())).collect(),
         ..without_objects()
     };
     facts.set::<ApiRequestCount>(json!([]));
@@ -118,11 +110,7 @@ pub(super) fn look(id: &str, edit: impl FnOnce(&mut Facts, &mut Preflight), expe
     edit(&mut facts, &mut plan);
     let report = judge(&facts, &plan);
     let check = report.checks.iter().find(|check| check.id == id).unwrap();
-    assert_eq!(
-        format!("{}: {}", check.verdict, check.evidence.join("; ")),
-        expect,
-        "{id}"
-    );
+    assert_eq!(format!("{}: {}", check.verdict, check.evidence.join("; ")), expect, "{id}");
     assert_eq!(check.remedy.is_some(), check.verdict != CheckVerdict::Pass);
     let remedy = check.remedy.as_deref().unwrap_or_default();
     let waives = remedy.contains(&format!("--accept-check {}", check.id));
@@ -142,14 +130,7 @@ fn check(edit: impl FnOnce(&mut Facts), expect: &[&str]) {
         .iter()
         .filter(|check| check.verdict > CheckVerdict::NotChecked && check.id != "backup");
     let shown: Vec<String> = loud
-        .map(|check| {
-            format!(
-                "{} {}: {}",
-                check.verdict,
-                check.id,
-                check.evidence.join("; ")
-            )
-        })
+        .map(|check| format!("{} {}: {}", check.verdict, check.id, check.evidence.join("; ")))
         .collect();
     assert_eq!(shown, expect);
     assert_eq!(
@@ -166,33 +147,19 @@ fn a_healthy_cluster_passes() {
 #[test]
 fn unverifiable_items_are_not_checked_and_never_pass() {
     let report = judge(&facts(), &Preflight::new("4.18".parse().unwrap(), 14));
-    let open: Vec<String> = report
-        .warnings()
-        .map(|check| format!("{} {}", check.verdict, check.id))
-        .collect();
+    let open: Vec<String> =
+        report.warnings().map(|check| format!("{} {}", check.verdict, check.id)).collect();
     assert_eq!(
         open,
-        [
-            "not checked etcd",
-            "warn backup",
-            "not checked alerts",
-            "not checked out-of-band"
-        ]
+        ["not checked etcd", "warn backup", "not checked alerts", "not checked out-of-band"]
     );
-    let alerts = report
-        .checks
-        .iter()
-        .find(|check| check.id == "alerts")
-        .unwrap();
+    let alerts = report.checks.iter().find(|check| check.id == "alerts").unwrap();
     assert_eq!(
         alerts.to_string(),
         "alerts: not checked: no Prometheus is configured; add the cluster's Prometheus to a \
          probes file (--probes FILE)"
     );
-    assert_eq!(
-        serde_json::to_value(alerts).unwrap()["verdict"],
-        "not_checked"
-    );
+    assert_eq!(serde_json::to_value(alerts).unwrap()["verdict"], "not_checked");
     assert!(report.refuse_blocked().is_ok());
 }
 
@@ -221,10 +188,8 @@ fn each_fact_has_its_check() {
     );
     check(
         |facts| facts.pools[0].spec.paused = true,
-        &[
-            "block pools: pool master is paused: the control plane's update would never finish; \
-             unpause it when its nodes may reboot",
-        ],
+        &["block pools: pool master is paused: the control plane's update would never finish; \
+             unpause it when its nodes may reboot"],
     );
     check(
         |facts| facts.pools[1].spec.configuration.name = "rendered-worker-r1".to_owned(),
@@ -232,24 +197,18 @@ fn each_fact_has_its_check() {
     );
     check(
         |facts| facts.nodes[4].status.conditions[0].status = Status::False,
-        &[
-            "block nodes: node worker-1 is not ready: kubelet is posting ready status (since \
-             2026-03-01 10:00:00Z)",
-        ],
+        &["block nodes: node worker-1 is not ready: kubelet is posting ready status (since \
+             2026-03-01 10:00:00Z)"],
     );
     check(
         |facts| facts.nodes[4].spec.unschedulable = true,
-        &[
-            "warn cordons: node worker-1 is cordoned by someone; pool worker allows 1 unavailable \
-             and has 1: its update won't start",
-        ],
+        &["warn cordons: node worker-1 is cordoned by someone; pool worker allows 1 unavailable \
+             and has 1: its update won't start"],
     );
     check(
         |facts| facts.operators[1].status.conditions[0].status = Status::False,
-        &[
-            "block operators: !! operator dns is not available: all is well (since 2026-03-01 \
-             10:00:00Z)",
-        ],
+        &["block operators: !! operator dns is not available: all is well (since 2026-03-01 \
+             10:00:00Z)"],
     );
     check(
         |facts| facts.clock_skew = std::time::Duration::from_secs(61),
@@ -261,35 +220,21 @@ fn each_fact_has_its_check() {
 fn items_the_run_prompts_for_only_warn() {
     let objection = |reason: &'static str| {
         move |facts: &mut Facts| {
-            facts
-                .version
-                .status
-                .conditions
-                .push(windlass_cluster::views::Condition {
-                    reason: reason.to_owned(),
-                    ..windlass_cluster::testing::fixtures::condition(
-                        "Upgradeable",
-                        Status::False,
-                        "think first",
-                    )
-                });
+            facts.version.status.conditions.push(windlass_cluster::views::Condition {
+                reason: reason.to_owned(),
+                ..windlass_cluster::testing::fixtures::condition(
+                    "Upgradeable",
+                    Status::False,
+                    "think first",
+                )
+            });
         }
     };
-    check(
-        objection("AdminAckRequired"),
-        &["warn upgradeable: think first"],
-    );
-    check(
-        objection("MissingUpgradeableAnnotation"),
-        &["warn upgradeable: think first"],
-    );
+    check(objection("AdminAckRequired"), &["warn upgradeable: think first"]);
+    check(objection("MissingUpgradeableAnnotation"), &["warn upgradeable: think first"]);
     check(
         |facts| {
-            drop(
-                facts
-                    .gates
-                    .insert("ack-4.16-x".to_owned(), "Read this.".to_owned()),
-            );
+            drop(facts.gates.insert("ack-4.16-x".to_owned(), "Read this.".to_owned()));
         },
         &["warn acknowledgements: ack-4.16-x: Read this."],
     );
@@ -297,23 +242,16 @@ fn items_the_run_prompts_for_only_warn() {
 
 #[test]
 fn certificates_must_outlast_the_pause() {
-    check(
-        |facts| facts.signers = vec![signer("2026-06-01T00:00:00Z")],
-        &[],
-    );
+    check(|facts| facts.signers = vec![signer("2026-06-01T00:00:00Z")], &[]);
     check(
         |facts| facts.signers = vec![signer("2026-04-01T12:00:00Z")],
-        &[
-            "warn certificates: signer kube-apiserver-to-kubelet-signer expires in 31 days, on \
-             2026-04-01",
-        ],
+        &["warn certificates: signer kube-apiserver-to-kubelet-signer expires in 31 days, on \
+             2026-04-01"],
     );
     check(
         |facts| facts.signers = vec![signer("2026-03-20T12:00:00Z")],
-        &[
-            "block certificates: signer kube-apiserver-to-kubelet-signer expires in 19 days, on \
-             2026-03-20; pools may stay paused for 14 days",
-        ],
+        &["block certificates: signer kube-apiserver-to-kubelet-signer expires in 19 days, on \
+             2026-03-20; pools may stay paused for 14 days"],
     );
 }
 
@@ -375,28 +313,18 @@ fn a_long_pause_needs_a_long_certificate_only_until_4_12() {
 
 #[test]
 fn a_budget_that_never_allows_a_disruption_blocks_and_a_short_one_warns() {
-    check(
-        |facts| facts.budgets = vec![budget("cart", 1, 3, 2, 3)],
-        &[],
-    );
+    check(|facts| facts.budgets = vec![budget("cart", 1, 3, 2, 3)], &[]);
     check(
         |facts| facts.budgets = vec![budget("cart", 0, 1, 1, 1)],
-        &[
-            "block budgets: PDB shop/cart never allows an eviction: 1 of 1 pods are healthy and 1 \
-             must stay healthy",
-        ],
+        &["block budgets: PDB shop/cart never allows an eviction: 1 of 1 pods are healthy and 1 \
+             must stay healthy"],
     );
     check(
         |facts| facts.budgets = vec![budget("cart", 0, 2, 2, 3)],
-        &[
-            "warn budgets: PDB shop/cart allows no eviction right now: 2 of 3 pods are healthy \
-             and 2 must stay healthy",
-        ],
+        &["warn budgets: PDB shop/cart allows no eviction right now: 2 of 3 pods are healthy \
+             and 2 must stay healthy"],
     );
-    check(
-        |facts| facts.budgets = vec![budget("cart", 0, 0, 0, 0)],
-        &[],
-    );
+    check(|facts| facts.budgets = vec![budget("cart", 0, 0, 0, 0)], &[]);
     check(
         |facts| {
             facts.budgets = vec![budget("a", 1, 2, 1, 2), budget("b", 1, 2, 1, 2)];
@@ -407,10 +335,8 @@ fn a_budget_that_never_allows_a_disruption_blocks_and_a_short_one_warns() {
                 .unwrap(),
             ];
         },
-        &[
-            "block budgets: PDBs shop/a and shop/b cover the same pods, which therefore can't be \
-             evicted",
-        ],
+        &["block budgets: PDBs shop/a and shop/b cover the same pods, which therefore can't be \
+             evicted"],
     );
 }
 
@@ -504,11 +430,7 @@ fn a_pdb_still_blocks_unless_the_run_may_delete_all_its_pods() {
     let on_master =
         "pod shop/on-master-0 is not deleted, since it is not on a node of a worker pool";
     for (namespace, second, expect) in [
-        (
-            "shop",
-            "worker-1",
-            format!("warn: {never}; the run deletes its pods"),
-        ),
+        ("shop", "worker-1", format!("warn: {never}; the run deletes its pods")),
         ("mail", "worker-1", format!("block: {never}; {NO_MAIL}")),
         ("shop", "master-0", format!("block: {never}; {on_master}")),
     ] {
@@ -523,10 +445,8 @@ fn a_pdb_still_blocks_unless_the_run_may_delete_all_its_pods() {
                 });
                 facts.pods.push(serde_json::from_value(pod).unwrap());
             }
-            plan.delete_blocking_pods = Some(PodDeletion {
-                namespaces: [namespace.to_owned()].into(),
-                after_seconds: 60,
-            });
+            plan.delete_blocking_pods =
+                Some(PodDeletion { namespaces: [namespace.to_owned()].into(), after_seconds: 60 });
         };
         look("budgets", edit, &expect);
     }

@@ -19,16 +19,10 @@ pub(super) fn window(_: &Facts, plan: &Preflight) -> CheckOutcome {
         }
         (Some(window), None) => found.fine(format!("the longest window is {}", span(window))),
         (Some(window), Some(step)) => {
-            let needed = format!(
-                "the step \"{}\" takes up to {}",
-                step.name,
-                span(step.p90_seconds)
-            );
+            let needed =
+                format!("the step \"{}\" takes up to {}", step.name, span(step.p90_seconds));
             if step.p90_seconds > window {
-                found.block([format!(
-                    "{needed}, but the longest window is {}",
-                    span(window)
-                )]);
+                found.block([format!("{needed}, but the longest window is {}", span(window))]);
             } else if step.p90_seconds * 10 > window * 9 {
                 found.warn([format!(
                     "{needed}, which barely fits the longest window of {}",
@@ -55,10 +49,7 @@ pub(super) fn freeze(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let ended = last.and_then(|entry| Some((entry, entry.completion_time.or(entry.started_time)?)));
     match ended.map(|(entry, at)| (entry, facts.now.since(Timestamp::from(at)))) {
         Some((entry, _)) if facts.version.status.history.len() == 1 => {
-            found.fine(format!(
-                "no update since the installation of {}",
-                entry.version
-            ));
+            found.fine(format!("no update since the installation of {}", entry.version));
         }
         Some((entry, since)) if since < FREEZE => {
             found.warn([format!(

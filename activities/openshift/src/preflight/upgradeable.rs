@@ -35,10 +35,7 @@ const PASSING: [&str; 4] = [
 /// pool (F28), outdated kubelets (F27), overrides (F30). Patch releases are exempt.
 pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     let mut found = CheckFindings::default();
-    let sum = facts
-        .version
-        .condition("Upgradeable")
-        .filter(|one| one.status == Status::False);
+    let sum = facts.version.condition("Upgradeable").filter(|one| one.status == Status::False);
     if plan.releases.iter().any(|release| !release.is_named()) {
         // A digest-only release is assumed to be in the current minor; the cluster has the final
         // say.
@@ -52,9 +49,7 @@ pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
     } else if plan.leaves_minor(facts) {
         found.objections(facts, sum, plan.updates_operators);
     } else {
-        found
-            .fine
-            .extend(sum.map(|sum| format!("{} only affects minor releases", sum.reason)));
+        found.fine.extend(sum.map(|sum| format!("{} only affects minor releases", sum.reason)));
     }
     if found.fine.is_empty() {
         found.fine("no operator objects");
@@ -64,21 +59,18 @@ pub(super) fn upgradeable(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         objection
             .is_some_and(|it| it.status == Status::False && it.reason.ends_with(OPERATOR_LIMIT))
     };
-    found.conclude(
-        if !plan.updates_operators && facts.operators.iter().any(is_limit) {
-            "fix what the message names; with --operators update, the run updates OLM's operators"
-        } else {
-            "fix what the message names"
-        },
-    )
+    found.conclude(if !plan.updates_operators && facts.operators.iter().any(is_limit) {
+        "fix what the message names; with --operators update, the run updates OLM's operators"
+    } else {
+        "fix what the message names"
+    })
 }
 
 impl CheckFindings {
     fn objections(&mut self, facts: &Facts, sum: Option<&Condition>, updates_operators: bool) {
         let objecting = |operator: &ClusterOperator| {
-            let objection = operator
-                .condition("Upgradeable")
-                .filter(|one| one.status == Status::False)?;
+            let objection =
+                operator.condition("Upgradeable").filter(|one| one.status == Status::False)?;
             let name = operator.name().to_owned();
             let text = format!(
                 "operator {name} is not upgradeable ({}): {}",
@@ -91,14 +83,9 @@ impl CheckFindings {
             let key = objection_key(SubjectKind::Operator.named(&name));
             Some((is_handled, key, text))
         };
-        let (asked, refusing): (Vec<_>, Vec<_>) = facts
-            .operators
-            .iter()
-            .filter_map(objecting)
-            .partition(|(in_the_run, ..)| *in_the_run);
-        let missing = open_gates(&facts.version, &facts.gates, &facts.acks)
-            .missing
-            .len();
+        let (asked, refusing): (Vec<_>, Vec<_>) =
+            facts.operators.iter().filter_map(objecting).partition(|(in_the_run, ..)| *in_the_run);
+        let missing = open_gates(&facts.version, &facts.gates, &facts.acks).missing.len();
         let may_be_missing = facts.is_recheck && facts.unread.contains_key(&Fact::Acknowledgements);
         let explained = may_be_missing || !asked.is_empty() || !refusing.is_empty() || missing > 0;
         for (_, key, text) in refusing {

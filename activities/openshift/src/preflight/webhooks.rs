@@ -102,11 +102,7 @@ impl<'a> ClosedHook<'a> {
     fn report(&self, found: &mut CheckFindings, blocks: bool, what: &str) {
         let line = format!("{}, and {what}", self.subject);
         if blocks && self.hook.match_conditions.is_empty() {
-            let symptom = if self.endpoints.is_empty() {
-                "down"
-            } else {
-                "on-one-node"
-            };
+            let symptom = if self.endpoints.is_empty() { "down" } else { "on-one-node" };
             let object = format!("webhook {}", self.hook.name);
             found.block_on([FindingKey::new("webhooks", object, symptom)], line);
             if !self.endpoints.is_empty() {
@@ -183,9 +179,7 @@ pub(super) fn pod_creation(facts: &Facts, namespace: &str) -> CheckOutcome {
             closed.report(&mut found, closed.exempt.is_some(), &what);
         }
     }
-    found.fine(format!(
-        "no webhook that is down reaches the pods of {namespace}"
-    ));
+    found.fine(format!("no webhook that is down reaches the pods of {namespace}"));
     found.unread("services", facts.listed::<Service>());
     conclude(found, facts)
 }
@@ -208,10 +202,7 @@ fn behind<'a>(facts: &'a Facts, namespace: &str, name: &str) -> Option<Vec<&'a P
         Some(service) => service.spec.selector.clone(),
         None => return Some(Vec::new()),
     };
-    let selector = LabelSelector {
-        match_labels: labels,
-        ..LabelSelector::default()
-    };
+    let selector = LabelSelector { match_labels: labels, ..LabelSelector::default() };
     let answers = |pod: &&Pod| {
         pod.namespace_name() == namespace
             && pod.runs()

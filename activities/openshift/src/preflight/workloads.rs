@@ -97,10 +97,7 @@ impl CheckFindings {
             if let Some(hold) = budgets.hold(pod)
                 && hold.allowance == Allowance::Several
             {
-                overlaps
-                    .entry(budget_key(&hold.names()))
-                    .or_default()
-                    .push(pod);
+                overlaps.entry(budget_key(&hold.names())).or_default().push(pod);
             }
         }
         let mut remedies = Vec::new();
@@ -123,17 +120,12 @@ impl CheckFindings {
             remedies.push("ask the owner to keep only one PDB for each pod".to_owned());
         }
         for (key, pods) in overlaps {
-            let line = format!(
-                "{} cover the same pods, which therefore can't be evicted",
-                key.object
-            );
+            let line =
+                format!("{} cover the same pods, which therefore can't be evicted", key.object);
             self.block_on([key], line);
             self.only_under(&pods);
         }
-        self.fine(format!(
-            "{}, none blocks a drain",
-            count(facts.budgets.len(), "PDB")
-        ));
+        self.fine(format!("{}, none blocks a drain", count(facts.budgets.len(), "PDB")));
         remedies
     }
 }
@@ -150,9 +142,7 @@ pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         );
     }
     for api in facts.all::<ApiRequestCount>() {
-        let gone = api
-            .removed_in_minor()
-            .filter(|minor| *minor > from && *minor <= to);
+        let gone = api.removed_in_minor().filter(|minor| *minor > from && *minor <= to);
         let (Some(minor), 1..) = (gone, api.status.request_count) else {
             continue;
         };
@@ -162,19 +152,15 @@ pub(super) fn removed_apis(facts: &Facts, plan: &Preflight) -> CheckOutcome {
         }
         users.retain(|user| !WALK_ALL_APIS.contains(user));
         users.truncate(MAX_LISTED_USERS);
-        let by = if users.is_empty() {
-            String::new()
-        } else {
-            format!(" by {}", users.join(", "))
-        };
+        let by = if users.is_empty() { String::new() } else { format!(" by {}", users.join(", ")) };
         let count = api.status.request_count;
         found.worrying.push(format!(
             "{} was used {count} times in the last day{by} and is removed in Kubernetes 1.{minor}",
             api.name()
         ));
     }
-    found.fine.push(format!(
-        "no API that is removed up to Kubernetes 1.{to} was used in the last day"
-    ));
+    found
+        .fine
+        .push(format!("no API that is removed up to Kubernetes 1.{to} was used in the last day"));
     found.conclude("have these clients use the newer API version before that update")
 }

@@ -97,11 +97,8 @@ mod tests {
             ("eeeee", None),
             ("ccccc", None),
         ] {
-            let mut healing = vec![Healing {
-                key: key.clone(),
-                checked_at: at(0),
-                absent_since: None,
-            }];
+            let mut healing =
+                vec![Healing { key: key.clone(), checked_at: at(0), absent_since: None }];
             let healed = (0_i64..).zip(rechecks.chars()).find(|(turn, letter)| {
                 let mut found = RecheckFindings::default();
                 match letter {

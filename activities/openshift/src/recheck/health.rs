@@ -15,21 +15,14 @@ pub async fn read_health(
     next: &NextStep,
     accepted: &AcceptedFindings,
 ) -> Result<Vec<HealthFinding>, ActivityError> {
-    let seen = wait_for(cx, WaitOptions::default(), |_| Verdict::Met {
-        evidence: String::new(),
-    });
+    let seen = wait_for(cx, WaitOptions::default(), |_| Verdict::Met { evidence: String::new() });
     Ok(findings(&seen.await?.snapshot, &[], next, accepted))
 }
 
 impl RecheckFindings {
     /// The obstacles among these findings of [`read_health`].
     pub fn of_health(step: &str, health: Vec<HealthFinding>) -> Self {
-        let obstacles = health
-            .into_iter()
-            .filter_map(|it| Obstacle::of_health(step, it));
-        Self {
-            obstacles: obstacles.collect(),
-            ..Self::default()
-        }
+        let obstacles = health.into_iter().filter_map(|it| Obstacle::of_health(step, it));
+        Self { obstacles: obstacles.collect(), ..Self::default() }
     }
 }

@@ -164,10 +164,7 @@ impl<S: RecheckSubject> ClusterActivity for Recheck<S> {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Self::Output, ActivityError> {
-        let own = RunActivities {
-            required: vec![Self::card()],
-            known: Vec::new(),
-        };
+        let own = RunActivities { required: vec![Self::card()], known: Vec::new() };
         self.run_for(cx, Arc::new(own)).await
     }
 }
@@ -191,8 +188,7 @@ impl<S: RecheckSubject> Recheck<S> {
         cx: ActivityContext<Cluster>,
         activities: Arc<RunActivities>,
     ) -> Result<Option<RecheckReport>, ActivityError> {
-        self.run_in_turns(cx, activities, RecheckTurns::default())
-            .await
+        self.run_in_turns(cx, activities, RecheckTurns::default()).await
     }
 
     /// One that a step waits for needs no turn.
@@ -220,10 +216,7 @@ impl<S: RecheckSubject> Recheck<S> {
             }
         }
         self.known.clear();
-        found.healed = accepted_before
-            .difference(&self.accepted)
-            .cloned()
-            .collect();
+        found.healed = accepted_before.difference(&self.accepted).cloned().collect();
         found.absent.clone_from(&self.healing);
         found.absent.retain(|it| it.absent_since.is_some());
         Ok(Some(RecheckReport {
@@ -245,9 +238,7 @@ impl<S: RecheckSubject> Recheck<S> {
         let step = self.subject.steps().into_iter().next().unwrap_or_default();
         if let Some(stops) = &self.worse {
             let worse = Box::pin(stops.find(cx.world())).await.into_iter();
-            found
-                .obstacles
-                .extend(worse.map(|it| Obstacle::of_worse(&step, it)));
+            found.obstacles.extend(worse.map(|it| Obstacle::of_worse(&step, it)));
             found.unjudged.extend(stops.still_accepted.iter().cloned());
         }
         let news = approvals::find_news(cx.world(), &self.subject, &self.approvals);
@@ -372,9 +363,7 @@ impl<S: RecheckSubject> Recheck<S> {
             found = self.read_by_day(cx, activities, turns).await?;
         }
         let now = cx.now();
-        found
-            .obstacles
-            .retain(|it| reported.contains(&it.cause()) || it.lasts_from() <= now);
+        found.obstacles.retain(|it| reported.contains(&it.cause()) || it.lasts_from() <= now);
         Ok(found)
     }
 
@@ -478,10 +467,7 @@ async fn await_other_health(
 }
 
 fn effects(obstacles: &[Obstacle]) -> BTreeSet<(&str, &FindingKey, bool)> {
-    obstacles
-        .iter()
-        .map(|it| (it.step.as_str(), &it.key, it.is_firm))
-        .collect()
+    obstacles.iter().map(|it| (it.step.as_str(), &it.key, it.is_firm)).collect()
 }
 
 /// Not graded as broken, since the run's gate or its record calls a person already.

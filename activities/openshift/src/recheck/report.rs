@@ -70,12 +70,7 @@ impl Obstacle {
 
     /// `None` if it passes without an acceptance of its own, or is a delay of the usual length.
     pub fn of_health(step: &str, finding: HealthFinding) -> Option<Self> {
-        let HealthFinding {
-            key,
-            reason,
-            bearing,
-            is_accepted,
-        } = finding;
+        let HealthFinding { key, reason, bearing, is_accepted } = finding;
         let bearing = if is_accepted { Bearing::Asks } else { bearing };
         let is_usual = bearing == Bearing::Delays && reason.concern == Concern::Waiting;
         (bearing != Bearing::Passes && !is_usual).then(|| Self {
@@ -183,8 +178,7 @@ impl RecheckFindings {
         }
         let is_unseen =
             |it: &&Obstacle| !it.is_of_partial_read && self.unread.contains(&it.key.check);
-        self.obstacles
-            .extend(known.iter().filter(is_unseen).cloned());
+        self.obstacles.extend(known.iter().filter(is_unseen).cloned());
         self.obstacles.sort_by_key(|it| !it.is_firm);
         let mut listed = BTreeSet::new();
         self.obstacles.retain(|it| {
@@ -199,10 +193,7 @@ impl RecheckFindings {
 pub fn questions(obstacles: &[Obstacle]) -> Vec<&Obstacle> {
     let firm = obstacles.iter().filter(|it| it.is_firm);
     let mut left_out: BTreeSet<&FindingKey> = firm.map(|it| &it.key).collect();
-    obstacles
-        .iter()
-        .filter(|it| left_out.insert(&it.key))
-        .collect()
+    obstacles.iter().filter(|it| left_out.insert(&it.key)).collect()
 }
 
 /// The output of a recheck's step, and the payload of its signal. The newest one counts.
@@ -242,10 +233,7 @@ mod tests {
             unread: ["storage".to_owned(), "budgets".to_owned()].into(),
             ..RecheckFindings::default()
         };
-        found.settle(
-            &[storage.clone(), webhooks],
-            &[operators.key.clone()].into(),
-        );
+        found.settle(&[storage.clone(), webhooks], &[operators.key.clone()].into());
         assert_eq!(found.obstacles, [operators, storage]);
     }
 
@@ -254,11 +242,7 @@ mod tests {
         let [mut first, mut second] =
             [vec![obstacle("hop-1", "etcd", true)], Vec::new()].map(|obstacles| {
                 let unread = ["etcd".to_owned()].into();
-                RecheckFindings {
-                    obstacles,
-                    unread,
-                    ..RecheckFindings::default()
-                }
+                RecheckFindings { obstacles, unread, ..RecheckFindings::default() }
             });
         first.settle(&[], &AcceptedFindings::new());
         second.settle(&first.obstacles, &AcceptedFindings::new());
@@ -268,10 +252,7 @@ mod tests {
     #[test]
     fn a_finding_is_as_old_as_its_condition_or_else_as_its_first_sight() {
         let at = |minute| Some(Timestamp::default().plus(minutes(minute)));
-        let dated = |since| Obstacle {
-            since,
-            ..obstacle("hop-1", "operators", true)
-        };
+        let dated = |since| Obstacle { since, ..obstacle("hop-1", "operators", true) };
         for (own, known, since) in [
             (at(5), vec![], at(5)),
             // A second blip does not inherit the age of the first.
@@ -281,10 +262,8 @@ mod tests {
             (None, vec![dated(at(5))], at(5)),
             (None, vec![dated(None)], None),
         ] {
-            let mut found = RecheckFindings {
-                obstacles: vec![dated(own)],
-                ..RecheckFindings::default()
-            };
+            let mut found =
+                RecheckFindings { obstacles: vec![dated(own)], ..RecheckFindings::default() };
             found.date(&known, at(30).unwrap());
             assert_eq!(found.obstacles[0].since, since, "{own:?} {known:?}");
         }

@@ -88,10 +88,7 @@ pub(super) fn next_poll(
     // A calendar that has run out opens no window.
     let window = windows.and_then(|it| it.first_from(now).ok());
     let opening = window.map(|it| it.begins);
-    let others = [
-        opening.filter(|begins| *begins > now),
-        last_pending_read(known, opening, now),
-    ];
+    let others = [opening.filter(|begins| *begins > now), last_pending_read(known, opening, now)];
     others.into_iter().flatten().fold(due, Ord::min)
 }
 
@@ -108,9 +105,7 @@ pub(super) fn last_pending_read(
         let opening = opening.filter(|opening| *opening < since.plus(PASSING));
         ends.extend(opening.map(|opening| opening.plus(PASSING)));
     }
-    let reads = ends
-        .into_iter()
-        .map(|end| (end.to_datetime() - READ_AHEAD).into());
+    let reads = ends.into_iter().map(|end| (end.to_datetime() - READ_AHEAD).into());
     reads.filter(|read: &Timestamp| *read > now).min()
 }
 
@@ -123,11 +118,7 @@ mod tests {
     /// The hours of the rechecks in a wait for a window.
     fn hours(until_window: i64) -> Vec<u64> {
         let opens = at(until_window * 60);
-        let mut timing = DayTiming {
-            since: at(0),
-            last: None,
-            window_opens: Some(opens),
-        };
+        let mut timing = DayTiming { since: at(0), last: None, window_opens: Some(opens) };
         let mut hours = Vec::new();
         loop {
             let due = timing.next_due(timing.last.unwrap_or(at(0)));
@@ -147,11 +138,7 @@ mod tests {
 
     #[test]
     fn the_alerts_are_read_in_the_last_hour_before_a_window() {
-        let timing = DayTiming {
-            since: at(0),
-            last: None,
-            window_opens: Some(at(600)),
-        };
+        let timing = DayTiming { since: at(0), last: None, window_opens: Some(at(600)) };
         assert_eq!(
             [0, 555, 590, 595].map(|now| timing.next_alert_reading(at(now))),
             [Some(at(555)), Some(at(570)), Some(at(595)), None]
@@ -175,28 +162,16 @@ mod tests {
             }];
             let next = |now: &Timestamp| Some(next_poll(at(0), &known, windows, *now));
             let reads = std::iter::successors(Some(at(1)), next).take_while(|it| *it < at(35));
-            reads
-                .map(|it| it.since(at(0)).as_secs() / 60)
-                .collect::<Vec<_>>()
+            reads.map(|it| it.since(at(0)).as_secs() / 60).collect::<Vec<_>>()
         };
         assert_eq!(reads(None, None), [1, 2, 4, 8, 16, 32]);
         assert_eq!(reads(Some(at(0)), None), [1, 2, 4, 8, 16, 19]);
-        assert_eq!(
-            reads(Some(at(0)), calendar.as_ref()),
-            [1, 2, 4, 8, 10, 19, 29]
-        );
+        assert_eq!(reads(Some(at(0)), calendar.as_ref()), [1, 2, 4, 8, 10, 19, 29]);
     }
 
     #[test]
     fn a_new_runner_rechecks_at_once() {
-        let timing = DayTiming {
-            since: at(0),
-            last: Some(at(5)),
-            window_opens: None,
-        };
-        assert_eq!(
-            [5, 60].map(|now| timing.next_due(at(now))),
-            [at(245), at(60)]
-        );
+        let timing = DayTiming { since: at(0), last: Some(at(5)), window_opens: None };
+        assert_eq!([5, 60].map(|now| timing.next_due(at(now))), [at(245), at(60)]);
     }
 }

@@ -104,9 +104,7 @@ impl Logins {
     pub(super) fn of(&self, repository: &Repository) -> Option<&str> {
         let is_match = |scope: &str| !scope.starts_with('*') && repository.is_within(scope);
         let mut logins = self.0.iter().rev();
-        logins
-            .find(|(scope, _)| is_match(scope))
-            .map(|(_, login)| login.as_str())
+        logins.find(|(scope, _)| is_match(scope)).map(|(_, login)| login.as_str())
     }
 }
 

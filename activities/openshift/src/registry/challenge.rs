@@ -74,10 +74,7 @@ mod tests {
             parse(r#"Bearer scope="x:pull,push", Realm="https://a/t",service="A registry""#),
             bearer("https://a/t?service=A+registry&")
         );
-        assert_eq!(
-            parse("bearer realm=https://a/t?b, error=none"),
-            bearer("https://a/t?b&")
-        );
+        assert_eq!(parse("bearer realm=https://a/t?b, error=none"), bearer("https://a/t?b&"));
         assert_eq!(parse("Negotiate realm=a"), None);
         assert_eq!(token_of(br#"{"access_token": "t"}"#).as_deref(), Some("t"));
     }

@@ -191,9 +191,7 @@ impl<'a> Registries<'a> {
     pub async fn try_push(&self, repository: &Repository) -> Result<(), ActivityError> {
         let (origin, path) = split(&url_of(repository, "blobs/uploads/"))?;
         // A read finds the way to the server, and gets its challenge.
-        let first = self
-            .send(&origin, RegistryRead::Plain, "/v2/", None)
-            .await?;
+        let first = self.send(&origin, RegistryRead::Plain, "/v2/", None).await?;
         let mut authorization = None;
         if first.status == StatusCode::UNAUTHORIZED {
             authorization = Some(self.log_in(repository, &first, "pull,push").await?);
@@ -289,9 +287,7 @@ impl<'a> Registries<'a> {
         match Challenge::of(&challenged.headers, &scope).ok_or_else(refused)? {
             Challenge::Basic => basic.ok_or_else(refused),
             Challenge::Bearer { url } => {
-                let response = self
-                    .follow(RegistryRead::Plain, &url, basic.as_deref())
-                    .await?;
+                let response = self.follow(RegistryRead::Plain, &url, basic.as_deref()).await?;
                 if response.status != StatusCode::OK {
                     return Err(self.refusal(repository, response.status));
                 }
@@ -316,11 +312,8 @@ impl<'a> Registries<'a> {
             let is_refused = matches!(response.status.as_u16(), 401 | 403);
             if is_refused && origin != first {
                 // An address of the storage may be signed for GET only. Its challenge is not ours.
-                response.status = if read == RegistryRead::Head {
-                    StatusCode::OK
-                } else {
-                    StatusCode::FORBIDDEN
-                };
+                response.status =
+                    if read == RegistryRead::Head { StatusCode::OK } else { StatusCode::FORBIDDEN };
             }
             let location = response.headers.get(header::LOCATION);
             let location = location.and_then(|value| value.to_str().ok());
@@ -372,10 +365,7 @@ impl<'a> Registries<'a> {
         let ways: Vec<_> = [own].into_iter().chain(usual).flatten().collect();
         let mut services = Vec::new();
         for (url, ca_file) in ways {
-            let trust = ServiceTrust {
-                ca_file,
-                authorities: None,
-            };
+            let trust = ServiceTrust { ca_file, authorities: None };
             let service = self.cluster.outside().service(url, &trust).await;
             services.push(service.map_err(RegistryError::denied)?);
         }
@@ -384,11 +374,7 @@ impl<'a> Registries<'a> {
 }
 
 fn url_of(repository: &Repository, path: &str) -> String {
-    format!(
-        "https://{}/v2/{}/{path}",
-        repository.host(),
-        repository.path()
-    )
+    format!("https://{}/v2/{}/{path}", repository.host(), repository.path())
 }
 
 /// The error does not quote the address, which may be signed.

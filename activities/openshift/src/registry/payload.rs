@@ -56,9 +56,7 @@ impl Registries<'_> {
     pub async fn payload(&self, image: &Image) -> Result<Option<Payload>, RegistryError> {
         let repository = &image.repository;
         let mut manifest = self.manifest(repository, image.digest.as_str()).await?;
-        let child = manifest
-            .as_mut()
-            .and_then(|list| list.children.drain(..).next());
+        let child = manifest.as_mut().and_then(|list| list.children.drain(..).next());
         if let Some(child) = &child {
             manifest = self.manifest(repository, child.as_str()).await?;
         }
@@ -254,10 +252,7 @@ mod tests {
         assert_eq!(payload.signed_scopes, ["a.example.com/release"]);
 
         let why = |layer: &[u8]| Payload::parse(layer).unwrap_err();
-        assert_eq!(
-            why(&layer(&files[1..])),
-            "it has no release-manifests/image-references"
-        );
+        assert_eq!(why(&layer(&files[1..])), "it has no release-manifests/image-references");
         assert!(why(&layer(&files)[..100]).starts_with("its last layer is damaged"));
     }
 }

@@ -49,9 +49,9 @@ impl FromStr for Digest {
         let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         match text.strip_prefix(ALGORITHM) {
             Some(hex) if hex.len() == 64 && hex.bytes().all(is_digit) => Ok(Self(text.to_owned())),
-            Some(_) | None => Err(format!(
-                "{text:?} is not a digest; write sha256: and 64 hexadecimal digits"
-            )),
+            Some(_) | None => {
+                Err(format!("{text:?} is not a digest; write sha256: and 64 hexadecimal digits"))
+            }
         }
     }
 }
@@ -76,10 +76,7 @@ impl Repository {
     }
 
     pub fn at(&self, digest: &Digest) -> Image {
-        Image {
-            repository: self.clone(),
-            digest: digest.clone(),
-        }
+        Image { repository: self.clone(), digest: digest.clone() }
     }
 
     /// `scope` is a repository, a path above it, a host, or `*.DOMAIN`.

@@ -33,8 +33,5 @@ impl RegistryRead {
 }
 
 pub(super) fn request(method: Method, path: &str) -> Builder {
-    Request::builder()
-        .method(method)
-        .uri(path)
-        .header(header::USER_AGENT, AGENT)
+    Request::builder().method(method).uri(path).header(header::USER_AGENT, AGENT)
 }

@@ -12,19 +12,13 @@ use windlass_engine::ActivityError;
 use super::Repository;
 use crate::preflight::OptionalRead;
 
-pub(super) const TAG_SETS: ApiResource<'_> = ApiResource {
-    api_version: "config.openshift.io/v1",
-    plural: "imagetagmirrorsets",
-};
-const IMAGE_CONFIG: ApiResource<'_> = ApiResource {
-    api_version: "config.openshift.io/v1",
-    plural: "images",
-};
+pub(super) const TAG_SETS: ApiResource<'_> =
+    ApiResource { api_version: "config.openshift.io/v1", plural: "imagetagmirrorsets" };
+const IMAGE_CONFIG: ApiResource<'_> =
+    ApiResource { api_version: "config.openshift.io/v1", plural: "images" };
 
-pub const READ_RESTRICTIONS: &[Permission] = &[
-    on("list", CONFIG, TAG_SETS.plural),
-    on("get", CONFIG, IMAGE_CONFIG.plural).named("cluster"),
-];
+pub const READ_RESTRICTIONS: &[Permission] =
+    &[on("list", CONFIG, TAG_SETS.plural), on("get", CONFIG, IMAGE_CONFIG.plural).named("cluster")];
 
 #[derive(Default)]
 pub struct PullRestrictions {
@@ -46,9 +40,7 @@ impl PullRestrictions {
         let allowed = self.scopes("allowedRegistries");
         let one_image = format!("{repository}@");
         allowed.is_empty()
-            || allowed
-                .iter()
-                .any(|it| repository.is_within(it) || it.starts_with(&one_image))
+            || allowed.iter().any(|it| repository.is_within(it) || it.starts_with(&one_image))
     }
 
     /// Whether nodes never contact the repository itself.
@@ -60,11 +52,7 @@ impl PullRestrictions {
     fn scopes(&self, list: &str) -> Vec<&str> {
         let config = self.config.seen();
         let scopes = config.and_then(|it| it["spec"]["registrySources"][list].as_array());
-        scopes
-            .into_iter()
-            .flatten()
-            .filter_map(Value::as_str)
-            .collect()
+        scopes.into_iter().flatten().filter_map(Value::as_str).collect()
     }
 }
 

@@ -31,18 +31,12 @@ impl MirrorRules {
     pub fn of(rules: Vec<MirrorRule>) -> Self {
         let mut set = DigestMirrorSet::default();
         set.spec.image_digest_mirrors = rules;
-        Self {
-            sets: vec![set],
-            policies: Vec::new(),
-        }
+        Self { sets: vec![set], policies: Vec::new() }
     }
 
     /// Those that have an effect.
     pub fn all(&self) -> impl Iterator<Item = &MirrorRule> {
-        let new = self
-            .sets
-            .iter()
-            .flat_map(|it| &it.spec.image_digest_mirrors);
+        let new = self.sets.iter().flat_map(|it| &it.spec.image_digest_mirrors);
         let old = (self.policies.iter()).flat_map(|it| &it.spec.repository_digest_mirrors);
         new.chain(old).filter(|rule| has_effect(rule))
     }
@@ -86,10 +80,7 @@ impl MirrorRules {
         by_tag: &'a [MirrorRule],
         repository: &Repository,
     ) -> Option<&'a MirrorRule> {
-        let longest = self
-            .matching(repository)
-            .first()
-            .map_or(0, |it| it.source.len());
+        let longest = self.matching(repository).first().map_or(0, |it| it.source.len());
         by_tag
             .iter()
             .filter(|rule| has_effect(rule) && repository.is_within(&rule.source))
@@ -157,11 +148,7 @@ mod tests {
         check("q.example.com/dev/release", &both, true);
         let nightly = ["m.example.com/all/dev/release-nightly"];
         check("q.example.com/dev/release-nightly", &nightly, false);
-        check(
-            "q.example.com/dev/art",
-            &["m.example.com/all/dev/art"],
-            false,
-        );
+        check("q.example.com/dev/art", &["m.example.com/all/dev/art"], false);
         check("a.b.example.org/c", &["m.example.com/org/c"], false);
         check("example.org/c", &[], false);
     }

@@ -15,15 +15,11 @@ use windlass_common::release::Minor;
 use super::restrictions::{TAG_SETS, image_config};
 use super::rules::MirrorRules;
 
-pub const READ_IMAGE_POLICIES: [Permission; 2] = [
-    on("list", CONFIG, POLICIES[0].1),
-    on("list", CONFIG, POLICIES[1].1),
-];
+pub const READ_IMAGE_POLICIES: [Permission; 2] =
+    [on("list", CONFIG, POLICIES[0].1), on("list", CONFIG, POLICIES[1].1)];
 
-const POLICIES: [(&str, &str); 2] = [
-    ("ClusterImagePolicy", "clusterimagepolicies"),
-    ("ImagePolicy", "imagepolicies"),
-];
+const POLICIES: [(&str, &str); 2] =
+    [("ClusterImagePolicy", "clusterimagepolicies"), ("ImagePolicy", "imagepolicies")];
 
 /// The first release that checks the form of names in mirror rules, and takes a wildcard source.
 const STRICT_SINCE: Minor = Minor::new(4, 16);
@@ -52,36 +48,25 @@ impl RegistrySettings {
         let rules = MirrorRules::read(cluster).await?;
         for set in rules.sets {
             let object = format!("ImageDigestMirrorSet {}", set.name());
-            found
-                .by_digest
-                .extend(of_object(object, set.spec.image_digest_mirrors));
+            found.by_digest.extend(of_object(object, set.spec.image_digest_mirrors));
         }
         for policy in rules.policies {
             let object = format!("ImageContentSourcePolicy {}", policy.name());
-            found
-                .by_digest
-                .extend(of_object(object, policy.spec.repository_digest_mirrors));
+            found.by_digest.extend(of_object(object, policy.spec.repository_digest_mirrors));
         }
         for set in cluster.list_untyped(TAG_SETS, None).await? {
             let object = format!("ImageTagMirrorSet {}", set.name());
             let rules = set.spec["imageTagMirrors"].as_array().into_iter().flatten();
-            found
-                .by_tag
-                .extend(of_object(object, rules.flat_map(MirrorRule::deserialize)));
+            found.by_tag.extend(of_object(object, rules.flat_map(MirrorRule::deserialize)));
         }
         if found.scopes(ALLOWED).is_empty() && found.scopes(BLOCKED).is_empty() {
             return Ok(found);
         }
         for (kind, plural) in POLICIES {
-            let served = ApiResource {
-                api_version: "config.openshift.io/v1",
-                plural,
-            };
+            let served = ApiResource { api_version: "config.openshift.io/v1", plural };
             for policy in cluster.list_untyped(served, None).await? {
                 let scopes = texts(&policy.spec["scopes"]).into_iter().map(str::to_owned);
-                found
-                    .signed
-                    .extend(of_object(format!("{kind} {}", policy.name()), scopes));
+                found.signed.extend(of_object(format!("{kind} {}", policy.name()), scopes));
             }
         }
         Ok(found)
@@ -154,9 +139,7 @@ impl RegistrySettings {
         }
         for list in ["insecureRegistries", BLOCKED, ALLOWED] {
             for scope in self.scopes(list).into_iter().filter(|it| !is_scope(it)) {
-                found.push(format!(
-                    "{list} of {IMAGE_CONFIG} has the invalid entry {scope:?}"
-                ));
+                found.push(format!("{list} of {IMAGE_CONFIG} has the invalid entry {scope:?}"));
             }
         }
         found
@@ -168,10 +151,7 @@ impl RegistrySettings {
         let mut blocked = self.scopes(BLOCKED);
         let is_mirrored = self.by_digest.iter().any(|(_, rule)| {
             is_within(payload, &rule.source)
-                && rule
-                    .mirrors
-                    .iter()
-                    .any(|mirror| !is_in_any(mirror, &blocked))
+                && rule.mirrors.iter().any(|mirror| !is_in_any(mirror, &blocked))
         });
         if is_mirrored {
             let covering = blocked.iter().filter(|it| is_within(payload, it));
@@ -217,9 +197,9 @@ fn is_within(name: &str, scope: &str) -> bool {
     let host = name.split(['/', ':']).next().unwrap_or_default();
     match scope.strip_prefix('*') {
         Some(domain) => host.ends_with(domain),
-        None => name
-            .strip_prefix(scope)
-            .is_some_and(|rest| rest.is_empty() || rest.starts_with('/')),
+        None => {
+            name.strip_prefix(scope).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        }
     }
 }
 
@@ -296,9 +276,7 @@ mod tests {
                 ..RegistrySettings::default()
             };
             let found = [(14, 14), (14, 16), (16, 16)].map(|(here, last)| {
-                settings
-                    .malformed(Some(Minor::new(4, here)), Some(Minor::new(4, last)))
-                    .len()
+                settings.malformed(Some(Minor::new(4, here)), Some(Minor::new(4, last))).len()
             });
             assert_eq!(found, expect, "{source} {mirror}");
         }
@@ -312,31 +290,11 @@ mod tests {
             (json!({ALLOWED: ["*.a.test"]}), Some("b.a.test/c"), None),
             (json!({BLOCKED: ["q.example.com", "a.test"]}), None, None),
             (json!({ALLOWED: ["a.test"], BLOCKED: [PAYLOAD]}), None, None),
-            (
-                json!({ALLOWED: ["a.test"], BLOCKED: ["b.test"]}),
-                None,
-                Some("has both"),
-            ),
-            (
-                json!({BLOCKED: ["q.example.com", PAYLOAD]}),
-                None,
-                Some("several"),
-            ),
-            (
-                json!({"insecureRegistries": ["*.a.test:5000"]}),
-                None,
-                Some("invalid entry"),
-            ),
-            (
-                json!({ALLOWED: ["a.test"]}),
-                Some("b.test"),
-                Some("scope b.test"),
-            ),
-            (
-                json!({BLOCKED: ["a.test"]}),
-                Some("a.test/b"),
-                Some("scope a.test/b"),
-            ),
+            (json!({ALLOWED: ["a.test"], BLOCKED: ["b.test"]}), None, Some("has both")),
+            (json!({BLOCKED: ["q.example.com", PAYLOAD]}), None, Some("several")),
+            (json!({"insecureRegistries": ["*.a.test:5000"]}), None, Some("invalid entry")),
+            (json!({ALLOWED: ["a.test"]}), Some("b.test"), Some("scope b.test")),
+            (json!({BLOCKED: ["a.test"]}), Some("a.test/b"), Some("scope a.test/b")),
         ] {
             let settings = RegistrySettings {
                 by_digest: rule("one", PAYLOAD, "m.test/release", ""),
@@ -346,10 +304,7 @@ mod tests {
             };
             let found = settings.rejected(&version, None);
             assert_eq!(found.len(), usize::from(expect.is_some()), "{settings:?}");
-            assert!(
-                found.concat().contains(expect.unwrap_or_default()),
-                "{found:?}"
-            );
+            assert!(found.concat().contains(expect.unwrap_or_default()), "{found:?}");
         }
     }
 }

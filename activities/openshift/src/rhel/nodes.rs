@@ -129,9 +129,7 @@ pub fn stalled(
     let wanted = wanted_kubelet(snapshot.nodes.values().map(Arc::as_ref));
     snapshot.nodes_of(pool).find_map(|node| {
         let found = RhelNode::of(node, pool, wanted.as_ref())?;
-        let since = node
-            .condition("Ready")
-            .and_then(windlass_cluster::views::Condition::since);
+        let since = node.condition("Ready").and_then(windlass_cluster::views::Condition::since);
         let is_late = found.is_marked || since.is_none_or(|it| snapshot.now.since(it) >= patience);
         (found.is_behind && found.is_down && is_late).then_some(found)
     })
@@ -160,9 +158,7 @@ fn unfinished(node: &Node, wanted: Option<&Version>, boot: &str) -> Vec<Reason> 
     // The playbook can only install the patch that the host's repositories have.
     if let Some(wanted) = wanted.filter(|it| node.kubelet_minor() < Some(it.minor)) {
         let has = &info.kubelet_version;
-        missing.push(format!(
-            "runs kubelet {has}, and the control plane v{wanted}"
-        ));
+        missing.push(format!("runs kubelet {has}, and the control plane v{wanted}"));
     }
     if node.spec.unschedulable {
         missing.push("is cordoned".to_owned());
@@ -236,9 +232,7 @@ impl Surroundings {
     /// The control plane's kubelet, if the node's is older.
     pub fn lags(&self) -> Option<String> {
         let wanted = self.wanted.as_ref();
-        wanted
-            .filter(|_| is_older(&self.node, wanted))
-            .map(Version::to_string)
+        wanted.filter(|_| is_older(&self.node, wanted)).map(Version::to_string)
     }
 
     /// Why the playbook must not start now, for the run that marks its cordons with `owner`.
@@ -271,10 +265,7 @@ impl Surroundings {
                  then: oc adm uncordon {name}"
             )
         } else if away.len() >= pool.at_once(self.peers.len() + 1) {
-            format!(
-                "pool {of} allows no more unavailable nodes; bring back {}",
-                away.join(", ")
-            )
+            format!("pool {of} allows no more unavailable nodes; bring back {}", away.join(", "))
         } else {
             return None;
         };
@@ -478,10 +469,7 @@ mod tests {
         check(go_down, false);
         check(|it| it.spec.unschedulable = true, false);
         check(|it| it.status.node_info.boot_id = "first".to_owned(), false);
-        check(
-            |it| it.status.node_info.kubelet_version = "v1.28.9".to_owned(),
-            false,
-        );
+        check(|it| it.status.node_info.kubelet_version = "v1.28.9".to_owned(), false);
     }
 
     /// Catches: repositories that lag behind cost a reboot in every run.

@@ -197,10 +197,7 @@ impl<'a> Chooser<'a> {
         let stakes = self.passed_over.iter();
         let mut stakes = stakes.flat_map(|(node, all)| all.iter().map(move |it| (node, it)));
         if let Some((node, stake)) = stakes.clone().find(|(_, it)| is_awaited(it)) {
-            let what = format!(
-                "waits until {} has a ready pod on another node",
-                stake.workload
-            );
+            let what = format!("waits until {} has a ready pod on another node", stake.workload);
             return Choice::Wait(Reason::waiting(SubjectKind::Node.named(node), what));
         }
         if !self.busy.is_empty() {
@@ -246,10 +243,7 @@ impl<'a> Chooser<'a> {
             if ![Health::Ready, Health::Starting].contains(&own.health) {
                 continue;
             }
-            let beside = Query {
-                namespace: Some(workload.namespace.clone()),
-                ..Query::default()
-            };
+            let beside = Query { namespace: Some(workload.namespace.clone()), ..Query::default() };
             if !self.replicas.contains_key(&workload.namespace) {
                 self.lists += 1;
                 let (mut all, now) = (Vec::new(), self.now);
@@ -262,10 +256,7 @@ impl<'a> Chooser<'a> {
             };
             self.lists += 1;
             let budgets: Vec<Budget> = cluster.list(&beside).await?;
-            if !budgets
-                .iter()
-                .any(|it| it.covers(pod.metadata.labels.as_ref()))
-            {
+            if !budgets.iter().any(|it| it.covers(pod.metadata.labels.as_ref())) {
                 stakes.push(Stake { workload, others });
             }
         }
@@ -287,11 +278,7 @@ impl<'a> Chooser<'a> {
             None
         } else if others.is_empty() {
             let lacked = self.now.since(*self.lacking.get(&own.workload)?);
-            Some(if lacked < OUTWAITS_WATCH {
-                OtherPods::MayRecover
-            } else {
-                OtherPods::Failed
-            })
+            Some(if lacked < OUTWAITS_WATCH { OtherPods::MayRecover } else { OtherPods::Failed })
         } else if others.iter().any(|it| is_on(&self.busy_elsewhere, it)) {
             Some(OtherPods::Moving)
         } else if others.iter().any(|it| it.health != Health::Failed) {

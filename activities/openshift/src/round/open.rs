@@ -105,13 +105,7 @@ impl ClusterActivity for OpenRound {
 
     fn permissions() -> Vec<Permission> {
         let patch_nodes = on("patch", "", "nodes");
-        let own = [
-            READ_POOL,
-            PATCH_POOL,
-            patch_nodes,
-            LIST_OS_BUILDS,
-            LIST_OS_CONFIGS,
-        ];
+        let own = [READ_POOL, PATCH_POOL, patch_nodes, LIST_OS_BUILDS, LIST_OS_CONFIGS];
         [WAIT, &own].concat()
     }
 
@@ -138,10 +132,7 @@ impl ClusterActivity for OpenRound {
         let after = if self.may_start(&look)? {
             self.start_nodes(&cx, &look).await?
         } else {
-            PoolProgress {
-                is_round_skipped: true,
-                ..look.progress
-            }
+            PoolProgress { is_round_skipped: true, ..look.progress }
         };
         await_watch(&cx, &after).await;
         Ok(after)
@@ -185,9 +176,7 @@ impl OpenRound {
         let config = format!("rendered-{pool}-dry-run");
         let patch =
             Patch::Merge(json!({"metadata": {"annotations": {Node::DESIRED_CONFIG: config}}}));
-        Ok(workers
-            .min()
-            .map(|(_, node)| patch_line::<Node>(None, node, &patch)))
+        Ok(workers.min().map(|(_, node)| patch_line::<Node>(None, node, &patch)))
     }
 
     /// Fails for a while if the pool's controller may choose nodes too. The run pauses the pool again.
@@ -195,9 +184,8 @@ impl OpenRound {
         let cluster = cx.world();
         let name = &self.seen.pool;
         let accepted = AcceptedFindings::new();
-        let observed = (self.seen).when(cx, &accepted, |pool, _| {
-            Vec::from_iter(unobserved_pause(pool))
-        });
+        let observed =
+            (self.seen).when(cx, &accepted, |pool, _| Vec::from_iter(unobserved_pause(pool)));
         observed.await?;
         let snapshot = Snapshot {
             pools: list_by_name(cluster).await?,
@@ -214,20 +202,12 @@ impl OpenRound {
             let message = format!("pool {name} is not paused, or was not a moment ago");
             return Err(ActivityError::transient("pool-open", message));
         }
-        Ok(FreshLook {
-            progress: self.seen.next(&snapshot, &image)?,
-            snapshot,
-            pool,
-        })
+        Ok(FreshLook { progress: self.seen.next(&snapshot, &image)?, snapshot, pool })
     }
 
     /// The health check may be some minutes old. The wait that follows a skipped round reports why.
     fn may_start(&self, look: &FreshLook) -> Result<bool, ActivityError> {
-        let FreshLook {
-            snapshot,
-            pool,
-            progress,
-        } = look;
+        let FreshLook { snapshot, pool, progress } = look;
         // The controller has further duties in such a pool, such as the quorum of etcd.
         if pool.is_required_for_upgrade() {
             let message = format!(
@@ -240,10 +220,7 @@ impl OpenRound {
         let is_as_seen = !self.seen.is_overtaken_by(progress)
             && progress.image == self.seen.image
             && progress.image != PoolImage::Pending;
-        let is_sound = snapshot
-            .pools
-            .values()
-            .all(|it| pool_troubles(it).is_empty())
+        let is_sound = snapshot.pools.values().all(|it| pool_troubles(it).is_empty())
             && !snapshot.restless_nodes().any(fails_at_rest);
         if !is_as_seen || !is_sound || rolls_by_hand(pool) {
             return Ok(false);
@@ -259,21 +236,13 @@ impl OpenRound {
         look: &FreshLook,
     ) -> Result<bool, ActivityError> {
         let cluster = cx.world();
-        cx.in_time(brake::show(cluster, look.pool.clone(), true))
-            .await??;
+        cx.in_time(brake::show(cluster, look.pool.clone(), true)).await??;
         let round = self.seen.round(&look.snapshot, &self.seen.image)?;
-        let mut later = round
-            .choosable()
-            .into_iter()
-            .skip(round.free_slots())
-            .collect::<Vec<_>>();
+        let mut later = round.choosable().into_iter().skip(round.free_slots()).collect::<Vec<_>>();
         later.retain(|node| !node.has_waiting_taint());
         for node in &later {
             let patch = Patch::Merge(with_taint(node, true));
-            match cx
-                .in_time(cluster.patch::<Node>(None, node.name(), &patch))
-                .await?
-            {
+            match cx.in_time(cluster.patch::<Node>(None, node.name(), &patch)).await? {
                 // The next round tries that node again.
                 Err(error) if error.is_precondition() || error.is_not_found() => {}
                 tainted => drop(tainted?),
@@ -316,11 +285,7 @@ impl OpenRound {
         let mut after = look.snapshot.clone();
         Arc::make_mut(&mut after.nodes).extend(started.into_iter().map(named));
         let mut progress = self.seen.next(&after, &self.seen.image)?;
-        let since = if progress.under_way.is_empty() {
-            idle_since
-        } else {
-            now
-        };
+        let since = if progress.under_way.is_empty() { idle_since } else { now };
         progress.passed_over = last_pods.map(|last_pods| PassedOver { since, last_pods });
         progress.is_round_skipped = is_round_skipped;
         Ok(progress)
@@ -340,10 +305,7 @@ impl OpenRound {
             json!({Node::DESIRED_CONFIG: self.seen.target, Node::DESIRED_IMAGE: image});
         let patch = Patch::Merge(patch);
         cx.confirm().await?;
-        match cx
-            .in_time(cx.world().patch(None, node.name(), &patch))
-            .await?
-        {
+        match cx.in_time(cx.world().patch(None, node.name(), &patch)).await? {
             Err(error) if error.is_not_found() => Err(ActivityError::transient(
                 "conflict",
                 format!("node {} was deleted since it was read", node.name()),

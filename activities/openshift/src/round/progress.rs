@@ -126,11 +126,7 @@ impl PoolProgress {
             image: image.clone(),
             nodes: u32::try_from(round.nodes.count()).unwrap_or(u32::MAX),
             waiting: u32::try_from(round.waiting).unwrap_or(u32::MAX),
-            lost: round
-                .lost
-                .iter()
-                .map(|it| NodeName::new(it.name()))
-                .collect(),
+            lost: round.lost.iter().map(|it| NodeName::new(it.name())).collect(),
             took_seconds: took.collect(),
             stalled: None,
             is_round_skipped: false,
@@ -146,11 +142,7 @@ impl PoolProgress {
 
     /// This look once more, with no node under way.
     pub(super) fn at_rest(&self) -> Self {
-        Self {
-            under_way: BTreeMap::new(),
-            took_seconds: Vec::new(),
-            ..self.clone()
-        }
+        Self { under_way: BTreeMap::new(), took_seconds: Vec::new(), ..self.clone() }
     }
 
     /// Waits until `judge` has no objection to the pool.

@@ -89,13 +89,7 @@ pub enum RoundGoal {
 }
 
 impl ClusterActivity for AwaitRound {
-    card!(
-        "await-round",
-        Observe,
-        Unstoppable,
-        AwaitsRound,
-        BetweenRounds
-    );
+    card!("await-round", Observe, Unstoppable, AwaitsRound, BetweenRounds);
     const PLANNING: Planning<Self> = Planning::Assume;
     type Output = PoolProgress;
 
@@ -103,10 +97,9 @@ impl ClusterActivity for AwaitRound {
         let pool = &self.seen.pool;
         match (self.goal, &self.beside) {
             (RoundGoal::Room, None) => format!("follow the nodes of pool {pool}, round by round"),
-            (RoundGoal::Room, Some(other)) => format!(
-                "follow the nodes of pools {pool} and {}, round by round",
-                other.pool
-            ),
+            (RoundGoal::Room, Some(other)) => {
+                format!("follow the nodes of pools {pool} and {}, round by round", other.pool)
+            }
             (RoundGoal::Rest, _) => format!("wait until no node of pool {pool} is under way"),
             (RoundGoal::Image, _) => format!("wait until the image of pool {pool} is built"),
         }
@@ -125,10 +118,7 @@ impl ClusterActivity for AwaitRound {
         let rollout = plan.pools.iter().find(|(name, _)| *name == self.seen.pool);
         match self.goal {
             RoundGoal::Room => rollout.map_or(plan.node, |(_, rollout)| *rollout),
-            RoundGoal::Rest | RoundGoal::Image => Spread {
-                p50_seconds: 0,
-                ..plan.node
-            },
+            RoundGoal::Rest | RoundGoal::Image => Spread { p50_seconds: 0, ..plan.node },
         }
     }
 
@@ -198,10 +188,7 @@ impl FollowedPool {
                 self.delay = Some((cx.now().plus(BETWEEN_CHOICES), reason));
                 return Ok(false);
             }
-            seen.passed_over = Some(PassedOver {
-                since: *since,
-                last_pods: BTreeSet::new(),
-            });
+            seen.passed_over = Some(PassedOver { since: *since, last_pods: BTreeSet::new() });
         }
         Ok(true)
     }
@@ -243,11 +230,7 @@ impl AwaitRound {
             delay: None,
             wait,
         };
-        swapped
-            .into_iter()
-            .chain([self.clone()])
-            .map(follow)
-            .collect()
+        swapped.into_iter().chain([self.clone()]).map(follow).collect()
     }
 
     fn round_beside<'a>(&self, snapshot: &'a Snapshot) -> Option<Round<'a>> {
@@ -327,10 +310,7 @@ impl AwaitRound {
                 })
             };
             if let Some(node) = chosen.iter().find(is_behind) {
-                vec![Reason::waiting(
-                    SubjectKind::Node.named(node.name()),
-                    "was chosen",
-                )]
+                vec![Reason::waiting(SubjectKind::Node.named(node.name()), "was chosen")]
             } else if self.is_over(cx) || rhel_node.is_some() {
                 Vec::new()
             } else {
@@ -347,11 +327,7 @@ impl AwaitRound {
                     stands_still &= is_still;
                 }
                 hold.note(stands_still, cx.now());
-                if hold.is_held() {
-                    Vec::new()
-                } else {
-                    objections
-                }
+                if hold.is_held() { Vec::new() } else { objections }
             }
         });
         let snapshot = seen.await?;
@@ -370,10 +346,7 @@ impl AwaitRound {
 
     /// What stands against the next round, apart from the nodes of the last ones and their echoes.
     fn troubles<'a>(&self, round: &Round<'a>, snapshot: &'a Snapshot) -> Vec<Reason> {
-        let next = NextStep::Pool {
-            pool: self.seen.pool.clone(),
-            max_unavailable: None,
-        };
+        let next = NextStep::Pool { pool: self.seen.pool.clone(), max_unavailable: None };
         let beside = self.round_beside(snapshot);
         let lanes = || std::iter::once(round).chain(&beside);
         let is_own = |reason: &Reason| {
@@ -426,9 +399,8 @@ impl AwaitRound {
         };
         if !is_met {
             let ignored = round.under_way.iter();
-            let ignored: Vec<Reason> = ignored
-                .filter_map(|it| self.ignored(it, snapshot.now))
-                .collect();
+            let ignored: Vec<Reason> =
+                ignored.filter_map(|it| self.ignored(it, snapshot.now)).collect();
             let mut progress = round.progress();
             progress.retain(|it| ignored.iter().all(|other| other.subject != it.subject));
             troubles.extend(ignored.into_iter().chain(progress));

@@ -119,11 +119,7 @@ pub struct WorkloadsRead {
 
 impl Comparison {
     pub fn new(settings: WorkloadSettings, place: Place) -> Self {
-        Self {
-            settings,
-            place,
-            ..Self::default()
-        }
+        Self { settings, place, ..Self::default() }
     }
 
     /// `None` before the first list.
@@ -183,10 +179,7 @@ impl Comparison {
 
     /// How much longer the run may wait for workloads that are about to stop it.
     pub(super) fn hold_left(&self, now: Timestamp) -> Duration {
-        let recent = self
-            .holds
-            .iter()
-            .filter(|it| now.since(it.at) < HOLD_PERIOD);
+        let recent = self.holds.iter().filter(|it| now.since(it.at) < HOLD_PERIOD);
         let used = recent.map(|it| Duration::from_secs(it.seconds).max(SHORTEST_HOLD));
         PATIENCE.saturating_sub(used.sum())
     }

@@ -102,18 +102,11 @@ impl FindWorkloads {
     pub fn last_in(history: &[Record]) -> Option<Self> {
         let mut last = None;
         for Record { event, .. } in history {
-            if let Event::ActivityScheduled {
-                command,
-                activity,
-                input,
-                ..
-            } = event
+            if let Event::ActivityScheduled { command, activity, input, .. } = event
                 && activity == Self::NAME.as_str()
             {
                 last = Some((*command, input, None));
-            } else if let Event::ActivityCompleted {
-                command, output, ..
-            } = event
+            } else if let Event::ActivityCompleted { command, output, .. } = event
                 && let Some((open, _, found)) = &mut last
                 && open == command
             {
@@ -140,11 +133,7 @@ impl FindWorkloads {
         // The memory is that of another run, which checks many clusters.
         let mut tracker = Tracker::of_history(&self.comparison);
         let read = self.read(cx, &mut tracker).await?;
-        let Comparison {
-            mut worse,
-            accepted,
-            ..
-        } = self.comparison;
+        let Comparison { mut worse, accepted, .. } = self.comparison;
         worse.apply(read.changes);
         worse.flapping.clear();
         worse.rollouts.clear();
@@ -228,9 +217,7 @@ impl FindWorkloads {
                 read.is_cut_short = true;
                 break;
             }
-            cx.progress(format!(
-                "waiting to see whether these recover: {waiting_for}"
-            ));
+            cx.progress(format!("waiting to see whether these recover: {waiting_for}"));
             reader.subscribe(&comparison.place);
             cx.sleep(PAUSE).await;
             let nodes = reader.nodes(comparison.by_pools).await?;

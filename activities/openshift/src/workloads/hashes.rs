@@ -36,8 +36,7 @@ impl From<Hashes> for Vec<u32> {
     fn from(hashes: Hashes) -> Self {
         let mut last = 0;
         let all = hashes.0.into_iter();
-        all.map(|hash| hash - std::mem::replace(&mut last, hash))
-            .collect()
+        all.map(|hash| hash - std::mem::replace(&mut last, hash)).collect()
     }
 }
 

@@ -187,9 +187,7 @@ impl Nodes {
                 // A new runner does not know when it returned, only that it was in this window.
                 let is_unseen = is_first && !comparison.has_rested(down_since(node, now));
                 next.see_down(node, is_unseen, baseline, now);
-                let has_lasted = next
-                    .down_since
-                    .is_some_and(|it| now.since(it) >= LOST_AFTER);
+                let has_lasted = next.down_since.is_some_and(|it| now.since(it) >= LOST_AFTER);
                 if has_lasted && (!next.is_under_way || never_returned(node, now)) {
                     losses.extend(next.loss(name, NodeFate::Down));
                 }
@@ -290,11 +288,7 @@ impl FollowedNode {
         if let Some(known) = flapping.iter_mut().find(|it| it.node.as_str() == name) {
             known.outages += 1;
         } else if let Some(since) = self.first_outage {
-            flapping.push(FlappingNode {
-                node: NodeName::new(name),
-                since,
-                outages: 2,
-            });
+            flapping.push(FlappingNode { node: NodeName::new(name), since, outages: 2 });
         } else {
             self.first_outage = Some(self.ready_since.unwrap_or(now));
         }

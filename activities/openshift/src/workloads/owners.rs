@@ -81,12 +81,9 @@ impl Owners {
         namespace: Option<&str>,
     ) -> Result<(), ActivityError> {
         const UNSEEN: (&str, &str) = ("unread-owners", "pods that admission refuses");
-        self.each(cluster, namespace, UNSEEN, Self::add_replica_set)
-            .await?;
-        self.each(cluster, namespace, UNSEEN, Self::add_controller)
-            .await?;
-        self.each(cluster, namespace, UNSEEN, Self::add_stateful_set)
-            .await
+        self.each(cluster, namespace, UNSEEN, Self::add_replica_set).await?;
+        self.each(cluster, namespace, UNSEEN, Self::add_controller).await?;
+        self.each(cluster, namespace, UNSEEN, Self::add_stateful_set).await
     }
 
     pub(super) async fn read_machines(
@@ -95,8 +92,7 @@ impl Owners {
         namespace: Option<&str>,
     ) -> Result<(), ActivityError> {
         const UNSEEN: (&str, &str) = ("unread-vms", "VMs that an I/O error pauses");
-        self.each(cluster, namespace, UNSEEN, Self::add_machine)
-            .await
+        self.each(cluster, namespace, UNSEEN, Self::add_machine).await
     }
 
     /// Whether an I/O error has paused the VM that runs in this pod.
@@ -112,10 +108,7 @@ impl Owners {
         (topic, unseen): (&str, &str),
         add: fn(&mut Self, &K),
     ) -> Result<(), ActivityError> {
-        let query = Query {
-            namespace: namespace.map(str::to_owned),
-            ..Query::default()
-        };
+        let query = Query { namespace: namespace.map(str::to_owned), ..Query::default() };
         let mut take = |one: K| {
             self.objects += 1;
             if one.meta().deletion_timestamp.is_none() {
@@ -195,6 +188,5 @@ impl Owners {
 }
 
 fn holding<'a>(all: &'a [Condition], kind: &str, reason: &str) -> Option<&'a Condition> {
-    all.iter()
-        .find(|it| it.kind == kind && it.status == Status::True && it.reason == reason)
+    all.iter().find(|it| it.kind == kind && it.status == Status::True && it.reason == reason)
 }

@@ -54,10 +54,7 @@ impl WorkloadName {
     pub fn of(pod: &WorkloadPod) -> Option<Self> {
         let mut owners = pod.metadata.owner_references.iter().flatten();
         let owner = owners.find(|it| it.controller != Some(false))?;
-        let runs_once = matches!(
-            pod.spec.restart_policy.as_deref(),
-            Some("Never" | "OnFailure")
-        );
+        let runs_once = matches!(pod.spec.restart_policy.as_deref(), Some("Never" | "OnFailure"));
         let is_workload = match owner.kind.as_str() {
             // A static pod has its node as owner, and its operator reports on it.
             "Job" | "Node" => false,
@@ -180,11 +177,7 @@ impl PodState {
             return Some(Self::Ready);
         }
         let started = start_of(pod).max(floor);
-        let unready_since = if is_ready {
-            now
-        } else {
-            unready_since(pod, started)
-        };
+        let unready_since = if is_ready { now } else { unready_since(pod, started) };
         let (since, has_lasted, reason) = if let Some((container, reason)) = crash {
             let restarts = restarts_of(pod).saturating_sub(past.restarts);
             let began = loop_began(container, restarts, past.failing_since);

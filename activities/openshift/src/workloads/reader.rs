@@ -65,11 +65,7 @@ impl<'a> Reader<'a> {
             let found = found.await?;
             hosted = Some(Box::pin(management.hosted_api(&found)).await?);
         }
-        Ok(Self {
-            own,
-            hosted,
-            snapshots: None,
-        })
+        Ok(Self { own, hosted, snapshots: None })
     }
 
     /// Takes the nodes from the shared watches from now on, which keeps those running.
@@ -114,9 +110,5 @@ impl<'a> Reader<'a> {
 
 fn by_name<K: View>(objects: Vec<K>) -> Objects<K> {
     let named = objects.into_iter();
-    Arc::new(
-        named
-            .map(|it| (it.name().to_owned(), Arc::new(it)))
-            .collect(),
-    )
+    Arc::new(named.map(|it| (it.name().to_owned(), Arc::new(it))).collect())
 }

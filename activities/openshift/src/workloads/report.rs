@@ -65,11 +65,7 @@ impl Worse {
     }
 
     pub fn apply(&mut self, changes: WorseChanges) {
-        let WorseChanges {
-            found,
-            healed,
-            suspects,
-        } = changes;
+        let WorseChanges { found, healed, suspects } = changes;
         if let Some(suspects) = suspects {
             self.suspects = suspects;
         }
@@ -133,11 +129,7 @@ impl Worse {
             (0, 0) => return None,
             (_, 0) => count(workloads, "workload"),
             (0, _) => count(nodes, "node"),
-            _ => format!(
-                "{} and {}",
-                count(workloads, "workload"),
-                count(nodes, "node")
-            ),
+            _ => format!("{} and {}", count(workloads, "workload"), count(nodes, "node")),
         };
         let verb = if workloads + nodes == 1 { "is" } else { "are" };
         Some(format!("{subject} {verb} worse than before"))
@@ -197,10 +189,7 @@ pub struct PodCounts {
     pub(super) restarting: u32,
 }
 
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn is_zero(count: &u32) -> bool {
     *count == 0
 }
@@ -270,11 +259,7 @@ impl fmt::Display for WorseWorkload {
         let all = count(all as usize, "pod");
         if self.only_restarts() {
             let restarting = self.pods.restarting;
-            write!(
-                f,
-                "{}: {restarting} of {all} restarting again and again since ",
-                self.name
-            )?;
+            write!(f, "{}: {restarting} of {all} restarting again and again since ", self.name)?;
         } else {
             write!(f, "{}: {ready} of {all} ready since ", self.name)?;
         }

@@ -132,10 +132,7 @@ fn back_off(container: &ContainerRuns) -> Option<Duration> {
         let next = state.running.as_ref().or(state.terminated.as_ref())?;
         return Some(Timestamp::from(next.started_at?).since(last_run(container)?.finished));
     };
-    let (delay, _) = waiting
-        .message
-        .strip_prefix("back-off ")?
-        .split_once("s ")?;
+    let (delay, _) = waiting.message.strip_prefix("back-off ")?.split_once("s ")?;
     let (whole, seconds) = delay.split_once('m').unwrap_or(("0", delay));
     let number = |text: &str| text.parse::<u16>().ok().map(u64::from);
     Some(Duration::from_secs(60 * number(whole)? + number(seconds)?))

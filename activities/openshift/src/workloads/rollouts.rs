@@ -58,23 +58,17 @@ impl Rollouts {
         });
         one.pods += 1;
         one.ready += u32::from(state == PodState::Ready);
-        let is_undecided = if let PodState::Down {
-            is_crashing: true,
-            since,
-            has_lasted,
-            reason,
-            ..
-        } = state
-        {
-            one.since = one.since.min(since);
-            one.reason = reason;
-            !has_lasted
-        } else {
-            pod.status.container_statuses.iter().any(|it| {
-                let is_young = running_since(it).is_some_and(|at| now.since(at) < FIRST_RUN);
-                is_young || it.state.terminated.is_some() && it.restart_count < 2
-            })
-        };
+        let is_undecided =
+            if let PodState::Down { is_crashing: true, since, has_lasted, reason, .. } = state {
+                one.since = one.since.min(since);
+                one.reason = reason;
+                !has_lasted
+            } else {
+                pod.status.container_statuses.iter().any(|it| {
+                    let is_young = running_since(it).is_some_and(|at| now.since(at) < FIRST_RUN);
+                    is_young || it.state.terminated.is_some() && it.restart_count < 2
+                })
+            };
         if is_undecided {
             self.undecided.insert(one.name.id, one.name.to_string());
         }
@@ -95,10 +89,9 @@ pub(super) async fn find_failed_rollouts(
         return Ok(Vec::new());
     }
     let peer = match &comparison.place {
-        Place::Hosted {
-            moved_to: Some((context, id)),
-            ..
-        } => Some(Box::pin(cx.world().peer(context, Some(id))).await?),
+        Place::Hosted { moved_to: Some((context, id)), .. } => {
+            Some(Box::pin(cx.world().peer(context, Some(id))).await?)
+        }
         Place::Hosted { .. } | Place::Watched | Place::Listed => None,
     };
     let cluster = peer.as_deref().unwrap_or(cx.world());
@@ -107,10 +100,7 @@ pub(super) async fn find_failed_rollouts(
         let now = cluster.time();
         let mut seen = Rollouts::default();
         for namespace in comparison.own_rollouts.keys() {
-            let query = Query {
-                namespace: Some(namespace.clone()),
-                ..Query::default()
-            };
+            let query = Query { namespace: Some(namespace.clone()), ..Query::default() };
             let take: &mut (dyn FnMut(WorkloadPod) + Send) =
                 &mut |pod| seen.count(&pod, comparison, now);
             cluster.each(&query, take).await?;

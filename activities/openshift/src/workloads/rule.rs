@@ -215,9 +215,7 @@ impl<'a> Census<'a> {
     fn place(&self, node: Option<&str>) -> Option<(Site, Timestamp)> {
         let baseline = self.comparison.baseline.as_ref();
         // At the first list, what counts is how long a pod has been down before it.
-        let floor = baseline
-            .filter(|it| it.since < self.now)
-            .map_or_default(|it| it.since);
+        let floor = baseline.filter(|it| it.since < self.now).map_or_default(|it| it.since);
         let Some(node) = node else {
             return Some((Site::Unplaced, floor));
         };
@@ -323,13 +321,7 @@ impl Tally {
                 pods.ready += 1;
                 pods.ready_on_old += u32::from(is_old);
             }
-            PodState::Down {
-                started,
-                since,
-                has_lasted,
-                is_crashing,
-                reason,
-            } => {
+            PodState::Down { started, since, has_lasted, is_crashing, reason } => {
                 pods.down += 1;
                 pods.down_on_old += u32::from(is_old);
                 let is_blamed = site.is_updated() && since.since(started) <= SOON_AFTER_START;
@@ -461,9 +453,7 @@ impl Tally {
     /// Whether it belongs into the baseline. Before the work, a pod that is starting is a scale-up.
     /// Later it may be a broken pod that a drain has moved.
     pub(super) fn runs(&self, is_first_list: bool) -> bool {
-        let PodCounts {
-            all, ready, down, ..
-        } = self.pods;
+        let PodCounts { all, ready, down, .. } = self.pods;
         ready > 0 && down == 0 && (is_first_list || ready == all)
     }
 
@@ -483,10 +473,7 @@ impl Tally {
         let Some(first) = self.first else {
             // The pods that replace failed ones prove nothing until they are ready.
             let known = known.filter(|it| pods.ready <= it.pods.ready && pods.ready < pods.all);
-            return known.map(|it| WorseWorkload {
-                read_at: now,
-                ..it.clone()
-            });
+            return known.map(|it| WorseWorkload { read_at: now, ..it.clone() });
         };
         // A pod that went down at rest must not excuse those that the next work then breaks.
         let calm = comparison.calm_since;
@@ -534,9 +521,7 @@ impl WorseWorkload {
     }
 
     pub(super) fn is_wholly_down(&self) -> bool {
-        let PodCounts {
-            all, ready, down, ..
-        } = self.pods;
+        let PodCounts { all, ready, down, .. } = self.pods;
         self.origin != Origin::Later && all >= 2 && ready == 0 && down > 0
     }
 

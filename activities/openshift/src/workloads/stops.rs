@@ -52,10 +52,7 @@ impl Comparison {
 
     /// What stops any disruption, and with `is_point_of_no_return` also one that can't be undone.
     pub fn stops(&self, is_point_of_no_return: bool) -> Stops {
-        let mut stops = Stops {
-            place: self.place.clone(),
-            ..Stops::default()
-        };
+        let mut stops = Stops { place: self.place.clone(), ..Stops::default() };
         for one in &self.worse.workloads {
             let keys = [one.key(), one.way_back_key()];
             let [is_failure_accepted, is_loss_accepted] =
@@ -101,9 +98,7 @@ impl Stops {
             since: one.since,
             node: Some(one.node.clone()),
         });
-        nodes
-            .chain(self.workloads.iter().flat_map(findings_of))
-            .collect()
+        nodes.chain(self.workloads.iter().flat_map(findings_of)).collect()
     }
 
     /// Without the workloads that run again. One that can't be read has not healed.
@@ -113,11 +108,7 @@ impl Stops {
             && let Ok(reader) = Reader::connect(cluster, &self.place).await
         {
             for one in current.workloads.iter_mut().take(WORKLOADS_A_LOOK) {
-                let expected = if one.pods.refused > 0 {
-                    one.pods.all
-                } else {
-                    0
-                };
+                let expected = if one.pods.refused > 0 { one.pods.all } else { 0 };
                 let counted = count_ready(&reader, &one.name, expected, cluster.time());
                 let Ok((ready, all)) = counted.await else {
                     break;
@@ -135,11 +126,7 @@ impl Stops {
 
 fn findings_of(one: &WorseWorkload) -> Vec<StopFinding> {
     // Only its controller's events tell of a pod that was never created.
-    let objects = if one.reason == FAILED_CREATE {
-        "events"
-    } else {
-        "pods"
-    };
+    let objects = if one.reason == FAILED_CREATE { "events" } else { "pods" };
     let finding = |key, why: &str| StopFinding {
         key,
         text: format!("{one}; {why}"),

@@ -165,10 +165,7 @@ impl Scene {
 
     /// Those of the `pods` that have a kind are owners.
     fn list(&mut self, minute: i64, nodes: &[Value], pods: &[Value]) {
-        let Self {
-            comparison,
-            tracker,
-        } = self;
+        let Self { comparison, tracker } = self;
         tracker.see_nodes(&snapshot(nodes), comparison, at(minute));
         let mut census = tracker.census(comparison, at(minute));
         let mut owners = Owners::default();
@@ -224,10 +221,7 @@ fn snapshot(nodes: &[Value]) -> Snapshot {
         let node: Node = serde_json::from_value(it.clone()).unwrap();
         (node.name().to_owned(), Arc::new(node))
     });
-    Snapshot {
-        nodes: Arc::new(nodes.collect()),
-        ..Snapshot::default()
-    }
+    Snapshot { nodes: Arc::new(nodes.collect()), ..Snapshot::default() }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -266,20 +260,13 @@ fn these_workloads_stop_a_run() {
     check("four pods are cut off", LATER, &pods, [KeepsWayBack; 2]);
     let pods = [restarted("shop/cart", 0, LATER), ready("shop/cart", OLD)];
     check("a crash loop that is ready", LATER, &pods, [Named, Asks]);
-    let pods = [
-        waiting("shop/cart", 0, "ImagePullBackOff"),
-        ready("shop/cart", OLD),
-    ];
+    let pods = [waiting("shop/cart", 0, "ImagePullBackOff"), ready("shop/cart", OLD)];
     check("an image that can't be pulled", LATER, &pods, [Named, Asks]);
 }
 
 #[test]
 fn these_workloads_stop_no_run() {
-    let pods = [
-        unready("shop/cart", 0),
-        unready("shop/cart", 1),
-        ready("shop/cart", OLD),
-    ];
+    let pods = [unready("shop/cart", 0), unready("shop/cart", 1), ready("shop/cart", OLD)];
     check("a start of 15 minutes", STARTED + 15, &pods, [Nothing; 2]);
     let probe = json!({"startupProbe": {"periodSeconds": 60, "failureThreshold": 45}});
     let pods = pods.map(|it| with(it, &json!({"spec": {"containers": [probe]}})));
@@ -291,10 +278,7 @@ fn these_workloads_stop_no_run() {
     ended["exitCode"] = json!(255);
     ended["reason"] = json!("Unknown");
     check("two reboots in a row", LATER, &pods, [Nothing; 2]);
-    let unplaced = with(
-        unready("shop/cart", 0),
-        &json!({"spec": {"nodeName": null}}),
-    );
+    let unplaced = with(unready("shop/cart", 0), &json!({"spec": {"nodeName": null}}));
     let pods = [unplaced, ready("shop/cart", OLD)];
     check("a wait for room", STARTED + 15, &pods, [Nothing; 2]);
     check("a long wait for room", LATER, &pods, [Named; 2]);
@@ -307,9 +291,7 @@ fn these_workloads_stop_no_run() {
     let paused = unready_since(ready("shop/vm", 0), STARTED, "ReadinessGatesNotReady");
     let pods = [owned_by(paused, "VirtualMachineInstance", "vm")];
     check("a paused VM", LATER, &pods, [Nothing; 2]);
-    let pods = cart(2, 0)
-        .into_iter()
-        .map(|it| owned_by(it, "Job", "report"));
+    let pods = cart(2, 0).into_iter().map(|it| owned_by(it, "Job", "report"));
     check("a Job", LATER, &pods.collect::<Vec<_>>(), [Nothing; 2]);
     let late = |node| unready_since(ready("shop/cart", node), 100, "ContainersNotReady");
     let pods = [late(0), late(1), ready("shop/cart", OLD)];
@@ -332,9 +314,7 @@ fn slow_pods_make_no_failure_broad() {
 fn a_database_outage_is_named_also_once_its_pods_have_moved() {
     let apps = ["shop/cart", "shop-1/web", "shop-2/api"];
     let on = |nodes: [usize; 2]| -> Vec<Value> {
-        let pods = apps
-            .iter()
-            .flat_map(|app| nodes.map(|node| unready(app, node)));
+        let pods = apps.iter().flat_map(|app| nodes.map(|node| unready(app, node)));
         pods.collect()
     };
     let mut scene = Scene::before(&protected(), &on([0, OLD]));
@@ -353,21 +333,14 @@ fn what_has_not_run_before_or_has_no_pods_is_not_named() {
 
     let revised = |pod| {
         let pod = owned_by(pod, "ReplicaSet", "cart-f00");
-        with(
-            pod,
-            &json!({"metadata": {"labels": {"pod-template-hash": "f00"}}}),
-        )
+        with(pod, &json!({"metadata": {"labels": {"pod-template-hash": "f00"}}}))
     };
     let mut pods: Vec<Value> = cart(2, 0).into_iter().map(revised).collect();
     pods.extend(cart(0, 2));
     let mut scene = Scene::before(&protected(), &cart(0, 2));
     assert_eq!(scene.see(LATER, &pods), Nothing, "a bad revision");
     assert_eq!(scene.see(LATER + 1, &cart(2, 2)), Asks);
-    assert_eq!(
-        scene.see(LATER + 2, &[]),
-        Nothing,
-        "scaled to zero, or deleted"
-    );
+    assert_eq!(scene.see(LATER + 2, &[]), Nothing, "scaled to zero, or deleted");
 }
 
 #[test]
@@ -417,11 +390,9 @@ fn only_a_workload_that_the_work_has_left_without_a_ready_pod_is_an_outage() {
 
 #[test]
 fn a_lost_node_is_an_outage_only_while_it_is_down() {
-    for (fate, expected) in [
-        ("down", Some("node worker-0 is down")),
-        ("back", None),
-        ("deleted", None),
-    ] {
+    for (fate, expected) in
+        [("down", Some("node worker-0 is down")), ("back", None), ("deleted", None)]
+    {
         let mut scene = Scene::before(&json!({"mode": "warn"}), &[]);
         let lost = json!([{"node": "worker-0", "since": at(20), "fate": fate}]);
         scene.comparison.worse.nodes = serde_json::from_value(lost).unwrap();
@@ -437,12 +408,7 @@ fn a_pod_that_went_down_at_rest_excuses_no_others() {
     for (case, calm, at_work, expected) in [
         ("it has only moved", None, cart(1, 5), Named),
         ("others fail too", None, beside(cart(3, 2)), Asks),
-        (
-            "they fail at rest",
-            Some(at(-200)),
-            beside(cart(3, 2)),
-            Named,
-        ),
+        ("they fail at rest", Some(at(-200)), beside(cart(3, 2)), Named),
     ] {
         let mut scene = Scene::before(&protected(), &cart(0, 6));
         scene.comparison.calm_since = Some(at(-200));
@@ -495,10 +461,7 @@ fn an_acceptance_covers_its_own_workloads_and_not_the_way_back() {
 fn rounds_wait_for_twenty_minutes_in_four_hours() {
     for (ended, seconds, expected) in [(14, 600, Waits), (14, 1200, Nothing), (-230, 1200, Waits)] {
         let mut scene = Scene::before(&protected(), &cart(1, 1));
-        let hold = comparison::RoundHold {
-            at: at(ended),
-            seconds,
-        };
+        let hold = comparison::RoundHold { at: at(ended), seconds };
         scene.comparison.holds.push(hold);
         assert_eq!(scene.see(15, &cart(1, 1)), expected, "{ended} {seconds}");
     }
@@ -530,14 +493,7 @@ fn two_lost_nodes_stop_a_run_if_they_are_a_tenth() {
         ("Karpenter", 2, 2, disrupted, 20, Nothing),
         ("its spot machines", 2, 2, capacity("spot"), 20, Nothing),
         ("its other machines", 2, 2, capacity("on-demand"), 20, Asks),
-        (
-            "deleted, and then shut down",
-            2,
-            2,
-            deleted(13),
-            20,
-            Nothing,
-        ),
+        ("deleted, and then shut down", 2, 2, deleted(13), 20, Nothing),
         ("deleted for being down", 2, 2, deleted(18), 20, Asks),
         ("the first", 2, 1, json!({}), 20, Named),
         ("the second", 2, 2, json!({}), 20, Asks),
@@ -579,12 +535,7 @@ fn one_lost_canary_stops_a_run_also_under_a_new_runner() {
 
 #[test]
 fn an_old_node_an_outage_and_a_death_hours_later_are_no_losses() {
-    let down = |boot, since| {
-        vec![
-            node(0, boot, "Unknown", since),
-            node(1, boot, "Unknown", since),
-        ]
-    };
+    let down = |boot, since| vec![node(0, boot, "Unknown", since), node(1, boot, "Unknown", since)];
     let mut scene = Scene::new(&json!({}), &nodes(2, 0), &[]);
     scene.list(30, &down("old", 15), &[]);
     assert_eq!(scene.verdict(), Nothing, "old nodes");
@@ -606,10 +557,7 @@ fn a_node_that_never_returns_is_lost() {
         "machineconfiguration.openshift.io/desiredConfig": "rendered-worker-b",
         "machineconfiguration.openshift.io/state": "Working",
     });
-    let away = [with(
-        node(0, "old", "Unknown", 5),
-        &json!({"metadata": {"annotations": notes}}),
-    )];
+    let away = [with(node(0, "old", "Unknown", 5), &json!({"metadata": {"annotations": notes}}))];
     let mut scene = Scene::new(&json!({}), &nodes(1, 0), &[]);
     scene.list(100, &away, &[]);
     assert_eq!(scene.verdict(), Nothing);

@@ -133,10 +133,8 @@ impl Tracker {
         comparison: &Comparison,
         now: Timestamp,
     ) -> Result<WorkloadsRead, ActivityError> {
-        let query = Query {
-            fields: Some("status.phase!=Succeeded".to_owned()),
-            ..Query::default()
-        };
+        let query =
+            Query { fields: Some("status.phase!=Succeeded".to_owned()), ..Query::default() };
         let tallies = self.count(reader, &query, true, comparison, now).await?;
         Ok(self.take_list(tallies, comparison, now))
     }
@@ -174,13 +172,7 @@ impl Tracker {
             }
         }
         judge(&mut self.workloads, &seen, comparison, now);
-        WorkloadsRead {
-            at: Some(now),
-            added,
-            restless,
-            removed,
-            ..WorkloadsRead::default()
-        }
+        WorkloadsRead { at: Some(now), added, restless, removed, ..WorkloadsRead::default() }
     }
 
     fn note_protected(&mut self, tallies: &BTreeMap<u32, Tally>, comparison: &Comparison) {
@@ -213,9 +205,7 @@ impl Tracker {
             return Ok(());
         }
         let mut suspects = BTreeMap::new();
-        let nodes = self
-            .nodes
-            .due(baseline.listed_at, comparison.calm_since, now);
+        let nodes = self.nodes.due(baseline.listed_at, comparison.calm_since, now);
         for node in &nodes {
             let pods = reader.pods_on(node).await?;
             suspects.append(&mut self.take_node(&pods, comparison, now));
@@ -224,10 +214,7 @@ impl Tracker {
         let with_owners: BTreeSet<u32> = lacking.keys().copied().collect();
         suspects.append(&mut lacking);
         for namespace in self.protected_due(comparison, now) {
-            let query = Query {
-                namespace: Some(namespace.clone()),
-                ..Query::default()
-            };
+            let query = Query { namespace: Some(namespace.clone()), ..Query::default() };
             for (id, tally) in self.count(reader, &query, false, comparison, now).await? {
                 if comparison.has_run(id) {
                     self.take(id, Some(tally), comparison, now);
@@ -351,11 +338,7 @@ impl Tracker {
                 || one.pods.refused > 0
                 || comparison.settings.protects(&one.name.namespace);
             let is_settled = one.has_lasted && one.stop.is_none() && !one.is_wholly_down();
-            let pause = if is_settled && !is_guarded {
-                SELDOM
-            } else {
-                OFTEN
-            };
+            let pause = if is_settled && !is_guarded { SELDOM } else { OFTEN };
             // A wait for a young failure ends when that has lasted, and must not end without a read.
             let lasts_at = one.since.plus(PATIENCE);
             let mut next = one.read_at.plus(pause);
@@ -396,9 +379,7 @@ impl Tracker {
         now: Timestamp,
     ) -> Result<BTreeMap<u32, Tally>, ActivityError> {
         let mut census = self.census(comparison, now);
-        reader
-            .each_pod(query, &mut |pod| census.count(&pod))
-            .await?;
+        reader.each_pod(query, &mut |pod| census.count(&pod)).await?;
         let namespace = query.namespace.as_deref();
         let mut known = self.workloads.values();
         let lacks = known.any(|it| it.pods.refused > 0 && Some(&*it.name.namespace) == namespace);

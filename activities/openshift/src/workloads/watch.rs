@@ -157,10 +157,7 @@ impl WatchWorkloads {
             tracker.store_nodes();
             let found = tracker.nodes.news(&comparison.worse);
             if !found.is_empty() {
-                return WorseChanges {
-                    found,
-                    ..WorseChanges::default()
-                };
+                return WorseChanges { found, ..WorseChanges::default() };
             }
         }
         drop(reader);

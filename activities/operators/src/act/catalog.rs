@@ -55,10 +55,7 @@ impl ClusterActivity for MoveCatalog {
     type Output = ();
 
     fn summary(&self) -> String {
-        format!(
-            "set the image of catalog {} to {}",
-            self.id.name, self.image
-        )
+        format!("set the image of catalog {} to {}", self.id.name, self.image)
     }
 
     fn requests(&self) -> Vec<String> {
@@ -120,10 +117,7 @@ pub(super) async fn catalog_trouble(
     let source: CatalogSource = find(cluster, namespace, name).await?;
     let label = format!("olm.catalogSource={name}");
     let look = format!("oc -n {} get pods -l {}", quote(namespace), quote(&label));
-    let its_pods = Query {
-        labels: Some(label),
-        ..in_namespace(namespace)
-    };
+    let its_pods = Query { labels: Some(label), ..in_namespace(namespace) };
     let mut pods: Vec<Pod> = cluster.list(&its_pods).await?;
     pods.retain(|pod| !pod.has_ended());
     let image = &source.spec.image;
@@ -138,10 +132,7 @@ pub(super) async fn catalog_trouble(
             None => about(format!("is starting its pod {}", pod.name())),
         }
     } else if let Some(pod) = pods.iter().find(is_old) {
-        about(format!(
-            "does not run {image} yet in its pod {}",
-            pod.name()
-        ))
+        about(format!("does not run {image} yet in its pod {}", pod.name()))
     } else if state != "READY" {
         about(format!("does not answer: its connection is {state:?}")).graded(Concern::Broken)
     } else {

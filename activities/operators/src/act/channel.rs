@@ -36,14 +36,8 @@ impl ClusterActivity for SetOperatorChannel {
     }
 
     fn requests(&self) -> Vec<String> {
-        let OperatorId {
-            namespace, name, ..
-        } = &self.id;
-        vec![patch_line::<Subscription>(
-            Some(namespace),
-            name,
-            &self.patch(None),
-        )]
+        let OperatorId { namespace, name, .. } = &self.id;
+        vec![patch_line::<Subscription>(Some(namespace), name, &self.patch(None))]
     }
 
     fn lasting_writes(&self) -> Vec<LastingWrite> {
@@ -59,9 +53,7 @@ impl ClusterActivity for SetOperatorChannel {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        let OperatorId {
-            namespace, name, ..
-        } = &self.id;
+        let OperatorId { namespace, name, .. } = &self.id;
         let subscription: Subscription = find(cx.world(), namespace, name).await?;
         let now = &subscription.spec.channel;
         if *now == self.to {
@@ -76,9 +68,7 @@ impl ClusterActivity for SetOperatorChannel {
             return Err(ActivityError::permanent("channel-changed", message));
         }
         let patch = self.patch(subscription.metadata.resource_version.as_deref());
-        let patched = cx
-            .world()
-            .patch::<Subscription>(Some(namespace), name, &patch);
+        let patched = cx.world().patch::<Subscription>(Some(namespace), name, &patch);
         patched.await.map(drop).map_err(retry_on_conflict)
     }
 }

@@ -92,15 +92,9 @@ impl ClusterActivity for ApproveInstallPlan {
     }
 
     fn requests(&self) -> Vec<String> {
-        let PlanRef {
-            namespace, name, ..
-        } = &self.0;
+        let PlanRef { namespace, name, .. } = &self.0;
         let name = if name.is_empty() { "NAME" } else { name };
-        vec![patch_line::<InstallPlan>(
-            Some(namespace),
-            name,
-            &self.patch(),
-        )]
+        vec![patch_line::<InstallPlan>(Some(namespace), name, &self.patch())]
     }
 
     /// An InstallPlan is not in Git.
@@ -117,9 +111,7 @@ impl ClusterActivity for ApproveInstallPlan {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<bool, ActivityError> {
-        let PlanRef {
-            namespace, name, ..
-        } = &self.0;
+        let PlanRef { namespace, name, .. } = &self.0;
         let space = OlmNamespace::read(cx.world(), namespace).await?;
         if self.0.is_approved(&space) {
             return Ok(true);
@@ -128,11 +120,7 @@ impl ClusterActivity for ApproveInstallPlan {
             return Ok(false);
         }
         let patch = self.patch();
-        match cx
-            .world()
-            .patch::<InstallPlan>(Some(namespace), name, &patch)
-            .await
-        {
+        match cx.world().patch::<InstallPlan>(Some(namespace), name, &patch).await {
             Err(error) if error.is_not_found() => Ok(false),
             patched => patched.map(|_| true).map_err(retry_on_conflict),
         }
@@ -142,9 +130,7 @@ impl ClusterActivity for ApproveInstallPlan {
         &self,
         cx: ActivityContext<Cluster>,
     ) -> Result<OutcomeCheck<bool>, ActivityError> {
-        let PlanRef {
-            namespace, name, ..
-        } = &self.0;
+        let PlanRef { namespace, name, .. } = &self.0;
         let space = OlmNamespace::read(cx.world(), namespace).await?;
         Ok(if self.0.is_approved(&space) {
             OutcomeCheck::Happened {

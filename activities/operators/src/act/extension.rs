@@ -61,9 +61,7 @@ fn has(extension: &ClusterExtension, target: &Target, version: &str) -> bool {
 fn request(target: &Target, version: &str) -> Vec<String> {
     let path = ClusterExtension::RESOURCE.path(None);
     let name = &target.id.name;
-    vec![format!(
-        "PATCH {path}/{name}: spec.source.catalog.version {version}"
-    )]
+    vec![format!("PATCH {path}/{name}: spec.source.catalog.version {version}")]
 }
 
 /// Allows the versions up to the target. An exact one would need a direct edge.
@@ -130,10 +128,7 @@ impl ClusterActivity for MoveExtension {
         let version = &extension.spec.source.catalog.version;
         let evidence = format!("extension {} asks for {version:?}", extension.name());
         Ok(if has(&extension, &self.0, &self.range()) {
-            OutcomeCheck::Happened {
-                output: (),
-                evidence,
-            }
+            OutcomeCheck::Happened { output: (), evidence }
         } else {
             OutcomeCheck::DidNotHappen(evidence)
         })
@@ -147,9 +142,7 @@ pub struct AwaitExtension(pub Target);
 impl AwaitExtension {
     /// OLM takes all of its edges without a stop.
     pub fn time(&self) -> Spread {
-        (0..self.0.edges.max(1))
-            .map(|_| self.0.rule.edge_time())
-            .sum()
+        (0..self.0.edges.max(1)).map(|_| self.0.rule.edge_time()).sum()
     }
 
     async fn look(&self, cluster: &Cluster) -> Look<()> {
@@ -159,18 +152,12 @@ impl AwaitExtension {
         let subject = format!("extension {}", id.name);
         let progress = extension.current("Progressing", extension.generation());
         if let Some(blocked) = progress.filter(|it| it.status == Status::False) {
-            let message = format!(
-                "{subject} has stopped: {}; see `{look}`",
-                blocked.explanation()
-            );
+            let message = format!("{subject} has stopped: {}; see `{look}`", blocked.explanation());
             return Err(ActivityError::permanent("extension-blocked", message));
         }
         let about = |what: String| Reason::waiting(&subject, what).look(look.clone());
         let arrived = installed(&extension).filter(|now| *now >= to.version);
-        let reasons = match (
-            unfinished(&extension, extension.generation(), "Installed"),
-            arrived,
-        ) {
+        let reasons = match (unfinished(&extension, extension.generation(), "Installed"), arrived) {
             (Some(what), _) if progress.is_some_and(|it| it.reason == "Retrying") => {
                 vec![about(what).graded(Concern::Broken)]
             }
@@ -211,10 +198,7 @@ impl ClusterActivity for AwaitExtension {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        until(&cx, wait::patience(self.time()), 1, || {
-            self.look(cx.world())
-        })
-        .await
+        until(&cx, wait::patience(self.time()), 1, || self.look(cx.world())).await
     }
 }
 

@@ -82,10 +82,7 @@ impl OperatorHold {
                 Some(Self::Subscription(id(namespace, name)))
             }
             ["extension", name, "held"] => Some(Self::Extension(id("", name))),
-            _ => shipped_holds()
-                .cloned()
-                .map(Self::Setting)
-                .find(|hold| hold.key() == key),
+            _ => shipped_holds().cloned().map(Self::Setting).find(|hold| hold.key() == key),
         }
     }
 
@@ -123,10 +120,7 @@ impl OperatorHold {
         match self {
             Self::Subscription(_) => Subscription::RESOURCE,
             Self::Extension(_) => ClusterExtension::RESOURCE,
-            Self::Setting(it) => ApiResource {
-                api_version: &it.api_version,
-                plural: &it.resource,
-            },
+            Self::Setting(it) => ApiResource { api_version: &it.api_version, plural: &it.resource },
         }
     }
 
@@ -170,9 +164,7 @@ impl OperatorHold {
             Self::Subscription(id) | Self::Extension(id) => Some(id),
             Self::Setting(_) => None,
         };
-        let namespace = id
-            .map(|id| id.namespace.as_str())
-            .filter(|it| !it.is_empty());
+        let namespace = id.map(|id| id.namespace.as_str()).filter(|it| !it.is_empty());
         let mut objects = cluster.list_untyped(self.resource(), namespace).await?;
         objects.retain(|object| id.is_none_or(|id| object.name() == id.name));
         Ok(objects)
@@ -202,19 +194,12 @@ impl OperatorHold {
     }
 
     pub(super) fn request(&self, value: &str) -> String {
-        format!(
-            "PATCH {self}: {} {value}, and the annotation {HELD}",
-            self.field()
-        )
+        format!("PATCH {self}: {} {value}, and the annotation {HELD}", self.field())
     }
 
     pub(super) fn permissions() -> Vec<Permission> {
-        let operators = [
-            LIST_SUBSCRIPTIONS,
-            PATCH_SUBSCRIPTIONS,
-            LIST_EXTENSIONS,
-            PATCH_EXTENSIONS,
-        ];
+        let operators =
+            [LIST_SUBSCRIPTIONS, PATCH_SUBSCRIPTIONS, LIST_EXTENSIONS, PATCH_EXTENSIONS];
         [operators.to_vec(), hold_permissions()].concat()
     }
 }
@@ -321,12 +306,8 @@ impl ClusterActivity for HoldOperator {
         let hold = &self.hold;
         let objects = hold.objects(cx.world()).await?;
         for object in objects.iter().filter(|object| hold.is_loose(object)) {
-            let mark = Mark {
-                from: hold.value(object),
-                to: hold.wanted(object),
-            };
-            hold.write(cx.world(), object, Some(mark.to.clone()), Some(mark))
-                .await?;
+            let mark = Mark { from: hold.value(object), to: hold.wanted(object) };
+            hold.write(cx.world(), object, Some(mark.to.clone()), Some(mark)).await?;
         }
         Ok(())
     }
@@ -337,16 +318,10 @@ impl ClusterActivity for HoldOperator {
     ) -> Result<Option<String>, ActivityError> {
         let hold = &self.hold;
         let objects = hold.objects(cx.world()).await?;
-        Ok(objects
-            .iter()
-            .find(|object| hold.is_loose(object))
-            .map(|object| {
-                let field = format!("/f:{}", hold.field().replace('.', "/f:"));
-                format!(
-                    "{hold} was released by {}",
-                    undone::by(&object.metadata, &field)
-                )
-            }))
+        Ok(objects.iter().find(|object| hold.is_loose(object)).map(|object| {
+            let field = format!("/f:{}", hold.field().replace('.', "/f:"));
+            format!("{hold} was released by {}", undone::by(&object.metadata, &field))
+        }))
     }
 
     /// Catalogs change during a hop, so that is when a hold matters most.

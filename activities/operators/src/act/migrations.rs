@@ -32,10 +32,7 @@ pub struct AwaitVmMigrations {
 impl AwaitVmMigrations {
     const fn time(&self) -> Spread {
         let seconds = self.expected as u64 * SECONDS_EACH;
-        Spread {
-            p50_seconds: seconds,
-            p90_seconds: seconds * 2,
-        }
+        Spread { p50_seconds: seconds, p90_seconds: seconds * 2 }
     }
 }
 
@@ -65,20 +62,14 @@ impl ClusterActivity for AwaitVmMigrations {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<(), ActivityError> {
-        let outdated = Query {
-            labels: Some(OUTDATED.to_owned()),
-            ..Query::default()
-        };
+        let outdated = Query { labels: Some(OUTDATED.to_owned()), ..Query::default() };
         let look = || async {
             let machines: Vec<VirtualMachineInstance> =
                 cx.world().list_if_served(&outdated).await?;
-            let reasons = machines
-                .iter()
-                .filter(|it| it.immovable().is_none())
-                .map(|it| {
-                    let subject = format!("VM {}/{}", it.namespace_name(), it.name());
-                    Reason::waiting(subject, "has not migrated yet")
-                });
+            let reasons = machines.iter().filter(|it| it.immovable().is_none()).map(|it| {
+                let subject = format!("VM {}/{}", it.namespace_name(), it.name());
+                Reason::waiting(subject, "has not migrated yet")
+            });
             Ok(done_unless(reasons.collect(), ()))
         };
         until(&cx, patience(self.time()), 1, look).await

@@ -85,10 +85,7 @@ impl OlmNamespace {
     /// The plans come first, so that they are compared with what is installed afterwards.
     pub(super) async fn read(cluster: &Cluster, name: &str) -> Result<Self, ActivityError> {
         let all = in_namespace(name);
-        let originals = Query {
-            namespace: all.namespace.clone(),
-            ..Query::original_csvs()
-        };
+        let originals = Query { namespace: all.namespace.clone(), ..Query::original_csvs() };
         Ok(Self {
             name: name.to_owned(),
             plans: cluster.list(&all).await?,
@@ -124,10 +121,7 @@ impl OlmNamespace {
         };
         let packages: Vec<PackageManifest> = cluster.list(&query).await?;
         let Some(package) = packages.iter().find(|it| it.name() == spec.name) else {
-            return Ok(Some(format!(
-                "catalog {} does not list {}",
-                spec.source, spec.name
-            )));
+            return Ok(Some(format!("catalog {} does not list {}", spec.source, spec.name)));
         };
         let name = Some(&spec.channel).filter(|it| !it.is_empty());
         let name = name.unwrap_or(&package.status.default_channel);
@@ -218,9 +212,7 @@ impl OlmNamespace {
             let installed = &self.subscriber(csv)?.status.installed_csv;
             let object = self.conditions.iter().find(|it| it.name() == installed)?;
             let stated = object.spec.overrides.iter();
-            let mut stated = stated
-                .chain(&object.spec.conditions)
-                .chain(&object.status.conditions);
+            let mut stated = stated.chain(&object.spec.conditions).chain(&object.status.conditions);
             let condition = stated.find(|it| it.kind == "Upgradeable")?;
             (condition.status == Status::False).then(|| {
                 let what = format!("refuses the update: {}", condition.explanation());
@@ -244,15 +236,9 @@ impl OlmNamespace {
         let is_planned = self.newest_plan().is_some_and(|plan| {
             let mut csvs = plan.spec.cluster_service_version_names.iter();
             ["RequiresApproval", "Installing"].contains(&plan.status.phase.as_str())
-                && csvs.any(|csv| {
-                    self.subscriptions
-                        .iter()
-                        .any(|it| it.status.current_csv == *csv)
-                })
+                && csvs.any(|csv| self.subscriptions.iter().any(|it| it.status.current_csv == *csv))
         });
-        let (_, reason) = self
-            .reported("BundleUnpackFailed")
-            .filter(|_| !is_planned)?;
+        let (_, reason) = self.reported("BundleUnpackFailed").filter(|_| !is_planned)?;
         Some(reason.remedy(
             "if the bundle's image is missing, mirror it; then delete the failed Job and its \
              ConfigMap in the catalog's namespace",
@@ -308,11 +294,7 @@ impl OlmNamespace {
             "subscription" => "subscriptions.operators.coreos.com",
             other => other,
         };
-        let look = format!(
-            "oc -n {} describe {resource} {}",
-            quote(&self.name),
-            quote(name)
-        );
+        let look = format!("oc -n {} describe {resource} {}", quote(&self.name), quote(name));
         Reason::waiting(format!("{kind} {}/{name}", self.name), what).look(look)
     }
 }

@@ -55,11 +55,7 @@ impl FindInstallPlan {
         let dependents = self.targets.iter().flat_map(|target| &target.dependents);
         let mut others: BTreeSet<&String> = dependents.map(|id| &id.namespace).collect();
         others.remove(&self.namespace);
-        others
-            .into_iter()
-            .chain([&self.namespace])
-            .cloned()
-            .collect()
+        others.into_iter().chain([&self.namespace]).cloned().collect()
     }
 
     async fn look(&self, cluster: &Cluster) -> Look<NextStep> {
@@ -98,9 +94,7 @@ impl FindInstallPlan {
                 let what = if !self.is_managed(&dependent.spec.name) {
                     None
                 } else if is_left_behind(channel) {
-                    Some(format!(
-                        "is still in channel {channel}; its product moves it"
-                    ))
+                    Some(format!("is still in channel {channel}; its product moves it"))
                 } else {
                     let update = space.pending_update(cluster, dependent).await?;
                     update.map(|it| format!("has no InstallPlan yet: {it}"))
@@ -131,9 +125,7 @@ impl FindInstallPlan {
                 .filter(|it| self.is_managed(&it.spec.name) || self.target_of(space, it).is_some());
             unready.extend(ours.filter_map(|it| space.trouble(it)));
         }
-        let waiting = spaces
-            .iter()
-            .find_map(|it| Some((it, self.wanted_plan(it)?)));
+        let waiting = spaces.iter().find_map(|it| Some((it, self.wanted_plan(it)?)));
         if let Some((space, plan)) = waiting {
             return Ok(self.judge_plan(space, plan, unready));
         }
@@ -155,10 +147,7 @@ impl FindInstallPlan {
         mut unready: Vec<Reason>,
     ) -> ControlFlow<NextStep, Vec<Reason>> {
         let csvs = &plan.spec.cluster_service_version_names;
-        let replace = |unexpected| NextStep::Replace {
-            plan: PlanRef::of(plan),
-            unexpected,
-        };
+        let replace = |unexpected| NextStep::Replace { plan: PlanRef::of(plan), unexpected };
         let is_outdated = |csv: &String| {
             if self.behind(space).any(|target| target.to.name == *csv) {
                 return space.is_outdated(plan, csv, None);
@@ -196,18 +185,14 @@ impl FindInstallPlan {
 
     /// A CSV can succeed although its plan fails. An old failure that left nothing undone is fine.
     fn failed_plan(&self, space: &OlmNamespace) -> Option<ActivityError> {
-        let plan = space
-            .newest_plan()
-            .filter(|it| it.status.phase == "Failed")?;
+        let plan = space.newest_plan().filter(|it| it.status.phase == "Failed")?;
         let mut csvs = plan.spec.cluster_service_version_names.iter();
         (space.unfinished_plan().is_some() || csvs.any(|csv| self.expected(csv).is_some()))
             .then(|| space.plan_failure(plan))
     }
 
     fn behind<'a>(&'a self, space: &'a OlmNamespace) -> impl Iterator<Item = &'a Target> {
-        self.targets
-            .iter()
-            .filter(|it| it.id.namespace == space.name && is_behind(space, it))
+        self.targets.iter().filter(|it| it.id.namespace == space.name && is_behind(space, it))
     }
 
     fn expected(&self, csv: &str) -> Option<&Version> {
@@ -239,9 +224,7 @@ fn is_behind(space: &OlmNamespace, target: &Target) -> bool {
         return true;
     };
     let mut on_the_way = target.expected.iter().chain([&target.from]);
-    let installed = space
-        .subscription(&target.id.name)
-        .map(|it| &it.status.installed_csv);
+    let installed = space.subscription(&target.id.name).map(|it| &it.status.installed_csv);
     installed != Some(&target.to.name)
         && (version < target.to.version || on_the_way.any(|it| Some(&it.name) == installed))
 }
@@ -278,9 +261,7 @@ fn no_plan(space: &OlmNamespace, target: &Target) -> Reason {
         return reason.graded(Concern::Broken).remedy(remedy);
     }
     // The condition may be left over from the last edge.
-    let unpacking = subscription
-        .holds("BundleUnpacking")
-        .map(|_| "; a bundle is being unpacked");
+    let unpacking = subscription.holds("BundleUnpacking").map(|_| "; a bundle is being unpacked");
     let unpacking = unpacking.unwrap_or_default();
     let installed = &subscription.status.installed_csv;
     about(format!(
@@ -303,14 +284,9 @@ impl ClusterActivity for FindInstallPlan {
 
     fn assumed(&self) -> Option<NextStep> {
         Some(if self.is_first {
-            NextStep::Approve(PlanRef {
-                namespace: self.namespace.clone(),
-                ..PlanRef::default()
-            })
+            NextStep::Approve(PlanRef { namespace: self.namespace.clone(), ..PlanRef::default() })
         } else {
-            NextStep::Done {
-                superseded: Vec::new(),
-            }
+            NextStep::Done { superseded: Vec::new() }
         })
     }
 
@@ -326,9 +302,6 @@ impl ClusterActivity for FindInstallPlan {
         let patience = wait::patience(self.edge_time);
         // A new operator takes some seconds to report that it has work to do.
         let has_rules = self.targets.iter().any(|it| !it.rule.ready.is_empty());
-        until(&cx, patience, 1 + u32::from(has_rules), || {
-            self.look(cx.world())
-        })
-        .await
+        until(&cx, patience, 1 + u32::from(has_rules), || self.look(cx.world())).await
     }
 }

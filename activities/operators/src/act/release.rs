@@ -48,10 +48,7 @@ impl ReleaseOperator {
         let installed = object.status["install"]["bundle"]["version"].as_str();
         let installed = installed.unwrap_or_default();
         let admits = |range: &str| installed.parse().is_ok_and(|it| is_in(range, &it));
-        let range = mark
-            .from
-            .as_str()
-            .filter(|it| !it.is_empty() && !admits(it));
+        let range = mark.from.as_str().filter(|it| !it.is_empty() && !admits(it));
         Ok(range.map(|range| format!("its earlier range {range} does not admit {installed}")))
     }
 }
@@ -68,17 +65,12 @@ async fn pending_in(cluster: &Cluster, namespace: &str) -> Result<Option<String>
     }
     if let Some(plan) = space.waiting_plan() {
         let csvs = plan.spec.cluster_service_version_names.join(", ");
-        return Ok(Some(format!(
-            "InstallPlan {} waits with {csvs}",
-            plan.name()
-        )));
+        return Ok(Some(format!("InstallPlan {} waits with {csvs}", plan.name())));
     }
     for subscription in &space.subscriptions {
         let spec = &subscription.spec;
-        let catalog = CatalogId {
-            namespace: spec.source_namespace.clone(),
-            name: spec.source.clone(),
-        };
+        let catalog =
+            CatalogId { namespace: spec.source_namespace.clone(), name: spec.source.clone() };
         match catalog_trouble(cluster, &catalog).await {
             Ok(Some(reason)) => return Ok(Some(format!("{} {}", reason.subject, reason.what))),
             Ok(None) => {}
@@ -101,10 +93,7 @@ impl ClusterActivity for ReleaseOperator {
         match &self.hold {
             OperatorHold::Setting(_) => format!("put {} back", self.hold),
             OperatorHold::Subscription(_) | OperatorHold::Extension(_) => {
-                format!(
-                    "release {}, or leave it held if an update would start",
-                    self.hold
-                )
+                format!("release {}, or leave it held if an update would start", self.hold)
             }
         }
     }
@@ -119,13 +108,7 @@ impl ClusterActivity for ReleaseOperator {
 
     fn permissions() -> Vec<Permission> {
         let holds = OperatorHold::permissions();
-        [
-            &holds[..],
-            &READ_NAMESPACE,
-            &READ_SOURCE,
-            &[READ_VERSION, LIST_PACKAGES],
-        ]
-        .concat()
+        [&holds[..], &READ_NAMESPACE, &READ_SOURCE, &[READ_VERSION, LIST_PACKAGES]].concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Option<String>, ActivityError> {
@@ -139,9 +122,7 @@ impl ClusterActivity for ReleaseOperator {
             {
                 return Ok(Some(why));
             }
-            self.hold
-                .write(cluster, object, mark.map(|it| it.from), None)
-                .await?;
+            self.hold.write(cluster, object, mark.map(|it| it.from), None).await?;
         }
         Ok(None)
     }

@@ -46,10 +46,9 @@ impl OlmNamespace {
                  if no operator comes from it"
                     .to_owned(),
             ),
-            Some((csv, subscription)) => (
-                ResolutionCause::UntiedCsv,
-                self.reinstallation(csv, subscription),
-            ),
+            Some((csv, subscription)) => {
+                (ResolutionCause::UntiedCsv, self.reinstallation(csv, subscription))
+            }
             None => (
                 ResolutionCause::Constraints,
                 "correct or remove the subscription or CSV that it names".to_owned(),

@@ -33,13 +33,7 @@ async fn annotate<K: View>(
 }
 
 fn unless_gone(outcome: Result<(), CallError>) -> Result<(), CallError> {
-    outcome.or_else(|error| {
-        if error.is_not_found() {
-            Ok(())
-        } else {
-            Err(error)
-        }
-    })
+    outcome.or_else(|error| if error.is_not_found() { Ok(()) } else { Err(error) })
 }
 
 /// Changes an annotation in each namespace. Returns the CSVs that OLM will then have seen.
@@ -126,10 +120,7 @@ pub(super) fn would_stop_olm(
         space.plans.iter().any(|plan| plan.name() == name)
             && doomed.iter().all(|plan| plan.name() != name)
     };
-    !doomed.is_empty()
-        && subscription
-            .annotation(GENERATED_BY)
-            .is_some_and(|it| !stays(it))
+    !doomed.is_empty() && subscription.annotation(GENERATED_BY).is_some_and(|it| !stays(it))
 }
 
 impl ClusterActivity for DeleteInstallPlans {
@@ -138,13 +129,8 @@ impl ClusterActivity for DeleteInstallPlans {
     type Output = ();
 
     fn summary(&self) -> String {
-        let PlanRef {
-            namespace, name, ..
-        } = &self.0;
-        format!(
-            "delete the stale InstallPlan {namespace}/{name}: {}",
-            self.0.csvs.join(", ")
-        )
+        let PlanRef { namespace, name, .. } = &self.0;
+        format!("delete the stale InstallPlan {namespace}/{name}: {}", self.0.csvs.join(", "))
     }
 
     fn requests(&self) -> Vec<String> {

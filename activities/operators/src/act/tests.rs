@@ -31,10 +31,7 @@ fn target(namespace: &str, from: &str, expected: &[&str]) -> Target {
 
 /// Each CSV has a subscription, and has succeeded.
 fn namespace(name: &str, installed: &[&str]) -> OlmNamespace {
-    let mut space = OlmNamespace {
-        name: name.to_owned(),
-        ..OlmNamespace::default()
-    };
+    let mut space = OlmNamespace { name: name.to_owned(), ..OlmNamespace::default() };
     for csv in installed {
         let package = csv.split('.').next().unwrap();
         let subscription = json!({
@@ -79,13 +76,9 @@ fn next(targets: &[Target], spaces: &[OlmNamespace], unready: &[&str]) -> Result
         is_first: false,
         edge_time: windlass_common::card::Spread::ZERO,
     };
-    let unready = unready
-        .iter()
-        .map(|it| windlass_common::condition::Reason::waiting("product", *it));
-    match find
-        .judge(spaces, unready.collect())
-        .map_err(|it| it.message)?
-    {
+    let unready =
+        unready.iter().map(|it| windlass_common::condition::Reason::waiting("product", *it));
+    match find.judge(spaces, unready.collect()).map_err(|it| it.message)? {
         Break(step) => Ok(step),
         Continue(reasons) => Err(format!("{} {}", reasons[0].subject, reasons[0].what)),
     }
@@ -105,11 +98,7 @@ fn only_the_newest_plan_is_approved_and_only_once_it_waits() {
     let mut space = namespace("ops", &["a.v1.0.0"]);
     let old = add_plan(&mut space, 1, WAITS, &["a.v2.0.0"]);
     let new = add_plan(&mut space, 2, "", &["a.v3.0.0"]);
-    assert!(
-        next(&targets, &[space.clone()], &[])
-            .unwrap_err()
-            .contains("no InstallPlan")
-    );
+    assert!(next(&targets, &[space.clone()], &[]).unwrap_err().contains("no InstallPlan"));
     assert!(!ApproveInstallPlan(new.clone()).is_safe(&space));
     space.plans[1].status.phase = WAITS.to_owned();
     assert!(!ApproveInstallPlan(old).is_safe(&space));
@@ -129,11 +118,7 @@ fn a_plan_that_would_downgrade_or_was_made_for_a_predecessor_is_replaced() {
         let created = json!(format!("2026-03-02T{created}:00:00Z"));
         space.plans[0].metadata.creation_timestamp = from_value(created).unwrap();
         assert!(csv == "a.v2.0.0" || !ApproveInstallPlan(plan.clone()).is_safe(&space));
-        assert_eq!(
-            next(&targets, &[space], &[]),
-            Ok(replace(plan, &[])),
-            "{csv}"
-        );
+        assert_eq!(next(&targets, &[space], &[]), Ok(replace(plan, &[])), "{csv}");
     }
 }
 
@@ -141,22 +126,14 @@ fn a_plan_that_would_downgrade_or_was_made_for_a_predecessor_is_replaced() {
 fn what_no_target_expects_is_named_and_a_plan_beyond_the_targets_is_left() {
     let targets = [target("ops", "a.v1.0.0", &["a.v2.0.0"])];
     let mut space = namespace("ops", &["a.v1.0.0", "left.v1.0.0"]);
-    let plan = add_plan(
-        &mut space,
-        1,
-        WAITS,
-        &["new.v1.0.0", "a.v2.0.0", "left.v2.0.0"],
-    );
+    let plan = add_plan(&mut space, 1, WAITS, &["new.v1.0.0", "a.v2.0.0", "left.v2.0.0"]);
     let named = replace(plan, &["left.v2.0.0", "new.v1.0.0"]);
     assert_eq!(next(&targets, &[space], &[]), Ok(named));
     let mut space = namespace("ops", &["a.v2.0.0"]);
     add_plan(&mut space, 1, WAITS, &["a.v1.5.0"]);
     add_plan(&mut space, 2, WAITS, &["a.v3.0.0"]);
     let superseded = vec!["ops/install-1".to_owned()];
-    assert_eq!(
-        next(&targets, &[space], &[]),
-        Ok(NextStep::Done { superseded })
-    );
+    assert_eq!(next(&targets, &[space], &[]), Ok(NextStep::Done { superseded }));
 }
 
 /// upstream: edge-is-done
@@ -188,12 +165,7 @@ fn an_edge_needs_all_four_signs() {
     space.plans[0].status.phase = "Failed".to_owned();
     assert_eq!(wait.judge(&space).unwrap_err().code, "install-plan-failed");
     space.csvs[0].status.phase = "Pending".to_owned();
-    assert!(
-        wait.judge(&space)
-            .unwrap_err()
-            .message
-            .contains("reinstall")
-    );
+    assert!(wait.judge(&space).unwrap_err().message.contains("reinstall"));
 }
 
 /// upstream: operator-veto
@@ -215,21 +187,14 @@ fn a_veto_holds_the_approval_unless_an_administrator_overrides_it() {
 #[test]
 fn a_dependent_in_another_namespace_goes_on_while_its_product_waits_for_it() {
     let csv = |version: &str| format!("advanced-cluster-management.v{version}");
-    let targets = [target(
-        "acm",
-        &csv("2.11.0"),
-        &[&csv("2.12.0"), &csv("2.12.1")],
-    )];
+    let targets = [target("acm", &csv("2.11.0"), &[&csv("2.12.0"), &csv("2.12.1")])];
     let mut hub = namespace("acm", &[&csv("2.12.0")]);
     add_plan(&mut hub, 2, WAITS, &[&csv("2.12.1")]);
     let mut engine = namespace("mce", &["multicluster-engine.v2.6.0"]);
     let why = next(&targets, &[engine.clone(), hub.clone()], &["is updating"]);
     assert_eq!(why, Err("product is updating".to_owned()));
     let plan = add_plan(&mut engine, 1, WAITS, &["multicluster-engine.v2.7.0"]);
-    assert_eq!(
-        next(&targets, &[engine, hub], &["is updating"]),
-        Ok(NextStep::Approve(plan))
-    );
+    assert_eq!(next(&targets, &[engine, hub], &["is updating"]), Ok(NextStep::Approve(plan)));
 }
 
 /// upstream: generated-by-plan
@@ -245,10 +210,7 @@ fn older_plans_are_deleted_too_and_no_dependency_is_left_without_its_origin() {
     assert_eq!(names, ["install-2", "install-3"]);
     for (origin, stops) in [("install-1", false), ("install-3", true), ("pruned", true)] {
         let dependency = json!({"metadata": {"annotations": {"olm.generated-by": origin}}});
-        assert_eq!(
-            would_stop_olm(&space, &from_value(dependency).unwrap(), &doomed),
-            stops
-        );
+        assert_eq!(would_stop_olm(&space, &from_value(dependency).unwrap(), &doomed), stops);
     }
 }
 
@@ -261,21 +223,14 @@ fn a_rebuild_is_newer_than_its_original() {
 
 #[test]
 fn a_successor_with_a_lower_number_is_awaited_and_approved() {
-    for way in [
-        &["a.v1.0.1-1"][..],
-        &["a.v1.0.1-1", "a.v1.0.2"],
-        &["a.v0.9.0"],
-    ] {
+    for way in [&["a.v1.0.1-1"][..], &["a.v1.0.1-1", "a.v1.0.2"], &["a.v0.9.0"]] {
         let targets = [target("ops", "a.v1.0.1", way)];
         let mut space = namespace("ops", &["a.v1.0.1"]);
         assert!(next(&targets, &[space.clone()], &[]).is_err(), "{way:?}");
         let plan = add_plan(&mut space, 1, WAITS, &way[..1]);
         assert_eq!(next(&targets, &[space], &[]), Ok(NextStep::Approve(plan)));
         let arrived = namespace("ops", &way[way.len() - 1..]);
-        assert!(matches!(
-            next(&targets, &[arrived], &[]),
-            Ok(NextStep::Done { .. })
-        ));
+        assert!(matches!(next(&targets, &[arrived], &[]), Ok(NextStep::Done { .. })));
     }
 }
 
@@ -288,11 +243,7 @@ fn a_head_with_a_lower_number_is_a_pending_update() {
         "entries": [bundle("a.v1.0.1"), bundle("a.v1.0.1-1")],
     });
     let channel = from_value(channel).unwrap();
-    for (csv, is_pending) in [
-        ("a.v1.0.1", true),
-        ("a.v1.0.1-1", false),
-        ("a.v2.0.0", false),
-    ] {
+    for (csv, is_pending) in [("a.v1.0.1", true), ("a.v1.0.1-1", false), ("a.v2.0.0", false)] {
         let head = super::namespace::head_beyond(&channel, &namespace("ops", &[csv]).csvs[0]);
         assert_eq!(head.is_some(), is_pending, "{csv}");
     }

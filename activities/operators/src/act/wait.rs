@@ -31,11 +31,7 @@ const GRACE: Duration = Duration::from_secs(90);
 pub(super) type Look<T> = Result<ControlFlow<T, Vec<Reason>>, ActivityError>;
 
 pub(super) fn done_unless<T>(reasons: Vec<Reason>, result: T) -> ControlFlow<T, Vec<Reason>> {
-    if reasons.is_empty() {
-        ControlFlow::Break(result)
-    } else {
-        ControlFlow::Continue(reasons)
-    }
+    if reasons.is_empty() { ControlFlow::Break(result) } else { ControlFlow::Continue(reasons) }
 }
 
 /// How long to wait for something that usually takes this long.

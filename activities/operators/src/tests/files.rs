@@ -61,10 +61,7 @@ fn both_formats_give_the_same_catalog_which_survives_the_journal() {
     let catalog = read(JSON).unwrap();
     let entry = &catalog.packages["a"].channels["4.20"][0];
     assert_eq!(entry.limit, Limit::UpTo(Minor::new(4, 20)));
-    assert_eq!(
-        (entry.bundle.version.major, entry.replaces.as_str()),
-        (2, "a-one")
-    );
+    assert_eq!((entry.bundle.version.major, entry.replaces.as_str()), (2, "a-one"));
     assert_eq!(read(YAML).as_ref(), Ok(&catalog));
     for text in [JSON, YAML] {
         let saved = format!("\u{feff}{}", text.replace('\n', "\r\n"));
@@ -86,29 +83,14 @@ fn a_bad_catalog_is_refused_with_its_line() {
         let error = read(text).unwrap_err();
         assert!(error.starts_with(expect), "{error}");
     };
-    check(
-        &JSON[..JSON.find("a-one").unwrap()],
-        "line 6: it is cut off",
-    );
-    check(
-        r#"{"nodes": [], "edges": []}"#,
-        "line 1: `schema` is missing",
-    );
-    check(
-        &YAML.replace("replaces: a-one", "replaces: [a]"),
-        "line 11: ",
-    );
-    check(
-        &YAML[..YAML.rfind("---").unwrap()],
-        "channel 4.20 of a lists a-two, but no bundle",
-    );
+    check(&JSON[..JSON.find("a-one").unwrap()], "line 6: it is cut off");
+    check(r#"{"nodes": [], "edges": []}"#, "line 1: `schema` is missing");
+    check(&YAML.replace("replaces: a-one", "replaces: [a]"), "line 11: ");
+    check(&YAML[..YAML.rfind("---").unwrap()], "channel 4.20 of a lists a-two, but no bundle");
     check("", "it has no channel");
     let endless = std::io::BufReader::new(std::io::repeat(0));
     let error = Catalog::read(String::new(), Minor::new(4, 20), endless).unwrap_err();
-    assert!(
-        error.starts_with("line 1: it has more than 64 MiB"),
-        "{error}"
-    );
+    assert!(error.starts_with("line 1: it has more than 64 MiB"), "{error}");
 }
 
 #[test]
@@ -118,10 +100,7 @@ fn bad_rules_are_refused_with_their_line() {
             "operators:\n  a:\n    name: A\n    {rule}\n    minutes: 1\n"
         ));
         let error = error.unwrap_err();
-        assert!(
-            error.starts_with("line 4: ") && error.contains(expect),
-            "{error}"
-        );
+        assert!(error.starts_with("line 4: ") && error.contains(expect), "{error}");
     };
     check("chanel: x", "did you mean `channel`?");
     check("channel: 4.20", "put it in quotes");
@@ -129,18 +108,9 @@ fn bad_rules_are_refused_with_their_line() {
     check("channel: {latest: x}", "is not a minor release");
     check("version: newest", "is not a version range");
     check("moves: [during]", "is not known here");
-    check(
-        "ready: {apiVersion: v1, resource: ../x, fields: {}}",
-        "cephclusters",
-    );
-    check(
-        "ready: {apiVersion: v1, resource: pods, fields: {phase: x}}",
-        "status.phase",
-    );
-    check(
-        "hold: {apiVersion: v1, resource: pods, field: status.x, value: 1}",
-        "spec.",
-    );
+    check("ready: {apiVersion: v1, resource: ../x, fields: {}}", "cephclusters");
+    check("ready: {apiVersion: v1, resource: pods, fields: {phase: x}}", "status.phase");
+    check("hold: {apiVersion: v1, resource: pods, field: status.x, value: 1}", "spec.");
 }
 
 #[test]
@@ -148,25 +118,14 @@ fn a_rule_of_the_user_overrides_single_fields_or_all() {
     let of = |text: &str| Rules::from_yaml(text).unwrap().of("odf-operator");
     let rule = of("operators: {odf-operator: {channel: {4.20: eus}}}");
     assert_eq!(rule.channel_at(Minor::new(4, 20)).as_deref(), Some("eus"));
-    assert_eq!(
-        (rule.title(), rule.ready.len()),
-        ("OpenShift Data Foundation", 2)
-    );
-    assert!(
-        of("operators: {odf-operator: {replace: true}}")
-            .ready
-            .is_empty()
-    );
+    assert_eq!((rule.title(), rule.ready.len()), ("OpenShift Data Foundation", 2));
+    assert!(of("operators: {odf-operator: {replace: true}}").ready.is_empty());
 }
 
 #[test]
 fn a_product_is_ready_when_its_object_has_the_values() {
     let rule = Rules::default().of("kubevirt-hyperconverged");
-    let conditions = [
-        ("Available", "True"),
-        ("Upgradeable", "False"),
-        ("Progressing", "False"),
-    ];
+    let conditions = [("Available", "True"), ("Upgradeable", "False"), ("Progressing", "False")];
     let conditions = conditions.map(|(kind, status)| json!({"type": kind, "status": status}));
     let product = object(&json!({"metadata": {"name": "h"}, "status": {
         "conditions": conditions, "versions": [{"name": "operator", "version": "4.17.1"}]}}));
@@ -182,15 +141,9 @@ fn a_product_is_ready_when_its_object_has_the_values() {
 #[test]
 fn ranges_hold_versions_with_suffixes() {
     let version = "4.17.3-rhodf".parse().unwrap();
-    for range in [
-        ">=4.2.0 <4.17.4",
-        "4.17.x",
-        "<5",
-        "1.x || >= 4.17, <4.18",
-        "~4.17.1",
-        "^4.2",
-        "*",
-    ] {
+    for range in
+        [">=4.2.0 <4.17.4", "4.17.x", "<5", "1.x || >= 4.17, <4.18", "~4.17.1", "^4.2", "*"]
+    {
         assert_eq!(holds(range, &version), Some(true), "{range}");
     }
     for range in ["<4.17.0", ">4.17", "4.17.3", "!=4.17.x", "~4.16", "^3"] {

@@ -12,27 +12,18 @@ fn forecast() -> Forecast {
 
 fn targets(pinned: &Pinned) -> Vec<String> {
     let targets = pinned.targets.iter();
-    targets
-        .map(|it| format!("{} {}", it.to.name, it.channel))
-        .collect()
+    targets.map(|it| format!("{} {}", it.to.name, it.channel)).collect()
 }
 
 #[test]
 fn a_target_outside_the_approval_is_news() {
     let check = |live: ChannelText<'_>, expect: &[&str], news: &[&str], is_short: bool| {
-        let (pinned, falls_short) = forecast()
-            .pin(1)
-            .pin(&serving(cluster(&INSTALLED), &[live]));
+        let (pinned, falls_short) = forecast().pin(1).pin(&serving(cluster(&INSTALLED), &[live]));
         assert_eq!(targets(&pinned), expect);
         assert_eq!(pinned.news, news);
         assert_eq!(falls_short, is_short, "{live:?}");
     };
-    check(
-        ("a", "stable", &["1.1.0", "1.1.4"]),
-        &["a.v1.1.4 stable"],
-        &[],
-        false,
-    );
+    check(("a", "stable", &["1.1.0", "1.1.4"]), &["a.v1.1.4 stable"], &[], false);
     check(
         ("a", "stable", &["1.1.0", "1.2.0"]),
         &["a.v1.2.0 stable"],
@@ -48,10 +39,8 @@ fn a_target_outside_the_approval_is_news() {
     check(
         ("b", "stable", &["1.1.0"]),
         &[],
-        &[
-            "ns/a at 4.17: the catalog for 4.17 lacks the package; its catalog has the image \
-           registry.redhat.io/redhat/redhat-operator-index:v4.16",
-        ],
+        &["ns/a at 4.17: the catalog for 4.17 lacks the package; its catalog has the image \
+           registry.redhat.io/redhat/redhat-operator-index:v4.16"],
         true,
     );
     // Never a lower version.
@@ -86,10 +75,7 @@ fn an_extension_keeps_its_own_range_while_it_is_held() {
     assert_eq!(table(&forecast), ["a | 1.0.0 (default) | - | 1.1.0 | ?"]);
     for state in [serving(with("1.0.0"), offered), with("1.0.0")] {
         let (pinned, _) = forecast.pin(1).pin(&state);
-        assert_eq!(
-            (targets(&pinned), pinned.news),
-            (vec!["a.v1.1.0 ".to_owned()], vec![])
-        );
+        assert_eq!((targets(&pinned), pinned.news), (vec!["a.v1.1.0 ".to_owned()], vec![]));
     }
 }
 

@@ -9,10 +9,8 @@ use super::{ChannelText, asking, catalog, cluster, dead_ends, object, serving, t
 use crate::survey::OlmState;
 use crate::{Forecast, Pinned};
 
-const CHANNELS: &[ChannelText<'_>] = &[
-    ("a", "stable", &["1.0.0", "1.1.0 <1.0.0"]),
-    ("b", "stable", &["1.0.0", "1.1.0 <1.0.0"]),
-];
+const CHANNELS: &[ChannelText<'_>] =
+    &[("a", "stable", &["1.0.0", "1.1.0 <1.0.0"]), ("b", "stable", &["1.0.0", "1.1.0 <1.0.0"])];
 const CONSTRAINTS: &str = "ConstraintsNotSatisfiable";
 const CATALOG: &str = "ErrorPreventedResolution";
 
@@ -71,13 +69,7 @@ fn a_failed_resolution_is_a_dead_end_only_if_it_will_last() {
     check(CATALOG, |_| {}, None);
     // An edge has just ended.
     let is_new = |it: &mut OlmState| {
-        it.now = timestamp(
-            it.installed[0]
-                .metadata
-                .creation_timestamp
-                .as_ref()
-                .unwrap(),
-        );
+        it.now = timestamp(it.installed[0].metadata.creation_timestamp.as_ref().unwrap());
     };
     check(CONSTRAINTS, is_new, None);
     // The run will leave the channel that the catalog has dropped.
@@ -145,11 +137,7 @@ fn a_failed_unpack_job_is_named_until_olm_has_made_its_plan() {
             let mut asked = asking("{}", Vec::new());
             asked.settings.update = update;
             let warnings = warnings(&asked.forecast(&state));
-            assert_eq!(
-                warnings.contains("delete the failed Job"),
-                !is_planned,
-                "{warnings}"
-            );
+            assert_eq!(warnings.contains("delete the failed Job"), !is_planned, "{warnings}");
         }
     }
 }

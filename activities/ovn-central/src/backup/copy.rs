@@ -31,11 +31,7 @@ pub(super) async fn examine(
 ) -> Result<Result<Copy, String>, ActivityError> {
     let examined = tokio::task::spawn_blocking(move || (examine_file(&path, schema), path));
     match examined.await {
-        Ok((examined, path)) => Ok(examined.map(|(bytes, sha256)| Copy {
-            path,
-            bytes,
-            sha256,
-        })),
+        Ok((examined, path)) => Ok(examined.map(|(bytes, sha256)| Copy { path, bytes, sha256 })),
         Err(error) => Err(ActivityError::transient(
             "backup-not-read",
             format!("the copy can't be read back: {error}"),
@@ -48,12 +44,8 @@ fn examine_file(path: &Path, schema: &str) -> Result<(u64, String), String> {
     let mut whole = Reader::open(path).map_err(unread)?;
     let mut records = 0_u64;
     while let Some(header) = whole.line().map_err(unread)? {
-        let wrong = || {
-            format!(
-                "the copy is not a complete database: record {} is damaged",
-                records + 1
-            )
-        };
+        let wrong =
+            || format!("the copy is not a complete database: record {} is damaged", records + 1);
         let (length, hash) = parse(&header).ok_or_else(wrong)?;
         let keep = if records == 0 { LARGEST_SCHEMA } else { 0 };
         let (found, text) = whole.record(length, keep).map_err(|_| wrong())?;
@@ -76,10 +68,7 @@ fn examine_file(path: &Path, schema: &str) -> Result<(u64, String), String> {
 
 /// `OVSDB JSON 14411 50d10d93980859ae89306dae6418f19d1ad3e3eb`: the record's length and SHA-1.
 fn parse(header: &str) -> Option<(u64, String)> {
-    let (length, hash) = header
-        .strip_suffix('\n')?
-        .strip_prefix("OVSDB JSON ")?
-        .split_once(' ')?;
+    let (length, hash) = header.strip_suffix('\n')?.strip_prefix("OVSDB JSON ")?.split_once(' ')?;
     Some((length.parse().ok()?, hash.to_owned()))
 }
 
@@ -93,10 +82,7 @@ fn is_schema(text: &[u8], schema: &str) -> Result<(), String> {
     if found.name == schema {
         Ok(())
     } else {
-        Err(format!(
-            "the copy is of the database {}, not {schema}",
-            found.name
-        ))
+        Err(format!("the copy is of the database {}, not {schema}", found.name))
     }
 }
 
@@ -124,9 +110,7 @@ impl Reader {
     /// The next line; `None` at EOF.
     fn line(&mut self) -> std::io::Result<Option<String>> {
         let mut line = Vec::new();
-        (&mut self.file)
-            .take(LONGEST_LINE)
-            .read_until(b'\n', &mut line)?;
+        (&mut self.file).take(LONGEST_LINE).read_until(b'\n', &mut line)?;
         self.note(&line);
         Ok((!line.is_empty()).then(|| String::from_utf8_lossy(&line).into_owned()))
     }

@@ -43,28 +43,12 @@ async fn backup_must_be_complete_and_match_the_schema() {
     let schema_only = &good[..good.rfind("OVSDB").unwrap()];
     check(schema_only, Err("it has 1 records")).await;
     check(&good[..good.len() - 1], Err("record 2 is damaged")).await;
-    check(
-        &good.replace("_date\":1", "_date\":2"),
-        Err("record 2 is damaged"),
-    )
-    .await;
+    check(&good.replace("_date\":1", "_date\":2"), Err("record 2 is damaged")).await;
     check(&format!("{good}trailing"), Err("record 3 is damaged")).await;
-    check(
-        &good.replace("OVSDB JSON", "OVSDB CLUSTER"),
-        Err("record 1 is damaged"),
-    )
-    .await;
+    check(&good.replace("OVSDB JSON", "OVSDB CLUSTER"), Err("record 1 is damaged")).await;
     let other = record(r#"{"name":"OVN_Southbound"}"#) + &record("{}");
-    check(
-        &other,
-        Err("the copy is of the database OVN_Southbound, not OVN_Northbound"),
-    )
-    .await;
-    check(
-        &(record("[]") + &record("{}")),
-        Err("the schema in the copy can't be read"),
-    )
-    .await;
+    check(&other, Err("the copy is of the database OVN_Southbound, not OVN_Northbound")).await;
+    check(&(record("[]") + &record("{}")), Err("the schema in the copy can't be read")).await;
 }
 
 /// Catches: a corrupted existing copy is not replaced.
@@ -77,28 +61,19 @@ async fn the_same_copy_is_kept_once_and_privately() {
         namespace: OvnNamespace::default(),
     };
     let folder = make_folder(files.path(), &back_up.folder).await.unwrap();
-    let source = BackupSource {
-        pod: "c-1".to_owned(),
-        role: "follower",
-    };
+    let source = BackupSource { pod: "c-1".to_owned(), role: "follower" };
     let kept = async || {
         let part = folder.join(".part");
         let mut file = copies::create(&part).await.unwrap();
         std::fs::write(&part, whole()).unwrap();
         copies::sync(&mut file, &part).await.unwrap();
-        let copy = copy::examine(part, "OVN_Northbound")
-            .await
-            .unwrap()
-            .unwrap();
+        let copy = copy::examine(part, "OVN_Northbound").await.unwrap().unwrap();
         back_up.keep(&folder, copy, &source).await.unwrap()
     };
     let first = kept().await;
     assert_eq!(
         first.path,
-        folder
-            .join(format!("OVN_Northbound-{}.db", &first.sha256[..16]))
-            .display()
-            .to_string()
+        folder.join(format!("OVN_Northbound-{}.db", &first.sha256[..16])).display().to_string()
     );
     assert_eq!(std::fs::read_to_string(&first.path).unwrap(), whole());
     let inode = || std::os::unix::fs::MetadataExt::ino(&std::fs::metadata(&first.path).unwrap());
@@ -110,10 +85,7 @@ async fn the_same_copy_is_kept_once_and_privately() {
     assert_eq!(std::fs::read_to_string(&first.path).unwrap(), whole());
     assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 1);
     let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
-    assert_eq!(
-        (mode(&folder), mode(Path::new(&first.path))),
-        (0o700, 0o600)
-    );
+    assert_eq!((mode(&folder), mode(Path::new(&first.path))), (0o700, 0o600));
     assert_eq!(first.evidence, "copied from pod c-1 (follower)");
 }
 
@@ -133,8 +105,5 @@ async fn backup_cannot_escape_the_backup_directory() {
         folder: "run".to_owned(),
         namespace: OvnNamespace::default(),
     };
-    assert_eq!(
-        back_up.run(attempt(&cluster).0).await.unwrap_err().code,
-        "no-place"
-    );
+    assert_eq!(back_up.run(attempt(&cluster).0).await.unwrap_err().code, "no-place");
 }

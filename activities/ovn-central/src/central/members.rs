@@ -54,10 +54,8 @@ impl ClusterActivity for SetCentralMembers {
     type Output = CentralSet;
 
     fn summary(&self) -> String {
-        let switch = self
-            .switch_to
-            .as_ref()
-            .map_or_default(|label| format!(", on nodes with {label}"));
+        let switch =
+            self.switch_to.as_ref().map_or_default(|label| format!(", on nodes with {label}"));
         format!(
             "set ovn-central to {} replicas and NODE_IPS {}{switch}",
             self.node_ips.len(),
@@ -68,21 +66,11 @@ impl ClusterActivity for SetCentralMembers {
     fn requests(&self) -> Vec<String> {
         let replicas =
             json!({"op": "replace", "path": "/spec/replicas", "value": self.node_ips.len()});
-        let members = [
-            replicas,
-            describe_change(CONTAINER, NODE_IPS, &self.node_ips),
-        ];
+        let members = [replicas, describe_change(CONTAINER, NODE_IPS, &self.node_ips)];
         let patch = Patch::Json(
-            members
-                .into_iter()
-                .chain(self.switch_to.iter().flat_map(planned_switch))
-                .collect(),
+            members.into_iter().chain(self.switch_to.iter().flat_map(planned_switch)).collect(),
         );
-        vec![patch_line::<Deployment>(
-            Some(self.namespace.as_str()),
-            DEPLOYMENT,
-            &patch,
-        )]
+        vec![patch_line::<Deployment>(Some(self.namespace.as_str()), DEPLOYMENT, &patch)]
     }
 
     /// A kick can't be undone.
@@ -93,10 +81,7 @@ impl ClusterActivity for SetCentralMembers {
     }
 
     fn assumed(&self) -> Option<CentralSet> {
-        Some(CentralSet {
-            generation: 0,
-            already: false,
-        })
+        Some(CentralSet { generation: 0, already: false })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -106,16 +91,11 @@ impl ClusterActivity for SetCentralMembers {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<CentralSet, ActivityError> {
         let permanent = |message| ActivityError::permanent("members-refused", message);
         self.keeps_order().map_err(permanent)?;
-        let deployment: Deployment = cx
-            .world()
-            .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
-            .await?;
+        let deployment: Deployment =
+            cx.world().must_get(Some(self.namespace.as_str()), DEPLOYMENT).await?;
         let configured = configured_addresses(&deployment)?;
         let Some(operations) = self.decide(&deployment, &configured).map_err(permanent)? else {
-            return Ok(CentralSet {
-                generation: deployment.generation(),
-                already: true,
-            });
+            return Ok(CentralSet { generation: deployment.generation(), already: true });
         };
         let mut leaving = self.was.clone();
         leaving.retain(|address| !self.node_ips.contains(address));
@@ -123,12 +103,7 @@ impl ClusterActivity for SetCentralMembers {
         self.keeps_members(&look.central).map_err(permanent)?;
         self.adds_only_nodes(&look.nodes)?;
         self.adds_no_silent_node(&look, cx.now())?;
-        placement::guard(
-            look.template(),
-            self.switch_to.as_ref(),
-            &look.nodes,
-            &self.node_ips,
-        )?;
+        placement::guard(look.template(), self.switch_to.as_ref(), &look.nodes, &self.node_ips)?;
         self.spares_members(&look.central.pods)?;
         let patch = Patch::Json(Value::Array(operations));
         let set: Deployment = cx
@@ -136,10 +111,7 @@ impl ClusterActivity for SetCentralMembers {
             .patch(Some(self.namespace.as_str()), DEPLOYMENT, &patch)
             .await
             .map_err(retry_on_conflict)?;
-        Ok(CentralSet {
-            generation: set.generation(),
-            already: false,
-        })
+        Ok(CentralSet { generation: set.generation(), already: false })
     }
 }
 
@@ -153,9 +125,7 @@ impl ExactRequests for SetCentralMembers {
             return Ok(Vec::new());
         };
         let patch = Patch::Json(Value::Array(operations));
-        Ok(vec![patch_line::<Deployment>(
-            namespace, DEPLOYMENT, &patch,
-        )])
+        Ok(vec![patch_line::<Deployment>(namespace, DEPLOYMENT, &patch)])
     }
 }
 
@@ -197,11 +167,7 @@ impl SetCentralMembers {
     /// An address without a node would get no pod.
     fn adds_only_nodes(&self, nodes: &[Node]) -> Result<(), ActivityError> {
         for address in self.node_ips.iter().filter(|it| !self.was.contains(it)) {
-            if !nodes
-                .iter()
-                .flat_map(Node::internal_addresses)
-                .any(|it| it == *address)
-            {
+            if !nodes.iter().flat_map(Node::internal_addresses).any(|it| it == *address) {
                 return Err(member_is_gone(&NodeName::new(address.to_string())));
             }
         }
@@ -237,22 +203,15 @@ impl SetCentralMembers {
     /// Until the switch, the old template can start a pod on a non-member node. A shrinking
     /// ReplicaSet deletes unready pods first, so that must be the only unready one.
     fn spares_members(&self, pods: &[CentralPod]) -> Result<(), ActivityError> {
-        let is_member = |pod: &CentralPod| {
-            pod.address
-                .is_some_and(|address| self.node_ips.contains(&address))
-        };
+        let is_member =
+            |pod: &CentralPod| pod.address.is_some_and(|address| self.node_ips.contains(&address));
         let shrinks = self.switch_to.is_some() && self.node_ips.len() < self.was.len();
-        let Some(pod) = pods
-            .iter()
-            .find(|pod| shrinks && pod.runs && pod.ready != is_member(pod))
+        let Some(pod) = pods.iter().find(|pod| shrinks && pod.runs && pod.ready != is_member(pod))
         else {
             return Ok(());
         };
         let (state, next) = if pod.ready {
-            (
-                "is ready but not a member",
-                "delete it, then retry before its successor is ready",
-            )
+            ("is ready but not a member", "delete it, then retry before its successor is ready")
         } else {
             ("is a member but not ready", "check it, then retry")
         };
@@ -266,16 +225,9 @@ impl SetCentralMembers {
     /// The pod with the first address bootstraps a new cluster if it reaches no leader, so new
     /// addresses must follow old ones.
     fn keeps_order(&self) -> Result<(), String> {
-        let stay: Vec<_> = self
-            .was
-            .iter()
-            .filter(|address| self.node_ips.contains(address))
-            .collect();
-        let begins_so = self
-            .node_ips
-            .iter()
-            .zip(&stay)
-            .all(|(wished, stays)| wished == *stays);
+        let stay: Vec<_> =
+            self.was.iter().filter(|address| self.node_ips.contains(address)).collect();
+        let begins_so = self.node_ips.iter().zip(&stay).all(|(wished, stays)| wished == *stays);
         if stay.is_empty() || !begins_so {
             let was = list(&self.was);
             let wished = list(&self.node_ips);
@@ -290,9 +242,8 @@ impl SetCentralMembers {
     /// A pod exits if its address is not in `NODE_IPS`, so every voter must be listed.
     fn keeps_members(&self, central: &Central) -> Result<(), String> {
         for raft in &central.databases {
-            if let Some(lost) = raft
-                .voters()
-                .find(|server| !self.node_ips.contains(&server.address))
+            if let Some(lost) =
+                raft.voters().find(|server| !self.node_ips.contains(&server.address))
             {
                 return Err(format!(
                     "{} is a member of the {} database and could not restart once it is missing \
@@ -316,9 +267,7 @@ mod tests {
     use super::*;
 
     fn ips(text: &str) -> Vec<IpAddr> {
-        text.split(',')
-            .map(|last| format!("10.0.0.{last}").parse().unwrap())
-            .collect()
+        text.split(',').map(|last| format!("10.0.0.{last}").parse().unwrap()).collect()
     }
 
     fn deployment(replicas: i32, node_ips: &str) -> Deployment {
@@ -344,10 +293,9 @@ mod tests {
             let decided = decided.map(|operations| operations.unwrap_or_default().len());
             match expect {
                 Ok(operations) => assert_eq!(decided, Ok(operations)),
-                Err(part) => assert!(
-                    decided.as_ref().is_err_and(|why| why.contains(part)),
-                    "{decided:?}"
-                ),
+                Err(part) => {
+                    assert!(decided.as_ref().is_err_and(|why| why.contains(part)), "{decided:?}")
+                }
             }
         };
         check(3, "1,2,3", Ok(5));
@@ -355,11 +303,7 @@ mod tests {
         // Either half was already applied manually.
         check(2, "1,2,3", Ok(5));
         check(3, "1,3", Ok(5));
-        check(
-            3,
-            "1,2,4",
-            Err("NODE_IPS of ovn-central is 10.0.0.1,10.0.0.2,10.0.0.4; it was"),
-        );
+        check(3, "1,2,4", Err("NODE_IPS of ovn-central is 10.0.0.1,10.0.0.2,10.0.0.4; it was"));
         check(3, "3,2,1", Err("someone else changed it"));
         check(4, "1,2,3", Err("ovn-central has 4 replicas; it had 3"));
     }
@@ -394,10 +338,8 @@ mod tests {
             switch_to: None,
         };
         let deployment = deployment(2, "10.0.0.1,10.0.0.2");
-        let operations = set
-            .decide(&deployment, &configured_addresses(&deployment).unwrap())
-            .unwrap()
-            .unwrap();
+        let operations =
+            set.decide(&deployment, &configured_addresses(&deployment).unwrap()).unwrap().unwrap();
         let variable = "/spec/template/spec/containers/0/env/1";
         let expect = json!([
             {"op": "test", "path": "/spec/replicas", "value": 2},
@@ -423,10 +365,7 @@ mod tests {
         let set: SetCentralMembers = serde_json::from_value(set).unwrap();
         let node =
             json!({"status": {"addresses": [{"type": "InternalIP", "address": "10.0.0.2"}]}});
-        assert!(
-            set.adds_only_nodes(&[serde_json::from_value(node).unwrap()])
-                .is_ok()
-        );
+        assert!(set.adds_only_nodes(&[serde_json::from_value(node).unwrap()]).is_ok());
         assert_eq!(set.adds_only_nodes(&[]).unwrap_err().code, "not-found");
     }
 }

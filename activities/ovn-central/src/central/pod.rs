@@ -43,10 +43,7 @@ impl ClusterActivity for RemoveCentralPod {
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!(
-            "DELETE {}/… with its uid",
-            Pod::RESOURCE.path(Some(self.namespace.as_str()))
-        )]
+        vec![format!("DELETE {}/… with its uid", Pod::RESOURCE.path(Some(self.namespace.as_str())))]
     }
 
     fn assumed(&self) -> Option<PodRemoved> {
@@ -65,9 +62,7 @@ impl ClusterActivity for RemoveCentralPod {
             permitted(
                 &cx,
                 &self.namespace,
-                DisruptiveAction::Delete {
-                    address: self.address,
-                },
+                DisruptiveAction::Delete { address: self.address },
                 &[],
             )
             .await?;

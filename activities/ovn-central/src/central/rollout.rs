@@ -47,9 +47,7 @@ impl ClusterActivity for AwaitCentralRollout {
     }
 
     fn assumed(&self) -> Option<RolledOut> {
-        Some(RolledOut {
-            evidence: windlass_common::text::requests::ASSUMED.to_owned(),
-        })
+        Some(RolledOut { evidence: windlass_common::text::requests::ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -72,10 +70,8 @@ impl ClusterActivity for AwaitCentralRollout {
             fields: None,
         };
         poll::until(&cx, POLL_INTERVAL, Limit::After(LIMIT), || async {
-            let deployment: Deployment = cx
-                .world()
-                .must_get(Some(self.namespace.as_str()), DEPLOYMENT)
-                .await?;
+            let deployment: Deployment =
+                cx.world().must_get(Some(self.namespace.as_str()), DEPLOYMENT).await?;
             let found = configured_addresses(&deployment)?.addresses;
             if found != self.node_ips {
                 let message = changed(&found, &self.node_ips, &self.node_ips);
@@ -95,10 +91,7 @@ impl ClusterActivity for AwaitCentralRollout {
             if given_up {
                 return Err(stuck);
             }
-            Ok(Look::NotYet {
-                why: format!("ovn-central: {why}"),
-                at_limit: Err(stuck),
-            })
+            Ok(Look::NotYet { why: format!("ovn-central: {why}"), at_limit: Err(stuck) })
         })
         .await
     }
@@ -115,8 +108,7 @@ impl AwaitCentralRollout {
     fn judge(&self, deployment: &Deployment, pods: &[Pod]) -> Result<String, RolloutBlocker> {
         let progress = of_deployment(deployment);
         let staying = || {
-            pods.iter()
-                .filter(|pod| pod.metadata.deletion_timestamp.is_none() && !pod.has_ended())
+            pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none() && !pod.has_ended())
         };
         let (why, given_up) = match progress {
             WorkloadProgress::Waiting(why) => (why, false),
@@ -137,11 +129,7 @@ impl AwaitCentralRollout {
         };
         let troubles = troubles(pods);
         Err(RolloutBlocker {
-            why: if troubles.is_empty() {
-                why
-            } else {
-                format!("{why}; {}", troubles.join("; "))
-            },
+            why: if troubles.is_empty() { why } else { format!("{why}; {}", troubles.join("; ")) },
             given_up,
         })
     }
@@ -154,19 +142,11 @@ impl AwaitCentralRollout {
     fn evidence<'a>(&self, pods: impl Iterator<Item = &'a Pod>) -> String {
         let mut each: Vec<String> = pods
             .map(|pod| {
-                format!(
-                    "{} on {}",
-                    pod.name(),
-                    pod.spec.node_name.as_deref().unwrap_or("no node")
-                )
+                format!("{} on {}", pod.name(), pod.spec.node_name.as_deref().unwrap_or("no node"))
             })
             .collect();
         each.sort();
-        format!(
-            "ready with NODE_IPS {}: {}",
-            list(&self.node_ips),
-            each.join(", ")
-        )
+        format!("ready with NODE_IPS {}: {}", list(&self.node_ips), each.join(", "))
     }
 }
 
@@ -209,11 +189,7 @@ mod tests {
         let nothing = json!({});
         let ending = json!({"metadata": {"deletionTimestamp": "2026-03-01T12:00:00Z"}});
         let good = pod("c-1", "10.0.0.1", &nothing);
-        check(
-            1,
-            std::slice::from_ref(&good),
-            Ok("ready with NODE_IPS 10.0.0.1: c-1 on a"),
-        );
+        check(1, std::slice::from_ref(&good), Ok("ready with NODE_IPS 10.0.0.1: c-1 on a"));
         check(
             1,
             &[good.clone(), pod("c-0", "10.0.0.9", &ending)],

@@ -19,8 +19,7 @@ impl CentralReport {
                  again; free space there first",
                 node.name()
             );
-            self.check_ids
-                .insert(line.clone(), DISK_PRESSURE.to_owned());
+            self.check_ids.insert(line.clone(), DISK_PRESSURE.to_owned());
             self.blockers.push(line);
         }
     }

@@ -63,15 +63,10 @@ fn assess(
         warnings: Vec::new(),
         installation: None,
     };
-    let verdict = version::judge(
-        look.central.version.as_ref(),
-        &look.central.image,
-        check.add_first,
-    );
+    let verdict =
+        version::judge(look.central.version.as_ref(), &look.central.image, check.add_first);
     if let (None, Some(line)) = (&look.central.version, &verdict.blocker) {
-        report
-            .check_ids
-            .insert(line.clone(), UNKNOWN_VERSION.to_owned());
+        report.check_ids.insert(line.clone(), UNKNOWN_VERSION.to_owned());
     }
     report.blockers.extend(verdict.blocker);
     report.warnings.extend(verdict.warning);
@@ -152,8 +147,7 @@ impl CentralReport {
         for members in stages {
             let nodes = placement.relabelled(&look.nodes, &changing, members);
             let verdict = placement::guard(look.template(), placement.switch_to(), &nodes, members);
-            self.blockers
-                .extend(verdict.err().map(|refusal| refusal.message));
+            self.blockers.extend(verdict.err().map(|refusal| refusal.message));
         }
     }
 
@@ -193,9 +187,8 @@ impl CentralReport {
             known().any(|raft| staying(voters(raft)) != given) || (by_label && labelled != given);
         if differ || twice {
             let sets = sets_side_by_side(central);
-            self.blockers.push(format!(
-                "the lists of members do not match; fix that first:\n{sets}"
-            ));
+            self.blockers
+                .push(format!("the lists of members do not match; fix that first:\n{sets}"));
         }
         if usize::try_from(central.replicas).ok() != Some(central.node_ips.len()) {
             let replicas = central.replicas;
@@ -205,19 +198,13 @@ impl CentralReport {
                  match first"
             );
             // Without any pod, the other blockers only follow from this one.
-            let place = if replicas == 0 {
-                0
-            } else {
-                self.blockers.len()
-            };
+            let place = if replicas == 0 { 0 } else { self.blockers.len() };
             self.blockers.insert(place, mismatch);
         }
-        for database in Database::BOTH
-            .into_iter()
-            .filter(|database| central.raft(*database).is_none())
+        for database in
+            Database::BOTH.into_iter().filter(|database| central.raft(*database).is_none())
         {
-            self.blockers
-                .push(format!("the state of the {database} database is unknown"));
+            self.blockers.push(format!("the state of the {database} database is unknown"));
         }
     }
 
@@ -240,18 +227,11 @@ impl CentralReport {
             self.blockers.push(text);
             return;
         };
-        if Database::BOTH
-            .iter()
-            .any(|it| !central.raft(*it).is_some_and(is_known))
-        {
+        if Database::BOTH.iter().any(|it| !central.raft(*it).is_some_and(is_known)) {
             return;
         }
         if !repair::listed(central).contains(&address) {
-            let who = if has_node {
-                format!("{name} ({address})")
-            } else {
-                address.to_string()
-            };
+            let who = if has_node { format!("{name} ({address})") } else { address.to_string() };
             let text = format!("{who} is not a member of the northbound and southbound databases");
             self.blockers.push(self.with_sets(text));
             return;
@@ -322,11 +302,7 @@ impl CentralReport {
 
     /// The error for an unknown node.
     fn unknown(&self, name: &NodeName, look: &CentralObservation) -> String {
-        let node = name
-            .as_str()
-            .parse()
-            .ok()
-            .and_then(|address| named(address, look));
+        let node = name.as_str().parse().ok().and_then(|address| named(address, look));
         if let Some(node) = node {
             return format!(
                 "{name} is the address of node {}: use the node's name (--node {})",
@@ -393,32 +369,23 @@ impl CentralReport {
             return;
         };
         if let Some(silent) = SilentNode::of(node) {
-            self.blockers.push(format!(
-                "{silent}, so it can't join; bring it back, or choose another node"
-            ));
+            self.blockers
+                .push(format!("{silent}, so it can't join; bring it back, or choose another node"));
         } else if node.says("Ready") != Status::True {
-            let condition = node
-                .condition("Ready")
-                .map(|ready| ready.explanation().to_owned());
+            let condition = node.condition("Ready").map(|ready| ready.explanation().to_owned());
             self.blockers.push(format!(
                 "node {name}, which should join, is not ready: {}",
                 condition.unwrap_or_else(|| "its kubelet reports nothing".to_owned())
             ));
         }
         if node.spec.unschedulable {
-            self.warnings
-                .push(format!("node {name}, which should join, is cordoned"));
+            self.warnings.push(format!("node {name}, which should join, is cordoned"));
         }
         let Some(address) = address_of(node, &central.node_ips) else {
-            self.blockers
-                .push(format!("node {name}, which should join, has no address"));
+            self.blockers.push(format!("node {name}, which should join, has no address"));
             return;
         };
-        if central
-            .node_ips
-            .first()
-            .is_some_and(|first| first.is_ipv4() != address.is_ipv4())
-        {
+        if central.node_ips.first().is_some_and(|first| first.is_ipv4() != address.is_ipv4()) {
             self.blockers.push(format!(
                 "node {name}, which should join, has {address}, which is not of the same IP \
                  family as {}",
@@ -539,15 +506,9 @@ fn meant(name: &NodeName, look: &CentralObservation) -> String {
 
 /// The address of a node, preferring one that a Raft member uses.
 fn member_address(node: &Node, central: &Central) -> Option<IpAddr> {
-    let member = |address: &IpAddr| {
-        central
-            .databases
-            .iter()
-            .any(|raft| voter(raft, *address).is_some())
-    };
-    node.internal_addresses()
-        .find(member)
-        .or_else(|| address_of(node, &central.node_ips))
+    let member =
+        |address: &IpAddr| central.databases.iter().any(|raft| voter(raft, *address).is_some());
+    node.internal_addresses().find(member).or_else(|| address_of(node, &central.node_ips))
 }
 
 /// The address of a member without a node, if `name` is that address.
@@ -558,10 +519,7 @@ fn gone(name: &NodeName, look: &CentralObservation) -> Option<IpAddr> {
 
 fn distinct(lines: Vec<String>) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    lines
-        .into_iter()
-        .filter(|line| seen.insert(line.clone()))
-        .collect()
+    lines.into_iter().filter(|line| seen.insert(line.clone())).collect()
 }
 
 #[cfg(test)]

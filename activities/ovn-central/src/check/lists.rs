@@ -22,12 +22,7 @@ pub(super) fn voters(raft: &Raft) -> BTreeSet<IpAddr> {
 }
 
 pub(super) fn labelled(central: &Central) -> BTreeSet<IpAddr> {
-    central
-        .nodes
-        .iter()
-        .filter(|node| node.labelled)
-        .map(|node| node.address)
-        .collect()
+    central.nodes.iter().filter(|node| node.labelled).map(|node| node.address).collect()
 }
 
 pub(super) fn set(addresses: &[IpAddr]) -> BTreeSet<IpAddr> {
@@ -37,34 +32,20 @@ pub(super) fn set(addresses: &[IpAddr]) -> BTreeSet<IpAddr> {
 /// Formats the sets that must match as a table, one column per address, to show differences.
 pub(super) fn sets_side_by_side(central: &Central) -> String {
     let unknown = |raft: &Raft| if is_known(raft) { "" } else { " (unknown)" };
-    let rafts = central.databases.iter().map(|raft| {
-        (
-            format!("{} servers{}", raft.database, unknown(raft)),
-            voters(raft),
-        )
-    });
+    let rafts = central
+        .databases
+        .iter()
+        .map(|raft| (format!("{} servers{}", raft.database, unknown(raft)), voters(raft)));
     let mut sets = vec![
         ("NODE_IPS".to_owned(), set(&central.node_ips)),
         ("labelled nodes".to_owned(), labelled(central)),
     ];
     sets.extend(rafts);
     let all: BTreeSet<IpAddr> = sets.iter().flat_map(|(_, set)| set).copied().collect();
-    let width = sets
-        .iter()
-        .map(|(name, _)| name.len())
-        .max()
-        .unwrap_or_default();
-    let column = all
-        .iter()
-        .map(|address| address.to_string().len())
-        .max()
-        .unwrap_or_default();
+    let width = sets.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
+    let column = all.iter().map(|address| address.to_string().len()).max().unwrap_or_default();
     let cell = |set: &BTreeSet<IpAddr>, address: &IpAddr| {
-        let text = if set.contains(address) {
-            address.to_string()
-        } else {
-            "-".to_owned()
-        };
+        let text = if set.contains(address) { address.to_string() } else { "-".to_owned() };
         format!("  {text:column$}")
     };
     let row = |(name, set): &(String, BTreeSet<IpAddr>)| {
@@ -76,7 +57,5 @@ pub(super) fn sets_side_by_side(central: &Central) -> String {
 
 /// The node with this address.
 pub(super) fn named(address: IpAddr, look: &CentralObservation) -> Option<&Node> {
-    look.nodes
-        .iter()
-        .find(|node| node.internal_addresses().any(|known| known == address))
+    look.nodes.iter().find(|node| node.internal_addresses().any(|known| known == address))
 }

@@ -33,10 +33,7 @@ pub(super) fn find(check: &CheckCentral, look: &CentralObservation) -> Option<Ch
     if !members.iter().all(|it| is_sound(central, *it)) {
         return None;
     }
-    match (
-        check.remove.as_ref().map(is_member),
-        check.add.as_ref().map(is_member),
-    ) {
+    match (check.remove.as_ref().map(is_member), check.add.as_ref().map(is_member)) {
         (None | Some(Some(false)), Some(Some(true))) => Some(ChangeMade::Whole),
         (Some(Some(false)), None | Some(Some(false))) => {
             Some(ChangeMade::Removal(check.add.clone()))
@@ -51,19 +48,11 @@ pub(super) fn advise(report: &mut CentralReport, made: ChangeMade, clients: &[Ov
     if made == ChangeMade::Whole {
         report.check_ids.clear();
         report.warnings.clear();
-        report.blockers = vec![format!(
-            "the members are already right, and healthy: {}",
-            list(members)
-        )];
+        report.blockers =
+            vec![format!("the members are already right, and healthy: {}", list(members))];
     }
-    for client in clients
-        .iter()
-        .filter(|it| set(&it.addresses) != set(members))
-    {
-        let mut line = format!(
-            "OVN_DB_IPS and NODE_IPS differ: {}",
-            client.correction(members)
-        );
+    for client in clients.iter().filter(|it| set(&it.addresses) != set(members)) {
+        let mut line = format!("OVN_DB_IPS and NODE_IPS differ: {}", client.correction(members));
         if client.on_delete {
             line.push_str(", then delete its pods one at a time");
         }

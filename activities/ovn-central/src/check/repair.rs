@@ -45,9 +45,7 @@ pub(super) fn lost(look: &CentralObservation) -> Vec<IpAddr> {
         })
     };
     let listed = listed(&look.central).into_iter();
-    listed
-        .filter(|address| named(*address, look).is_none() && !answers(*address))
-        .collect()
+    listed.filter(|address| named(*address, look).is_none() && !answers(*address)).collect()
 }
 
 /// What to do next; `None` if nothing is damaged.
@@ -71,18 +69,8 @@ pub(super) fn advice(
     let step = relabelling(look, &damaged)
         .or_else(|| scaling(look))
         .or_else(removal)
-        .or_else(|| {
-            central
-                .databases
-                .iter()
-                .find_map(|raft| earlier_membership(raft, look))
-        })
-        .or_else(|| {
-            central
-                .databases
-                .iter()
-                .find_map(|raft| endless_leave(raft, look))
-        })
+        .or_else(|| central.databases.iter().find_map(|raft| earlier_membership(raft, look)))
+        .or_else(|| central.databases.iter().find_map(|raft| endless_leave(raft, look)))
         .or_else(|| without_command(look, &damaged))?;
     Some(format!("to repair ovn-central: {step}"))
 }
@@ -104,9 +92,7 @@ fn relabelling(look: &CentralObservation, damaged: &BTreeSet<IpAddr>) -> Option<
         };
         let name = quote(node.name());
         let change = quote(&change);
-        Some(format!(
-            "{name} {what}, so run `kubectl label node {name} {change} --overwrite`"
-        ))
+        Some(format!("{name} {what}, so run `kubectl label node {name} {change} --overwrite`"))
     })
 }
 
@@ -138,8 +124,7 @@ fn removal(
     let name = quote(&name);
     // Empty databases would not help a server that has just started with them.
     let is_shut_out = look.central.databases.iter().any(|raft| {
-        raft.at(address)
-            .is_some_and(|it| !it.votes && it.standing == RaftMemberState::Joining)
+        raft.at(address).is_some_and(|it| !it.votes && it.standing == RaftMemberState::Joining)
     });
     if !is_shut_out && node.is_some_and(is_ready) && accepts(&change(true)) {
         return Some(format!(
@@ -160,14 +145,9 @@ fn removal(
 /// members by address, so they can't remove only that one.
 fn earlier_membership(raft: &Raft, look: &CentralObservation) -> Option<String> {
     let old = raft.voters().find(|old| {
-        old.pod.is_none()
-            && raft
-                .voters()
-                .any(|new| new.address == old.address && counts(new))
+        old.pod.is_none() && raft.voters().any(|new| new.address == old.address && counts(new))
     })?;
-    let leader = raft
-        .voters()
-        .find(|it| it.standing == RaftMemberState::Leader)?;
+    let leader = raft.voters().find(|it| it.standing == RaftMemberState::Leader)?;
     Some(format!(
         "{} has joined again under a new ID, so remove the old one with `kubectl exec -n {} {} -c \
          ovn-central -- ovn-appctl -t {} cluster/kick {} {}`; then plan again",
@@ -185,14 +165,9 @@ fn earlier_membership(raft: &Raft, look: &CentralObservation) -> Option<String> 
 ///
 /// upstream: raft-stuck-changes
 fn endless_leave(raft: &Raft, look: &CentralObservation) -> Option<String> {
-    let server = raft
-        .servers
-        .iter()
-        .find(|it| it.standing == RaftMemberState::Leaving)?;
+    let server = raft.servers.iter().find(|it| it.standing == RaftMemberState::Leaving)?;
     for raft in &look.central.databases {
-        let others = raft
-            .voters()
-            .filter(|it| it.address != server.address && counts(it));
+        let others = raft.voters().filter(|it| it.address != server.address && counts(it));
         if others.count() < quorum(raft.voters().count()) {
             return None;
         }
@@ -224,11 +199,7 @@ fn without_command(look: &CentralObservation, damaged: &BTreeSet<IpAddr>) -> Opt
             see_logs(&look.namespace)
         ));
     }
-    let mut troubles = look
-        .central
-        .databases
-        .iter()
-        .flat_map(|raft| &raft.troubles);
+    let mut troubles = look.central.databases.iter().flat_map(|raft| &raft.troubles);
     if damaged.is_empty() && troubles.any(|it| it.kind == RaftProblemKind::Joining) {
         return Some("a server outside NODE_IPS is joining; stop it, then plan again".to_owned());
     }

@@ -31,15 +31,9 @@ impl CentralReport {
                     "{silent}, so its databases will stay in {directory}; move that directory \
                      aside before the node joins again"
                 ));
-            } else if look
-                .central
-                .node_ips
-                .iter()
-                .any(|it| addresses.contains(it))
-            {
-                self.blockers.push(format!(
-                    "{silent}, so the pod of its member can't be restarted"
-                ));
+            } else if look.central.node_ips.iter().any(|it| addresses.contains(it)) {
+                self.blockers
+                    .push(format!("{silent}, so the pod of its member can't be restarted"));
             } else {
                 others.push(silent);
             }

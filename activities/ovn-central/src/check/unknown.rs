@@ -37,9 +37,7 @@ fn unconfirmed_leader(raft: &Raft, look: &CentralObservation) -> Option<String> 
         None => "Find out why `kubectl exec` fails in the pods that are named above".to_owned(),
     };
     let can_be_spared = look.central.databases.iter().all(|raft| {
-        let others = raft
-            .voters()
-            .filter(|it| it.address != leader && counts(it));
+        let others = raft.voters().filter(|it| it.address != leader && counts(it));
         others.count() >= quorum(raft.voters().count())
     });
     if can_be_spared {

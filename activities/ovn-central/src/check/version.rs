@@ -27,10 +27,7 @@ pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> 
         return if add_first {
             let blocker =
                 format!("{text}; --add-first is only allowed with a known version: leave it out");
-            VersionVerdict {
-                blocker: Some(blocker),
-                ..VersionVerdict::default()
-            }
+            VersionVerdict { blocker: Some(blocker), ..VersionVerdict::default() }
         } else {
             VersionVerdict {
                 warning: Some(format!("{text}: make sure that it is not one of them")),
@@ -43,10 +40,7 @@ pub(super) fn judge(version: Option<&Version>, image: &str, add_first: bool) -> 
             "Kube-OVN {version} deletes the databases of its members after one was removed \
              (kube-ovn#6363); update to 1.15.11, 1.16.2 or later first"
         );
-        return VersionVerdict {
-            blocker: Some(text),
-            ..VersionVerdict::default()
-        };
+        return VersionVerdict { blocker: Some(text), ..VersionVerdict::default() };
     }
     let (major, minor) = NEWEST_KNOWN;
     VersionVerdict {

@@ -24,16 +24,8 @@ pub(super) async fn outage(
 
 fn without_leader(raft: &Raft) -> Option<String> {
     raft.leader.is_none().then(|| {
-        let leader = if raft.may_have_leader() {
-            "confirmed leader"
-        } else {
-            "leader"
-        };
-        format!(
-            "the {} database has no {leader}; seen: {}",
-            raft.database,
-            raft.describe()
-        )
+        let leader = if raft.may_have_leader() { "confirmed leader" } else { "leader" };
+        format!("the {} database has no {leader}; seen: {}", raft.database, raft.describe())
     })
 }
 
@@ -48,10 +40,7 @@ mod tests {
         assert_eq!(without_leader(&raft(&[Leading, Following, Silent])), None);
         for members in [[Seeking; 3], [Silent; 3], [Leading, Silent, Silent]] {
             let why = without_leader(&raft(&members)).unwrap();
-            assert!(
-                why.starts_with("the northbound database has no leader"),
-                "{why}"
-            );
+            assert!(why.starts_with("the northbound database has no leader"), "{why}");
         }
     }
 }

@@ -56,10 +56,7 @@ impl ClusterActivity for ListStalePods {
     type Output = Vec<OvsPod>;
 
     fn summary(&self) -> String {
-        format!(
-            "list the pods of {} that were started with old addresses",
-            self.client.name
-        )
+        format!("list the pods of {} that were started with old addresses", self.client.name)
     }
 
     fn assumed(&self) -> Option<Vec<OvsPod>> {
@@ -89,11 +86,7 @@ impl ClusterActivity for ListStalePods {
         let stale = pods.within_reach().filter(|pod| look.is_stale(pod));
         let described = |pod: &Pod| {
             let node = NodeName::new(pod.spec.node_name.clone().unwrap_or_default());
-            OvsPod {
-                name: pod.name().to_owned(),
-                uid: pod.uid_text().to_owned(),
-                node,
-            }
+            OvsPod { name: pod.name().to_owned(), uid: pod.uid_text().to_owned(), node }
         };
         Ok(stale.map(described).collect())
     }
@@ -163,10 +156,7 @@ impl ClusterActivity for RestartOvsPod {
     }
 
     fn assumed(&self) -> Option<OvsPodRestarted> {
-        Some(OvsPodRestarted {
-            already: false,
-            left: None,
-        })
+        Some(OvsPodRestarted { already: false, left: None })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -210,10 +200,7 @@ impl RestartOvsPod {
         loop {
             let found = read(cx.world(), &self.client).await?;
             let Some((set, addresses, pods)) = found else {
-                return Ok(OvsPodRestarted {
-                    already: true,
-                    left: None,
-                });
+                return Ok(OvsPodRestarted { already: true, left: None });
             };
             let look = ClientObservation {
                 container: &self.client.container,
@@ -225,10 +212,7 @@ impl RestartOvsPod {
             has_reported |= silent.is_none();
             match decide(&self.pod, &look, &set) {
                 RestartAction::Done => {
-                    return Ok(OvsPodRestarted {
-                        already,
-                        left: None,
-                    });
+                    return Ok(OvsPodRestarted { already, left: None });
                 }
                 RestartAction::Leave(cause) => {
                     let left = Some(self.client.describe_left_pod(&self.pod.name, &cause));
@@ -271,11 +255,7 @@ impl RestartOvsPod {
     async fn delete(&self, cx: &ActivityContext<Cluster>) -> Result<bool, ActivityError> {
         match cx
             .world()
-            .delete::<Pod>(
-                Some(self.client.namespace.as_str()),
-                &self.pod.name,
-                &self.pod.uid,
-            )
+            .delete::<Pod>(Some(self.client.namespace.as_str()), &self.pod.name, &self.pod.uid)
             .await
         {
             Ok(()) => Ok(true),
@@ -317,11 +297,7 @@ enum RestartAction {
 }
 
 fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> RestartAction {
-    let ClientPods {
-        pods,
-        ready,
-        unready,
-    } = look.pods;
+    let ClientPods { pods, ready, unready } = look.pods;
     let node = pod.node.as_str();
     let here = |one: &&Pod| one.spec.node_name.as_deref() == Some(node);
     let stays = |one: &&Pod| one.metadata.deletion_timestamp.is_none();
@@ -334,10 +310,9 @@ fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Restar
         }
         return match disturbed(pod, look, set) {
             None => RestartAction::Delete,
-            Some(why) => RestartAction::Wait(format!(
-                "pod {} on {node} is left alone while {why}",
-                pod.name
-            )),
+            Some(why) => {
+                RestartAction::Wait(format!("pod {} on {node} is left alone while {why}", pod.name))
+            }
         };
     }
     if !ready.contains(node) && !unready.contains_key(node) {
@@ -346,10 +321,9 @@ fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Restar
     let new = pods.iter().filter(here).find(stays);
     match new {
         Some(new) if new.is_ready() && !look.is_stale(new) => RestartAction::Done,
-        Some(new) if look.is_stale(new) => RestartAction::Wait(format!(
-            "pod {} on {node} still has old addresses",
-            new.name()
-        )),
+        Some(new) if look.is_stale(new) => {
+            RestartAction::Wait(format!("pod {} on {node} still has old addresses", new.name()))
+        }
         Some(new) => RestartAction::Wait(troubles(std::slice::from_ref(new)).join("; ")),
         None => RestartAction::Wait(format!("{node} has no new pod yet")),
     }
@@ -357,11 +331,7 @@ fn decide(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Restar
 
 /// Why no further pod may be deleted now: a node's pod is missing or not ready.
 fn disturbed(pod: &OvsPod, look: &ClientObservation<'_>, set: &DaemonSet) -> Option<String> {
-    let others = || {
-        look.pods
-            .within_reach()
-            .filter(|one| one.uid_text() != pod.uid)
-    };
+    let others = || look.pods.within_reach().filter(|one| one.uid_text() != pod.uid);
     if let Some(ending) = others().find(|one| one.metadata.deletion_timestamp.is_some()) {
         return Some(format!("pod {} is terminating", ending.name()));
     }

@@ -150,8 +150,7 @@ impl ClusterActivity for AwaitClient {
             }
             cx.progress(why);
             let count = u32::try_from(pods.pods.len()).unwrap_or(u32::MAX);
-            cx.sleep(POLL_INTERVAL.max(POLL_INTERVAL_A_POD * count))
-                .await;
+            cx.sleep(POLL_INTERVAL.max(POLL_INTERVAL_A_POD * count)).await;
         }
     }
 }
@@ -201,10 +200,9 @@ impl ClientObservation<'_> {
     fn deployment(&self, deployment: &Deployment, lacks_nodes: bool) -> Result<String, String> {
         let progress = of_deployment(deployment);
         if let Some(stale) = self.pods.within_reach().find(|pod| self.is_stale(pod)) {
-            return Err(self.waiting(
-                &progress,
-                &format!("pod {} still has old addresses", stale.name()),
-            ));
+            return Err(
+                self.waiting(&progress, &format!("pod {} still has old addresses", stale.name()))
+            );
         }
         let status = &deployment.status;
         let replaced = deployment.generation() <= status.observed_generation
@@ -234,19 +232,15 @@ impl ClientObservation<'_> {
         }
         self.every_node_is_served(set)?;
         if let Some(stale) = self.pods.within_reach().find(|pod| self.is_stale(pod)) {
-            return Err(self.waiting(
-                &progress,
-                &format!("pod {} still has old addresses", stale.name()),
-            ));
+            return Err(
+                self.waiting(&progress, &format!("pod {} still has old addresses", stale.name()))
+            );
         }
         if let Some(unready) = self.pods.within_reach().find(|pod| !pod.is_ready()) {
             return Err(self.waiting(&progress, &format!("pod {} is not ready", unready.name())));
         }
         let ready = self.count_serving();
-        Ok(format!(
-            "{ready} pods with the new addresses are ready{}",
-            self.pods.left_out()
-        ))
+        Ok(format!("{ready} pods with the new addresses are ready{}", self.pods.left_out()))
     }
 
     /// Pods that a DaemonSet is not replacing in this sample: a node is not ready, and the others
@@ -270,11 +264,8 @@ impl ClientObservation<'_> {
     /// A Deployment's pods that find no node, if all others are ready. One that terminates may still
     /// make room.
     fn only_unplaced(&self, found: &ClientWorkload) -> Option<Vec<String>> {
-        let (unplaced, placed): (Vec<&Pod>, Vec<&Pod>) = self
-            .pods
-            .pods
-            .iter()
-            .partition(|pod| unschedulable(pod).is_some());
+        let (unplaced, placed): (Vec<&Pod>, Vec<&Pod>) =
+            self.pods.pods.iter().partition(|pod| unschedulable(pod).is_some());
         let rests = |pod: &&Pod| self.pods.is_out_of_reach(pod) || serves(pod);
         let applies = matches!(found, ClientWorkload::Deployment(_))
             && !unplaced.is_empty()
@@ -329,10 +320,8 @@ impl ClientObservation<'_> {
         let staying = self.pods.pods.iter().filter(|pod| {
             pod.metadata.deletion_timestamp.is_none() || self.pods.unready_node_of(pod).is_some()
         });
-        let served = staying
-            .filter_map(|pod| pod.spec.node_name.as_ref())
-            .collect::<BTreeSet<_>>()
-            .len();
+        let served =
+            staying.filter_map(|pod| pod.spec.node_name.as_ref()).collect::<BTreeSet<_>>().len();
         let wished = usize::try_from(set.status.desired_number_scheduled).unwrap_or_default();
         if served >= wished {
             Ok(())
@@ -354,11 +343,7 @@ impl ClientObservation<'_> {
             WorkloadProgress::Waiting(why) | WorkloadProgress::Stuck(why) => why,
         };
         let troubles = troubles(&self.pods.pods);
-        if troubles.is_empty() {
-            why.to_owned()
-        } else {
-            format!("{why}; {}", troubles.join("; "))
-        }
+        if troubles.is_empty() { why.to_owned() } else { format!("{why}; {}", troubles.join("; ")) }
     }
 }
 

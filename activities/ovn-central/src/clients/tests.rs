@@ -79,16 +79,10 @@ fn server() -> FakeApiServer {
 async fn clients_are_listed_in_priority_order() {
     let server = server();
     let cluster = server.cluster().await;
-    let found = ListClients {
-        namespace: OvnNamespace::default(),
-    }
-    .run(attempt(&cluster).0)
-    .await
-    .unwrap();
-    let names: Vec<(&str, bool)> = found
-        .iter()
-        .map(|client| (client.name.as_str(), client.on_delete))
-        .collect();
+    let found =
+        ListClients { namespace: OvnNamespace::default() }.run(attempt(&cluster).0).await.unwrap();
+    let names: Vec<(&str, bool)> =
+        found.iter().map(|client| (client.name.as_str(), client.on_delete)).collect();
     let expect = [
         ("ovs-ovn", true),
         ("kube-ovn-controller", false),
@@ -97,9 +91,7 @@ async fn clients_are_listed_in_priority_order() {
     ];
     assert_eq!(names, expect);
     assert!(
-        found
-            .iter()
-            .all(|client| client.container == "main" && client.addresses == ips("1,2")),
+        found.iter().all(|client| client.container == "main" && client.addresses == ips("1,2")),
         "{found:?}"
     );
 
@@ -107,12 +99,10 @@ async fn clients_are_listed_in_priority_order() {
     server.edit(SETS, "ovs-ovn-dpdk", |set| {
         *set.pointer_mut(containers).unwrap() = json!("ovn-db.example.com");
     });
-    let error = ListClients {
-        namespace: OvnNamespace::default(),
-    }
-    .run(attempt(&cluster).0)
-    .await
-    .unwrap_err();
+    let error = ListClients { namespace: OvnNamespace::default() }
+        .run(attempt(&cluster).0)
+        .await
+        .unwrap_err();
     assert_eq!(
         error.to_string(),
         "the database addresses of ovs-ovn-dpdk can't be read: OVN_DB_IPS of container main has \
@@ -123,39 +113,21 @@ async fn clients_are_listed_in_priority_order() {
 /// Catches: a retry writes again.
 #[tokio::test(start_paused = true)]
 async fn addresses_are_set_once_whatever_reply_is_lost() {
-    for fault in [
-        Fault::ResetBefore,
-        Fault::ResetAfter,
-        Fault::Code(504),
-        Fault::Silence,
-    ] {
+    for fault in [Fault::ResetBefore, Fault::ResetAfter, Fault::Code(504), Fault::Silence] {
         for (kind, name, path) in [
             (ClientKind::DaemonSet, "ovs-ovn", SETS),
             (ClientKind::Deployment, "kube-ovn-controller", DEPLOYMENTS),
         ] {
             let server = server();
             let cluster = server.cluster().await;
-            let set = SetDatabaseAddresses {
-                client: client(kind, name, "1,2"),
-                addresses: ips("1,2,3"),
-            };
+            let set =
+                SetDatabaseAddresses { client: client(kind, name, "1,2"), addresses: ips("1,2,3") };
             server.fail_next(&Method::PATCH, fault);
-            let error = set
-                .run_unless(&attempt(&cluster).0, no_outage)
-                .await
-                .unwrap_err();
+            let error = set.run_unless(&attempt(&cluster).0, no_outage).await.unwrap_err();
             assert_eq!(error.kind, FailureKind::Unknown, "{error}");
-            let again = set
-                .run_unless(&attempt(&cluster).0, no_outage)
-                .await
-                .unwrap();
+            let again = set.run_unless(&attempt(&cluster).0, no_outage).await.unwrap();
             assert_eq!(again.already, fault == Fault::ResetAfter);
-            assert!(
-                set.run_unless(&attempt(&cluster).0, no_outage)
-                    .await
-                    .unwrap()
-                    .already
-            );
+            assert!(set.run_unless(&attempt(&cluster).0, no_outage).await.unwrap().already);
             assert_eq!(server.writes().len(), 1, "{fault:?}: {:?}", server.writes());
             let env =
                 server.read(path, name)["spec"]["template"]["spec"]["containers"][0]["env"].clone();
@@ -180,14 +152,8 @@ async fn external_address_change_is_not_overwritten() {
         client: client(ClientKind::DaemonSet, "ovs-ovn", "1,2"),
         addresses: ips("1,2,3"),
     };
-    let error = set
-        .run_unless(&attempt(&cluster).0, no_outage)
-        .await
-        .unwrap_err();
-    assert_eq!(
-        (error.kind, error.code.as_str()),
-        (FailureKind::Permanent, "changed-by-other")
-    );
+    let error = set.run_unless(&attempt(&cluster).0, no_outage).await.unwrap_err();
+    assert_eq!((error.kind, error.code.as_str()), (FailureKind::Permanent, "changed-by-other"));
     assert!(
         error
             .message

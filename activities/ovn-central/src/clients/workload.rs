@@ -20,12 +20,7 @@ pub(super) enum ClientWorkload {
 
 impl ClientWorkload {
     pub(super) async fn read(cluster: &Cluster, client: &OvnClient) -> Result<Self, ActivityError> {
-        let OvnClient {
-            kind,
-            name,
-            namespace,
-            ..
-        } = client;
+        let OvnClient { kind, name, namespace, .. } = client;
         Ok(match kind {
             ClientKind::Deployment => {
                 Self::Deployment(cluster.must_get(Some(namespace.as_str()), name).await?)
@@ -71,12 +66,7 @@ impl ClientWorkload {
     }
 
     pub(super) fn patch_line(client: &OvnClient, patch: &Patch) -> String {
-        let OvnClient {
-            kind,
-            name,
-            namespace,
-            ..
-        } = client;
+        let OvnClient { kind, name, namespace, .. } = client;
         match kind {
             ClientKind::Deployment => {
                 patch_line::<Deployment>(Some(namespace.as_str()), name, patch)
@@ -88,11 +78,8 @@ impl ClientWorkload {
     /// Its non-terminated pods, and the cluster's nodes.
     pub(super) async fn pods(&self, cluster: &Cluster) -> Result<ClientPods, CallError> {
         let selector = self.selector();
-        let labels: Vec<String> = selector
-            .match_labels
-            .iter()
-            .map(|(key, value)| format!("{key}={value}"))
-            .collect();
+        let labels: Vec<String> =
+            selector.match_labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
         let query = Query {
             namespace: Some(self.namespace().to_owned()),
             labels: Some(labels.join(",")),
@@ -102,9 +89,8 @@ impl ClientWorkload {
         pods.retain(|pod| selector.selects(pod.metadata.labels.as_ref()) && !pod.has_ended());
         pods.sort_by(|a, b| (&a.spec.node_name, a.name()).cmp(&(&b.spec.node_name, b.name())));
         let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-        let (ready, unready): (Vec<Node>, Vec<Node>) = nodes
-            .into_iter()
-            .partition(|node| node.says("Ready") == Status::True);
+        let (ready, unready): (Vec<Node>, Vec<Node>) =
+            nodes.into_iter().partition(|node| node.says("Ready") == Status::True);
         let named = |node: Node| (node.name().to_owned(), node);
         Ok(ClientPods {
             pods,
@@ -126,20 +112,14 @@ pub(super) struct ClientPods {
 impl ClientPods {
     /// The pods on nodes that are ready.
     pub(super) fn within_reach(&self) -> impl Iterator<Item = &Pod> {
-        self.pods.iter().filter(|pod| {
-            pod.spec
-                .node_name
-                .as_ref()
-                .is_some_and(|node| self.ready.contains(node))
-        })
+        self.pods
+            .iter()
+            .filter(|pod| pod.spec.node_name.as_ref().is_some_and(|node| self.ready.contains(node)))
     }
 
     /// Whether a pod is on a node that cannot be awaited.
     pub(super) fn is_out_of_reach(&self, pod: &Pod) -> bool {
-        pod.spec
-            .node_name
-            .as_ref()
-            .is_some_and(|node| !self.ready.contains(node))
+        pod.spec.node_name.as_ref().is_some_and(|node| !self.ready.contains(node))
     }
 
     /// The node of a pod, if it exists and is not ready.
@@ -153,9 +133,6 @@ impl ClientPods {
             return String::new();
         }
         let names: Vec<&str> = self.unready.keys().map(String::as_str).collect();
-        format!(
-            "; did not wait for pods on {}, which is not ready",
-            names.join(", ")
-        )
+        format!("; did not wait for pods on {}, which is not ready", names.join(", "))
     }
 }

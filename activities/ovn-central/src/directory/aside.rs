@@ -58,10 +58,7 @@ pub struct DirectoryMoved {
 
 impl DirectoryMoved {
     fn out_of_reach(why: String) -> Self {
-        Self {
-            out_of_reach: Some(why),
-            ..Self::default()
-        }
+        Self { out_of_reach: Some(why), ..Self::default() }
     }
 }
 
@@ -79,21 +76,12 @@ impl ClusterActivity for MoveDirectoryAside {
         let directory = self.directory.clone().unwrap_or_default();
         self.place(&directory).requests(
             &self.access,
-            &[
-                "mv",
-                "-T",
-                "-n",
-                &directory.to_string(),
-                &self.target(&directory),
-            ],
+            &["mv", "-T", "-n", &directory.to_string(), &self.target(&directory)],
         )
     }
 
     fn assumed(&self) -> Option<DirectoryMoved> {
-        Some(DirectoryMoved {
-            is_assumed: true,
-            ..DirectoryMoved::default()
-        })
+        Some(DirectoryMoved { is_assumed: true, ..DirectoryMoved::default() })
     }
 
     fn node(&self) -> Option<&NodeName> {
@@ -101,10 +89,7 @@ impl ClusterActivity for MoveDirectoryAside {
     }
 
     fn without_node(&self) -> Result<Self::Output, ActivityError> {
-        Ok(DirectoryMoved {
-            is_gone: true,
-            ..DirectoryMoved::default()
-        })
+        Ok(DirectoryMoved { is_gone: true, ..DirectoryMoved::default() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -140,10 +125,7 @@ impl ClusterActivity for MoveDirectoryAside {
 
 impl ExactRequests for MoveDirectoryAside {
     async fn exact_requests(&self, cluster: &Cluster) -> Result<Vec<String>, ActivityError> {
-        if SilentNode::check(cluster, self.node.as_str())
-            .await?
-            .is_some()
-        {
+        if SilentNode::check(cluster, self.node.as_str()).await?.is_some() {
             return Ok(Vec::new());
         }
         let directory = self.directory.clone().unwrap_or_default();
@@ -168,9 +150,7 @@ impl MoveDirectoryAside {
         let directory =
             DatabaseDirectory::read(cx.world(), &self.namespace, self.directory.as_ref()).await?;
         self.check_marker()?;
-        self.place(&directory)
-            .check(cx.world(), &self.access)
-            .await?;
+        self.place(&directory).check(cx.world(), &self.access).await?;
         // Check before creating the pod, and again just before the move.
         self.is_free(cx).await?;
         let host = HostDisk::new(cx, self.place(&directory), &self.access)?;
@@ -209,9 +189,7 @@ impl MoveDirectoryAside {
         let central = permitted(
             cx,
             &self.namespace,
-            DisruptiveAction::MoveDirectory {
-                address: self.address,
-            },
+            DisruptiveAction::MoveDirectory { address: self.address },
             &[],
         )
         .await?
@@ -246,11 +224,7 @@ impl MoveDirectoryAside {
         match self.judge(directory.name(), &host.names("").await?) {
             MoveDecision::Nothing => return Ok(DirectoryMoved::default()),
             MoveDecision::Moved => {
-                return Ok(DirectoryMoved {
-                    to,
-                    already: true,
-                    ..DirectoryMoved::default()
-                });
+                return Ok(DirectoryMoved { to, already: true, ..DirectoryMoved::default() });
             }
             MoveDecision::Both => {
                 let message = format!(
@@ -267,15 +241,10 @@ impl MoveDirectoryAside {
         self.is_free(cx).await?;
         let from = host.path(directory.name());
         let target = host.path(&self.target(directory.name()));
-        let ended = host
-            .command(&["mv", "-T", "-n", &from, &target], CommandEffect::Write)
-            .await?;
+        let ended = host.command(&["mv", "-T", "-n", &from, &target], CommandEffect::Write).await?;
         // A no-clobber `mv` may report success without moving anything.
         if self.judge(directory.name(), &host.names("").await?) == MoveDecision::Moved {
-            return Ok(DirectoryMoved {
-                to,
-                ..DirectoryMoved::default()
-            });
+            return Ok(DirectoryMoved { to, ..DirectoryMoved::default() });
         }
         let message = format!(
             "{from} was not moved: mv ended with {}: {}; fix that, then retry",
@@ -303,9 +272,8 @@ impl MoveDirectoryAside {
     ) -> Result<(), ActivityError> {
         let names = host.names(directory.name()).await?;
         // A configured directory may be shared with other software, whose files must stay.
-        if let Some(other) = names
-            .iter()
-            .find(|name| directory.name() != "ovn" && !name.contains("ovn"))
+        if let Some(other) =
+            names.iter().find(|name| directory.name() != "ovn" && !name.contains("ovn"))
         {
             let message = format!(
                 "{directory} on {} also holds {other}, which is not OVN's, so it was not moved; \
@@ -319,9 +287,9 @@ impl MoveDirectoryAside {
             .iter()
             .find(|owner| address_of(owner).is_some_and(|address| address != self.address));
         let Some(owner) = foreign else { return Ok(()) };
-        Err(self.place(directory).wrong(&format!(
-            "the databases in {directory} there belong to {owner}"
-        )))
+        Err(self
+            .place(directory)
+            .wrong(&format!("the databases in {directory} there belong to {owner}")))
     }
 }
 
@@ -339,9 +307,7 @@ mod tests {
     /// Catches: both directories existing counts as already moved.
     #[test]
     fn existing_directories_determine_the_action() {
-        let access = HostAccess::Ssh {
-            user: "root".to_owned(),
-        };
+        let access = HostAccess::Ssh { user: "root".to_owned() };
         let aside = MoveDirectoryAside {
             node: "a".into(),
             address: "10.0.0.1".parse().unwrap(),
@@ -364,9 +330,7 @@ mod tests {
     #[test]
     fn marker_cannot_escape_the_directory() {
         let check = |marker: &str, expect: bool| {
-            let access = HostAccess::Ssh {
-                user: "root".to_owned(),
-            };
+            let access = HostAccess::Ssh { user: "root".to_owned() };
             let address = "10.0.0.1".parse().unwrap();
             let aside = MoveDirectoryAside {
                 node: "a".into(),
@@ -388,9 +352,7 @@ mod tests {
     fn the_address_of_a_database_is_read() {
         let check = |text: &str, expect: Option<&str>| {
             assert_eq!(
-                address_of(text)
-                    .map(|address| address.to_string())
-                    .as_deref(),
+                address_of(text).map(|address| address.to_string()).as_deref(),
                 expect,
                 "{text}"
             );

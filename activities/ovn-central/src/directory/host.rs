@@ -79,19 +79,13 @@ impl<'a> HostDisk<'a> {
             Self::Pod(_) => HostPod::MOUNTED,
             Self::Ssh(_, directory) => directory.parent(),
         };
-        if name.is_empty() {
-            parent.to_owned()
-        } else {
-            format!("{parent}/{name}")
-        }
+        if name.is_empty() { parent.to_owned() } else { format!("{parent}/{name}") }
     }
 
     /// Lists a directory under the parent, which may itself be missing.
     pub(super) async fn names(&self, directory: &str) -> Result<Vec<String>, ActivityError> {
         let path = self.path(directory);
-        let listed = self
-            .command(&["ls", "-1A", &path], CommandEffect::Read)
-            .await?;
+        let listed = self.command(&["ls", "-1A", &path], CommandEffect::Read).await?;
         if listed.code == 0 {
             return Ok(String::from_utf8_lossy(&listed.stdout)
                 .lines()
@@ -99,11 +93,7 @@ impl<'a> HostDisk<'a> {
                 .collect());
         }
         if matches!(self, Self::Ssh(..))
-            && self
-                .command(&["test", "-e", &path], CommandEffect::Read)
-                .await?
-                .code
-                == 1
+            && self.command(&["test", "-e", &path], CommandEffect::Read).await?.code == 1
         {
             return Ok(Vec::new());
         }
@@ -126,10 +116,7 @@ impl<'a> HostDisk<'a> {
         {
             let file = self.path(&format!("{directory}/{}", database.file()));
             let output = self
-                .command(
-                    &["ovsdb-tool", "db-local-address", &file],
-                    CommandEffect::Read,
-                )
+                .command(&["ovsdb-tool", "db-local-address", &file], CommandEffect::Read)
                 .await?;
             if output.code == 0 {
                 owners.push(String::from_utf8_lossy(&output.stdout).trim().to_owned());

@@ -136,26 +136,14 @@ async fn found(
 ) -> Result<DirectoryFound, ActivityError> {
     host.open(place, IfSilent::Wait).await?;
     let untested = ports::check(host, place.node, peers).await?;
-    if !host
-        .names("")
-        .await?
-        .iter()
-        .any(|name| name == place.directory.name())
-    {
-        return Ok(DirectoryFound {
-            untested,
-            ..DirectoryFound::default()
-        });
+    if !host.names("").await?.iter().any(|name| name == place.directory.name()) {
+        return Ok(DirectoryFound { untested, ..DirectoryFound::default() });
     }
     let mut stale = host.names(place.directory.name()).await?;
     stale.retain(|name| is_stale(name));
     stale.sort();
     let belongs_to = host.owners(place.directory.name(), &stale).await?;
-    Ok(DirectoryFound {
-        stale,
-        belongs_to,
-        untested,
-    })
+    Ok(DirectoryFound { stale, belongs_to, untested })
 }
 
 /// Whether the start script would use the file as a database, or to rejoin one.

@@ -29,14 +29,10 @@ impl DiskLocation<'_> {
         let node: Option<Node> = cluster.get(None, self.node.as_str()).await?;
         match (access, node) {
             (_, Some(node))
-                if !node
-                    .internal_addresses()
-                    .any(|address| address == self.address) =>
+                if !node.internal_addresses().any(|address| address == self.address) =>
             {
-                let has: Vec<String> = node
-                    .internal_addresses()
-                    .map(|address| address.to_string())
-                    .collect();
+                let has: Vec<String> =
+                    node.internal_addresses().map(|address| address.to_string()).collect();
                 Err(self.wrong(&format!("the cluster has it at {}", has.join(", "))))
             }
             (HostAccess::Daemon | HostAccess::Pod { .. }, None) => {
@@ -66,12 +62,7 @@ impl DiskLocation<'_> {
 
     /// The requests shown in a plan, including the mutating command, if any.
     pub(super) fn requests(self, access: &HostAccess, act: &[&str]) -> Vec<String> {
-        let DiskLocation {
-            node,
-            address,
-            namespace,
-            directory,
-        } = self;
+        let DiskLocation { node, address, namespace, directory } = self;
         let act = (!act.is_empty()).then(|| act.join(" "));
         match access {
             HostAccess::Daemon => Vec::new(),
@@ -84,19 +75,14 @@ impl DiskLocation<'_> {
                 let act = act.map(|act| {
                     format!("POST {pods}/…/exec on {node}, in words of the host: {act}")
                 });
-                [
-                    Some(made),
-                    act,
-                    Some(format!("DELETE {pods}/… with its uid")),
-                ]
-                .into_iter()
-                .flatten()
-                .collect()
+                [Some(made), act, Some(format!("DELETE {pods}/… with its uid"))]
+                    .into_iter()
+                    .flatten()
+                    .collect()
             }
-            HostAccess::Ssh { user } => act
-                .map(|act| format!("ssh {user}@{address} {act}"))
-                .into_iter()
-                .collect(),
+            HostAccess::Ssh { user } => {
+                act.map(|act| format!("ssh {user}@{address} {act}")).into_iter().collect()
+            }
         }
     }
 }

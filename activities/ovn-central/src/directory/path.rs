@@ -66,20 +66,10 @@ impl DatabaseDirectory {
             .filter(|_| mount.sub_path_expr.is_none());
         let host =
             host.ok_or_else(|| format!("the volume {} is not a fixed hostPath", mount.name))?;
-        let path = format!(
-            "{}/{}",
-            host.path,
-            mount.sub_path.as_deref().unwrap_or_default()
-        );
-        let parts: Vec<&str> = path
-            .split('/')
-            .filter(|part| !["", "."].contains(part))
-            .collect();
+        let path = format!("{}/{}", host.path, mount.sub_path.as_deref().unwrap_or_default());
+        let parts: Vec<&str> = path.split('/').filter(|part| !["", "."].contains(part)).collect();
         if !host.path.starts_with('/') || parts.is_empty() || parts.contains(&"..") {
-            return Err(format!(
-                "{:?} is not a directory that can be moved aside",
-                host.path
-            ));
+            return Err(format!("{:?} is not a directory that can be moved aside", host.path));
         }
         Ok(Self(format!("/{}", parts.join("/"))))
     }

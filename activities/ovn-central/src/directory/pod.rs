@@ -68,23 +68,14 @@ impl<'a> HostPod<'a> {
         let attempt = cx.attempt();
         // Stable across a step's attempts, so each finds the previous one's pod.
         let seed = format!("{}/{}/{}", attempt.run, attempt.command.0, place.node);
-        let name = format!(
-            "windlass-host-{}",
-            &hex(&digest(&SHA256, seed.as_bytes()))[..16]
-        );
-        Self {
-            cx,
-            place,
-            image,
-            name,
-        }
+        let name = format!("windlass-host-{}", &hex(&digest(&SHA256, seed.as_bytes()))[..16]);
+        Self { cx, place, image, name }
     }
 
     /// Recreates the pod and waits until it runs on the right host.
     pub(super) async fn open(&self, if_silent: IfSilent) -> Result<(), ActivityError> {
         if let Some(left) = self.find().await? {
-            self.cx
-                .progress(format!("deleting pod {} of an earlier attempt", self.name));
+            self.cx.progress(format!("deleting pod {} of an earlier attempt", self.name));
             helper_pod::delete(self.cx.world(), &left).await?;
             self.await_gone().await?;
         }
@@ -105,9 +96,7 @@ impl<'a> HostPod<'a> {
         let pod = self.await_running(if_silent).await?;
         let host = pod.status.host_ip.as_deref().unwrap_or("no address");
         if host.parse::<IpAddr>().ok() != Some(self.place.address) {
-            return Err(self
-                .place
-                .wrong(&format!("a pod on it reports that its host is {host}")));
+            return Err(self.place.wrong(&format!("a pod on it reports that its host is {host}")));
         }
         Ok(())
     }
@@ -123,10 +112,7 @@ impl<'a> HostPod<'a> {
         };
         match outcome {
             Ok(_) => Err(left),
-            Err(error) => Err(ActivityError {
-                message: format!("{error}; and {left}"),
-                ..error
-            }),
+            Err(error) => Err(ActivityError { message: format!("{error}; and {left}"), ..error }),
         }
     }
 
@@ -139,26 +125,15 @@ impl<'a> HostPod<'a> {
         let container = CONTAINER;
         let limit = COMMAND_LIMIT;
         let max_bytes = MAX_BYTES;
-        let exec = Exec {
-            namespace,
-            pod: &self.name,
-            container,
-            words,
-            effect,
-            limit,
-            max_bytes,
-        };
+        let exec = Exec { namespace, pod: &self.name, container, words, effect, limit, max_bytes };
         Ok(self.cx.world().exec(&exec).await?)
     }
 
     /// The pod of that name, which must be this step's.
     async fn find(&self) -> Result<Option<Pod>, ActivityError> {
         let namespace = self.place.namespace;
-        let found: Option<Pod> = self
-            .cx
-            .world()
-            .get(Some(self.place.namespace.as_str()), &self.name)
-            .await?;
+        let found: Option<Pod> =
+            self.cx.world().get(Some(self.place.namespace.as_str()), &self.name).await?;
         let (run, step) = self.owner();
         match found {
             Some(pod)
@@ -212,9 +187,7 @@ impl<'a> HostPod<'a> {
                 "pod {} in {namespace} is not gone yet; is {} up?",
                 self.name, self.place.node
             );
-            Ok(Look::Silent {
-                at_limit: Err(ActivityError::transient("host-pod-left", message)),
-            })
+            Ok(Look::Silent { at_limit: Err(ActivityError::transient("host-pod-left", message)) })
         })
         .await
     }
@@ -231,11 +204,8 @@ impl<'a> HostPod<'a> {
             if pod.runs() {
                 return Ok(Look::Done(pod));
             }
-            let why = [&pod.status.message, &pod.status.reason]
-                .into_iter()
-                .flatten()
-                .next()
-                .cloned();
+            let why =
+                [&pod.status.message, &pod.status.reason].into_iter().flatten().next().cloned();
             let why = why.unwrap_or_else(|| troubles(std::slice::from_ref(&pod)).join("; "));
             let message = format!(
                 "the helper pod for the disk of {} does not start: {why}; fix that, then retry; \
@@ -253,10 +223,7 @@ impl<'a> HostPod<'a> {
                 }
                 why = NeededNode::before_first_change(silent).wait(&why, self.cx.now())?;
             }
-            Ok(Look::NotYet {
-                why,
-                at_limit: Err(stuck),
-            })
+            Ok(Look::NotYet { why, at_limit: Err(stuck) })
         })
         .await
     }
@@ -268,12 +235,7 @@ impl<'a> HostPod<'a> {
 
     fn manifest(&self) -> Value {
         let (run, step) = self.owner();
-        let DiskLocation {
-            node,
-            namespace,
-            directory,
-            ..
-        } = self.place;
+        let DiskLocation { node, namespace, directory, .. } = self.place;
         let mut pod = host_pod(&self.name, namespace, node, self.image, directory);
         pod["metadata"]["annotations"] = json!({RUN: run, STEP: step});
         pod

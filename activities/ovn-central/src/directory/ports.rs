@@ -30,15 +30,7 @@ pub(super) async fn check(
     for peer in peers {
         let address = peer.ip().to_string();
         let port = peer.port().to_string();
-        let words = [
-            "timeout",
-            CONNECT_SECONDS,
-            "bash",
-            "-c",
-            CONNECT,
-            &address,
-            &port,
-        ];
+        let words = ["timeout", CONNECT_SECONDS, "bash", "-c", CONNECT, &address, &port];
         let output = host.command(&words, CommandEffect::Read).await?;
         if is_closed(&output) {
             closed.push(peer.to_string());
@@ -75,11 +67,7 @@ mod tests {
             (1, "sudo: a password is required\n", false),
             (127, "timeout: failed to run command 'bash'\n", false),
         ] {
-            let output = CommandOutput {
-                code,
-                stdout: Vec::new(),
-                stderr: stderr.into(),
-            };
+            let output = CommandOutput { code, stdout: Vec::new(), stderr: stderr.into() };
             assert_eq!(is_closed(&output), expect, "{code} {stderr}");
         }
     }

@@ -16,13 +16,9 @@ pub(super) async fn check(
     node: &NodeName,
     address: IpAddr,
 ) -> Result<(), ActivityError> {
-    let mut output = ssh
-        .command(&["hostname", "-I"], CommandEffect::Read)
-        .await?;
+    let mut output = ssh.command(&["hostname", "-I"], CommandEffect::Read).await?;
     if output.code != 0 {
-        output = ssh
-            .command(&["ip", "-o", "addr"], CommandEffect::Read)
-            .await?;
+        output = ssh.command(&["ip", "-o", "addr"], CommandEffect::Read).await?;
     }
     let own = addresses(&String::from_utf8_lossy(&output.stdout));
     if own.contains(&address) {

@@ -48,9 +48,7 @@ impl ClusterActivity for SweepHostPods {
     }
 
     fn assumed(&self) -> Option<HostPodsSwept> {
-        Some(HostPodsSwept {
-            deleted: Vec::new(),
-        })
+        Some(HostPodsSwept { deleted: Vec::new() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -98,10 +96,7 @@ fn still_there(
         cx.progress(format!("pod {} on {node} is terminating", pod.name()));
         return Ok(());
     }
-    let message = format!(
-        "pod {} in {} is not gone yet; is {node} up?",
-        pod.name(),
-        pod.namespace_name()
-    );
+    let message =
+        format!("pod {} in {} is not gone yet; is {node} up?", pod.name(), pod.namespace_name());
     Err(ActivityError::transient("host-pod-left", message))
 }

@@ -29,13 +29,7 @@ fn every_allowed_action_leaves_a_live_quorum() {
         for states in cases(members) {
             let raft = raft(&states);
             allowed += every_act(&states, &raft);
-            every_act(
-                &states,
-                &Raft {
-                    troubles: Vec::new(),
-                    ..raft
-                },
-            );
+            every_act(&states, &Raft { troubles: Vec::new(), ..raft });
         }
     }
     assert!(allowed > 100, "only {allowed} acts were allowed at all");
@@ -45,18 +39,10 @@ fn every_allowed_action_leaves_a_live_quorum() {
 fn cases(members: usize) -> Vec<Vec<MemberFixture>> {
     let mut cases = vec![Vec::new()];
     for member in 1..=members {
-        let states = if member == 5 {
-            &STATES[..3]
-        } else {
-            &STATES[..]
-        };
+        let states = if member == 5 { &STATES[..3] } else { &STATES[..] };
         cases = cases
             .iter()
-            .flat_map(|case| {
-                states
-                    .iter()
-                    .map(move |is| [case.as_slice(), &[*is]].concat())
-            })
+            .flat_map(|case| states.iter().map(move |is| [case.as_slice(), &[*is]].concat()))
             .collect();
     }
     cases
@@ -91,33 +77,17 @@ fn every_act(states: &[MemberFixture], raft: &Raft) -> u32 {
             members > 1 && following > members / 2 && without(gone) > (members - 1) / 2,
             false,
         );
-        let restart = if members > 2 {
-            without(gone) > members / 2
-        } else {
-            all
-        };
-        check(
-            DisruptiveAction::RestartOne { address: at },
-            restart,
-            members <= 2,
-        );
+        let restart = if members > 2 { without(gone) > members / 2 } else { all };
+        check(DisruptiveAction::RestartOne { address: at }, restart, members <= 2);
         check(DisruptiveAction::Delete { address: at }, false, false);
-        check(
-            DisruptiveAction::MoveDirectory { address: at },
-            false,
-            false,
-        );
+        check(DisruptiveAction::MoveDirectory { address: at }, false, false);
     }
     check(DisruptiveAction::RestartAll, all, members <= 2);
     allowed
 }
 
 fn assert_allowed(states: &[MemberFixture], act: DisruptiveAction) {
-    assert_eq!(
-        allow(&raft(states), act).err(),
-        None,
-        "{act} for {states:?}"
-    );
+    assert_eq!(allow(&raft(states), act).err(), None, "{act} for {states:?}");
 }
 
 /// Catches: every problem forbids every action; the old quorum is required of the remaining
@@ -126,47 +96,17 @@ fn assert_allowed(states: &[MemberFixture], act: DisruptiveAction) {
 fn necessary_actions_are_allowed() {
     use MemberFixture::{Cut, Following as F, Foreign, Leading as L, Seeking, Silent};
     for member in 1..=3 {
-        assert_allowed(
-            &[L, F, F],
-            DisruptiveAction::Kick {
-                address: address(member),
-            },
-        );
-        assert_allowed(
-            &[L, F, F],
-            DisruptiveAction::RestartOne {
-                address: address(member),
-            },
-        );
+        assert_allowed(&[L, F, F], DisruptiveAction::Kick { address: address(member) });
+        assert_allowed(&[L, F, F], DisruptiveAction::RestartOne { address: address(member) });
     }
     for gone in [Silent, Cut, Seeking, Foreign] {
-        assert_allowed(
-            &[L, F, gone],
-            DisruptiveAction::Kick {
-                address: address(3),
-            },
-        );
-        assert_allowed(
-            &[L, F, F, gone],
-            DisruptiveAction::Kick {
-                address: address(4),
-            },
-        );
+        assert_allowed(&[L, F, gone], DisruptiveAction::Kick { address: address(3) });
+        assert_allowed(&[L, F, F, gone], DisruptiveAction::Kick { address: address(4) });
     }
-    assert_allowed(
-        &[L, F, F, F],
-        DisruptiveAction::Kick {
-            address: address(1),
-        },
-    );
+    assert_allowed(&[L, F, F, F], DisruptiveAction::Kick { address: address(1) });
     assert_allowed(&[L, F, F], DisruptiveAction::RestartAll);
     assert_allowed(&[L, F], DisruptiveAction::RestartAll);
-    assert_allowed(
-        &[L, F],
-        DisruptiveAction::Kick {
-            address: address(2),
-        },
-    );
+    assert_allowed(&[L, F], DisruptiveAction::Kick { address: address(2) });
 }
 
 #[test]
@@ -196,37 +136,20 @@ fn removed_server_blocks_nothing_and_may_be_cleaned_up() {
     let raft_of_two = Raft::of(Database::Northbound, &answers);
     for act in [
         DisruptiveAction::RestartAll,
-        DisruptiveAction::RestartOne {
-            address: address(2),
-        },
-        DisruptiveAction::Delete {
-            address: address(9),
-        },
+        DisruptiveAction::RestartOne { address: address(2) },
+        DisruptiveAction::Delete { address: address(9) },
     ] {
         assert_eq!(allow(&raft_of_two, act).err(), None, "{act}");
     }
-    assert_allowed(
-        &[L, F, F],
-        DisruptiveAction::Delete {
-            address: address(9),
-        },
-    );
-    assert_allowed(
-        &[L, F, F],
-        DisruptiveAction::MoveDirectory {
-            address: address(9),
-        },
-    );
+    assert_allowed(&[L, F, F], DisruptiveAction::Delete { address: address(9) });
+    assert_allowed(&[L, F, F], DisruptiveAction::MoveDirectory { address: address(9) });
 }
 
 /// Catches: no leader is required; no cluster ID is required.
 #[test]
 fn unknown_state_is_refused() {
-    let healthy = raft(&[
-        MemberFixture::Leading,
-        MemberFixture::Following,
-        MemberFixture::Following,
-    ]);
+    let healthy =
+        raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
     let member = address(3);
     let other = address(9);
     for act in [
@@ -237,25 +160,11 @@ fn unknown_state_is_refused() {
     ] {
         assert_eq!(allow(&healthy, act).err(), None, "{act}");
         assert!(
-            allow(
-                &Raft {
-                    leader: None,
-                    ..healthy.clone()
-                },
-                act
-            )
-            .is_err(),
+            allow(&Raft { leader: None, ..healthy.clone() }, act).is_err(),
             "{act} without a leader"
         );
         assert!(
-            allow(
-                &Raft {
-                    cluster: None,
-                    ..healthy.clone()
-                },
-                act
-            )
-            .is_err(),
+            allow(&Raft { cluster: None, ..healthy.clone() }, act).is_err(),
             "{act} without a cluster"
         );
     }
@@ -274,9 +183,7 @@ fn refusal_lists_every_blocker() {
     let id = "cluster af0d3812-a907-40a2-b06c-26573f91e464, term 5";
     check(
         &[L, Silent, F],
-        DisruptiveAction::Kick {
-            address: address(3),
-        },
+        DisruptiveAction::Kick { address: address(3) },
         &format!(
             "{begin} remove 172.18.0.5 (northbound database): 172.18.0.4 (2222) does not answer: \
              pod ovn-central-2: no answer within 10 s; 1 of 2 members would be alive and caught \
@@ -286,9 +193,7 @@ fn refusal_lists_every_blocker() {
     );
     check(
         &[L],
-        DisruptiveAction::Kick {
-            address: address(1),
-        },
+        DisruptiveAction::Kick { address: address(1) },
         &format!(
             "{begin} remove 172.18.0.3 (northbound database): it is the only member: it would \
              leave its own cluster; seen: {id}: 172.18.0.3 (1111) leads"
@@ -306,9 +211,7 @@ fn refusal_lists_every_blocker() {
     );
     check(
         &[L, F, F],
-        DisruptiveAction::Delete {
-            address: address(2),
-        },
+        DisruptiveAction::Delete { address: address(2) },
         &format!(
             "{begin} delete the pod at 172.18.0.4 (northbound database): 172.18.0.4 (2222) is a \
              member: it must be removed first; seen: {id}: 172.18.0.3 (1111) leads, 172.18.0.4 \
@@ -321,20 +224,13 @@ fn refusal_lists_every_blocker() {
 #[test]
 fn nothing_else_is_done_while_members_change() {
     let check = |change: &dyn Fn(&mut [StatusResponse])| {
-        let mut answers = answers(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Following,
-        ]);
+        let mut answers =
+            answers(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
         change(&mut answers);
         let raft = Raft::of(Database::Northbound, &answers);
         for act in [
-            DisruptiveAction::Kick {
-                address: address(3),
-            },
-            DisruptiveAction::RestartOne {
-                address: address(3),
-            },
+            DisruptiveAction::Kick { address: address(3) },
+            DisruptiveAction::RestartOne { address: address(3) },
             DisruptiveAction::RestartAll,
         ] {
             assert!(allow(&raft, act).is_err(), "{act}: {:?}", raft.troubles);
@@ -373,12 +269,8 @@ fn three_healthy() -> Vec<StatusResponse> {
 
 /// The members of three that may be kicked.
 fn removable(raft: &Raft) -> Vec<u8> {
-    let kick = |member| DisruptiveAction::Kick {
-        address: address(member),
-    };
-    (1..=3)
-        .filter(|it| allow(raft, kick(*it)).is_ok())
-        .collect()
+    let kick = |member| DisruptiveAction::Kick { address: address(member) };
+    (1..=3).filter(|it| allow(raft, kick(*it)).is_ok()).collect()
 }
 
 /// upstream: raft-stuck-changes

@@ -20,9 +20,7 @@ pub(super) enum KickOutcome {
 
 /// Whether a server matches the pinned one, by ID prefix.
 pub(super) fn is_pinned(kick: &KickServer, server: &RaftMember) -> bool {
-    let pinned = kick
-        .id
-        .map_or_else(|| kick.short.clone(), |id| id.to_string());
+    let pinned = kick.id.map_or_else(|| kick.short.clone(), |id| id.to_string());
     server.address == kick.address
         && (pinned.starts_with(&server.short) || server.short.starts_with(&pinned))
 }
@@ -54,9 +52,8 @@ pub(super) fn judge(kick: &KickServer, raft: &Raft) -> KickOutcome {
     if target.standing == RaftMemberState::Leaving {
         return KickOutcome::NotYet(format!("{} is leaving on its own", target.label()));
     }
-    let unheard = raft
-        .voters()
-        .find(|server| !kick.leaving().contains(&server.address) && !server.is_live());
+    let unheard =
+        raft.voters().find(|server| !kick.leaving().contains(&server.address) && !server.is_live());
     match unheard {
         Some(unheard) => KickOutcome::NotYet(format!(
             "{} may have received the request, and {}",
@@ -71,22 +68,16 @@ pub(super) fn judge(kick: &KickServer, raft: &Raft) -> KickOutcome {
 }
 
 fn gone(kick: &KickServer, raft: &Raft, seen: &str) -> KickOutcome {
-    let at = raft
-        .servers
-        .iter()
-        .find(|server| server.address == kick.address);
+    let at = raft.servers.iter().find(|server| server.address == kick.address);
     let itself = match at {
-        Some(server) if server.votes => format!(
-            ", and another server has joined from its address, {}",
-            server.short
-        ),
+        Some(server) if server.votes => {
+            format!(", and another server has joined from its address, {}", server.short)
+        }
         Some(server) => format!(", and it {}", server.standing),
         None => String::new(),
     };
     let name = format!("{} ({})", kick.address, kick.short);
-    KickOutcome::Gone(format!(
-        "{name} is no longer a member{itself}; seen: {seen}"
-    ))
+    KickOutcome::Gone(format!("{name} is no longer a member{itself}; seen: {seen}"))
 }
 
 /// Consecutive samples needed to confirm membership: a forwarded request may be in flight.
@@ -129,9 +120,7 @@ impl KickTracker {
         raft: &Raft,
         now: Timestamp,
     ) -> Option<KickOutcome> {
-        self.timer = self
-            .timer
-            .max(Duration::from_millis(raft.election_timer_ms));
+        self.timer = self.timer.max(Duration::from_millis(raft.election_timer_ms));
         if self.term != raft.term {
             // An election invalidates earlier samples.
             (self.term, self.still) = (raft.term, 0);

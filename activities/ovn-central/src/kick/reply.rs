@@ -72,11 +72,7 @@ mod tests {
     #[test]
     fn every_answer_has_one_meaning() {
         let check = |code: i32, stdout: &str, stderr: &str, expect: &str| {
-            let read = read(&CommandOutput {
-                stdout: stdout.into(),
-                stderr: stderr.into(),
-                code,
-            });
+            let read = read(&CommandOutput { stdout: stdout.into(), stderr: stderr.into(), code });
             let sort = match read {
                 KickReply::Under(_) => "under",
                 KickReply::NotDone(_) => "not done",
@@ -89,9 +85,7 @@ mod tests {
             format!("{text}\novn-appctl: /var/run/ovn/ovnnb_db.ctl: server returned an error\n")
         };
         let about = |end: &str| {
-            error(&format!(
-                "request via unixctl to remove d64b from cluster 32ca {end}"
-            ))
+            error(&format!("request via unixctl to remove d64b from cluster 32ca {end}"))
         };
         check(0, "started removal\n", "", "under");
         check(0, "sent removal request to leader\n", "", "under");
@@ -104,12 +98,7 @@ mod tests {
         );
         check(0, "", "", "unclear");
         check(0, "removed\n", "", "unclear");
-        check(
-            0,
-            "started removal\n",
-            "2026-02-07T00:00:00Z|00001|raft|WARN|odd\n",
-            "unclear",
-        );
+        check(0, "started removal\n", "2026-02-07T00:00:00Z|00001|raft|WARN|odd\n", "unclear");
         check(2, "", &error("unknown server"), "not done");
         check(2, "", &error("failed to send removal request"), "not done");
         check(2, "", &about("failed (committing)"), "not done");
@@ -117,12 +106,7 @@ mod tests {
         check(2, "", &about("failed (empty)"), "refused");
         check(2, "", &about("failed (lost leadership)"), "unclear");
         check(2, "", &error("unknown cluster"), "refused");
-        check(
-            2,
-            "",
-            &error("can't leave while join in progress"),
-            "unclear",
-        );
+        check(2, "", &error("can't leave while join in progress"), "unclear");
         check(2, "", "unknown server\n", "unclear");
         let refused = "2026-11-21T19:52:12Z|00001|unixctl|WARN|failed to connect to x\n\
              ovn-appctl: cannot connect to \"x\" (Connection refused)\n";

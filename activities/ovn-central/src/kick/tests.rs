@@ -21,11 +21,8 @@ fn kick(member: u8, of: u8) -> KickServer {
     }
 }
 
-const HEALTHY: [MemberFixture; 3] = [
-    MemberFixture::Leading,
-    MemberFixture::Following,
-    MemberFixture::Following,
-];
+const HEALTHY: [MemberFixture; 3] =
+    [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
 
 /// The responses after a member is removed and no longer serves the database.
 fn after(member: u8) -> Vec<StatusResponse> {
@@ -33,9 +30,7 @@ fn after(member: u8) -> Vec<StatusResponse> {
     for other in (1..=3).filter(|other| *other != member) {
         edit(&mut answers, other, |status| {
             status.servers.retain(|server| server.id != short(member));
-            status
-                .connections
-                .retain(|link| link.server != short(member));
+            status.connections.retain(|link| link.server != short(member));
         });
     }
     answers[usize::from(member) - 1].report = PodReport::NotServed;
@@ -51,36 +46,23 @@ fn look(answers: &[StatusResponse]) -> Raft {
 #[test]
 fn kick_goes_to_the_leader_unless_it_is_the_target() {
     let check = |kick: &KickServer, states: &[MemberFixture], teller: u8, server: &str| {
-        let expect = KickDecision::Kick(KickRequest {
-            pod: pod(teller),
-            server: server.to_owned(),
-        });
+        let expect =
+            KickDecision::Kick(KickRequest { pod: pod(teller), server: server.to_owned() });
         assert_eq!(kick.decide(&raft(states)), Ok(expect), "{states:?}");
     };
     check(&kick(3, 3), &HEALTHY, 1, &id(3).to_string());
     check(&kick(1, 3), &HEALTHY, 2, &id(1).to_string());
     check(
         &kick(3, 3),
-        &[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Silent,
-        ],
+        &[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent],
         1,
         &id(3).to_string(),
     );
     // Without a reported ID, the exact Raft address also identifies the server.
-    let nameless = KickServer {
-        id: None,
-        ..kick(3, 3)
-    };
+    let nameless = KickServer { id: None, ..kick(3, 3) };
     check(
         &nameless,
-        &[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Silent,
-        ],
+        &[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent],
         1,
         &raft_address(3),
     );
@@ -90,10 +72,7 @@ fn kick_goes_to_the_leader_unless_it_is_the_target() {
     edit(&mut answers, 1, |status| {
         status.servers[1].indexes = Some((10_000, 9_990));
     });
-    let expect = KickDecision::Kick(KickRequest {
-        pod: pod(3),
-        server: id(1).to_string(),
-    });
+    let expect = KickDecision::Kick(KickRequest { pod: pod(3), server: id(1).to_string() });
     assert_eq!(kick(1, 3).decide(&look(&answers)), Ok(expect));
 }
 
@@ -102,11 +81,7 @@ fn kick_goes_to_the_leader_unless_it_is_the_target() {
 fn pinned_id_members_and_cluster_must_still_match() {
     let healthy = raft(&HEALTHY);
     let permanent = FailureKind::Permanent;
-    let other_id = KickServer {
-        id: Some(id(9)),
-        short: short(9),
-        ..kick(3, 3)
-    };
+    let other_id = KickServer { id: Some(id(9)), short: short(9), ..kick(3, 3) };
     assert_refused(
         &other_id,
         &healthy,
@@ -117,20 +92,14 @@ fn pinned_id_members_and_cluster_must_still_match() {
     // A different server with the same four-digit prefix.
     let alike = Uuid::from_u128(id(3).as_u128() + 1);
     assert_refused(
-        &KickServer {
-            id: Some(alike),
-            ..kick(3, 3)
-        },
+        &KickServer { id: Some(alike), ..kick(3, 3) },
         &healthy,
         permanent,
         "members-changed",
         "33330000-0000-0000-0000-000000000001",
     );
     assert_refused(
-        &KickServer {
-            voters: vec![address(2), address(3)],
-            ..kick(3, 3)
-        },
+        &KickServer { voters: vec![address(2), address(3)], ..kick(3, 3) },
         &healthy,
         permanent,
         "members-changed",
@@ -148,13 +117,7 @@ fn pinned_id_members_and_cluster_must_still_match() {
         Some(CLUSTER),
         &answers(&[MemberFixture::Foreign, MemberFixture::Foreign]),
     );
-    assert_refused(
-        &kick(2, 2),
-        &foreign,
-        permanent,
-        "other-cluster",
-        &OTHER.to_string(),
-    );
+    assert_refused(&kick(2, 2), &foreign, permanent, "other-cluster", &OTHER.to_string());
 }
 
 #[test]
@@ -162,31 +125,20 @@ fn kick_that_risks_quorum_is_a_transient_failure() {
     let transient = FailureKind::Transient;
     assert_refused(
         &kick(3, 3),
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Silent,
-            MemberFixture::Following,
-        ]),
+        &raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]),
         transient,
         "quorum-guard",
         "1 of 2 members would be alive",
     );
     assert_refused(
         &kick(2, 3),
-        &raft(&[
-            MemberFixture::Seeking,
-            MemberFixture::Following,
-            MemberFixture::Following,
-        ]),
+        &raft(&[MemberFixture::Seeking, MemberFixture::Following, MemberFixture::Following]),
         transient,
         "quorum-guard",
         "no server leads",
     );
     assert_refused(
-        &KickServer {
-            voters: vec![address(1)],
-            ..kick(1, 1)
-        },
+        &KickServer { voters: vec![address(1)], ..kick(1, 1) },
         &raft(&[MemberFixture::Leading]),
         transient,
         "quorum-guard",
@@ -214,10 +166,7 @@ fn a_server_that_left_by_itself_is_out() {
     // An external removal is in progress.
     let mut answers = after(3);
     edit(&mut answers, 1, |status| status.changes.push(removing(3)));
-    assert_eq!(
-        kick(3, 3).decide(&look(&answers)).unwrap_err().code,
-        "kick-unsettled"
-    );
+    assert_eq!(kick(3, 3).decide(&look(&answers)).unwrap_err().code, "kick-unsettled");
 }
 
 fn removing(member: u8) -> PendingMemberChange {
@@ -234,10 +183,7 @@ fn assert_outcome(raft: &Raft, expect: &str) {
         KickOutcome::Still(text) => ("still", text),
         KickOutcome::NotYet(text) => ("not yet", text),
     };
-    assert!(
-        format!("{sort}: {text}").starts_with(expect),
-        "{sort}: {text}"
-    );
+    assert!(format!("{sort}: {text}").starts_with(expect), "{sort}: {text}");
 }
 
 /// Catches: an uncommitted removal counts as done; one follower's list is ignored; a new server at
@@ -248,10 +194,7 @@ fn kick_outcome_considers_every_server() {
         change(&mut answers);
         look(&answers)
     };
-    assert_outcome(
-        &look(&after(3)),
-        "gone: 172.18.0.5 (3333) is no longer a member; seen: ",
-    );
+    assert_outcome(&look(&after(3)), "gone: 172.18.0.5 (3333) is no longer a member; seen: ");
     assert_outcome(
         &with(after(3), &|all| {
             edit(all, 1, |s| s.changes.push(removing(3)));
@@ -264,9 +207,7 @@ fn kick_outcome_considers_every_server() {
     );
     let late = |all: &mut Vec<StatusResponse>| {
         let listed = answers(&HEALTHY).remove(0);
-        let PodReport::Status(listed, _) = listed.report else {
-            panic!("it says nothing")
-        };
+        let PodReport::Status(listed, _) = listed.report else { panic!("it says nothing") };
         edit(all, 2, |status| {
             status.servers.push(listed.servers[2].clone());
         });
@@ -291,44 +232,24 @@ fn kick_outcome_considers_every_server() {
 #[test]
 fn listed_member_counts_as_present_only_if_no_removal_can_be_pending() {
     assert_outcome(
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Following,
-        ]),
+        &raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]),
         "still: 172.18.0.5 (3333) is a member, and no change is in progress",
     );
     assert_outcome(
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Silent,
-        ]),
+        &raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]),
         "still: ",
     );
     assert_outcome(
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Leaving,
-        ]),
+        &raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Leaving]),
         "not yet: 172.18.0.5 (3333) is asking to leave",
     );
     assert_outcome(
-        &raft(&[
-            MemberFixture::Following,
-            MemberFixture::Following,
-            MemberFixture::Following,
-        ]),
+        &raft(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]),
         "not yet: no server leads",
     );
     // A hung server may still have the request queued.
     assert_outcome(
-        &raft(&[
-            MemberFixture::Leading,
-            MemberFixture::Silent,
-            MemberFixture::Following,
-        ]),
+        &raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]),
         "not yet: 172.18.0.4 (2222) may have received the request, and does not answer",
     );
 }
@@ -340,11 +261,7 @@ fn still_a_member_needs_several_samples_in_one_term() {
     let kick = kick(3, 3);
     let still = raft(&HEALTHY);
     let out = look(&after(3));
-    let unclear = raft(&[
-        MemberFixture::Leading,
-        MemberFixture::Silent,
-        MemberFixture::Following,
-    ]);
+    let unclear = raft(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Following]);
     let at = |seconds: i64| Timestamp::from_micros(seconds * 1_000_000);
     let mut settling = KickTracker::begun(at(0));
     assert_eq!(settling.take(&kick, &still, at(0)), None);
@@ -354,10 +271,7 @@ fn still_a_member_needs_several_samples_in_one_term() {
     elected.term += 1;
     assert_eq!(settling.take(&kick, &elected, at(10)), None);
     assert_eq!(settling.take(&kick, &elected, at(15)), None);
-    assert!(matches!(
-        settling.take(&kick, &elected, at(20)),
-        Some(KickOutcome::Still(_))
-    ));
+    assert!(matches!(settling.take(&kick, &elected, at(20)), Some(KickOutcome::Still(_))));
     let mut settling = KickTracker::begun(at(0));
     assert_eq!(settling.take(&kick, &unclear, at(79)), None);
     let Some(KickOutcome::NotYet(text)) = settling.take(&kick, &unclear, at(80)) else {

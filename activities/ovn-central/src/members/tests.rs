@@ -34,16 +34,8 @@ fn reports_why_members_do_not_agree() {
         &[L, F, F],
         "met: cluster af0d3812-a907-40a2-b06c-26573f91e464, term 5: 172.18.0.3 (1111) leads",
     );
-    check(
-        &wait(3),
-        &[L, F],
-        "not yet: not a member yet: 172.18.0.5 (seen: ",
-    );
-    check(
-        &wait(2),
-        &[L, F, F],
-        "not yet: still a member, or again: 172.18.0.5 (seen: ",
-    );
+    check(&wait(3), &[L, F], "not yet: not a member yet: 172.18.0.5 (seen: ");
+    check(&wait(2), &[L, F, F], "not yet: still a member, or again: 172.18.0.5 (seen: ");
     check(
         &wait(3),
         &[L, F, Lagging(500)],
@@ -72,11 +64,7 @@ fn reports_why_members_do_not_agree() {
     let mut two = answers(&[L, F]);
     two.push(answers(&[Silent, Silent, MemberFixture::Foreign]).remove(2));
     let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &two);
-    assert!(
-        matches!(judge(&wait(2), &known), MembershipVerdict::Met(_)),
-        "{:?}",
-        known.troubles
-    );
+    assert!(matches!(judge(&wait(2), &known), MembershipVerdict::Met(_)), "{:?}", known.troubles);
     // A removed server's pod keeps running for a while.
     two[2].report = PodReport::NotServed;
     let known = Raft::of_cluster(Database::Northbound, Some(CLUSTER), &two);
@@ -90,21 +78,13 @@ fn reports_why_members_do_not_agree() {
 /// Catches: one sample suffices; leaderless time is measured from the first sample.
 #[test]
 fn verdict_needs_consecutive_samples() {
-    let healthy = raft(&[
-        MemberFixture::Leading,
-        MemberFixture::Following,
-        MemberFixture::Following,
-    ]);
-    let leaderless = raft(&[
-        MemberFixture::Following,
-        MemberFixture::Following,
-        MemberFixture::Following,
-    ]);
+    let healthy =
+        raft(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following]);
+    let leaderless =
+        raft(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]);
     let mut watch = MembershipTracker::default();
     let says = |verdict: MembershipVerdict| {
-        let MembershipVerdict::NotYet(text) = verdict else {
-            panic!("{verdict:?}")
-        };
+        let MembershipVerdict::NotYet(text) = verdict else { panic!("{verdict:?}") };
         text
     };
     assert!(
@@ -125,9 +105,6 @@ fn verdict_needs_consecutive_samples() {
         says(watch.take(&wait(3), &healthy, at(112)))
             .starts_with("the members agree, checking once more")
     );
-    assert!(matches!(
-        watch.take(&wait(3), &healthy, at(114)),
-        MembershipVerdict::Met(_)
-    ));
+    assert!(matches!(watch.take(&wait(3), &healthy, at(114)), MembershipVerdict::Met(_)));
     assert!(says(watch.take(&wait(3), &leaderless, at(116))).starts_with("there is no leader"));
 }

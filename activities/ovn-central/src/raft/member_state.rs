@@ -47,11 +47,8 @@ impl<'a> RaftViews<'a> {
 
     /// Why a member is not responding.
     fn absence(&self, listed: &status::RaftPeer, address: IpAddr) -> RaftMemberState {
-        if let Some(other) = self
-            .own
-            .iter()
-            .chain(&self.foreign)
-            .find(|view| view.address == address)
+        if let Some(other) =
+            self.own.iter().chain(&self.foreign).find(|view| view.address == address)
         {
             let id = other.status.server;
             let pod = other.pod;
@@ -59,10 +56,7 @@ impl<'a> RaftViews<'a> {
                 why: format!("pod {pod} answers at its address as another server, {id}"),
             };
         }
-        let there = self
-            .mute
-            .iter()
-            .filter(|(answer, _)| answer.address == Some(address));
+        let there = self.mute.iter().filter(|(answer, _)| answer.address == Some(address));
         let mute = there.max_by_key(|(answer, _)| answer.runs);
         let why = mute.map(|(answer, why)| format!("pod {}: {why}", answer.pod));
         let why = why.unwrap_or_else(|| format!("no pod of ovn-central is at {}", listed.address));
@@ -91,11 +85,9 @@ fn member(
                 RaftMemberState::Candidate
             }
             (Role::Leader, _) => down(&format!("claims to lead in term {}", view.status.term)),
-            (Role::Follower, other) => down(&format!(
-                "follows {}, in term {}",
-                who(other),
-                view.status.term
-            )),
+            (Role::Follower, other) => {
+                down(&format!("follows {}, in term {}", who(other), view.status.term))
+            }
         };
     }
     // Check both directions to the leader: one can work without the other.
@@ -118,10 +110,9 @@ fn member(
 
 fn without_leader(view: &RaftView<'_>) -> RaftMemberState {
     match (&view.status.role, &view.status.leader) {
-        (Role::Leader, _) => down(&format!(
-            "claims to lead in term {}, but too few follow it",
-            view.status.term
-        )),
+        (Role::Leader, _) => {
+            down(&format!("claims to lead in term {}, but too few follow it", view.status.term))
+        }
         (Role::Follower, ServerRef::Other(_)) => RaftMemberState::Follower,
         (Role::Follower, ServerRef::Oneself | ServerRef::Unknown) | (Role::Candidate, _) => {
             RaftMemberState::Candidate
@@ -130,9 +121,7 @@ fn without_leader(view: &RaftView<'_>) -> RaftMemberState {
 }
 
 fn down(says: &str) -> RaftMemberState {
-    RaftMemberState::Down {
-        says: says.to_owned(),
-    }
+    RaftMemberState::Down { says: says.to_owned() }
 }
 
 fn who(who: &ServerRef) -> &str {

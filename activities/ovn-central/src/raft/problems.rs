@@ -30,11 +30,8 @@ impl<'a> RaftViews<'a> {
         let database = raft.database;
         let cluster = raft.cluster;
         if cluster.is_none() {
-            let ids: BTreeSet<_> = self
-                .foreign
-                .iter()
-                .filter_map(|view| view.status.cluster)
-                .collect();
+            let ids: BTreeSet<_> =
+                self.foreign.iter().filter_map(|view| view.status.cluster).collect();
             let text = match ids.len() {
                 0 => format!("no server of the {database} database reports a cluster ID"),
                 _ => format!(
@@ -92,11 +89,7 @@ impl<'a> RaftViews<'a> {
             }
             None => {}
             Some(leader) => {
-                for view in self
-                    .own
-                    .iter()
-                    .filter(|view| view.status.term > leader.status.term)
-                {
+                for view in self.own.iter().filter(|view| view.status.term > leader.status.term) {
                     let text = format!(
                         "{} is in term {}, the leader in {}",
                         view.address, view.status.term, leader.status.term
@@ -114,10 +107,7 @@ impl<'a> RaftViews<'a> {
             .iter()
             .filter(|server| {
                 !server.votes
-                    && !self
-                        .foreign
-                        .iter()
-                        .any(|view| Some(view.status.server) == server.id)
+                    && !self.foreign.iter().any(|view| Some(view.status.server) == server.id)
             })
             .map(|server| {
                 (
@@ -151,10 +141,7 @@ impl<'a> RaftViews<'a> {
         };
         for view in bound().filter(|view| list(view) != list(by)) {
             let names = |list: BTreeSet<(&str, &str)>| {
-                list.iter()
-                    .map(|(id, at)| format!("{id} at {at}"))
-                    .collect::<Vec<_>>()
-                    .join(", ")
+                list.iter().map(|(id, at)| format!("{id} at {at}")).collect::<Vec<_>>().join(", ")
             };
             let text = format!(
                 "{} lists {}; {} lists {}",
@@ -163,33 +150,20 @@ impl<'a> RaftViews<'a> {
                 view.address,
                 names(list(view))
             );
-            raft.trouble(
-                RaftProblemKind::Disagree,
-                leader.map(|_| view.address),
-                text,
-            );
+            raft.trouble(RaftProblemKind::Disagree, leader.map(|_| view.address), text);
         }
     }
 
     /// Checks that every pair of live members is connected.
     fn links(&self, raft: &mut Raft) {
-        let live: Vec<RaftMember> = raft
-            .voters()
-            .filter(|server| server.is_live())
-            .cloned()
-            .collect();
+        let live: Vec<RaftMember> =
+            raft.voters().filter(|server| server.is_live()).cloned().collect();
         for from in &live {
-            let Some(view) = self
-                .own
-                .iter()
-                .find(|view| Some(view.status.server) == from.id)
+            let Some(view) = self.own.iter().find(|view| Some(view.status.server) == from.id)
             else {
                 continue;
             };
-            for to in live
-                .iter()
-                .filter(|to| to.raft_address != from.raft_address)
-            {
+            for to in live.iter().filter(|to| to.raft_address != from.raft_address) {
                 let up = view
                     .status
                     .connections
@@ -243,11 +217,7 @@ fn is_prefix(a: &str, b: &str) -> bool {
 }
 
 fn list<'a>(view: &RaftView<'a>) -> BTreeSet<(&'a str, &'a str)> {
-    view.status
-        .servers
-        .iter()
-        .map(|server| (server.id.as_str(), server.address.as_str()))
-        .collect()
+    view.status.servers.iter().map(|server| (server.id.as_str(), server.address.as_str())).collect()
 }
 
 fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
@@ -263,18 +233,10 @@ fn changes(own: &[RaftView<'_>], raft: &mut Raft) {
             .servers
             .iter()
             .filter_map(|server| Some((&server.id, &server.address, server.phase?)));
-        for (id, address, phase) in view
-            .status
-            .changes
-            .iter()
-            .map(|c| (&c.server, &c.address, c.phase))
-            .chain(listed)
+        for (id, address, phase) in
+            view.status.changes.iter().map(|c| (&c.server, &c.address, c.phase)).chain(listed)
         {
-            let text = format!(
-                "{id} at {address} {} (says {})",
-                describe(phase),
-                view.address
-            );
+            let text = format!("{id} at {address} {} (says {})", describe(phase), view.address);
             let kind = if phase == ChangePhase::CatchUp {
                 RaftProblemKind::Joining
             } else {

@@ -6,11 +6,8 @@ use crate::fixtures::{
 };
 use crate::status::{ChangePhase, PendingMemberChange};
 
-const HEALTHY: [MemberFixture; 3] = [
-    MemberFixture::Leading,
-    MemberFixture::Following,
-    MemberFixture::Following,
-];
+const HEALTHY: [MemberFixture; 3] =
+    [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
 
 /// Modifies a healthy three-member cluster and returns its problems, one per line.
 fn diagnose(change: impl FnOnce(&mut Vec<StatusResponse>)) -> (Raft, Vec<String>) {
@@ -41,10 +38,7 @@ fn healthy_raft_has_no_problems() {
          172.18.0.4 (2222) follows, 172.18.0.5 (3333) follows"
     );
     let third = raft.at(address(3)).unwrap();
-    assert_eq!(
-        (third.id, third.behind, third.pod.clone()),
-        (Some(id(3)), Some(0), Some(pod(3)))
-    );
+    assert_eq!((third.id, third.behind, third.pod.clone()), (Some(id(3)), Some(0), Some(pod(3))));
 }
 
 /// Catches: any one check is omitted.
@@ -68,10 +62,8 @@ fn reports_every_kind_of_raft_problem() {
     );
     check(
         &|answers| answers[2].report = PodReport::NotServed,
-        &[
-            "172.18.0.5 (3333) does not answer: pod ovn-central-3: it does not serve the \
-             database: it was removed, or can't read its file",
-        ],
+        &["172.18.0.5 (3333) does not answer: pod ovn-central-3: it does not serve the \
+             database: it was removed, or can't read its file"],
     );
     check(
         &of(3, &|s| s.membership = Membership::Failed),
@@ -85,16 +77,10 @@ fn reports_every_kind_of_raft_problem() {
         &of(3, &|s| s.leader = ServerRef::Unknown),
         &["172.18.0.5 (3333) is looking for a leader"],
     );
-    check(
-        &of(3, &|s| s.term = 4),
-        &["172.18.0.5 (3333) follows 1111, in term 4"],
-    );
+    check(&of(3, &|s| s.term = 4), &["172.18.0.5 (3333) follows 1111, in term 4"]);
     check(
         &of(3, &|s| s.term = 6),
-        &[
-            "172.18.0.5 is in term 6, the leader in 5",
-            "172.18.0.5 (3333) follows 1111, in term 6",
-        ],
+        &["172.18.0.5 is in term 6, the leader in 5", "172.18.0.5 (3333) follows 1111, in term 6"],
     );
     check(
         &of(3, &|s| {
@@ -150,9 +136,7 @@ fn reports_contact_and_replication_problems() {
     );
     assert_problems(
         &of(3, &|s| {
-            s.connections
-                .iter_mut()
-                .for_each(|link| link.up = link.server != "1111");
+            s.connections.iter_mut().for_each(|link| link.up = link.server != "1111");
         }),
         &["172.18.0.5 (3333) has no connection to 172.18.0.3 (1111)"],
     );
@@ -179,10 +163,8 @@ fn reports_inconsistent_storage_and_copied_directories() {
     );
     assert_problems(
         &|answers| answers[2].address = Some(address(7)),
-        &[
-            "pod ovn-central-3 is on the node with 172.18.0.9, and its server has 172.18.0.5: a \
-             copied directory?",
-        ],
+        &["pod ovn-central-3 is on the node with 172.18.0.9, and its server has 172.18.0.5: a \
+             copied directory?"],
     );
 }
 
@@ -203,9 +185,7 @@ fn joining_or_leaving_server_is_a_pending_change() {
         ])
         .remove(3);
         if let PodReport::Status(status, _) = &mut joiner.report {
-            status.membership = Membership::Joining {
-                remotes: vec![raft_address(1)],
-            };
+            status.membership = Membership::Joining { remotes: vec![raft_address(1)] };
             status.servers.clear();
         }
         answers.push(joiner);
@@ -215,10 +195,7 @@ fn joining_or_leaving_server_is_a_pending_change() {
         "172.18.0.6 (4444) is not a member and is asking to join",
     ];
     assert_eq!(troubles, expect);
-    assert_eq!(
-        (raft.voters().count(), raft.at(address(4)).unwrap().votes),
-        (3, false)
-    );
+    assert_eq!((raft.voters().count(), raft.at(address(4)).unwrap().votes), (3, false));
 }
 
 /// Catches: any reported ID is accepted; foreign servers are not listed.
@@ -227,18 +204,9 @@ fn distinguishes_a_foreign_cluster_from_the_expected_one() {
     let of = |states: &[MemberFixture], known: Option<Uuid>| {
         Raft::of_cluster(Database::Northbound, known, &answers(states))
     };
-    let foreign = of(
-        &[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Foreign,
-        ],
-        None,
-    );
-    assert_eq!(
-        (foreign.cluster, foreign.leader),
-        (Some(CLUSTER), Some(address(1)))
-    );
+    let foreign =
+        of(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Foreign], None);
+    assert_eq!((foreign.cluster, foreign.leader), (Some(CLUSTER), Some(address(1))));
     let text = "pod ovn-central-3 at 172.18.0.5 belongs to another cluster, \
          bbbb3812-a907-40a2-b06c-26573f91e464: it created its own";
     assert_eq!(
@@ -251,32 +219,16 @@ fn distinguishes_a_foreign_cluster_from_the_expected_one() {
     );
     // A tie: only a known cluster ID can resolve it.
     let even = of(&[MemberFixture::Leading, MemberFixture::Foreign], None);
+    assert_eq!((even.cluster, even.leader, even.voters().count()), (None, None, 0));
     assert_eq!(
-        (even.cluster, even.leader, even.voters().count()),
-        (None, None, 0)
-    );
-    assert_eq!(
-        of(
-            &[MemberFixture::Leading, MemberFixture::Foreign],
-            Some(CLUSTER)
-        )
-        .voters()
-        .count(),
+        of(&[MemberFixture::Leading, MemberFixture::Foreign], Some(CLUSTER)).voters().count(),
         2
     );
     assert_eq!(
-        of(
-            &[MemberFixture::Foreign, MemberFixture::Foreign],
-            Some(CLUSTER)
-        )
-        .voters()
-        .count(),
+        of(&[MemberFixture::Foreign, MemberFixture::Foreign], Some(CLUSTER)).voters().count(),
         0
     );
-    assert_eq!(
-        of(&[MemberFixture::Foreign, MemberFixture::Foreign], None).cluster,
-        Some(OTHER)
-    );
+    assert_eq!(of(&[MemberFixture::Foreign, MemberFixture::Foreign], None).cluster, Some(OTHER));
 }
 
 /// Catches: claiming leadership suffices.
@@ -284,39 +236,20 @@ fn distinguishes_a_foreign_cluster_from_the_expected_one() {
 fn leader_needs_a_majority() {
     let leader = |states: &[MemberFixture]| crate::fixtures::raft(states).leader;
     assert_eq!(
-        leader(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Silent
-        ]),
+        leader(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]),
         Some(address(1))
     );
     assert_eq!(
-        leader(&[
-            MemberFixture::Leading,
-            MemberFixture::Silent,
-            MemberFixture::Silent
-        ]),
+        leader(&[MemberFixture::Leading, MemberFixture::Silent, MemberFixture::Silent]),
+        None
+    );
+    assert_eq!(leader(&[MemberFixture::Leading, MemberFixture::Silent]), None);
+    assert_eq!(
+        leader(&[MemberFixture::Leading, MemberFixture::Seeking, MemberFixture::Seeking]),
         None
     );
     assert_eq!(
-        leader(&[MemberFixture::Leading, MemberFixture::Silent]),
-        None
-    );
-    assert_eq!(
-        leader(&[
-            MemberFixture::Leading,
-            MemberFixture::Seeking,
-            MemberFixture::Seeking
-        ]),
-        None
-    );
-    assert_eq!(
-        leader(&[
-            MemberFixture::Following,
-            MemberFixture::Following,
-            MemberFixture::Following
-        ]),
+        leader(&[MemberFixture::Following, MemberFixture::Following, MemberFixture::Following]),
         None
     );
     assert_eq!(leader(&[MemberFixture::Leading]), Some(address(1)));
@@ -329,10 +262,7 @@ fn reports_server_with_a_different_member_list() {
     let all = "1111 at tcp:[172.18.0.3]:6643, 2222 at tcp:[172.18.0.4]:6643, 3333 at \
          tcp:[172.18.0.5]:6643";
     let two = "1111 at tcp:[172.18.0.3]:6643, 3333 at tcp:[172.18.0.5]:6643";
-    assert_eq!(
-        troubles,
-        [format!("172.18.0.3 lists {all}; 172.18.0.5 lists {two}")]
-    );
+    assert_eq!(troubles, [format!("172.18.0.3 lists {all}; 172.18.0.5 lists {two}")]);
     assert!(
         raft.troubles[0].kind == RaftProblemKind::Disagree
             && raft.troubles[0].is_only_about(&[address(3)])
@@ -344,10 +274,7 @@ fn reports_server_with_a_different_member_list() {
 #[test]
 fn a_server_is_known_by_address_and_id() {
     let (raft, troubles) = diagnose(|answers| edit(answers, 3, |status| status.server = id(9)));
-    let listed = raft
-        .voters()
-        .find(|server| server.address == address(3))
-        .unwrap();
+    let listed = raft.voters().find(|server| server.address == address(3)).unwrap();
     assert_eq!((listed.id, listed.short.as_str()), (None, "3333"));
     assert_eq!(
         troubles[0],
@@ -372,11 +299,8 @@ fn merges_captures_from_real_servers() {
         }
     };
     let diagnose = |texts: &[&str]| {
-        let answers: Vec<StatusResponse> = texts
-            .iter()
-            .enumerate()
-            .map(|(at, text)| answer(&format!("pod-{at}"), text))
-            .collect();
+        let answers: Vec<StatusResponse> =
+            texts.iter().enumerate().map(|(at, text)| answer(&format!("pod-{at}"), text)).collect();
         let raft = Raft::of(Database::Northbound, &answers);
         let troubles: Vec<String> = raft.troubles.iter().map(ToString::to_string).collect();
         (raft.describe(), troubles)
@@ -398,30 +322,15 @@ fn merges_captures_from_real_servers() {
     let lost = "127.0.0.11 (e222) reports that it has lost its connection to the cluster";
     let other =
         "127.0.0.12 (aa4b) does not answer: no pod of ovn-central is at tcp:127.0.0.12:6643";
-    assert_eq!(
-        words,
-        format!("{id}, term 3: {lost}, 127.0.0.12 (aa4b) does not answer")
-    );
+    assert_eq!(words, format!("{id}, term 3: {lost}, 127.0.0.12 (aa4b) does not answer"));
     let removing = "aa4b at tcp:127.0.0.12:6643 is being removed (says 127.0.0.11)";
-    assert_eq!(
-        troubles,
-        [
-            "there is no leader (127.0.0.11 in term 3)",
-            removing,
-            lost,
-            other
-        ]
-    );
+    assert_eq!(troubles, ["there is no leader (127.0.0.11 in term 3)", removing, lost, other]);
 }
 
 #[test]
 fn raft_addresses_are_read() {
     let check = |text: &str, expect: Option<&str>| {
-        assert_eq!(
-            address_of(text).map(|at| at.to_string()).as_deref(),
-            expect,
-            "{text}"
-        );
+        assert_eq!(address_of(text).map(|at| at.to_string()).as_deref(), expect, "{text}");
     };
     check("tcp:[172.18.0.5]:6643", Some("172.18.0.5"));
     check("tcp:127.0.0.11:6643", Some("127.0.0.11"));

@@ -19,24 +19,16 @@ type Parsed<T> = Result<T, StatusError>;
 
 impl RaftStatusLine<'_> {
     pub(super) fn unknown(&self) -> StatusError {
-        StatusError::UnknownLine {
-            line: self.number,
-            text: short(self.content),
-        }
+        StatusError::UnknownLine { line: self.number, text: short(self.content) }
     }
 
     fn bad(&self, what: &str, wanted: &'static str) -> StatusError {
-        StatusError::BadValue {
-            line: self.number,
-            what: short(what),
-            wanted,
-        }
+        StatusError::BadValue { line: self.number, what: short(what), wanted }
     }
 
     pub(super) fn word<'v>(&self, value: &'v str) -> Parsed<&'v str> {
         let one = !value.is_empty() && !value.contains(char::is_whitespace);
-        one.then_some(value)
-            .ok_or_else(|| self.bad(value, "one word"))
+        one.then_some(value).ok_or_else(|| self.bad(value, "one word"))
     }
 
     pub(super) fn number(&self, value: &str) -> Parsed<u64> {
@@ -45,9 +37,8 @@ impl RaftStatusLine<'_> {
 
     /// `32ca (32ca07fb-739b-4257-b510-12fa18e7cce8)`; the two must agree.
     pub(super) fn full_id(&self, value: &str) -> Parsed<Uuid> {
-        let inner = value
-            .split_once(" (")
-            .and_then(|(short, rest)| Some((short, rest.strip_suffix(')')?)));
+        let inner =
+            value.split_once(" (").and_then(|(short, rest)| Some((short, rest.strip_suffix(')')?)));
         let id = inner.and_then(|(short, full)| Some((short, full, Uuid::try_parse(full).ok()?)));
         match id {
             Some((short, full, id)) if full.starts_with(self.short_id(short)?) => Ok(id),
@@ -60,16 +51,13 @@ impl RaftStatusLine<'_> {
         let hex = value.len() >= 4
             && value.len() <= 36
             && value.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
-        hex.then_some(value)
-            .ok_or_else(|| self.bad(value, "the first digits of an id"))
+        hex.then_some(value).ok_or_else(|| self.bad(value, "the first digits of an id"))
     }
 
     pub(super) fn membership(&self, value: &str) -> Parsed<Membership> {
         Ok(match value {
             "cluster member" => Membership::Member,
-            "joining cluster" => Membership::Joining {
-                remotes: Vec::new(),
-            },
+            "joining cluster" => Membership::Joining { remotes: Vec::new() },
             "leaving cluster" => Membership::Leaving,
             "left cluster" => Membership::Left,
             "failed" => Membership::Failed,
@@ -101,9 +89,7 @@ impl RaftStatusLine<'_> {
 
     /// `84 ms ago`
     pub(super) fn ago(&self, value: &str) -> Parsed<Duration> {
-        let count = value
-            .strip_suffix(" ms ago")
-            .ok_or_else(|| self.bad(value, "a time ago"))?;
+        let count = value.strip_suffix(" ms ago").ok_or_else(|| self.bad(value, "a time ago"))?;
         self.milliseconds(count)
     }
 
@@ -112,10 +98,7 @@ impl RaftStatusLine<'_> {
         let (ago, reason) = value
             .split_once(", reason: ")
             .ok_or_else(|| self.bad(value, "a time ago with its reason"))?;
-        Ok(Election {
-            started_ago: self.ago(ago)?,
-            reason: self.word(reason)?.to_owned(),
-        })
+        Ok(Election { started_ago: self.ago(ago)?, reason: self.word(reason)?.to_owned() })
     }
 
     /// `5000`, or `5000 (changing to 10000)`
@@ -123,9 +106,7 @@ impl RaftStatusLine<'_> {
         let Some((now, next)) = value.split_once(" (changing to ") else {
             return Ok((self.milliseconds(value)?, None));
         };
-        let next = next
-            .strip_suffix(')')
-            .ok_or_else(|| self.bad(value, "an election timer"))?;
+        let next = next.strip_suffix(')').ok_or_else(|| self.bad(value, "an election timer"))?;
         Ok((self.milliseconds(now)?, Some(self.milliseconds(next)?)))
     }
 
@@ -137,11 +118,7 @@ impl RaftStatusLine<'_> {
             .and_then(|v| v.split_once(", "));
         let (first, next) = inner.ok_or_else(|| self.bad(value, "a range of entries"))?;
         let range = (self.number(first)?, self.number(next)?);
-        if range.0 <= range.1 {
-            Ok(range)
-        } else {
-            Err(self.bad(value, "a range of entries"))
-        }
+        if range.0 <= range.1 { Ok(range) } else { Err(self.bad(value, "a range of entries")) }
     }
 
     /// `->d64b`, `<-4984`, `(->0000)`
@@ -168,19 +145,14 @@ impl RaftStatusLine<'_> {
             .split_once(" (")
             .and_then(|(nickname, rest)| Some((nickname, rest.split_once(')')?)));
         let (nickname, (place, rest)) = inner.ok_or_else(|| self.bad(value, wanted))?;
-        let (id, address) = place
-            .split_once(" at ")
-            .ok_or_else(|| self.bad(value, wanted))?;
+        let (id, address) = place.split_once(" at ").ok_or_else(|| self.bad(value, wanted))?;
         self.word(nickname)?;
         Ok((self.short_id(id)?, self.word(address)?, rest.trim()))
     }
 
     pub(super) fn change(&self, value: &str, adding: bool) -> Parsed<PendingMemberChange> {
         let (server, address, rest) = self.named(value)?;
-        let inner = rest
-            .strip_prefix('(')
-            .and_then(|v| v.strip_suffix(')'))
-            .and_then(phase);
+        let inner = rest.strip_prefix('(').and_then(|v| v.strip_suffix(')')).and_then(phase);
         match inner {
             Some(phase) if (phase == ChangePhase::Removing) != adding => Ok(PendingMemberChange {
                 server: server.to_owned(),
@@ -214,9 +186,8 @@ impl RaftStatusLine<'_> {
             }
         }
         if let Some(after) = rest.strip_prefix("next_index=") {
-            let (next, after) = after
-                .split_once(" match_index=")
-                .ok_or_else(|| self.bad(after, "two indexes"))?;
+            let (next, after) =
+                after.split_once(" match_index=").ok_or_else(|| self.bad(after, "two indexes"))?;
             let (matched, after) = after.split_once(' ').unwrap_or((after, ""));
             server.indexes = Some((self.number(next)?, self.number(matched)?));
             rest = after.trim_start();
@@ -225,11 +196,7 @@ impl RaftStatusLine<'_> {
             server.heard_ago = Some(self.ago(ago)?);
             rest = "";
         }
-        if rest.is_empty() {
-            Ok(server)
-        } else {
-            Err(self.bad(rest, "what is said of a server"))
-        }
+        if rest.is_empty() { Ok(server) } else { Err(self.bad(rest, "what is said of a server")) }
     }
 }
 

@@ -5,87 +5,32 @@ const CAPTURES: [(&str, &str); 25] = [
     ("single", include_str!("../captures/single.txt")),
     ("leader", include_str!("../captures/leader.txt")),
     ("follower", include_str!("../captures/follower.txt")),
-    (
-        "joining-early",
-        include_str!("../captures/joining-early.txt"),
-    ),
-    (
-        "joining-nowhere",
-        include_str!("../captures/joining-nowhere.txt"),
-    ),
-    (
-        "leader-one-stopped",
-        include_str!("../captures/leader-one-stopped.txt"),
-    ),
-    (
-        "leader-one-dead",
-        include_str!("../captures/leader-one-dead.txt"),
-    ),
-    (
-        "follower-one-dead",
-        include_str!("../captures/follower-one-dead.txt"),
-    ),
-    (
-        "removing-uncommitted",
-        include_str!("../captures/removing-uncommitted.txt"),
-    ),
+    ("joining-early", include_str!("../captures/joining-early.txt")),
+    ("joining-nowhere", include_str!("../captures/joining-nowhere.txt")),
+    ("leader-one-stopped", include_str!("../captures/leader-one-stopped.txt")),
+    ("leader-one-dead", include_str!("../captures/leader-one-dead.txt")),
+    ("follower-one-dead", include_str!("../captures/follower-one-dead.txt")),
+    ("removing-uncommitted", include_str!("../captures/removing-uncommitted.txt")),
     ("removing-two", include_str!("../captures/removing-two.txt")),
-    (
-        "leader-lost-quorum",
-        include_str!("../captures/leader-lost-quorum.txt"),
-    ),
+    ("leader-lost-quorum", include_str!("../captures/leader-lost-quorum.txt")),
     ("candidate", include_str!("../captures/candidate.txt")),
-    (
-        "candidate-late",
-        include_str!("../captures/candidate-late.txt"),
-    ),
+    ("candidate-late", include_str!("../captures/candidate-late.txt")),
     ("leaving", include_str!("../captures/leaving.txt")),
-    (
-        "adding-catchup",
-        include_str!("../captures/adding-catchup.txt"),
-    ),
-    (
-        "adding-committing",
-        include_str!("../captures/adding-committing.txt"),
-    ),
-    (
-        "added-uncommitted",
-        include_str!("../captures/added-uncommitted.txt"),
-    ),
-    (
-        "timer-changing",
-        include_str!("../captures/timer-changing.txt"),
-    ),
-    (
-        "failed-leader",
-        include_str!("../captures/failed-leader.txt"),
-    ),
+    ("adding-catchup", include_str!("../captures/adding-catchup.txt")),
+    ("adding-committing", include_str!("../captures/adding-committing.txt")),
+    ("added-uncommitted", include_str!("../captures/added-uncommitted.txt")),
+    ("timer-changing", include_str!("../captures/timer-changing.txt")),
+    ("failed-leader", include_str!("../captures/failed-leader.txt")),
     ("cut-off", include_str!("../captures/cut-off.txt")),
-    (
-        "leader-disk-full-elsewhere",
-        include_str!("../captures/leader-disk-full-elsewhere.txt"),
-    ),
-    (
-        "follower-disk-full",
-        include_str!("../captures/follower-disk-full.txt"),
-    ),
+    ("leader-disk-full-elsewhere", include_str!("../captures/leader-disk-full-elsewhere.txt")),
+    ("follower-disk-full", include_str!("../captures/follower-disk-full.txt")),
     ("leaving-led", include_str!("../captures/leaving-led.txt")),
-    (
-        "leaving-unheard",
-        include_str!("../captures/leaving-unheard.txt"),
-    ),
-    (
-        "leaving-alone",
-        include_str!("../captures/leaving-alone.txt"),
-    ),
+    ("leaving-unheard", include_str!("../captures/leaving-unheard.txt")),
+    ("leaving-alone", include_str!("../captures/leaving-alone.txt")),
 ];
 
 fn capture(name: &str) -> &'static str {
-    CAPTURES
-        .iter()
-        .find(|(of, _)| *of == name)
-        .map(|(_, text)| *text)
-        .unwrap()
+    CAPTURES.iter().find(|(of, _)| *of == name).map(|(_, text)| *text).unwrap()
 }
 
 fn read(name: &str) -> RaftStatus {
@@ -96,11 +41,8 @@ fn read(name: &str) -> RaftStatus {
 fn every_capture_is_read() {
     let line = |(name, _): &(&str, &str)| {
         let s = read(name);
-        let changes: Vec<String> = s
-            .changes
-            .iter()
-            .map(|c| format!(", {:?} {}", c.phase, c.server))
-            .collect();
+        let changes: Vec<String> =
+            s.changes.iter().map(|c| format!(", {:?} {}", c.phase, c.server)).collect();
         let down = s.connections.iter().filter(|c| !c.up).count();
         format!(
             "{name}: {:?} {:?} term {} leader {:?}, {} servers, {down} down, {}-{} ({}){}",
@@ -162,41 +104,25 @@ fn parses_optional_fields() {
     assert_eq!(waits.heard_ago, Some(Duration::from_millis(393)));
     assert!(s.servers[1].oneself && s.servers[1].heard_ago.is_none());
     assert_eq!(s.won_ago, Some(Duration::from_millis(28_962)));
-    assert_eq!(
-        read("candidate").servers[0].voted_for.as_deref(),
-        Some("aa4b")
-    );
+    assert_eq!(read("candidate").servers[0].voted_for.as_deref(), Some("aa4b"));
     assert_eq!(read("joining-nowhere").cluster, None);
     let remotes = vec!["tcp:127.0.0.99:6643".to_owned()];
-    assert_eq!(
-        read("joining-nowhere").membership,
-        Membership::Joining { remotes }
-    );
+    assert_eq!(read("joining-nowhere").membership, Membership::Joining { remotes });
 }
 
 /// Catches: "(adding: committing)" is parsed as caught up.
 #[test]
 fn parses_uncommitted_membership_changes() {
     let s = read("adding-catchup");
-    assert_eq!(
-        (s.changes[0].server.as_str(), s.changes[0].phase),
-        ("7316", ChangePhase::CatchUp)
-    );
+    assert_eq!((s.changes[0].server.as_str(), s.changes[0].phase), ("7316", ChangePhase::CatchUp));
     assert_eq!(s.servers.len(), 1);
     let s = read("adding-committing");
     assert_eq!(
-        (
-            s.servers[0].id.as_str(),
-            s.servers[0].phase,
-            s.not_committed
-        ),
+        (s.servers[0].id.as_str(), s.servers[0].phase, s.not_committed),
         ("0c33", Some(ChangePhase::Committing), 1)
     );
     assert_eq!(read("added-uncommitted").membership, Membership::Member);
-    assert_eq!(
-        read("timer-changing").election_timer_next,
-        Some(Duration::from_secs(8))
-    );
+    assert_eq!(read("timer-changing").election_timer_next, Some(Duration::from_secs(8)));
 }
 
 /// A server's own status is not enough: with a full disk it still reports follower, or even leader.
@@ -208,46 +134,26 @@ fn a_full_disk_shows_elsewhere() {
         (Membership::Failed, Role::Leader, ServerRef::Oneself)
     );
     let follower = read("follower-disk-full");
-    assert_eq!(
-        (follower.membership, follower.role),
-        (Membership::Member, Role::Follower)
-    );
-    assert_eq!(
-        read("leader-disk-full-elsewhere").servers[0].indexes,
-        Some((7, 5))
-    );
+    assert_eq!((follower.membership, follower.role), (Membership::Member, Role::Follower));
+    assert_eq!(read("leader-disk-full-elsewhere").servers[0].indexes, Some((7, 5)));
 }
 
 #[test]
 fn surrounding_whitespace_is_ignored() {
     let bare = |text: &str| {
-        text.lines()
-            .map(str::trim)
-            .filter(|line| !line.is_empty())
-            .collect::<Vec<_>>()
-            .join("\n")
+        text.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
     };
     for (name, text) in CAPTURES {
-        assert_eq!(
-            RaftStatus::parse(&bare(text)),
-            RaftStatus::parse(text),
-            "{name}"
-        );
+        assert_eq!(RaftStatus::parse(&bare(text)), RaftStatus::parse(text), "{name}");
     }
 }
 
 #[test]
 fn parses_states_too_brief_to_capture() {
     let check = |line: &str, expect: Option<ChangePhase>| {
-        let text = capture("leader").replace(
-            "Status: cluster member\n",
-            &format!("Status: cluster member\n{line}\n"),
-        );
-        assert_eq!(
-            RaftStatus::parse(&text).ok().map(|s| s.changes[0].phase),
-            expect,
-            "{line}"
-        );
+        let text = capture("leader")
+            .replace("Status: cluster member\n", &format!("Status: cluster member\n{line}\n"));
+        assert_eq!(RaftStatus::parse(&text).ok().map(|s| s.changes[0].phase), expect, "{line}");
     };
     check(
         "Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: catchup)",
@@ -261,19 +167,11 @@ fn parses_states_too_brief_to_capture() {
         "Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: committing)",
         Some(ChangePhase::Committing),
     );
-    check(
-        "Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (removing)",
-        None,
-    );
-    check(
-        "Removing server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: catchup)",
-        None,
-    );
+    check("Adding server d64b (d64b at tcp:[172.18.0.5]:6643) (removing)", None);
+    check("Removing server d64b (d64b at tcp:[172.18.0.5]:6643) (adding: catchup)", None);
     check("Removing server d64b (d64b at tcp:[172.18.0.5]:6643)", None);
-    let timer = capture("leader").replace(
-        "Election timer: 1000",
-        "Election timer: 1000 (changing to 2000)",
-    );
+    let timer = capture("leader")
+        .replace("Election timer: 1000", "Election timer: 1000 (changing to 2000)");
     assert_eq!(
         RaftStatus::parse(&timer).unwrap().election_timer_next,
         Some(Duration::from_secs(2))
@@ -288,22 +186,10 @@ fn anything_else_is_refused_by_name() {
         let error = RaftStatus::parse(&text).unwrap_err();
         assert_eq!(error.to_string(), expect);
     };
-    check(
-        "Role: leader",
-        "Role: king",
-        "line 7 of the raft status: \"king\" is not a role",
-    );
-    check(
-        "Term: 1",
-        "Term: -1",
-        "line 8 of the raft status: \"-1\" is not a number",
-    );
+    check("Role: leader", "Role: king", "line 7 of the raft status: \"king\" is not a role");
+    check("Term: 1", "Term: -1", "line 8 of the raft status: \"-1\" is not a number");
     check("Term: 1\n", "", "the raft status does not have \"Term:\"");
-    check(
-        "Vote: self",
-        "Vote: self\nVote: self",
-        "the raft status has \"Vote:\" twice",
-    );
+    check("Vote: self", "Vote: self\nVote: self", "the raft status has \"Vote:\" twice");
     check(
         "Vote: self",
         "Mood: calm",
@@ -329,10 +215,7 @@ fn anything_else_is_refused_by_name() {
         RaftStatus::parse("unknown cluster\n"),
         Err(StatusError::UnknownLine { line: 1, .. })
     ));
-    assert!(matches!(
-        RaftStatus::parse(""),
-        Err(StatusError::Missing(_))
-    ));
+    assert!(matches!(RaftStatus::parse(""), Err(StatusError::Missing(_))));
     assert!(matches!(
         RaftStatus::parse(&" ".repeat(70_000)),
         Err(StatusError::TooLong { bytes: 70_000 })
@@ -343,13 +226,7 @@ fn anything_else_is_refused_by_name() {
 /// missing "Connections:" is accepted.
 #[test]
 fn a_lost_line_is_noticed() {
-    let optional = [
-        "Last Election",
-        "Remotes for",
-        "Adding server",
-        "Removing server",
-        "    ",
-    ];
+    let optional = ["Last Election", "Remotes for", "Adding server", "Removing server", "    "];
     for (name, text) in CAPTURES {
         let lines: Vec<&str> = text.lines().collect();
         for (i, lost) in lines.iter().enumerate() {
@@ -375,10 +252,7 @@ fn the_statuses_of_open_vswitch_3_5_are_read() {
         ("elected-leader-one-member-gone", (Leader, true, true)),
         ("follower", (Follower, false, false)),
         ("follower-leader-just-gone", (Follower, false, false)),
-        (
-            "follower-leader-and-majority-gone",
-            (Candidate, true, false),
-        ),
+        ("follower-leader-and-majority-gone", (Candidate, true, false)),
         ("follower-of-new-leader", (Follower, false, false)),
         ("joining", (Follower, false, false)),
     ] {

@@ -102,10 +102,7 @@ impl NodeSample {
         let Some(node) = node.filter(|it| !is_scaled_down(it)) else {
             return Ok(None);
         };
-        let query = Query {
-            fields: Some(format!("spec.nodeName={name}")),
-            ..Query::default()
-        };
+        let query = Query { fields: Some(format!("spec.nodeName={name}")), ..Query::default() };
         let pods = cluster.list::<Pod>(&query).await?;
         Ok(Some(Self::new(node, pods, cluster.time())))
     }
@@ -114,14 +111,8 @@ impl NodeSample {
         pods.retain(|pod| pod.metadata.deletion_timestamp.is_none());
         // Of a set's two pods in a surge, the ready one counts.
         pods.sort_by_key(Pod::is_ready);
-        let pods = pods
-            .into_iter()
-            .filter_map(|pod| Some((set_of(&pod)?, pod)));
-        Self {
-            at,
-            node,
-            pods: pods.collect(),
-        }
+        let pods = pods.into_iter().filter_map(|pod| Some((set_of(&pod)?, pod)));
+        Self { at, node, pods: pods.collect() }
     }
 
     /// It keeps the `earlier` sets that have no pod now, since that may still come.
@@ -176,9 +167,7 @@ impl NodeSample {
         if self.node.desired_config() != start.rendered {
             return Vec::new();
         }
-        let changed = self
-            .ready_since()
-            .filter(|it| Some(*it) != start.ready_since);
+        let changed = self.ready_since().filter(|it| Some(*it) != start.ready_since);
         if self.node.status.node_info.boot_id != start.boot_id {
             return vec![self.of_node("has rebooted again").since(changed)];
         }
@@ -206,10 +195,8 @@ impl NodeSample {
                 let known = counts.get(index).copied().filter(|_| is_same_pod);
                 let restarts = container.restart_count.saturating_sub(known.unwrap_or(0));
                 if restarts >= CRASH_LOOP {
-                    let what = format!(
-                        "has restarted container {} {restarts} times",
-                        container.name
-                    );
+                    let what =
+                        format!("has restarted container {} {restarts} times", container.name);
                     incidents.push(self.of_pod(pod, &what));
                 }
             }

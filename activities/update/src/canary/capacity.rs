@@ -21,10 +21,7 @@ pub(super) fn crowded(
     pods: &[Pod],
 ) -> Vec<String> {
     let places = ClusterCapacity::new(nodes, pods, &[]);
-    waves
-        .iter()
-        .filter_map(|wave| lacking(wave, on_failure, &places, pods))
-        .collect()
+    waves.iter().filter_map(|wave| lacking(wave, on_failure, &places, pods)).collect()
 }
 
 fn lacking(
@@ -37,12 +34,7 @@ fn lacking(
         OnFailure::Hold => (wave.at_once(), "down at once"),
         OnFailure::Drain => (wave.nodes.len(), "drained after a failure"),
     };
-    let load = |node: &str| {
-        on(node, pods)
-            .iter()
-            .map(|pod| pod.requested_memory())
-            .sum::<i128>()
-    };
+    let load = |node: &str| on(node, pods).iter().map(|pod| pod.requested_memory()).sum::<i128>();
     let mut largest: Vec<&str> = wave.nodes.iter().map(|node| node.name.as_str()).collect();
     largest.sort_by_cached_key(|node| (std::cmp::Reverse(load(node)), *node));
     let gone: BTreeSet<&str> = largest.into_iter().take(count).collect();
@@ -135,9 +127,7 @@ mod tests {
         };
         let problems = crowded(&[wave], on_failure, &nodes, &pods);
         assert_eq!(
-            problems
-                .first()
-                .map(|problem| problem.split(';').next().unwrap_or_default()),
+            problems.first().map(|problem| problem.split(';').next().unwrap_or_default()),
             expect
         );
     }
@@ -154,13 +144,7 @@ mod tests {
         check("2", OnFailure::Drain, &three, None, Some(drained));
         let all_at_once = "wave canary: with 3 of its 3 nodes down at once, no capacity is left \
              for shop/shop-1, shop/shop-0";
-        check(
-            "2",
-            OnFailure::Hold,
-            &three,
-            Some("100%"),
-            Some(all_at_once),
-        );
+        check("2", OnFailure::Hold, &three, Some("100%"), Some(all_at_once));
         check("2", OnFailure::Hold, &three, Some("40%"), None);
         let full =
             "wave canary: with 1 of its 2 nodes down at once, no capacity is left for shop/shop-1";

@@ -25,17 +25,8 @@ impl ClusterActivity for ChooseWaves {
     type Output = Waves;
 
     fn summary(&self) -> String {
-        let names: Vec<&str> = self
-            .spec
-            .waves
-            .iter()
-            .map(|wave| wave.name.as_str())
-            .collect();
-        format!(
-            "choose the nodes of {} from pool {}",
-            names.join(", "),
-            self.spec.pool
-        )
+        let names: Vec<&str> = self.spec.waves.iter().map(|wave| wave.name.as_str()).collect();
+        format!("choose the nodes of {} from pool {}", names.join(", "), self.spec.pool)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -48,9 +39,7 @@ impl ClusterActivity for ChooseWaves {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Waves, ActivityError> {
         let refuse = |cause: String| ActivityError::permanent("canary-refused", cause);
-        self.spec
-            .check()
-            .map_err(|error| refuse(error.to_string()))?;
+        self.spec.check().map_err(|error| refuse(error.to_string()))?;
         let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
         let corrected = |problems: Vec<String>| match problems.as_slice() {
@@ -63,21 +52,12 @@ impl ClusterActivity for ChooseWaves {
         };
         let waves = choose(&self.spec, self.starts_paused, &pools, &nodes).map_err(corrected)?;
         let images = ImageMode::read(cx.world()).await?;
-        if let Some(why) = waves
-            .waves
-            .iter()
-            .find_map(|wave| wave.reboots_on_move(&images, &nodes))
+        if let Some(why) = waves.waves.iter().find_map(|wave| wave.reboots_on_move(&images, &nodes))
         {
-            return Err(refuse(format!(
-                "{why}; update this cluster without canary waves"
-            )));
+            return Err(refuse(format!("{why}; update this cluster without canary waves")));
         }
         let pods = cx.world().list_pods_for_drains().await?;
         let crowded = crowded(&waves.waves, self.spec.on_failure, &nodes, &pods);
-        if crowded.is_empty() {
-            Ok(waves)
-        } else {
-            Err(corrected(crowded))
-        }
+        if crowded.is_empty() { Ok(waves) } else { Err(corrected(crowded)) }
     }
 }

@@ -53,10 +53,7 @@ impl ClusterActivity for ReadWave {
     card!("read-wave", Observe);
     const PLANNING: Planning<Self> = Planning::Predict(|read, _| {
         // The wave does not exist yet when the plan is made.
-        Some(WaveState::Movable {
-            uid: Some("known once it is made".to_owned()),
-            wave: read.wave,
-        })
+        Some(WaveState::Movable { uid: Some("known once it is made".to_owned()), wave: read.wave })
     });
     /// From here on the run dissolves its waves, and copes with a pool that is gone.
     const MEANING: Meaning<Self> =
@@ -64,18 +61,12 @@ impl ClusterActivity for ReadWave {
     type Output = WaveState;
 
     fn summary(&self) -> String {
-        format!(
-            "check whether the nodes of pool {} can move back without a reboot",
-            self.wave.pool
-        )
+        format!("check whether the nodes of pool {} can move back without a reboot", self.wave.pool)
     }
 
     fn assumed(&self) -> Option<WaveState> {
         // The UID matches no pool, so a deletion that uses it is rejected.
-        Some(WaveState::Movable {
-            uid: Some(String::new()),
-            wave: self.wave.clone(),
-        })
+        Some(WaveState::Movable { uid: Some(String::new()), wave: self.wave.clone() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -97,37 +88,23 @@ async fn look(cluster: &Cluster, wave: &Wave, owner: &str) -> Result<WaveState, 
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
     let state = judge(&pools, &nodes, wave, owner);
     // Images may have been added to the cluster since the wave was formed.
-    let WaveState::Movable {
-        uid: Some(_),
-        wave: current,
-    } = &state
-    else {
+    let WaveState::Movable { uid: Some(_), wave: current } = &state else {
         return Ok(state);
     };
     let why = current.reboots_on_move(&ImageMode::read(cluster).await?, &nodes);
-    Ok(why.map_or(state, |why| WaveState::Owed {
-        why: format!("{why}; {}", wave.by_hand()),
-    }))
+    Ok(why.map_or(state, |why| WaveState::Owed { why: format!("{why}; {}", wave.by_hand()) }))
 }
 
 fn judge(pools: &[MachineConfigPool], nodes: &[Node], wave: &Wave, owner: &str) -> WaveState {
-    let inside: Vec<&Node> = nodes
-        .iter()
-        .filter(|node| node.has_label(&wave.label))
-        .collect();
-    let current = Wave {
-        nodes: inside.iter().map(|node| as_it_is(node)).collect(),
-        ..wave.clone()
-    };
+    let inside: Vec<&Node> = nodes.iter().filter(|node| node.has_label(&wave.label)).collect();
+    let current =
+        Wave { nodes: inside.iter().map(|node| as_it_is(node)).collect(), ..wave.clone() };
     let Some(pool) = pools.iter().find(|pool| pool.name() == wave.pool.as_str()) else {
         // Without the pool the label has no effect and is safe to remove.
         return if inside.is_empty() {
             WaveState::Gone
         } else {
-            WaveState::Movable {
-                uid: None,
-                wave: current,
-            }
+            WaveState::Movable { uid: None, wave: current }
         };
     };
     let why = match pool.annotation(OWNER) {
@@ -142,13 +119,8 @@ fn judge(pools: &[MachineConfigPool], nodes: &[Node], wave: &Wave, owner: &str) 
         }
     };
     match why {
-        Some(why) => WaveState::Owed {
-            why: format!("{why}; {}", wave.by_hand()),
-        },
-        None => WaveState::Movable {
-            uid: Some(pool.uid_text().to_owned()),
-            wave: current,
-        },
+        Some(why) => WaveState::Owed { why: format!("{why}; {}", wave.by_hand()) },
+        None => WaveState::Movable { uid: Some(pool.uid_text().to_owned()), wave: current },
     }
 }
 
@@ -172,10 +144,7 @@ fn stays(
     if inside.is_empty() {
         return None;
     }
-    let Some(source) = pools
-        .iter()
-        .find(|pool| pool.name() == wave.source.as_str())
-    else {
+    let Some(source) = pools.iter().find(|pool| pool.name() == wave.source.as_str()) else {
         return Some(format!("pool {} no longer exists", wave.source));
     };
     let own: BTreeSet<&str> = wave.nodes.iter().map(|node| node.name.as_str()).collect();
@@ -186,19 +155,13 @@ fn stays(
             wave.pool
         ));
     }
-    if let Some(why) = inside
-        .iter()
-        .find_map(|node| in_third_pool(node, pools.iter(), wave))
-    {
+    if let Some(why) = inside.iter().find_map(|node| in_third_pool(node, pools.iter(), wave)) {
         return Some(why);
     }
     if source.spec.paused {
         // The nodes would keep a configuration that is deleted with the pool, and be degraded from
         // then on.
-        return Some(format!(
-            "pool {} is paused and would not take its nodes back",
-            wave.source
-        ));
+        return Some(format!("pool {} is paused and would not take its nodes back", wave.source));
     }
     if let Err(differs) = check_same(pool, source) {
         return Some(differs);
@@ -214,11 +177,7 @@ fn in_third_pool<'a>(
 ) -> Option<String> {
     let expected = [wave.pool.as_str(), wave.source.as_str(), "worker"];
     let third = pools.find(|pool| !expected.contains(&pool.name()) && pool.selects(node))?;
-    Some(format!(
-        "node {} has got the label of pool {}",
-        node.name(),
-        third.name()
-    ))
+    Some(format!("node {} has got the label of pool {}", node.name(), third.name()))
 }
 
 fn unsettled(inside: &[&Node], target: &str) -> Option<String> {
@@ -291,11 +250,7 @@ impl ClusterActivity for UnlabelWave {
     type Output = WaveUnlabelled;
 
     fn summary(&self) -> String {
-        format!(
-            "remove label {} from {}",
-            self.wave.label,
-            count(self.wave.nodes.len(), "node")
-        )
+        format!("remove label {} from {}", self.wave.label, count(self.wave.nodes.len(), "node"))
     }
 
     fn requests(&self) -> Vec<String> {
@@ -308,12 +263,7 @@ impl ClusterActivity for UnlabelWave {
 
     fn assumed(&self) -> Option<WaveUnlabelled> {
         Some(WaveUnlabelled {
-            nodes: self
-                .wave
-                .nodes
-                .iter()
-                .map(|node| node.name.clone())
-                .collect(),
+            nodes: self.wave.nodes.iter().map(|node| node.name.clone()).collect(),
         })
     }
 
@@ -333,11 +283,7 @@ impl ClusterActivity for UnlabelWave {
             WaveState::Movable { wave, .. } => {
                 for node in wave.nodes {
                     let patch = labelled(&self.wave, false);
-                    match cx
-                        .world()
-                        .patch::<Node>(None, node.name.as_str(), &patch)
-                        .await
-                    {
+                    match cx.world().patch::<Node>(None, node.name.as_str(), &patch).await {
                         Err(error) if error.is_not_found() => {}
                         outcome => drop(outcome?),
                     }
@@ -377,10 +323,7 @@ impl ClusterActivity for AwaitWaveDissolved {
     }
 
     fn assumed(&self) -> Option<Dissolved> {
-        Some(Dissolved {
-            evidence: ASSUMED.to_owned(),
-            rebooted: Vec::new(),
-        })
+        Some(Dissolved { evidence: ASSUMED.to_owned(), rebooted: Vec::new() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -397,10 +340,9 @@ impl ClusterActivity for AwaitWaveDissolved {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Dissolved, ActivityError> {
-        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
-            dissolved(snapshot, &self.wave)
-        })
-        .await?;
+        let seen =
+            wait_for(&cx, WaitOptions::default(), |snapshot| dissolved(snapshot, &self.wave))
+                .await?;
         let rebooted = self.wave.nodes.iter().filter(|was| {
             seen.snapshot
                 .nodes
@@ -432,11 +374,7 @@ fn why_closed(snapshot: &Snapshot, source: &MachineConfigPool) -> Vec<Reason> {
     }
     let what = "is paused, so it does not take the nodes of the wave back";
     let reason = Reason::waiting(SubjectKind::Pool.named(source.name()), what);
-    vec![
-        reason
-            .graded(Concern::Broken)
-            .remedy("find out who paused it, then unpause it"),
-    ]
+    vec![reason.graded(Concern::Broken).remedy("find out who paused it, then unpause it")]
 }
 
 fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
@@ -445,20 +383,14 @@ fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
         in_third_pool(node, snapshot.pools.values().map(AsRef::as_ref), wave)
     });
     if let Some(message) = elsewhere {
-        return Verdict::Failed {
-            code: "other-pool",
-            message,
-        };
+        return Verdict::Failed { code: "other-pool", message };
     }
     if is_refused(snapshot, wave) {
         let message = format!(
             "pool {} has got another change while the nodes of wave {} returned",
             wave.source, wave.name
         );
-        return Verdict::Failed {
-            code: "would-reboot",
-            message,
-        };
+        return Verdict::Failed { code: "would-reboot", message };
     }
     let mut reasons: Vec<Reason> = wave
         .nodes
@@ -474,10 +406,7 @@ fn dissolved(snapshot: &Snapshot, wave: &Wave) -> Verdict {
     {
         let what = format!(
             "still has {}",
-            count(
-                usize::try_from(pool.status.machine_count).unwrap_or(0),
-                "node"
-            )
+            count(usize::try_from(pool.status.machine_count).unwrap_or(0), "node")
         );
         reasons.push(Reason::waiting(SubjectKind::Pool.named(&wave.pool), what));
     }
@@ -542,11 +471,7 @@ impl ClusterActivity for DeleteWavePool {
         if let Some(why) = in_use(&pool, &nodes) {
             return Err(ActivityError::permanent("in-use", why));
         }
-        match cx
-            .world()
-            .delete::<MachineConfigPool>(None, self.pool.as_str(), &self.uid)
-            .await
-        {
+        match cx.world().delete::<MachineConfigPool>(None, self.pool.as_str(), &self.uid).await {
             Ok(()) => Ok(WavePoolDeleted { already: false }),
             Err(error) if error.is_not_found() => Ok(WavePoolDeleted { already: true }),
             Err(error) => Err(retry_on_conflict(error)),
@@ -567,10 +492,7 @@ fn in_use(pool: &MachineConfigPool, nodes: &[Node]) -> Option<String> {
     };
     let node = nodes.iter().find(holds);
     let node = node.map(|node| {
-        format!(
-            "pool {name} is still used by node {}; move it back first, then retry",
-            node.name()
-        )
+        format!("pool {name} is still used by node {}; move it back first, then retry", node.name())
     });
     let count = pool.status.machine_count;
     node.or_else(|| {

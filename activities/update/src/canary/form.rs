@@ -54,9 +54,7 @@ impl ClusterActivity for AwaitWaveRendered {
     }
 
     fn assumed(&self) -> Option<WaveRendered> {
-        Some(WaveRendered {
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(WaveRendered { evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -73,13 +71,9 @@ impl ClusterActivity for AwaitWaveRendered {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveRendered, ActivityError> {
-        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
-            rendered(snapshot, &self.wave)
-        })
-        .await?;
-        Ok(WaveRendered {
-            evidence: seen.evidence,
-        })
+        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| rendered(snapshot, &self.wave))
+            .await?;
+        Ok(WaveRendered { evidence: seen.evidence })
     }
 }
 
@@ -97,25 +91,16 @@ fn rendered(snapshot: &Snapshot, wave: &Wave) -> Verdict {
         );
     };
     let mut reasons = pool_troubles(pool);
-    let names = (
-        pool.spec.configuration.name.as_str(),
-        source.spec.configuration.name.as_str(),
-    );
+    let names = (pool.spec.configuration.name.as_str(), source.spec.configuration.name.as_str());
     if names.0.is_empty() || !pool.is_observed() {
-        reasons.push(Reason::waiting(
-            SubjectKind::Pool.named(&wave.pool),
-            "has not rendered yet",
-        ));
+        reasons.push(Reason::waiting(SubjectKind::Pool.named(&wave.pool), "has not rendered yet"));
     }
     if !reasons.is_empty() {
         return Verdict::from_reasons(reasons, String::new);
     }
     match check_same(pool, source) {
         Ok(same) => Verdict::Met { evidence: same },
-        Err(message) => Verdict::Failed {
-            code: "renders-differently",
-            message,
-        },
+        Err(message) => Verdict::Failed { code: "renders-differently", message },
     }
 }
 
@@ -173,11 +158,7 @@ impl ClusterActivity for LabelWave {
     type Output = WaveLabelled;
 
     fn summary(&self) -> String {
-        format!(
-            "add label {} to {}",
-            self.wave.label,
-            count(self.wave.nodes.len(), "node")
-        )
+        format!("add label {} to {}", self.wave.label, count(self.wave.nodes.len(), "node"))
     }
 
     fn requests(&self) -> Vec<String> {
@@ -189,16 +170,8 @@ impl ClusterActivity for LabelWave {
     }
 
     fn assumed(&self) -> Option<WaveLabelled> {
-        let already = self
-            .wave
-            .nodes
-            .iter()
-            .map(|node| node.name.clone())
-            .collect();
-        Some(WaveLabelled {
-            labelled: Vec::new(),
-            already,
-        })
+        let already = self.wave.nodes.iter().map(|node| node.name.clone()).collect();
+        Some(WaveLabelled { labelled: Vec::new(), already })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -211,10 +184,7 @@ impl ClusterActivity for LabelWave {
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveLabelled, ActivityError> {
         let wave = &self.wave;
-        let mut outcome = WaveLabelled {
-            labelled: Vec::new(),
-            already: Vec::new(),
-        };
+        let mut outcome = WaveLabelled { labelled: Vec::new(), already: Vec::new() };
         for chosen in &wave.nodes {
             let Some(node) = cx.world().get::<Node>(None, chosen.name.as_str()).await? else {
                 GoneNode::new(&chosen.name).record();
@@ -240,11 +210,7 @@ impl ClusterActivity for LabelWave {
                 return Err(ActivityError::permanent("would-reboot", message));
             }
             let patch = labelled(wave, true);
-            match cx
-                .world()
-                .patch::<Node>(None, chosen.name.as_str(), &patch)
-                .await
-            {
+            match cx.world().patch::<Node>(None, chosen.name.as_str(), &patch).await {
                 Ok(_) => outcome.labelled.push(chosen.name.clone()),
                 Err(error) if error.is_not_found() => GoneNode::new(&chosen.name).record(),
                 Err(error) => return Err(error.into()),
@@ -261,9 +227,7 @@ fn keeps_its_nodes(wave: Wave) -> Premise {
         .broken_if_read(clause, move |reader| async move {
             let is_own = |node: &Node| wave.nodes.iter().any(|it| it.name.as_str() == node.name());
             let nodes = reader.list::<Node>().await?;
-            Ok(nodes
-                .iter()
-                .any(|it| is_own(it) && it.label(&wave.label).is_none()))
+            Ok(nodes.iter().any(|it| is_own(it) && it.label(&wave.label).is_none()))
         })
         .only_for(AwaitWaveFormed::NAME)
 }
@@ -289,9 +253,7 @@ impl ClusterActivity for AwaitWaveFormed {
     const PLANNING: Planning<Self> = Planning::Assume;
     const MEANING: Meaning<Self> = Meaning::<Self>::NONE.relies_on(|Self { wave }| {
         let nodes = wave.nodes.iter().map(|node| uncordoned(&node.name));
-        nodes
-            .chain((!wave.starts_paused).then(|| pool_open(&wave.pool)))
-            .collect()
+        nodes.chain((!wave.starts_paused).then(|| pool_open(&wave.pool))).collect()
     });
     type Output = WaveFormed;
 
@@ -303,9 +265,7 @@ impl ClusterActivity for AwaitWaveFormed {
     }
 
     fn assumed(&self) -> Option<WaveFormed> {
-        Some(WaveFormed {
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(WaveFormed { evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -322,20 +282,15 @@ impl ClusterActivity for AwaitWaveFormed {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<WaveFormed, ActivityError> {
-        let seen = wait_for(&cx, WaitOptions::default(), |snapshot| {
-            formed(snapshot, &self.wave)
-        })
-        .await?;
-        Ok(WaveFormed {
-            evidence: seen.evidence,
-        })
+        let seen =
+            wait_for(&cx, WaitOptions::default(), |snapshot| formed(snapshot, &self.wave)).await?;
+        Ok(WaveFormed { evidence: seen.evidence })
     }
 }
 
 fn formed(snapshot: &Snapshot, planned: &Wave) -> Verdict {
     let mut wave = planned.clone();
-    wave.nodes
-        .retain(|it| snapshot.nodes.contains_key(it.name.as_str()));
+    wave.nodes.retain(|it| snapshot.nodes.contains_key(it.name.as_str()));
     let wave = &wave;
     // An empty wave would prove nothing.
     if let ([], [chosen, ..]) = (&wave.nodes[..], &planned.nodes[..]) {
@@ -343,10 +298,7 @@ fn formed(snapshot: &Snapshot, planned: &Wave) -> Verdict {
             "node {} of wave {} no longer exists; start again without it",
             chosen.name, wave.name
         );
-        return Verdict::Failed {
-            code: "not-found",
-            message,
-        };
+        return Verdict::Failed { code: "not-found", message };
     }
     for chosen in &wave.nodes {
         let node = &snapshot.nodes[chosen.name.as_str()];
@@ -363,17 +315,11 @@ fn formed(snapshot: &Snapshot, planned: &Wave) -> Verdict {
              start again",
             chosen.name, wave.pool
         );
-        return Verdict::Failed {
-            code: "rebooted",
-            message,
-        };
+        return Verdict::Failed { code: "rebooted", message };
     }
     let moved = || {
         let nodes = count(wave.nodes.len(), "node");
-        format!(
-            "wave {}: {nodes} in pool {}, without a reboot",
-            wave.name, wave.pool
-        )
+        format!("wave {}: {nodes} in pool {}, without a reboot", wave.name, wave.pool)
     };
     // Its nodes keep their configuration until the pool's first round.
     if wave.starts_paused && snapshot.pool(&wave.pool).is_some_and(|it| it.spec.paused) {
@@ -386,16 +332,11 @@ fn formed(snapshot: &Snapshot, planned: &Wave) -> Verdict {
     if let (Some(pool), Some(source)) = (snapshot.pool(&wave.pool), snapshot.pool(&wave.source))
         && let Err(message) = check_same(pool, source)
     {
-        return Verdict::Failed {
-            code: "renders-differently",
-            message,
-        };
+        return Verdict::Failed { code: "renders-differently", message };
     }
     let mut reasons = rolled_out.reasons().to_vec();
     reasons.extend(
-        wave.nodes
-            .iter()
-            .filter_map(|chosen| not_moved(snapshot, &chosen.name, &wave.pool)),
+        wave.nodes.iter().filter_map(|chosen| not_moved(snapshot, &chosen.name, &wave.pool)),
     );
     reasons.extend(miscounted(snapshot, wave));
     Verdict::from_reasons(reasons, moved)
@@ -408,10 +349,7 @@ pub(super) fn not_moved(snapshot: &Snapshot, name: &NodeName, pool: &PoolName) -
     let subject = SubjectKind::Node.named(name);
     let is_in = membership(node, snapshot.pools.values().map(AsRef::as_ref));
     if is_in.is_none_or(|is_in| is_in.name() != pool.name()) {
-        return Some(Reason::waiting(
-            subject,
-            format!("is not in pool {} yet", pool.name()),
-        ));
+        return Some(Reason::waiting(subject, format!("is not in pool {} yet", pool.name())));
     }
     let target = &pool.spec.configuration.name;
     let taken = node.current_config() == target && node.desired_config() == target;
@@ -426,10 +364,7 @@ fn miscounted(snapshot: &Snapshot, wave: &Wave) -> Option<Reason> {
     let expected = wave.nodes.len();
     let stray = snapshot.nodes.values().find(|node| {
         node.has_label(&wave.label)
-            && !wave
-                .nodes
-                .iter()
-                .any(|chosen| chosen.name.as_str() == node.name())
+            && !wave.nodes.iter().any(|chosen| chosen.name.as_str() == node.name())
     });
     let what = match stray {
         Some(stray) => format!(

@@ -128,11 +128,7 @@ impl ClusterActivity for AwaitWaveHealthy {
             }
         }
         let baseline = Box::pin(self.compare_nodes(&cx, until)).await?;
-        Ok(WaveHealthy {
-            gone,
-            baseline,
-            evidence: seen.evidence,
-        })
+        Ok(WaveHealthy { gone, baseline, evidence: seen.evidence })
     }
 }
 
@@ -194,13 +190,8 @@ async fn has_returned(
     until: Timestamp,
 ) -> Result<Verdict, ActivityError> {
     let sample = NodeSample::read(cx.world(), node).await?;
-    let losses = sample
-        .filter(|_| cx.now() < until)
-        .map(|it| it.losses(before));
-    Ok(Verdict::from_reasons(
-        losses.unwrap_or_default(),
-        String::new,
-    ))
+    let losses = sample.filter(|_| cx.now() < until).map(|it| it.losses(before));
+    Ok(Verdict::from_reasons(losses.unwrap_or_default(), String::new))
 }
 
 fn worse(reasons: Vec<Reason>) -> ActivityError {
@@ -224,10 +215,7 @@ fn judge(
     if verdict.is_met() || now < until {
         return verdict;
     }
-    Verdict::Failed {
-        code: "not-healthy",
-        message: verdict.to_string(),
-    }
+    Verdict::Failed { code: "not-healthy", message: verdict.to_string() }
 }
 
 /// The faults of operators that a failure of [`AwaitWaveHealthy`] shows. A history has only its text.
@@ -235,11 +223,7 @@ pub fn operator_faults_in(error: &ActivityError) -> AcceptedFindings {
     if error.code != "not-healthy" {
         return AcceptedFindings::new();
     }
-    error
-        .message
-        .split("; ")
-        .filter_map(operator_fault)
-        .collect()
+    error.message.split("; ").filter_map(operator_fault).collect()
 }
 
 fn operator_fault(entry: &str) -> Option<FindingKey> {
@@ -248,14 +232,9 @@ fn operator_fault(entry: &str) -> Option<FindingKey> {
     let symptom = if Symptom::Degraded.is_in(what) {
         "degraded"
     } else {
-        what.starts_with("is not available")
-            .then_some("unavailable")?
+        what.starts_with("is not available").then_some("unavailable")?
     };
-    Some(FindingKey::new(
-        "operators",
-        SubjectKind::Operator.named(name),
-        symptom,
-    ))
+    Some(FindingKey::new("operators", SubjectKind::Operator.named(name), symptom))
 }
 
 /// A wave that has lost all its nodes proves nothing.
@@ -269,10 +248,7 @@ fn gone(snapshot: &Snapshot, wave: &Wave) -> Option<Verdict> {
         "node {} of wave {} no longer exists; end this run and start another",
         missing.name, wave.name
     );
-    Some(Verdict::Failed {
-        code: "not-healthy",
-        message,
-    })
+    Some(Verdict::Failed { code: "not-healthy", message })
 }
 
 #[cfg(test)]
@@ -288,13 +264,8 @@ mod tests {
         let check = |minute: i64, edit: &dyn Fn(&mut Snapshot), expect: &str| {
             let mut snapshot = healthy_cluster();
             edit(&mut snapshot);
-            let shown = match judge(
-                &snapshot,
-                &CheckHealth::default(),
-                &wave(),
-                at(minute),
-                at(20),
-            ) {
+            let shown = match judge(&snapshot, &CheckHealth::default(), &wave(), at(minute), at(20))
+            {
                 Verdict::Met { evidence } => format!("met: {evidence}"),
                 Verdict::NotYet { .. } => "not yet".to_owned(),
                 Verdict::Failed { message, .. } => format!("failed: {message}"),
@@ -329,10 +300,7 @@ mod tests {
                 let mut conditions = operator.status.conditions.iter_mut();
                 conditions.find(|it| it.kind == kind).unwrap().status = status;
             });
-            let mut health = CheckHealth {
-                next: Some(NextStep::Other),
-                ..CheckHealth::default()
-            };
+            let mut health = CheckHealth { next: Some(NextStep::Other), ..CheckHealth::default() };
             let shown = judge(&snapshot, &health, &wave(), at(20), at(20)).to_string();
             health.accepted = operator_faults_in(&ActivityError::permanent("not-healthy", shown));
             assert_eq!(health.accepted.len(), 1, "{kind}");
@@ -350,15 +318,8 @@ mod tests {
             (None, 3000, false, false),
             (None, 3000, true, true),
         ] {
-            let soak = EndedSoak {
-                ended_at: at(30),
-                is_repeated,
-            };
-            assert_eq!(
-                soak.counts(incident.map(at), at(now)),
-                expected,
-                "{incident:?} {now}"
-            );
+            let soak = EndedSoak { ended_at: at(30), is_repeated };
+            assert_eq!(soak.counts(incident.map(at), at(now)), expected, "{incident:?} {now}");
         }
     }
 

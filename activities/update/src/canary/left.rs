@@ -37,10 +37,7 @@ impl ClusterActivity for FindLeftWaves {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Vec<Wave>, ActivityError> {
         let pools: Vec<MachineConfigPool> = cx.world().list(&Query::default()).await?;
         let nodes: Vec<Node> = cx.world().list(&Query::default()).await?;
-        let mut waves: Vec<Wave> = pools
-            .iter()
-            .filter_map(|pool| wave_of(pool, &nodes))
-            .collect();
+        let mut waves: Vec<Wave> = pools.iter().filter_map(|pool| wave_of(pool, &nodes)).collect();
         waves.sort_by(|a, b| a.pool.cmp(&b.pool));
         Ok(waves)
     }
@@ -50,27 +47,13 @@ impl ClusterActivity for FindLeftWaves {
 fn wave_of(pool: &MachineConfigPool, nodes: &[Node]) -> Option<Wave> {
     pool.annotation(OWNER)?;
     let name = pool.name().strip_prefix("workerpool-")?.to_owned();
-    let roles = &pool
-        .spec
-        .machine_config_selector
-        .as_ref()?
-        .match_expressions;
-    let source = roles
-        .iter()
-        .flat_map(|role| &role.values)
-        .find(|role| *role != pool.name())?;
+    let roles = &pool.spec.machine_config_selector.as_ref()?.match_expressions;
+    let source = roles.iter().flat_map(|role| &role.values).find(|role| *role != pool.name())?;
     let pool_name = PoolName::new(pool.name());
     let label = Wave::label_of(&pool_name);
-    let inside = nodes
-        .iter()
-        .filter(|node| node.has_label(&label))
-        .map(as_it_is)
-        .collect();
-    let max_unavailable = pool
-        .spec
-        .max_unavailable
-        .as_ref()
-        .map(|_| PoolState::of(pool).max_unavailable);
+    let inside = nodes.iter().filter(|node| node.has_label(&label)).map(as_it_is).collect();
+    let max_unavailable =
+        pool.spec.max_unavailable.as_ref().map(|_| PoolState::of(pool).max_unavailable);
     Some(Wave {
         name,
         source: PoolName::new(source),
@@ -163,10 +146,8 @@ mod tests {
             let metadata = json!({"name": name, "labels": labels, "annotations": rendered});
             serde_json::from_value(json!({"metadata": metadata, "status": status})).unwrap()
         };
-        let nodes = [
-            node("worker-0", json!({expected.label.clone(): ""})),
-            node("worker-1", json!({})),
-        ];
+        let nodes =
+            [node("worker-0", json!({expected.label.clone(): ""})), node("worker-1", json!({}))];
         let mut pool = pool_of(&expected, "windlass/1", "r0", 1);
         assert_eq!(wave_of(&pool, &nodes), Some(expected));
         pool.metadata.annotations = None;

@@ -25,11 +25,7 @@ pub(super) fn choose(
     nodes: &[Node],
 ) -> Result<Waves, Vec<String>> {
     let mut problems = source_problems(spec, starts_paused, pools);
-    problems.extend(
-        spec.waves
-            .iter()
-            .flat_map(|wave| name_problems(wave, pools, nodes)),
-    );
+    problems.extend(spec.waves.iter().flat_map(|wave| name_problems(wave, pools, nodes)));
     let mut choice = WaveSelection::new(spec, pools, nodes);
     for wave in &spec.waves {
         match &wave.select {
@@ -44,11 +40,7 @@ pub(super) fn choose(
         }
     }
     problems.extend(choice.problems.iter().cloned());
-    if problems.is_empty() {
-        Ok(choice.waves(starts_paused))
-    } else {
-        Err(problems)
-    }
+    if problems.is_empty() { Ok(choice.waves(starts_paused)) } else { Err(problems) }
 }
 
 /// Nodes move without a reboot only if the source pool is idle, or both pools are paused.
@@ -61,10 +53,7 @@ fn source_problems(
     let Some(pool) = pools.iter().find(|pool| pool.name() == name.as_str()) else {
         return vec![format!("pool {name} does not exist")];
     };
-    let mut problems: Vec<String> = pool_troubles(pool)
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    let mut problems: Vec<String> = pool_troubles(pool).iter().map(ToString::to_string).collect();
     let target = &pool.spec.configuration.name;
     let rolled_out = rolled_out_config(pool);
     if starts_paused {
@@ -87,9 +76,7 @@ fn source_problems(
         } else {
             "wait until it is updated"
         };
-        problems.push(format!(
-            "pool {name} is moving from {rolled_out} to {target}; {advice}"
-        ));
+        problems.push(format!("pool {name} is moving from {rolled_out} to {target}; {advice}"));
     }
     problems
 }
@@ -130,13 +117,9 @@ struct WaveSelection<'a> {
 impl<'a> WaveSelection<'a> {
     fn new(spec: &'a CanarySpec, pools: &'a [MachineConfigPool], nodes: &'a [Node]) -> Self {
         let pool_of = |node: &Node| membership(node, pools.iter()).map(View::name);
-        let all: BTreeMap<_, _> = nodes
-            .iter()
-            .map(|node| (node.name(), (node, pool_of(node))))
-            .collect();
-        let own = all
-            .iter()
-            .filter(|(_, (_, pool))| *pool == Some(spec.pool.as_str()));
+        let all: BTreeMap<_, _> =
+            nodes.iter().map(|node| (node.name(), (node, pool_of(node)))).collect();
+        let own = all.iter().filter(|(_, (_, pool))| *pool == Some(spec.pool.as_str()));
         let members = own.map(|(name, (node, _))| (*name, *node)).collect();
         Self {
             spec,
@@ -153,8 +136,7 @@ impl<'a> WaveSelection<'a> {
             let name = match find_node(typed.as_str(), self.all.keys().copied()) {
                 Ok(name) => name,
                 Err(why) => {
-                    self.problems
-                        .push(format!("wave {}: node {typed} {why}", wave.name));
+                    self.problems.push(format!("wave {}: node {typed} {why}", wave.name));
                     continue;
                 }
             };
@@ -170,9 +152,9 @@ impl<'a> WaveSelection<'a> {
                 Some((node, Some(_))) => unfit(node),
             };
             match problem {
-                Some(problem) => self
-                    .problems
-                    .push(format!("wave {}: node {name} {problem}", wave.name)),
+                Some(problem) => {
+                    self.problems.push(format!("wave {}: node {name} {problem}", wave.name))
+                }
                 None => self.take(wave, name),
             }
         }
@@ -180,27 +162,18 @@ impl<'a> WaveSelection<'a> {
 
     fn take_selected(&mut self, wave: &'a WaveSpec, selector: &str) {
         let Ok(parsed) = parse_selector(selector) else {
-            self.problems.push(format!(
-                "wave {}: {selector:?} is not a label selector",
-                wave.name
-            ));
+            self.problems.push(format!("wave {}: {selector:?} is not a label selector", wave.name));
             return;
         };
-        let selected: Vec<(&str, &Node)> = self
-            .members
-            .iter()
-            .map(|(name, node)| (*name, *node))
-            .collect();
+        let selected: Vec<(&str, &Node)> =
+            self.members.iter().map(|(name, node)| (*name, *node)).collect();
         let mut count = 0;
-        for (name, node) in selected
-            .into_iter()
-            .filter(|(_, node)| parsed.selects(node.metadata.labels.as_ref()))
+        for (name, node) in
+            selected.into_iter().filter(|(_, node)| parsed.selects(node.metadata.labels.as_ref()))
         {
             if let Some(why) = unfit(node) {
-                self.evidence.push(format!(
-                    "wave {}: node {name} is left out: it {why}",
-                    wave.name
-                ));
+                self.evidence
+                    .push(format!("wave {}: node {name} is left out: it {why}", wave.name));
             } else {
                 count += 1;
                 self.take(wave, name);
@@ -215,30 +188,20 @@ impl<'a> WaveSelection<'a> {
     }
 
     fn take(&mut self, wave: &'a WaveSpec, node: &'a str) {
-        if let Some(other) = self
-            .taken
-            .insert(node, &wave.name)
-            .filter(|other| **other != wave.name)
+        if let Some(other) =
+            self.taken.insert(node, &wave.name).filter(|other| **other != wave.name)
         {
-            self.problems.push(format!(
-                "node {node} is in both wave {other} and wave {}",
-                wave.name
-            ));
+            self.problems
+                .push(format!("node {node} is in both wave {other} and wave {}", wave.name));
         }
     }
 
     fn take_share(&mut self, wave: &'a WaveSpec, share: u8) {
         let count = (self.members.len() * usize::from(share)).div_ceil(100);
-        let mut free: Vec<&'a str> = self
-            .members
-            .keys()
-            .copied()
-            .filter(|name| !self.taken.contains_key(name))
-            .collect();
+        let mut free: Vec<&'a str> =
+            self.members.keys().copied().filter(|name| !self.taken.contains_key(name)).collect();
         in_natural_order(&mut free);
-        let free = free
-            .iter()
-            .filter_map(|name| self.members.get(name).copied());
+        let free = free.iter().filter_map(|name| self.members.get(name).copied());
         let (fit, unfit): (Vec<&Node>, Vec<&Node>) = free.partition(|node| unfit(node).is_none());
         if count == 0 || fit.len() < count {
             let problem = format!(
@@ -246,9 +209,7 @@ impl<'a> WaveSelection<'a> {
                 wave.name,
                 self.spec.pool,
                 fit.len(),
-                unfit
-                    .first()
-                    .map_or_default(|node| format!(" ({} is not)", node.name())),
+                unfit.first().map_or_default(|node| format!(" ({} is not)", node.name())),
             );
             self.problems.push(problem);
             return;
@@ -282,11 +243,7 @@ impl<'a> WaveSelection<'a> {
             .map(|name| NodeName::new(*name))
             .collect();
         evidence.extend(self.evidence);
-        Waves {
-            waves,
-            rest,
-            evidence,
-        }
+        Waves { waves, rest, evidence }
     }
 
     fn wave(&self, wave: &WaveSpec, starts_paused: bool) -> Wave {
@@ -322,37 +279,23 @@ impl<'a> WaveSelection<'a> {
             .filter(|node| self.taken.get(node.name()) == Some(&first.name.as_str()))
             .map(|node| label(node, MACHINE_TYPE))
             .collect();
-        let all: BTreeSet<&str> = self
-            .members
-            .values()
-            .map(|node| label(node, MACHINE_TYPE))
-            .collect();
+        let all: BTreeSet<&str> =
+            self.members.values().map(|node| label(node, MACHINE_TYPE)).collect();
         let unseen = all.difference(&seen).filter(|of| !of.is_empty());
         unseen
-            .map(|of| {
-                format!(
-                    "no machine of type {of} is in the first wave, {}",
-                    first.name
-                )
-            })
+            .map(|of| format!("no machine of type {of} is in the first wave, {}", first.name))
             .collect()
     }
 }
 
 /// Why a node should not be moved now, if it should not.
 fn unfit(node: &Node) -> Option<String> {
-    let trouble = not_ready(node)
-        .or_else(|| configuring(node))
-        .map(|reason| reason.what);
+    let trouble = not_ready(node).or_else(|| configuring(node)).map(|reason| reason.what);
     trouble.or_else(|| node.spec.unschedulable.then(|| "is cordoned".to_owned()))
 }
 
 fn label<'a>(node: &'a Node, key: &str) -> &'a str {
-    node.metadata
-        .labels
-        .as_ref()
-        .and_then(|labels| labels.get(key))
-        .map_or_default(String::as_str)
+    node.metadata.labels.as_ref().and_then(|labels| labels.get(key)).map_or_default(String::as_str)
 }
 
 /// Picks `count` nodes, each from the zone and machine type least used so far. Ties break by name.
@@ -368,11 +311,8 @@ fn spread<'a>(nodes: &[&'a Node], count: usize) -> Vec<&'a Node> {
             };
             (given(&zones, ZONE), given(&types, MACHINE_TYPE))
         };
-        let Some(next) = left
-            .iter()
-            .enumerate()
-            .min_by_key(|(_, node)| rank(node))
-            .map(|(index, _)| index)
+        let Some(next) =
+            left.iter().enumerate().min_by_key(|(_, node)| rank(node)).map(|(index, _)| index)
         else {
             break;
         };

@@ -15,10 +15,7 @@ pub(super) fn parse_selector(text: &str) -> Result<LabelSelector, String> {
                  or !key, with commas between"
             )
         })?;
-    Ok(LabelSelector {
-        match_expressions,
-        ..LabelSelector::default()
-    })
+    Ok(LabelSelector { match_expressions, ..LabelSelector::default() })
 }
 
 fn split_outside_brackets(text: &str) -> Vec<&str> {
@@ -32,10 +29,7 @@ fn split_outside_brackets(text: &str) -> Vec<&str> {
 
 fn requirement(part: &str) -> Option<Requirement> {
     let found = |key: &str, operator: &str, values: Vec<&str>| {
-        let values: Vec<String> = values
-            .into_iter()
-            .map(|value| value.trim().to_owned())
-            .collect();
+        let values: Vec<String> = values.into_iter().map(|value| value.trim().to_owned()).collect();
         let usable = is_key(key.trim()) && values.iter().all(|value| is_value(value));
         usable.then(|| Requirement {
             key: key.trim().to_owned(),
@@ -71,9 +65,7 @@ fn is_key(key: &str) -> bool {
 }
 
 fn is_value(value: &str) -> bool {
-    value
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
+    value.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
 }
 
 #[cfg(test)]
@@ -88,9 +80,7 @@ mod tests {
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into();
         let check = |text: &str, expect: Option<bool>| {
-            let outcome = parse_selector(text)
-                .ok()
-                .map(|selector| selector.selects(Some(&labels)));
+            let outcome = parse_selector(text).ok().map(|selector| selector.selects(Some(&labels)));
             assert_eq!(outcome, expect, "{text}");
         };
         check("zone=a", Some(true));

@@ -98,11 +98,7 @@ pub enum SpecError {
 
 /// Some causes include their own advice.
 fn advice(cause: &str) -> &'static str {
-    if cause.contains("; ") {
-        ""
-    } else {
-        "; correct that and plan again"
-    }
+    if cause.contains("; ") { "" } else { "; correct that and plan again" }
 }
 
 impl CanarySpec {
@@ -135,10 +131,8 @@ impl CanarySpec {
     /// Parses and validates a flag: `canary=10%,second=worker-3+worker-4,third=zone=b`, or `10%`
     /// for one wave.
     pub fn from_flag(text: &str) -> Result<Self, SpecError> {
-        let waves = text
-            .split(',')
-            .map(|item| wave_of_flag(item.trim()))
-            .collect::<Result<Vec<_>, _>>()?;
+        let waves =
+            text.split(',').map(|item| wave_of_flag(item.trim())).collect::<Result<Vec<_>, _>>()?;
         let spec = Self {
             pool: source_pool(),
             waves,
@@ -188,10 +182,7 @@ impl CanarySpec {
             wave.check()
                 .map_err(|cause| SpecError::Wrong(format!("wave {:?}: {cause}", wave.name)))?;
             if !names.insert(&wave.name) {
-                return Err(SpecError::Wrong(format!(
-                    "there are two waves named {}",
-                    wave.name
-                )));
+                return Err(SpecError::Wrong(format!("there are two waves named {}", wave.name)));
             }
             if let Some(twice) = wave.listed().iter().find(|node| !nodes.insert(*node)) {
                 return Err(SpecError::Wrong(format!("node {twice} is listed twice")));
@@ -199,9 +190,7 @@ impl CanarySpec {
         }
         let share: u32 = self.waves.iter().map(WaveSpec::share).sum();
         if share > 100 {
-            return Err(SpecError::Wrong(format!(
-                "the waves ask for {share}% of the pool"
-            )));
+            return Err(SpecError::Wrong(format!("the waves ask for {share}% of the pool")));
         }
         self.probes.check().map_err(SpecError::Wrong)
     }
@@ -214,19 +203,11 @@ impl WaveSpec {
     }
 
     fn listed(&self) -> &[NodeName] {
-        if let WaveSelect::Nodes(nodes) = &self.select {
-            nodes
-        } else {
-            &[]
-        }
+        if let WaveSelect::Nodes(nodes) = &self.select { nodes } else { &[] }
     }
 
     fn share(&self) -> u32 {
-        if let WaveSelect::Percent(share) = self.select {
-            share.into()
-        } else {
-            0
-        }
+        if let WaveSelect::Percent(share) = self.select { share.into() } else { 0 }
     }
 
     fn check(&self) -> Result<(), String> {
@@ -236,9 +217,9 @@ impl WaveSpec {
         }
         match &self.select {
             WaveSelect::Percent(share) if (1..=100).contains(share) => Ok(()),
-            WaveSelect::Percent(share) => Err(format!(
-                "{share}% is not a share of a pool; write 1% to 100%"
-            )),
+            WaveSelect::Percent(share) => {
+                Err(format!("{share}% is not a share of a pool; write 1% to 100%"))
+            }
             WaveSelect::Nodes(nodes) if nodes.is_empty() => Err("it lists no nodes".to_owned()),
             WaveSelect::Nodes(_) => Ok(()),
             WaveSelect::Labels(selector) => parse_selector(selector).map(drop),
@@ -260,9 +241,7 @@ fn check_name(name: &str) -> Result<(), String> {
 }
 
 fn check_limit(limit: &str) -> Result<(), String> {
-    let (number, most) = limit
-        .strip_suffix('%')
-        .map_or((limit, u32::MAX), |number| (number, 100));
+    let (number, most) = limit.strip_suffix('%').map_or((limit, u32::MAX), |number| (number, 100));
     match number.parse::<u32>() {
         Ok(number) if (1..=most).contains(&number) => Ok(()),
         Ok(_) | Err(_) => Err(format!(
@@ -275,10 +254,7 @@ fn check_limit(limit: &str) -> Result<(), String> {
 const USUAL_NAME: &str = "canary";
 
 fn wave_of_flag(item: &str) -> Result<WaveSpec, SpecError> {
-    let wrong = |cause: String| SpecError::Flag {
-        item: item.to_owned(),
-        cause,
-    };
+    let wrong = |cause: String| SpecError::Flag { item: item.to_owned(), cause };
     let (name, which) = match item.split_once('=') {
         Some((name, which)) => (name.trim(), which.trim()),
         None if item.ends_with('%') => (USUAL_NAME, item),
@@ -307,19 +283,13 @@ fn wave_of_flag(item: &str) -> Result<WaveSpec, SpecError> {
                 .collect(),
         )
     };
-    Ok(WaveSpec {
-        name: name.to_owned(),
-        select,
-        max_unavailable: None,
-    })
+    Ok(WaveSpec { name: name.to_owned(), select, max_unavailable: None })
 }
 
 /// Parses `10` or `10%`. The range is checked later, where the wave's name is known.
 fn share(text: &str) -> Result<u8, String> {
     let number = text.trim_end_matches(['%', ' ']);
-    number
-        .parse()
-        .map_err(|_| format!("{text} is not a share of a pool; write 1% to 100%"))
+    number.parse().map_err(|_| format!("{text} is not a share of a pool; write 1% to 100%"))
 }
 
 fn percent<'de, D: Deserializer<'de>>(from: D) -> Result<u8, D::Error> {
@@ -365,10 +335,7 @@ probes:
         assert_eq!(spec.waves[0].pool().as_str(), "workerpool-canary");
         assert_eq!(spec.waves[0].max_unavailable.as_deref(), Some("20%"));
         assert_eq!(
-            (
-                spec.probes.http[0].expect_status,
-                spec.probes.commands[0].timeout_seconds
-            ),
+            (spec.probes.http[0].expect_status, spec.probes.commands[0].timeout_seconds),
             (200, 60)
         );
         let again: CanarySpec =
@@ -377,10 +344,7 @@ probes:
         let flag =
             CanarySpec::from_flag("canary=10%,second=worker-3+worker-4,third=zone=b").unwrap();
         assert_eq!(flag.waves[1].select, spec.waves[1].select);
-        assert_eq!(
-            flag.waves[2].select,
-            WaveSelect::Labels("zone=b".to_owned())
-        );
+        assert_eq!(flag.waves[2].select, WaveSelect::Labels("zone=b".to_owned()));
         assert_eq!((flag.soak_minutes, flag.on_failure), (30, OnFailure::Hold));
     }
 
@@ -399,10 +363,7 @@ probes:
             "canary=10",
             "10 is not the name of a node; write canary=10% for a share of the pool",
         );
-        check(
-            "canary=300%",
-            "300% is not a share of a pool; write 1% to 100%",
-        );
+        check("canary=300%", "300% is not a share of a pool; write 1% to 100%");
         check("canary=0%", "0% is not a share of a pool");
         check("canary=101%", "101% is not a share of a pool");
         check("a=60%,b=50%", "the waves ask for 110% of the pool");
@@ -417,11 +378,7 @@ probes:
     #[test]
     fn flag_accepts_common_spellings() {
         let check = |text: &str, expect: &str| {
-            assert_eq!(
-                CanarySpec::from_flag(text),
-                CanarySpec::from_flag(expect),
-                "{text}"
-            );
+            assert_eq!(CanarySpec::from_flag(text), CanarySpec::from_flag(expect), "{text}");
         };
         check("canary = 10%, second = 30 %", "canary=10%,second=30%");
         check("10%", "canary=10%");
@@ -466,10 +423,7 @@ probes:
             "pool: infra\nwaves: [{name: a, select: {percent: 10}}]",
             "may not be in two custom pools",
         );
-        check(
-            "waves: [{name: a, select: {percent: 10}, max_unavailable: 0}]",
-            "max_unavailable",
-        );
+        check("waves: [{name: a, select: {percent: 10}, max_unavailable: 0}]", "max_unavailable");
         check(
             "waves: [{name: a, select: {percent: 10}, max_unavailable: 120%}]",
             "max_unavailable \"120%\"",
@@ -478,9 +432,6 @@ probes:
             "soak_minutes: 20000\nwaves: [{name: a, select: {percent: 10}}]",
             "a soak of 20000 min",
         );
-        check(
-            "waves: [{name: a, select: {percent: 10}}]\nprobes: {http: [{url: shop}]}",
-            "shop",
-        );
+        check("waves: [{name: a, select: {percent: 10}}]\nprobes: {http: [{url: shop}]}", "shop");
     }
 }

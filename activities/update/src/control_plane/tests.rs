@@ -13,11 +13,7 @@ fn request(snapshot: &Snapshot) -> RequestUpdate {
 }
 
 fn asked_for(text: &str) -> DesiredUpdate {
-    DesiredUpdate {
-        version: text.to_owned(),
-        image: release(text).image,
-        ..Default::default()
-    }
+    DesiredUpdate { version: text.to_owned(), image: release(text).image, ..Default::default() }
 }
 
 #[test]
@@ -95,10 +91,7 @@ fn an_older_entry_of_the_history_with_the_same_image_is_an_older_update() {
 fn request_is_a_minimal_patch_conditional_on_the_observed_spec() {
     let mut snapshot = healthy();
     let check = |snapshot: &Snapshot, expect: Value| {
-        assert_eq!(
-            request(snapshot).request(snapshot.version().unwrap()),
-            expect
-        );
+        assert_eq!(request(snapshot).request(snapshot.version().unwrap()), expect);
     };
     let wish = json!({"version": "4.17.9", "image": "registry.example.com/release@sha256:4.17.9"});
     check(
@@ -131,10 +124,7 @@ fn risks_that_an_administrator_accepted_stay_accepted() {
     let mut snapshot = healthy();
     let check = |snapshot: &Snapshot, expect: Value| {
         let request = request(snapshot).request(snapshot.version().unwrap());
-        assert_eq!(
-            request.as_array().unwrap()[1..],
-            *expect.as_array().unwrap()
-        );
+        assert_eq!(request.as_array().unwrap()[1..], *expect.as_array().unwrap());
     };
     let risks = json!([{"name": "SlowBoot"}]);
     let image = "registry.example.com/release@sha256:4.17.9";
@@ -148,10 +138,7 @@ fn risks_that_an_administrator_accepted_stay_accepted() {
     };
     check(&ask(json!({"acceptRisks": risks})), json!([wish]));
     let before = json!({"op": "test", "path": "/spec/desiredUpdate/version", "value": "4.16.20"});
-    check(
-        &ask(json!({"version": "4.16.20", "acceptRisks": risks})),
-        json!([before, wish]),
-    );
+    check(&ask(json!({"version": "4.16.20", "acceptRisks": risks})), json!([before, wish]));
 }
 
 #[test]

@@ -42,28 +42,16 @@ impl ClusterActivity for RunCcoctl {
     fn summary(&self) -> String {
         format!(
             "create credentials with ccoctl {}",
-            self.arguments
-                .iter()
-                .take(2)
-                .cloned()
-                .collect::<Vec<_>>()
-                .join(" ")
+            self.arguments.iter().take(2).cloned().collect::<Vec<_>>().join(" ")
         )
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!(
-            "ccoctl {}",
-            windlass_cluster::shell::join(self.whole())
-        )]
+        vec![format!("ccoctl {}", windlass_cluster::shell::join(self.whole()))]
     }
 
     fn assumed(&self) -> Option<CcoctlRan> {
-        Some(CcoctlRan {
-            ran: false,
-            note: ASSUMED.to_owned(),
-            manifests: 0,
-        })
+        Some(CcoctlRan { ran: false, note: ASSUMED.to_owned(), manifests: 0 })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -97,11 +85,7 @@ impl RunCcoctl {
     }
 
     async fn make(self, ccoctl: Option<&Path>) -> Result<CcoctlRan, ActivityError> {
-        if let Some(argument) = self
-            .arguments
-            .iter()
-            .find(|argument| argument.contains("-dir"))
-        {
+        if let Some(argument) = self.arguments.iter().find(|argument| argument.contains("-dir")) {
             let message = format!(
                 "{argument:?} sets a directory, which windlass does itself; remove it from the \
                  arguments"
@@ -148,14 +132,11 @@ impl RunCcoctl {
     async fn missing(
         &self,
     ) -> Result<(BTreeSet<windlass_cluster::views::SecretRef>, usize), ActivityError> {
-        let requests = manifests::requests(Path::new(&self.requests_dir))
-            .await?
-            .unwrap_or_default();
+        let requests =
+            manifests::requests(Path::new(&self.requests_dir)).await?.unwrap_or_default();
         let made = manifests::secrets(&Path::new(&self.output_dir).join("manifests")).await?;
-        let wanted: BTreeSet<_> = requests
-            .into_iter()
-            .map(|request| request.spec.secret_ref)
-            .collect();
+        let wanted: BTreeSet<_> =
+            requests.into_iter().map(|request| request.spec.secret_ref).collect();
         Ok((wanted.difference(&made).cloned().collect(), made.len()))
     }
 
@@ -163,18 +144,11 @@ impl RunCcoctl {
         let (missing, made) = self.missing().await?;
         if missing.is_empty() && made > 0 {
             let evidence = format!("{made} manifests are there, one for every CredentialsRequest");
-            let output = CcoctlRan {
-                ran: true,
-                note: evidence.clone(),
-                manifests: made,
-            };
+            let output = CcoctlRan { ran: true, note: evidence.clone(), manifests: made };
             return Ok(OutcomeCheck::Happened { output, evidence });
         }
         if !self.mark().exists() {
-            return Ok(OutcomeCheck::DidNotHappen(format!(
-                "{} was not started",
-                self.output_dir
-            )));
+            return Ok(OutcomeCheck::DidNotHappen(format!("{} was not started", self.output_dir)));
         }
         Ok(OutcomeCheck::CannotTell(format!(
             "ccoctl was interrupted and {} of its manifests are missing: check in the cloud which \
@@ -223,10 +197,7 @@ mod tests {
         script(
             folder,
             "ccoctl",
-            &format!(
-                "mkdir -p {0}; printf '{secret}' > {0}/1.yaml",
-                out.display()
-            ),
+            &format!("mkdir -p {0}; printf '{secret}' > {0}/1.yaml", out.display()),
         )
     }
 
@@ -235,31 +206,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let input = input(folder.path());
         let absent = input.clone().make(None).await.unwrap();
-        assert_eq!(
-            (absent.ran, absent.note.as_str()),
-            (false, "ccoctl is not on the PATH")
-        );
-        assert!(matches!(
-            input.look().await.unwrap(),
-            OutcomeCheck::DidNotHappen(_)
-        ));
-        let ran = input
-            .clone()
-            .make(Some(&making(folder.path())))
-            .await
-            .unwrap();
+        assert_eq!((absent.ran, absent.note.as_str()), (false, "ccoctl is not on the PATH"));
+        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::DidNotHappen(_)));
+        let ran = input.clone().make(Some(&making(folder.path()))).await.unwrap();
         assert_eq!((ran.ran, ran.manifests), (true, 1));
-        assert!(matches!(
-            input.look().await.unwrap(),
-            OutcomeCheck::Happened { .. }
-        ));
-        assert!(
-            !input
-                .make(Some(Path::new("/nowhere/ccoctl")))
-                .await
-                .unwrap()
-                .ran
-        );
+        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::Happened { .. }));
+        assert!(!input.make(Some(Path::new("/nowhere/ccoctl"))).await.unwrap().ran);
     }
 
     #[tokio::test]
@@ -269,19 +221,10 @@ mod tests {
         let failing = script(folder.path(), "ccoctl", "echo throttled >&2; exit 1");
         let error = input.clone().make(Some(&failing)).await.unwrap_err();
         assert_eq!(error.kind, windlass_engine::FailureKind::Unknown);
-        assert!(matches!(
-            input.look().await.unwrap(),
-            OutcomeCheck::CannotTell(_)
-        ));
+        assert!(matches!(input.look().await.unwrap(), OutcomeCheck::CannotTell(_)));
         let idle = script(folder.path(), "ccoctl", "exit 0");
-        assert_eq!(
-            input.clone().make(Some(&idle)).await.unwrap_err().code,
-            "incomplete"
-        );
-        let named = RunCcoctl {
-            arguments: vec!["--output-dir=/x".to_owned()],
-            ..input
-        };
+        assert_eq!(input.clone().make(Some(&idle)).await.unwrap_err().code, "incomplete");
+        let named = RunCcoctl { arguments: vec!["--output-dir=/x".to_owned()], ..input };
         assert_eq!(named.make(None).await.unwrap_err().code, "bad-arguments");
     }
 }

@@ -40,26 +40,15 @@ impl ClusterActivity for ExtractRequests {
     type Output = RequestsExtracted;
 
     fn summary(&self) -> String {
-        format!(
-            "extract the CredentialsRequests of {} to {}",
-            self.release.title(),
-            self.dir
-        )
+        format!("extract the CredentialsRequests of {} to {}", self.release.title(), self.dir)
     }
 
     fn requests(&self) -> Vec<String> {
-        vec![format!(
-            "oc {}",
-            windlass_cluster::shell::join(self.arguments())
-        )]
+        vec![format!("oc {}", windlass_cluster::shell::join(self.arguments()))]
     }
 
     fn assumed(&self) -> Option<RequestsExtracted> {
-        Some(RequestsExtracted {
-            ran: false,
-            note: ASSUMED.to_owned(),
-            requests: 0,
-        })
+        Some(RequestsExtracted { ran: false, note: ASSUMED.to_owned(), requests: 0 })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -79,26 +68,16 @@ impl ExtractRequests {
     fn arguments(&self) -> Vec<String> {
         let cloud = format!("--cloud={}", self.cloud);
         let to = format!("--to={}", self.dir);
-        [
-            "adm",
-            "release",
-            "extract",
-            "--credentials-requests",
-            &cloud,
-            &to,
-            &self.release.image,
-        ]
-        .map(str::to_owned)
-        .to_vec()
+        ["adm", "release", "extract", "--credentials-requests", &cloud, &to, &self.release.image]
+            .map(str::to_owned)
+            .to_vec()
     }
 
     async fn extract(self, oc: Option<&Path>) -> Result<RequestsExtracted, ActivityError> {
         let dir = Path::new(&self.dir);
         let mark = dir.join(MARK);
         let marked = tokio::fs::read_to_string(&mark).await.ok();
-        let there = manifests::requests(dir)
-            .await?
-            .map_or(0, |requests| requests.len());
+        let there = manifests::requests(dir).await?.map_or(0, |requests| requests.len());
         match marked.as_deref().map(str::trim) {
             Some(digest) if digest == self.release.digest() && there > 0 => {
                 return Ok(RequestsExtracted {
@@ -118,11 +97,7 @@ impl ExtractRequests {
             None if there > 0 => {
                 let note =
                     "they were put there by hand and are assumed to be for this release".to_owned();
-                return Ok(RequestsExtracted {
-                    ran: false,
-                    note,
-                    requests: there,
-                });
+                return Ok(RequestsExtracted { ran: false, note, requests: there });
             }
             Some(_) | None => {}
         }
@@ -136,17 +111,13 @@ impl ExtractRequests {
         command::make_private(dir).await?;
         command::run(oc, &self.arguments()).await?;
         // Mark only when complete, so an interrupted extraction is repeated.
-        tokio::fs::write(&mark, self.release.digest())
-            .await
-            .map_err(|error| {
-                ActivityError::unknown(
-                    "unwritable-directory",
-                    format!("file {} can't be written: {error}", mark.display()),
-                )
-            })?;
-        let requests = manifests::requests(dir)
-            .await?
-            .map_or(0, |requests| requests.len());
+        tokio::fs::write(&mark, self.release.digest()).await.map_err(|error| {
+            ActivityError::unknown(
+                "unwritable-directory",
+                format!("file {} can't be written: {error}", mark.display()),
+            )
+        })?;
+        let requests = manifests::requests(dir).await?.map_or(0, |requests| requests.len());
         Ok(RequestsExtracted {
             ran: true,
             note: format!("oc extracted them from {}", self.release.digest()),
@@ -172,10 +143,7 @@ mod tests {
             cloud: "aws".to_owned(),
         };
         let absent = input("4.17.9").extract(None).await.unwrap();
-        assert_eq!(
-            (absent.ran, absent.note.as_str()),
-            (false, "oc is not on the PATH")
-        );
+        assert_eq!((absent.ran, absent.note.as_str()), (false, "oc is not on the PATH"));
         let log = folder.path().join("log");
         let body = format!(
             "echo \"$@\" >> {}; printf 'kind: CredentialsRequest\\nmetadata: {{name: a}}\\n' > \
@@ -187,10 +155,7 @@ mod tests {
         let first = input("4.17.9").extract(Some(&oc)).await.unwrap();
         assert_eq!((first.ran, first.requests), (true, 1));
         let again = input("4.17.9").extract(Some(&oc)).await.unwrap();
-        assert_eq!(
-            (again.ran, again.note.as_str()),
-            (false, "they were already extracted")
-        );
+        assert_eq!((again.ran, again.note.as_str()), (false, "they were already extracted"));
         let output = std::fs::read_to_string(&log).unwrap();
         let image = release("4.17.9").image;
         assert_eq!(

@@ -54,10 +54,7 @@ impl ClusterActivity for CheckCredentialFiles {
     type Output = CredentialFiles;
 
     fn summary(&self) -> String {
-        format!(
-            "compare the CredentialsRequests in {} with the cluster",
-            self.requests_dir
-        )
+        format!("compare the CredentialsRequests in {} with the cluster", self.requests_dir)
     }
 
     fn permissions() -> Vec<Permission> {
@@ -72,11 +69,8 @@ impl ClusterActivity for CheckCredentialFiles {
         let made = manifests::secrets(Path::new(&self.manifests_dir)).await?;
         let present: Vec<CredentialsRequest> = cx.world().list_if_served(&Query::default()).await?;
         let mut found = compare(&wanted, &present, &made);
-        found.without_secret = absent(
-            cx.world(),
-            wanted.iter().map(|request| &request.spec.secret_ref),
-        )
-        .await?;
+        found.without_secret =
+            absent(cx.world(), wanted.iter().map(|request| &request.spec.secret_ref)).await?;
         if self.required && !found.without_secret.is_empty() {
             let message = format!(
                 "secrets are still missing on the cluster: {}; create them with `oc apply -f`",
@@ -94,25 +88,16 @@ fn compare(
     made: &BTreeSet<SecretRef>,
 ) -> CredentialFiles {
     let same = |request: &&CredentialsRequest| {
-        present
-            .iter()
-            .any(|other| other.name() == request.name() && other.spec == request.spec)
+        present.iter().any(|other| other.name() == request.name() && other.spec == request.spec)
     };
-    let changed = wanted
-        .iter()
-        .filter(|request| !same(request))
-        .map(|request| request.name().to_owned());
+    let changed =
+        wanted.iter().filter(|request| !same(request)).map(|request| request.name().to_owned());
     let unmade = wanted
         .iter()
         .map(|request| &request.spec.secret_ref)
         .filter(|secret| !made.contains(secret));
     CredentialFiles {
-        requests: Some(
-            wanted
-                .iter()
-                .map(|request| request.name().to_owned())
-                .collect(),
-        ),
+        requests: Some(wanted.iter().map(|request| request.name().to_owned()).collect()),
         changed: changed.collect(),
         without_file: unmade.map(ToString::to_string).collect(),
         without_secret: Vec::new(),
@@ -143,10 +128,8 @@ mod tests {
     /// A server with a matching `ingress` and its secret, and a differing `storage`.
     fn server() -> FakeApiServer {
         let server = FakeApiServer::healthy();
-        for text in [
-            request("ingress", "AWS", "dns:write"),
-            request("storage", "AWS", "disk:read"),
-        ] {
+        for text in [request("ingress", "AWS", "dns:write"), request("storage", "AWS", "disk:read")]
+        {
             let mut object: CredentialsRequest = serde_json::from_str(&text).unwrap();
             object.metadata.namespace = None;
             server.put(&object);
@@ -168,10 +151,7 @@ mod tests {
             platform: "AWS".to_owned(),
             required,
         };
-        check
-            .run(attempt(&cluster).0)
-            .await
-            .map_err(|error| error.to_string())
+        check.run(attempt(&cluster).0).await.map_err(|error| error.to_string())
     }
 
     #[tokio::test(start_paused = true)]
@@ -184,11 +164,7 @@ mod tests {
 
         std::fs::create_dir(&requests).unwrap();
         std::fs::create_dir(&manifests).unwrap();
-        write(
-            requests.join("1.yaml"),
-            request("ingress", "AWS", "dns:write"),
-        )
-        .unwrap();
+        write(requests.join("1.yaml"), request("ingress", "AWS", "dns:write")).unwrap();
         write(
             manifests.join("1.yaml"),
             "kind: Secret\nmetadata: {namespace: openshift-ingress, name: cloud}\nstringData: \
@@ -196,10 +172,7 @@ mod tests {
         )
         .unwrap();
         let done = check(true).await.unwrap();
-        assert!(
-            done.nothing_to_do() && done.without_file.is_empty(),
-            "{done:?}"
-        );
+        assert!(done.nothing_to_do() && done.without_file.is_empty(), "{done:?}");
         assert!(!serde_json::to_string(&done).unwrap().contains("hunter2"));
 
         let two = format!(
@@ -225,15 +198,8 @@ mod tests {
                 .contains("still missing on the cluster: openshift-storage/cloud")
         );
 
-        write(
-            manifests.join("9.yaml"),
-            "kind: [Secret\nstringData: {key: hunter2}\n",
-        )
-        .unwrap();
+        write(manifests.join("9.yaml"), "kind: [Secret\nstringData: {key: hunter2}\n").unwrap();
         let error = check(false).await.unwrap_err();
-        assert!(
-            error.contains("9.yaml line ") && !error.contains("hunter2"),
-            "{error}"
-        );
+        assert!(error.contains("9.yaml line ") && !error.contains("hunter2"), "{error}");
     }
 }

@@ -58,10 +58,7 @@ pub(super) async fn secrets(directory: &Path) -> Result<BTreeSet<SecretRef>, Act
         let text = text_of(&file).await?;
         let named: Vec<ManifestId> = documents(&file, &text)?;
         found.extend(
-            named
-                .into_iter()
-                .filter(|named| named.kind == "Secret")
-                .map(|named| named.metadata),
+            named.into_iter().filter(|named| named.kind == "Secret").map(|named| named.metadata),
         );
     }
     Ok(found)
@@ -96,9 +93,7 @@ fn documents<T: serde::de::DeserializeOwned>(
     file: &Path,
     text: &str,
 ) -> Result<Vec<T>, ActivityError> {
-    MANIFEST
-        .yaml_documents(text)
-        .map_err(|error| unreadable(file, &error))
+    MANIFEST.yaml_documents(text).map_err(|error| unreadable(file, &error))
 }
 
 fn unreadable(file: &Path, error: &InputError) -> ActivityError {

@@ -27,9 +27,7 @@ pub(super) fn still_ahead(
         } else if here == target {
             return refuse(format!("it can't go back, so use --to {from}"));
         }
-        notes.push(format!(
-            "the control plane is at {from} already, past {named}"
-        ));
+        notes.push(format!("the control plane is at {from} already, past {named}"));
     }
     let ahead = exact.iter().filter(|it| Minor::of(it) > here);
     Ok((ahead.cloned().collect(), notes))
@@ -56,15 +54,8 @@ pub(super) fn in_own_list(
     let mut others = Vec::new();
     for offer in version.acceptable(&path.accept_risks) {
         if offer.version == name {
-            return Ok(Some(Release {
-                version: named.clone(),
-                image: offer.image.clone(),
-            }));
-        } else if offer
-            .version
-            .parse::<Version>()
-            .is_ok_and(|it| Minor::of(&it) == first)
-        {
+            return Ok(Some(Release { version: named.clone(), image: offer.image.clone() }));
+        } else if offer.version.parse::<Version>().is_ok_and(|it| Minor::of(&it) == first) {
             others.push(offer.version.as_str());
         }
     }
@@ -131,12 +122,7 @@ mod tests {
             )
         };
         assert_eq!(find("4.17.9").unwrap(), Some(release("4.17.9")));
-        assert!(
-            find("4.17.8")
-                .unwrap_err()
-                .message
-                .ends_with("4.17.12, 4.17.9")
-        );
+        assert!(find("4.17.8").unwrap_err().message.ends_with("4.17.12, 4.17.9"));
         assert_eq!(find("4.18.3").unwrap_err().code, "no-graph");
     }
 }

@@ -72,9 +72,7 @@ fn choose(current: &Components, next: &[(String, Components)], in_use: &InUse) -
     for (release, components) in next {
         let successors = |used: &BTreeSet<String>| -> Vec<String> {
             let running = current.iter().filter(|(_, image)| used.contains(*image));
-            running
-                .filter_map(|(name, _)| components.get(name).cloned())
-                .collect()
+            running.filter_map(|(name, _)| components.get(name).cloned()).collect()
         };
         control_plane.push(release.clone());
         control_plane.extend(successors(&in_use[0]));
@@ -114,9 +112,7 @@ async fn read_list(
     until: Timestamp,
 ) -> Result<Components, ActivityError> {
     let cluster = cx.world();
-    let digest = release
-        .short_digest()
-        .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+    let digest = release.short_digest().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
     let name = format!("windlass-images-{digest}");
     let unread = |why: &str| {
         let message = format!("the image list of {} can't be read: {why}", release.title());
@@ -130,9 +126,7 @@ async fn read_list(
         }
         let statuses = pod.status.containers.iter();
         let mut waiting = statuses.filter_map(|it| it.state.waiting.as_ref());
-        let why = waiting
-            .next()
-            .map_or(String::new(), |it| format!(" ({})", it.reason));
+        let why = waiting.next().map_or(String::new(), |it| format!(" ({})", it.reason));
         let late = format!("a pod of {} did not start{why}", release.image);
         Ok(Look::NotYet {
             why: format!("reading the image list of {}{why}", release.title()),
@@ -154,13 +148,7 @@ fn parse(list: &[u8]) -> Option<Components> {
         let image = tag["from"]["name"].as_str()?;
         Some((name.to_owned(), image.to_owned()))
     };
-    Some(
-        list["spec"]["tags"]
-            .as_array()?
-            .iter()
-            .filter_map(component)
-            .collect(),
-    )
+    Some(list["spec"]["tags"].as_array()?.iter().filter_map(component).collect())
 }
 
 #[cfg(test)]
@@ -176,10 +164,7 @@ mod tests {
     fn release(number: u32, names: &[&str]) -> (String, Components) {
         let tag = |name: &&str| json!({"name": name, "from": {"name": image(name, number)}});
         let list = json!({"spec": {"tags": names.iter().map(tag).collect::<Vec<_>>()}});
-        (
-            image("release", number),
-            parse(list.to_string().as_bytes()).unwrap(),
-        )
+        (image("release", number), parse(list.to_string().as_bytes()).unwrap())
     }
 
     /// upstream: pinned-system-image
@@ -209,10 +194,6 @@ mod tests {
         let [images, _] = choose(&current, &next, &in_use);
         assert_eq!(BTreeSet::from_iter(&images).len(), 500);
         assert_eq!(images.len(), 500);
-        assert!(
-            images[..301]
-                .iter()
-                .all(|it| it.ends_with('1') && it.contains('@'))
-        );
+        assert!(images[..301].iter().all(|it| it.ends_with('1') && it.contains('@')));
     }
 }

@@ -52,18 +52,12 @@ pub fn is_ours(set: &str) -> bool {
 }
 
 fn has_our_set(pool: &MachineConfigPool) -> bool {
-    pool.spec
-        .pinned_image_sets
-        .iter()
-        .any(|set| is_ours(&set.name))
+    pool.spec.pinned_image_sets.iter().any(|set| is_ours(&set.name))
 }
 
 async fn delete<K: View>(cluster: &Cluster, object: &K) -> Result<(), CallError> {
     let namespace = object.meta().namespace.as_deref();
-    match cluster
-        .delete::<K>(namespace, object.name(), object.uid_text())
-        .await
-    {
+    match cluster.delete::<K>(namespace, object.name(), object.uid_text()).await {
         Err(error) if error.is_not_found() => Ok(()),
         outcome => outcome,
     }
@@ -147,11 +141,7 @@ impl ClusterActivity for PinImages {
 
     fn duration(&self, _: &PlanState) -> Spread {
         // Ahead of a window it takes none of its time.
-        if self.window.is_some() {
-            Spread::ZERO
-        } else {
-            Spread::POD_ROLLOUT
-        }
+        if self.window.is_some() { Spread::ZERO } else { Spread::POD_ROLLOUT }
     }
 
     fn limits(&self) -> ActivityOptions {
@@ -207,8 +197,7 @@ impl ClusterActivity for UnpinImages {
 
     fn requests(&self) -> Vec<String> {
         let path = PinnedImageSet::RESOURCE.path(None);
-        SETS.map(|(name, _)| format!("DELETE {path}/{name} with its uid"))
-            .to_vec()
+        SETS.map(|(name, _)| format!("DELETE {path}/{name} with its uid")).to_vec()
     }
 
     fn assumed(&self) -> Option<()> {

@@ -56,11 +56,7 @@ impl ClusterActivity for AwaitImages {
     }
 
     fn duration(&self, _: &PlanState) -> Spread {
-        if self.is_ahead_of_window {
-            Spread::ZERO
-        } else {
-            Spread::minutes(30, 60)
-        }
+        if self.is_ahead_of_window { Spread::ZERO } else { Spread::minutes(30, 60) }
     }
 
     fn limits(&self) -> ActivityOptions {
@@ -74,10 +70,7 @@ impl ClusterActivity for AwaitImages {
         let mut streak = FailureStreak::default();
         loop {
             let sets: Vec<PinnedImageSet> = cluster.list(&all).await?;
-            let sets = sets
-                .iter()
-                .map(PinnedImageSet::name)
-                .filter(|set| is_ours(set));
+            let sets = sets.iter().map(PinnedImageSet::name).filter(|set| is_ours(set));
             let sets: Vec<&str> = sets.collect();
             if sets.is_empty() {
                 return Ok(None);
@@ -99,13 +92,10 @@ impl ClusterActivity for AwaitImages {
             let failure = streak.record(pull.failure, now);
             let late = (now >= until)
                 .then(|| format!("after {} h, {progress}", self.limit().as_secs() / 3600));
-            let degraded = pools
-                .iter()
-                .filter(|pool| has_our_set(pool))
-                .find_map(|pool| {
-                    let why = degraded_by_pull(pool)?.explanation();
-                    Some(format!("pool {} is degraded: {why}", pool.name()))
-                });
+            let degraded = pools.iter().filter(|pool| has_our_set(pool)).find_map(|pool| {
+                let why = degraded_by_pull(pool)?.explanation();
+                Some(format!("pool {} is degraded: {why}", pool.name()))
+            });
             if let Some(why) = degraded.or(failure).or(late) {
                 return Err(ActivityError::permanent("pull-failed", why));
             }
@@ -211,12 +201,9 @@ mod tests {
     #[test]
     fn two_short_failures_are_not_one_long_one() {
         let mut streak = FailureStreak::default();
-        for (minute, fails, gives_up) in [
-            (0, true, false),
-            (1, false, false),
-            (180, true, false),
-            (190, true, true),
-        ] {
+        for (minute, fails, gives_up) in
+            [(0, true, false), (1, false, false), (180, true, false), (190, true, true)]
+        {
             let now = Timestamp::from_micros(0).plus(minutes(minute));
             let failure = streak.record(fails.then(String::new), now);
             assert_eq!(failure.is_some(), gives_up, "{minute}");
@@ -245,18 +232,11 @@ mod tests {
         let mut nodes = vec![
             node("master", done("windlass-master")),
             node("worker", done("theirs")),
-            node(
-                "worker",
-                failed("requeue: prefetching images incomplete after timeout: 2m0s"),
-            ),
+            node("worker", failed("requeue: prefetching images incomplete after timeout: 2m0s")),
             node("apart", done("theirs")),
         ];
-        let slow = PullProgress {
-            nodes: 3,
-            done: 1,
-            failure: None,
-            unfinished: vec!["a".to_owned(); 2],
-        };
+        let slow =
+            PullProgress { nodes: 3, done: 1, failure: None, unfinished: vec!["a".to_owned(); 2] };
         let sets = SETS.map(|(name, _)| name);
         assert_eq!(PullProgress::of(&sets, &[], &nodes), slow);
         // Workers that need no image have no set to wait for.

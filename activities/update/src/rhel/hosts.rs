@@ -177,9 +177,7 @@ impl HostAnswer {
 
     fn offers(&self, target: Minor) -> bool {
         let prefix = format!("{target}.");
-        self.get("offers")
-            .split(',')
-            .any(|it| it.starts_with(&prefix))
+        self.get("offers").split(',').any(|it| it.starts_with(&prefix))
     }
 
     /// What the vendor has a person prepare, which may be done after the hops.
@@ -342,9 +340,7 @@ impl ClusterActivity for FindRhelHost {
             return Err(ActivityError::permanent("unprepared", message));
         }
         if found.state.is_down && !found.state.is_marked {
-            cx.progress(format!(
-                "the host of node {node} answers; its kubelet may follow"
-            ));
+            cx.progress(format!("the host of node {node} answers; its kubelet may follow"));
             cx.sleep(KUBELET_START).await;
         }
         let Some(found) = self.read_if_due(cluster).await? else {
@@ -361,11 +357,7 @@ impl ClusterActivity for FindRhelHost {
         let name = host.get("host").to_owned();
         let boot = Some(host.get("boot").to_owned());
         let boot = boot.filter(|it| !it.is_empty() && !found.state.is_ready);
-        Ok(Some(RhelHost {
-            name,
-            is_down,
-            boot,
-        }))
+        Ok(Some(RhelHost { name, is_down, boot }))
     }
 }
 
@@ -398,10 +390,7 @@ mod tests {
         };
         check(FIT, "[]");
         check("", "calls itself w-1");
-        check(
-            &(FIT.to_owned() + &FIT.replace("h1", "h2")),
-            "h1 and h2 both",
-        );
+        check(&(FIT.to_owned() + &FIT.replace("h1", "h2")), "h1 and h2 both");
         let unreachable =
             "h1 | UNREACHABLE! => {\n  \"changed\": false,\n  \"msg\": \"no route\",\n}";
         check(unreachable, "check these: h1 (no route)");

@@ -118,10 +118,9 @@ impl ClusterActivity for RunPlaybook {
             Ok(self.judge(&end, &missing, &log).map(|it| it.or(remark)))
         };
         // Whatever fails now must not start it again.
-        ended.await.map_err(|error: ActivityError| ActivityError {
-            kind: FailureKind::Unknown,
-            ..error
-        })?
+        ended
+            .await
+            .map_err(|error: ActivityError| ActivityError { kind: FailureKind::Unknown, ..error })?
     }
 
     async fn check_outcome(
@@ -224,9 +223,7 @@ impl RunPlaybook {
                 "metadata": {"resourceVersion": node.metadata.resource_version},
                 "spec": {"unschedulable": true},
             }));
-            cluster
-                .patch::<Node>(None, self.node.as_str(), &patch)
-                .await?;
+            cluster.patch::<Node>(None, self.node.as_str(), &patch).await?;
         }
         Ok(true)
     }

@@ -74,11 +74,7 @@ pub(super) async fn own_architecture(
 
 /// Refuses a release that some nodes could not run. One for all architectures is a risk.
 fn change_of_architecture(own: &str, payload: &Payload) -> Result<Option<Risk>, ActivityError> {
-    let Payload {
-        version,
-        architecture,
-        ..
-    } = payload;
+    let Payload { version, architecture, .. } = payload;
     if architecture.is_empty() || architecture == own {
         return Ok(None);
     } else if architecture == MULTI {
@@ -127,10 +123,7 @@ pub(super) fn offer(
     let mut risks = Vec::from_iter(change_of_architecture(own, payload)?);
     risks.extend((!payload.previous.contains(&from.version)).then(|| risk(NO_PATH, untested)));
     market.offers.push(Offer {
-        release: Release {
-            version: payload.version.clone(),
-            image: image.to_owned(),
-        },
+        release: Release { version: payload.version.clone(), image: image.to_owned() },
         risks,
     });
     Ok(())
@@ -189,10 +182,7 @@ impl ResolvePath {
             let taken = choice.risks.iter().filter(|risk| risk.accepted);
             (path.notes).extend(taken.map(|risk| format!("accepted by name: {risk}")));
             here = choice.release;
-            path.hops.push(Hop {
-                minor: Minor::of(&here.version),
-                release: Some(here.clone()),
-            });
+            path.hops.push(Hop { minor: Minor::of(&here.version), release: Some(here.clone()) });
         }
         path.notes.dedup();
         Ok(path)
@@ -251,11 +241,7 @@ fn refuse_gaps(from: &Release, target: Minor, given: &[&Release]) -> Result<(), 
          --to-image once for each hop",
         from.version,
         needed.join(" and one of "),
-        if given.is_empty() {
-            "none".to_owned()
-        } else {
-            given.join(", ")
-        }
+        if given.is_empty() { "none".to_owned() } else { given.join(", ") }
     );
     Err(ActivityError::permanent("wrong-hops", message))
 }

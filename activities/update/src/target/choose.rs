@@ -30,26 +30,13 @@ pub(super) fn choose(
         Wanted::Newest | Wanted::NewestPatch => newest(from, wanted, market, offers, accepted),
         Wanted::Version(version) => {
             refuse_direction(from, version)?;
-            let Some(offer) = offers
-                .iter()
-                .find(|offer| offer.release.version == *version)
-            else {
-                return Err(not_offered(
-                    from,
-                    &version.to_string(),
-                    Some(version),
-                    market,
-                ));
+            let Some(offer) = offers.iter().find(|offer| offer.release.version == *version) else {
+                return Err(not_offered(from, &version.to_string(), Some(version), market));
             };
             settle(from, offer.clone(), accepted)
         }
         Wanted::Digest(image) => by_digest(from, image, market, &offers, accepted),
-        Wanted::Current => choose(
-            from,
-            &Wanted::Version(from.version.clone()),
-            market,
-            accepted,
-        ),
+        Wanted::Current => choose(from, &Wanted::Version(from.version.clone()), market, accepted),
     }
 }
 
@@ -87,10 +74,7 @@ fn newest(
         update = "patch update";
     }
     let clean = |offer: &Offer| !offer.risks.iter().any(Risk::blocks);
-    let Some(chosen) = offers
-        .iter()
-        .position(clean)
-        .or_else(|| (!offers.is_empty()).then_some(0))
+    let Some(chosen) = offers.iter().position(clean).or_else(|| (!offers.is_empty()).then_some(0))
     else {
         let message = format!(
             "no {update} is offered from {} by {}; wait until there is one, or choose another \
@@ -130,28 +114,13 @@ fn by_digest(
         return Err(already_there(from));
     }
     // A mirror has the same digest under another name; request the image as the user wrote it.
-    if let Some(offer) = offers
-        .iter()
-        .find(|offer| offer.release.digest() == asked.digest())
-    {
+    if let Some(offer) = offers.iter().find(|offer| offer.release.digest() == asked.digest()) {
         refuse_direction(from, &offer.release.version)?;
-        let release = Release {
-            version: offer.release.version.clone(),
-            image: image.to_owned(),
-        };
-        return settle(
-            from,
-            Offer {
-                release,
-                risks: offer.risks.clone(),
-            },
-            accepted,
-        );
+        let release = Release { version: offer.release.version.clone(), image: image.to_owned() };
+        return settle(from, Offer { release, risks: offer.risks.clone() }, accepted);
     }
-    if let Some(known) = market
-        .unreachable
-        .iter()
-        .find(|release| release.digest() == asked.digest())
+    if let Some(known) =
+        market.unreachable.iter().find(|release| release.digest() == asked.digest())
     {
         refuse_direction(from, &known.version)?;
         return Err(not_offered(
@@ -171,11 +140,7 @@ fn by_digest(
          direction when it accepts the image",
         asked.digest()
     );
-    Ok(Choice {
-        release: asked,
-        risks: Vec::new(),
-        notes: vec![note],
-    })
+    Ok(Choice { release: asked, risks: Vec::new(), notes: vec![note] })
 }
 
 /// Rejects unaccepted risks, and notes anything unusual.
@@ -185,10 +150,8 @@ fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, A
     let open: Vec<&Risk> = risks.iter().filter(|risk| risk.blocks()).collect();
     if !open.is_empty() {
         let lines: Vec<String> = open.iter().map(ToString::to_string).collect();
-        let flags: Vec<String> = open
-            .iter()
-            .map(|risk| format!("--accept-risk {}", risk.name))
-            .collect();
+        let flags: Vec<String> =
+            open.iter().map(|risk| format!("--accept-risk {}", risk.name)).collect();
         let message = format!(
             "{} has risks that were not accepted:\n{}\nchoose another release, or accept them by \
              name: {}",
@@ -202,19 +165,13 @@ fn settle(from: &Release, offer: Offer, accepted: &[String]) -> Result<Choice, A
     let here = Minor::of(&from.version);
     let there = Minor::of(&release.version);
     if here != there {
-        notes.push(format!(
-            "this is a minor update, {here} to {there}: it can't be rolled back"
-        ));
+        notes.push(format!("this is a minor update, {here} to {there}: it can't be rolled back"));
     }
     let overruled = risks
         .iter()
         .filter(|risk| risk.accepted && risk.state != windlass_cluster::views::Status::True);
     notes.extend(overruled.map(|risk| format!("accepted by name: {risk}")));
-    Ok(Choice {
-        release,
-        risks,
-        notes,
-    })
+    Ok(Choice { release, risks, notes })
 }
 
 fn refuse_direction(from: &Release, to: &Version) -> Result<(), ActivityError> {
@@ -245,10 +202,7 @@ fn refuse_direction(from: &Release, to: &Version) -> Result<(), ActivityError> {
 fn already_there(from: &Release) -> ActivityError {
     ActivityError::permanent(
         "already-there",
-        format!(
-            "the cluster is already at {}; there is nothing to do",
-            from.title()
-        ),
+        format!("the cluster is already at {}; there is nothing to do", from.title()),
     )
 }
 
@@ -270,15 +224,9 @@ fn not_offered(
         return no_list(market);
     }
     let close = close_ones(market, version);
-    let known = market
-        .unreachable
-        .iter()
-        .any(|release| Some(&release.version) == version);
-    let known = if known {
-        "; it is in the channel, but there is no update path to it"
-    } else {
-        ""
-    };
+    let known = market.unreachable.iter().any(|release| Some(&release.version) == version);
+    let known =
+        if known { "; it is in the channel, but there is no update path to it" } else { "" };
     let advice = if market.offers.is_empty() {
         "wait until it is, or choose another channel with --channel"
     } else {
@@ -297,18 +245,12 @@ fn close_ones(market: &AvailableUpdates, version: Option<&Version>) -> String {
     let distance = |offer: &&Offer| {
         version.map_or((0, 0), |wanted| {
             let near = &offer.release.version;
-            (
-                Minor::of(near).distance(Minor::of(wanted)),
-                near.patch.abs_diff(wanted.patch),
-            )
+            (Minor::of(near).distance(Minor::of(wanted)), near.patch.abs_diff(wanted.patch))
         })
     };
     let mut offers: Vec<&Offer> = market.offers.iter().collect();
     offers.sort_by_key(distance);
-    let named: Vec<String> = offers
-        .iter()
-        .map(|offer| offer.release.version.to_string())
-        .collect();
+    let named: Vec<String> = offers.iter().map(|offer| offer.release.version.to_string()).collect();
     if named.is_empty() {
         return "none".to_owned();
     }
@@ -344,10 +286,7 @@ pub(super) fn check_pullspec(image: &str) -> Result<(), String> {
         .filter(|(repository, _)| !repository.is_empty())
         .map(|(_, digest)| digest);
     if digest.is_some_and(|digest| {
-        digest.len() == 64
-            && digest
-                .bytes()
-                .all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+        digest.len() == 64 && digest.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
     }) {
         return Ok(());
     }

@@ -35,10 +35,7 @@ impl ClusterActivity for CheckDisconnected {
     type Output = Disconnected;
 
     fn summary(&self) -> String {
-        format!(
-            "check the signature and the mirrors of {}",
-            self.release.title()
-        )
+        format!("check the signature and the mirrors of {}", self.release.title())
     }
 
     fn permissions() -> Vec<Permission> {

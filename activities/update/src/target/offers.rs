@@ -54,29 +54,14 @@ pub(super) async fn read(
     }
     let Some(channel) = channel else {
         let why = "the cluster has no channel set";
-        return Ok(unread(
-            why,
-            format!("{why}; set one with `oc adm upgrade channel`"),
-        ));
+        return Ok(unread(why, format!("{why}; set one with `oc adm upgrade channel`")));
     };
     let nodes: Vec<Node> = cluster.list(&Query::default()).await?;
-    let query = GraphQuery {
-        channel,
-        architecture: architecture(version, &nodes),
-        from,
-    };
-    Ok(
-        match service::fetch(
-            cluster,
-            upstream.or(version.spec.upstream.as_deref()),
-            &query,
-        )
-        .await
-        {
-            Ok((graph, source)) => of_graph(&graph, version, from, source),
-            Err(why) => unread(&why, list_unread(version, channel, &why)),
-        },
-    )
+    let query = GraphQuery { channel, architecture: architecture(version, &nodes), from };
+    Ok(match service::fetch(cluster, upstream.or(version.spec.upstream.as_deref()), &query).await {
+        Ok((graph, source)) => of_graph(&graph, version, from, source),
+        Err(why) => unread(&why, list_unread(version, channel, &why)),
+    })
 }
 
 fn unread(why: &str, refusal: String) -> AvailableUpdates {
@@ -91,35 +76,20 @@ fn unread(why: &str, refusal: String) -> AvailableUpdates {
 /// The cluster's own offers, with its evaluation of each risk.
 pub(super) fn of_cluster(version: &ClusterVersion) -> Vec<Offer> {
     let plain = version.plain_updates().map(|release| (release, Vec::new()));
-    let conditional = version
-        .status
-        .conditional_updates
-        .iter()
-        .map(|update| (&update.release, judged(update)));
+    let conditional =
+        version.status.conditional_updates.iter().map(|update| (&update.release, judged(update)));
     plain
         .chain(conditional)
-        .filter_map(|(release, risks)| {
-            Some(Offer {
-                release: parsed(release)?,
-                risks,
-            })
-        })
+        .filter_map(|(release, risks)| Some(Offer { release: parsed(release)?, risks }))
         .collect()
 }
 
 fn parsed(release: &PublishedRelease) -> Option<Release> {
-    Some(Release {
-        version: release.version.parse().ok()?,
-        image: release.image.clone(),
-    })
+    Some(Release { version: release.version.parse().ok()?, image: release.image.clone() })
 }
 
 fn judged(update: &ConditionalUpdate) -> Vec<Risk> {
-    update
-        .risks
-        .iter()
-        .map(|risk| as_risk(risk, update.recommended_despite(risk)))
-        .collect()
+    update.risks.iter().map(|risk| as_risk(risk, update.recommended_despite(risk))).collect()
 }
 
 fn as_risk(risk: &ConditionalRisk, state: Status) -> Risk {
@@ -146,46 +116,23 @@ pub(super) fn of_graph(
             .iter()
             .find(|update| update.release.image == release.image);
         let known = known.and_then(|update| {
-            update
-                .risks
-                .iter()
-                .find(|other| other.name == risk.name)
-                .map(|other| (update, other))
+            update.risks.iter().find(|other| other.name == risk.name).map(|other| (update, other))
         });
-        known.map_or(Status::Unknown, |(update, other)| {
-            update.recommended_despite(other)
-        })
+        known.map_or(Status::Unknown, |(update, other)| update.recommended_despite(other))
     };
-    let offers = graph
-        .successors(&from.version)
-        .into_iter()
-        .map(|successor| {
-            let risks = successor
-                .risks
-                .iter()
-                .map(|risk| as_risk(risk, judged(&successor.release, risk)))
-                .collect();
-            Offer {
-                release: successor.release,
-                risks,
-            }
-        });
-    let offers: Vec<Offer> = offers.collect();
-    let reached = |release: &Release| {
-        offers
+    let offers = graph.successors(&from.version).into_iter().map(|successor| {
+        let risks = successor
+            .risks
             .iter()
-            .any(|offer| offer.release.image == release.image)
-    };
-    let unreachable = graph
-        .releases()
-        .filter(|release| !reached(release))
-        .collect();
-    AvailableUpdates {
-        offers,
-        source,
-        unreachable,
-        ..AvailableUpdates::default()
-    }
+            .map(|risk| as_risk(risk, judged(&successor.release, risk)))
+            .collect();
+        Offer { release: successor.release, risks }
+    });
+    let offers: Vec<Offer> = offers.collect();
+    let reached =
+        |release: &Release| offers.iter().any(|offer| offer.release.image == release.image);
+    let unreachable = graph.releases().filter(|release| !reached(release)).collect();
+    AvailableUpdates { offers, source, unreachable, ..AvailableUpdates::default() }
 }
 
 #[cfg(test)]
@@ -197,10 +144,8 @@ mod tests {
     use super::*;
 
     fn conditional(target: &str, status: Status, applies: Option<Status>) -> ConditionalUpdate {
-        let conditions = applies
-            .map(|applies| condition("Applies", applies, ""))
-            .into_iter()
-            .collect();
+        let conditions =
+            applies.map(|applies| condition("Applies", applies, "")).into_iter().collect();
         let risk = ConditionalRisk {
             name: "SlowBoot".to_owned(),
             message: "slow".to_owned(),
@@ -208,11 +153,7 @@ mod tests {
             ..Default::default()
         };
         let conditions = vec![condition("Recommended", status, "")];
-        ConditionalUpdate {
-            release: offer(target, &[]),
-            risks: vec![risk],
-            conditions,
-        }
+        ConditionalUpdate { release: offer(target, &[]), risks: vec![risk], conditions }
     }
 
     #[test]
@@ -225,13 +166,7 @@ mod tests {
                     vec![conditional("4.17.9", recommended, applies)];
             });
             let offers = of_cluster(snapshot.version().unwrap());
-            assert_eq!(
-                offers[0],
-                Offer {
-                    release: release("4.17.8"),
-                    risks: Vec::new()
-                }
-            );
+            assert_eq!(offers[0], Offer { release: release("4.17.8"), risks: Vec::new() });
             assert_eq!(
                 (&offers[1].release, offers[1].risks[0].state),
                 (&release("4.17.9"), expect)
@@ -256,10 +191,8 @@ mod tests {
         });
         let version = snapshot.version().unwrap();
         let offers = of_cluster(version);
-        let shown: Vec<(String, usize)> = offers
-            .iter()
-            .map(|offer| (offer.release.title(), offer.risks.len()))
-            .collect();
+        let shown: Vec<(String, usize)> =
+            offers.iter().map(|offer| (offer.release.title(), offer.risks.len())).collect();
         assert_eq!(shown, [("4.17.8".to_owned(), 0), ("4.17.9".to_owned(), 1)]);
         assert_eq!(version.recommended().count(), 2);
     }
@@ -276,48 +209,22 @@ mod tests {
                 edit(version);
             });
             let channel = Channel::from(channel);
-            assert_eq!(
-                follows(snapshot.version().unwrap(), Some(&channel), upstream),
-                expect
-            );
+            assert_eq!(follows(snapshot.version().unwrap(), Some(&channel), upstream), expect);
         };
         check(&|_| {}, "stable-4.16", None, true);
         check(&|_| {}, "eus-4.18", None, false);
-        check(
-            &|_| {},
-            "stable-4.16",
-            Some("https://osus.example.com/graph"),
-            false,
-        );
+        check(&|_| {}, "stable-4.16", Some("https://osus.example.com/graph"), false);
         let own = |version: &mut ClusterVersion| {
             version.spec.upstream = Some("https://osus.example.com/graph".to_owned());
         };
-        check(
-            &own,
-            "stable-4.16",
-            Some("https://osus.example.com/graph"),
-            true,
-        );
-        check(
-            &|version| version.status.available_updates = None,
-            "stable-4.16",
-            None,
-            true,
-        );
+        check(&own, "stable-4.16", Some("https://osus.example.com/graph"), true);
+        check(&|version| version.status.available_updates = None, "stable-4.16", None, true);
         let unretrieved = |version: &mut ClusterVersion| {
             version.status.available_updates = None;
-            version
-                .status
-                .conditions
-                .retain(|condition| condition.kind != "RetrievedUpdates");
+            version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
         };
         check(&unretrieved, "stable-4.16", None, false);
-        check(
-            &|version| version.metadata.generation = Some(99),
-            "stable-4.16",
-            None,
-            true,
-        );
+        check(&|version| version.metadata.generation = Some(99), "stable-4.16", None, true);
         let previous = vec![windlass_common::testing::offer("4.16.30", &["fast-4.16"])];
         check(
             &|version| version.status.available_updates = Some(previous.clone()),
@@ -326,14 +233,8 @@ mod tests {
             false,
         );
         let failed = |version: &mut ClusterVersion| {
-            version
-                .status
-                .conditions
-                .retain(|condition| condition.kind != "RetrievedUpdates");
-            version
-                .status
-                .conditions
-                .push(condition("RetrievedUpdates", Status::False, ""));
+            version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
+            version.status.conditions.push(condition("RetrievedUpdates", Status::False, ""));
         };
         check(&failed, "stable-4.16", None, false);
     }
@@ -358,22 +259,12 @@ mod tests {
             version(&mut snapshot, |version| {
                 version.status.conditional_updates = known;
             });
-            let market = of_graph(
-                &graph,
-                snapshot.version().unwrap(),
-                &release("4.16.20"),
-                "g".to_owned(),
-            );
-            assert_eq!(
-                (market.offers.len(), market.offers[0].risks[0].state),
-                (1, expect)
-            );
+            let market =
+                of_graph(&graph, snapshot.version().unwrap(), &release("4.16.20"), "g".to_owned());
+            assert_eq!((market.offers.len(), market.offers[0].risks[0].state), (1, expect));
             assert!(market.unreachable.contains(&release("4.18.1")));
         };
         check(Vec::new(), Status::Unknown);
-        check(
-            vec![conditional("4.17.9", Status::True, None)],
-            Status::True,
-        );
+        check(vec![conditional("4.17.9", Status::True, None)], Status::True);
     }
 }

@@ -160,11 +160,7 @@ impl fmt::Display for Risk {
             Status::Unknown => "could not be evaluated",
         };
         write!(f, "{} ({state}): {}", self.name, self.message.trim())?;
-        if self.url.is_empty() {
-            Ok(())
-        } else {
-            write!(f, " {}", self.url)
-        }
+        if self.url.is_empty() { Ok(()) } else { write!(f, " {}", self.url) }
     }
 }
 
@@ -185,11 +181,7 @@ impl ClusterActivity for ResolveTarget {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            READ_GRAPH,
-            &[LIST_POOLS, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS],
-        ]
-        .concat()
+        [READ_GRAPH, &[LIST_POOLS, LIST_HEALTH_CHECKS, LIST_OS_CONFIGS]].concat()
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpdateTarget, ActivityError> {
@@ -203,9 +195,8 @@ impl ClusterActivity for ResolveTarget {
                 ..only_pools(from)
             });
         }
-        let own = Some(version.spec.channel.as_str())
-            .filter(|name| !name.is_empty())
-            .map(Channel::from);
+        let own =
+            Some(version.spec.channel.as_str()).filter(|name| !name.is_empty()).map(Channel::from);
         let channel = self.channel.clone().or(own);
         if let Some(channel) = &channel {
             refuse_unoffered(&version, channel)?;
@@ -230,9 +221,7 @@ impl ClusterActivity for ResolveTarget {
             }
             choice => choice.map_err(|refusal| explain_refusal(refusal, &version))?,
         };
-        choice
-            .notes
-            .extend(note.into_iter().chain(under_way(&version)));
+        choice.notes.extend(note.into_iter().chain(under_way(&version)));
         Ok(UpdateTarget {
             from,
             release: choice.release,
@@ -369,10 +358,9 @@ mod tests {
 
     #[test]
     fn an_update_under_way_is_named_instead_of_the_missing_offer() {
-        for (state, expect) in [
-            ("Partial", "an update to 4.16.25 is in progress"),
-            ("Completed", "none"),
-        ] {
+        for (state, expect) in
+            [("Partial", "an update to 4.16.25 is in progress"), ("Completed", "none")]
+        {
             let entry = serde_json::json!({"version": "4.16.25", "image": "r", "state": state});
             let version = serde_json::json!({"status": {"history": [entry]}});
             let refusal = ActivityError::permanent("not-offered", "none");
@@ -412,10 +400,7 @@ mod tests {
             "quay.example.com/r:4.17.9",
             Err("\"quay.example.com/r:4.17.9\" is not an image with a digest; write REPOSITORY@"),
         );
-        check(
-            "r@sha256:abc",
-            Err("\"r@sha256:abc\" is not an image with a digest"),
-        );
+        check("r@sha256:abc", Err("\"r@sha256:abc\" is not an image with a digest"));
         check(&format!("@sha256:{digest}"), Err("\"@sha256:a1"));
     }
 
@@ -426,13 +411,7 @@ mod tests {
             assert_eq!(serde_json::from_str::<Wanted>(expect).unwrap(), wanted);
         };
         check(Wanted::Newest, "\"newest\"");
-        check(
-            Wanted::Version("4.17.9".parse().unwrap()),
-            "{\"version\":\"4.17.9\"}",
-        );
-        check(
-            Wanted::Digest("r@sha256:aa".to_owned()),
-            "{\"digest\":\"r@sha256:aa\"}",
-        );
+        check(Wanted::Version("4.17.9".parse().unwrap()), "{\"version\":\"4.17.9\"}");
+        check(Wanted::Digest("r@sha256:aa".to_owned()), "{\"digest\":\"r@sha256:aa\"}");
     }
 }

@@ -39,10 +39,7 @@ impl ClusterActivity for CheckRisks {
     }
 
     fn assumed(&self) -> Option<RisksChecked> {
-        Some(RisksChecked {
-            risks: Vec::new(),
-            evidence: ASSUMED.to_owned(),
-        })
+        Some(RisksChecked { risks: Vec::new(), evidence: ASSUMED.to_owned() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -57,19 +54,12 @@ impl ClusterActivity for CheckRisks {
 impl CheckRisks {
     pub(crate) fn judge(&self, version: &ClusterVersion) -> Result<RisksChecked, ActivityError> {
         let title = self.release.title();
-        let seen = |evidence: String| {
-            Ok(RisksChecked {
-                risks: Vec::new(),
-                evidence,
-            })
-        };
+        let seen = |evidence: String| Ok(RisksChecked { risks: Vec::new(), evidence });
         if version.status.desired.image == self.release.image {
             return seen(format!("the cluster is already updating to {title}"));
         }
         if !self.release.is_named() {
-            return seen(format!(
-                "{title} is not in any list of updates: its risks are unknown"
-            ));
+            return seen(format!("{title} is not in any list of updates: its risks are unknown"));
         }
         if !version.has_retrieved_updates() || version.update_of_other_channel().is_some() {
             let why = version
@@ -80,9 +70,8 @@ impl CheckRisks {
             return Err(ActivityError::transient("updates-unknown", message));
         }
         let offers = of_cluster(version);
-        let Some(offer) = offers
-            .into_iter()
-            .find(|offer| offer.release.digest() == self.release.digest())
+        let Some(offer) =
+            offers.into_iter().find(|offer| offer.release.digest() == self.release.digest())
         else {
             let message = format!(
                 "{title} is no longer offered from {} in channel {}: the edge was withdrawn since \
@@ -91,16 +80,10 @@ impl CheckRisks {
             );
             return Err(ActivityError::permanent("edge-withdrawn", message));
         };
-        let accepted = |risk: Risk| Risk {
-            accepted: self.accepted.contains(&risk.name),
-            ..risk
-        };
+        let accepted = |risk: Risk| Risk { accepted: self.accepted.contains(&risk.name), ..risk };
         let risks: Vec<Risk> = offer.risks.into_iter().map(accepted).collect();
-        let open: Vec<String> = risks
-            .iter()
-            .filter(|risk| risk.blocks())
-            .map(ToString::to_string)
-            .collect();
+        let open: Vec<String> =
+            risks.iter().filter(|risk| risk.blocks()).map(ToString::to_string).collect();
         if !open.is_empty() {
             let message = format!(
                 "{title} has a risk that was not accepted: {}; accept it by name in a new plan",
@@ -135,16 +118,10 @@ mod tests {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| edit(version));
         let accepted = accepted.iter().map(|&name| name.to_owned()).collect();
-        let activity = CheckRisks {
-            release: release("4.17.9"),
-            accepted,
-        };
+        let activity = CheckRisks { release: release("4.17.9"), accepted };
         let outcome = activity.judge(snapshot.version().unwrap());
         let shown = outcome.as_ref().map(|checked| checked.evidence.as_str());
-        assert_eq!(
-            shown.map_err(|error| (error.code.as_str(), error.message.as_str())),
-            expect
-        );
+        assert_eq!(shown.map_err(|error| (error.code.as_str(), error.message.as_str())), expect);
     }
 
     #[test]
@@ -211,30 +188,20 @@ mod tests {
         ));
         check(
             &|version| {
-                version
-                    .status
-                    .conditions
-                    .retain(|condition| condition.kind != "RetrievedUpdates");
+                version.status.conditions.retain(|condition| condition.kind != "RetrievedUpdates");
             },
             &[],
             unknown,
         );
         let started =
             |version: &mut ClusterVersion| version.status.desired.image = release("4.17.9").image;
-        check(
-            &started,
-            &[],
-            Ok("the cluster is already updating to 4.17.9"),
-        );
+        check(&started, &[], Ok("the cluster is already updating to 4.17.9"));
     }
 
     #[test]
     fn image_without_a_version_skips_the_risk_check() {
         let snapshot = healthy();
-        let check = CheckRisks {
-            release: Release::unnamed("r@sha256:aa"),
-            accepted: Vec::new(),
-        };
+        let check = CheckRisks { release: Release::unnamed("r@sha256:aa"), accepted: Vec::new() };
         assert!(
             check
                 .judge(snapshot.version().unwrap())

@@ -48,10 +48,7 @@ impl ClusterActivity for SetUpstream {
     }
 
     fn assumed(&self) -> Option<UpstreamSet> {
-        Some(UpstreamSet {
-            url: self.url.clone(),
-            before: self.seen.clone(),
-        })
+        Some(UpstreamSet { url: self.url.clone(), before: self.seen.clone() })
     }
 
     fn permissions() -> Vec<Permission> {
@@ -61,14 +58,9 @@ impl ClusterActivity for SetUpstream {
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<UpstreamSet, ActivityError> {
         let version: ClusterVersion = cx.world().must_get(None, "version").await?;
         if let Some(patch) = self.change(&version)? {
-            cx.world()
-                .patch::<ClusterVersion>(None, "version", &Patch::Merge(patch))
-                .await?;
+            cx.world().patch::<ClusterVersion>(None, "version", &Patch::Merge(patch)).await?;
         }
-        Ok(UpstreamSet {
-            url: self.url,
-            before: self.seen,
-        })
+        Ok(UpstreamSet { url: self.url, before: self.seen })
     }
 }
 
@@ -78,11 +70,7 @@ impl SetUpstream {
         if let Some(url) = &self.url {
             check_address(url)?;
         }
-        let now = version
-            .spec
-            .upstream
-            .as_deref()
-            .filter(|url| !url.is_empty());
+        let now = version.spec.upstream.as_deref().filter(|url| !url.is_empty());
         if now == self.url.as_deref() {
             return Ok(None);
         }
@@ -96,9 +84,7 @@ impl SetUpstream {
             return Err(ActivityError::permanent("upstream-changed", message));
         }
         let metadata = json!({"resourceVersion": version.meta_version()});
-        Ok(Some(
-            json!({"metadata": metadata, "spec": {"upstream": self.url}}),
-        ))
+        Ok(Some(json!({"metadata": metadata, "spec": {"upstream": self.url}})))
     }
 }
 
@@ -113,10 +99,7 @@ fn shown(url: Option<&str>) -> &str {
 /// Describes the problem and the expected form.
 pub fn check_address(url: &str) -> Result<(), ActivityError> {
     let refuse = |why: &str| {
-        Err(ActivityError::permanent(
-            "bad-upstream",
-            format!("the update server's address {why}"),
-        ))
+        Err(ActivityError::permanent("bad-upstream", format!("the update server's address {why}")))
     };
     let Ok(parsed) = url.parse::<http::Uri>() else {
         return refuse("is not valid; write it as https://HOST/PATH");
@@ -147,20 +130,14 @@ mod tests {
             version(&mut snapshot, |version| {
                 version.spec.upstream = now.map(str::to_owned);
             });
-            let set = SetUpstream {
-                url: url.map(str::to_owned),
-                seen: seen.map(str::to_owned),
-            };
+            let set = SetUpstream { url: url.map(str::to_owned), seen: seen.map(str::to_owned) };
             assert_eq!(
-                set.change(snapshot.version().unwrap())
-                    .map_err(|error| error.message),
+                set.change(snapshot.version().unwrap()).map_err(|error| error.message),
                 expect.map_err(str::to_owned)
             );
         };
         let patch = |url: Option<&str>| {
-            Ok(Some(
-                json!({"metadata": {"resourceVersion": "700"}, "spec": {"upstream": url}}),
-            ))
+            Ok(Some(json!({"metadata": {"resourceVersion": "700"}, "spec": {"upstream": url}})))
         };
         check(None, Some(ours), None, patch(Some(ours)));
         check(Some(""), Some(ours), None, patch(Some(ours)));
@@ -169,12 +146,7 @@ mod tests {
         check(None, None, Some(ours), Ok(None));
         let other = "someone else changed the update server: spec.upstream was the vendor's own \
              service, now it is https://other.example.com/; find out who, then plan again";
-        check(
-            Some("https://other.example.com/"),
-            Some(ours),
-            None,
-            Err(other),
-        );
+        check(Some("https://other.example.com/"), Some(ours), None, Err(other));
         check(
             None,
             Some("https://me:secret@osus.example.com/"),

@@ -106,10 +106,7 @@ fn unfinished_update(cluster: &ClusterVersion) -> Option<Reason> {
         return None;
     }
     let last = cluster.completed().map_or("none", |it| it.version.as_str());
-    let what = format!(
-        "to {} never completed; last complete release: {last}",
-        previous.version
-    );
+    let what = format!("to {} never completed; last complete release: {last}", previous.version);
     Some(Reason::waiting("the previous update", what).graded(Concern::Odd))
 }
 
@@ -138,9 +135,7 @@ fn not_upgradeable(cluster: &ClusterVersion) -> Option<Reason> {
 fn ailing_operators(snapshot: &Snapshot) -> Vec<Reason> {
     let operators = snapshot.release_operators();
     let troubles = operators.flat_map(|operator| operator_troubles(operator, snapshot.now));
-    troubles
-        .filter(|it| it.concern != Concern::Waiting)
-        .collect()
+    troubles.filter(|it| it.concern != Concern::Waiting).collect()
 }
 
 fn subject(pool: &MachineConfigPool) -> String {

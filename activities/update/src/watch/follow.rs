@@ -52,10 +52,7 @@ impl ClusterActivity for FindUpdate {
     }
 
     async fn run(self, cx: ActivityContext<Cluster>) -> Result<Sighting, ActivityError> {
-        let options = WaitOptions {
-            outage_budget: minutes(1),
-            ..WaitOptions::default()
-        };
+        let options = WaitOptions { outage_budget: minutes(1), ..WaitOptions::default() };
         let seen = wait_for(&cx, options, |_| met()).await?.snapshot;
         let version = version_in(&seen)?;
         let skipped = SkippedPools::read(cx.world(), &seen, version).await?;
@@ -103,10 +100,7 @@ impl ClusterActivity for FollowUpdate {
 
     fn limits(&self) -> ActivityOptions {
         ActivityOptions {
-            retry: RetryPolicy {
-                attempts: u32::MAX,
-                ..WAIT_RETRIES
-            },
+            retry: RetryPolicy { attempts: u32::MAX, ..WAIT_RETRIES },
             ..windlass_common::card::slow(STAGE_LIMIT)
         }
     }
@@ -144,10 +138,7 @@ impl FollowUpdate {
         let has_begun = !matches!(self.last.stage, Stage::Idle { .. });
         let every = minutes(if is_moving { 2 } else { 10 });
         // While nothing is being updated, a node that leaves or reboots holds nothing up.
-        let options = WaitOptions {
-            alone: !is_moving,
-            ..WaitOptions::default()
-        };
+        let options = WaitOptions { alone: !is_moving, ..WaitOptions::default() };
         let waiting = wait_for(cx, options, |snapshot| self.judge(cx, snapshot, reporter));
         let seen = tokio::select! {
             outcome = waiting => outcome?.snapshot,
@@ -171,24 +162,13 @@ impl FollowUpdate {
             return Verdict::not_yet(Reason::waiting("the cluster", "shows no ClusterVersion"));
         };
         let skipped = &self.last.skipped;
-        reporter.set(
-            |it| &mut it.overview,
-            Overview::of(snapshot, cluster, skipped),
-        );
-        let stage = Stage::of(
-            snapshot,
-            cluster,
-            self.last.still_settled_at(cluster),
-            skipped,
-        );
+        reporter.set(|it| &mut it.overview, Overview::of(snapshot, cluster, skipped));
+        let stage = Stage::of(snapshot, cluster, self.last.still_settled_at(cluster), skipped);
         let mut reasons = reasons(snapshot, cluster, &stage, skipped);
         if let Some(observer) = Observer::current() {
             let now = snapshot.now;
             let (gap, saved) = observer.with_memory(|sight: &mut Sight| {
-                (
-                    sight.look(cx, cluster, self.last.at, now),
-                    sight.save(cx, now),
-                )
+                (sight.look(cx, cluster, self.last.at, now), sight.save(cx, now))
             });
             if let Some(gap) = gap {
                 observer.record(Gap::KIND, &gap);
@@ -222,10 +202,7 @@ fn record_warnings(observer: &Observer, warnings: &[Warning]) {
 }
 
 fn blindness(error: &ActivityError) -> Reason {
-    let what = format!(
-        "{} this watch, which keeps trying: {error}",
-        Symptom::NoAnswer
-    );
+    let what = format!("{} this watch, which keeps trying: {error}", Symptom::NoAnswer);
     let reason = Reason::waiting(API_SERVER, what).graded(Concern::Broken);
     if error.code != "forbidden" {
         return reason;
@@ -234,9 +211,7 @@ fn blindness(error: &ActivityError) -> Reason {
 }
 
 fn met() -> Verdict {
-    Verdict::Met {
-        evidence: String::new(),
-    }
+    Verdict::Met { evidence: String::new() }
 }
 
 fn version_in(snapshot: &Snapshot) -> Result<&ClusterVersion, ActivityError> {

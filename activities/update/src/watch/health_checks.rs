@@ -28,9 +28,8 @@ impl ActiveChecks {
         };
         observer.with_memory(|known: &mut Self| match read {
             Ok(checks) => {
-                let active = checks
-                    .iter()
-                    .filter(|it| can_be_paused(it) && it.annotation(PAUSED).is_none());
+                let active =
+                    checks.iter().filter(|it| can_be_paused(it) && it.annotation(PAUSED).is_none());
                 known.names = active.map(|it| it.name().to_owned()).collect();
                 known.error = None;
             }

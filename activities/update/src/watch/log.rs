@@ -100,9 +100,7 @@ impl WatchLog {
     }
 
     pub fn apply(&mut self, record: &Record) {
-        if let Event::ActivityScheduled {
-            activity, input, ..
-        } = &record.event
+        if let Event::ActivityScheduled { activity, input, .. } = &record.event
             && activity == FollowUpdate::NAME.as_str()
             && let Ok(step) = input.to::<FollowUpdate>()
         {

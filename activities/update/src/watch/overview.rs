@@ -47,9 +47,7 @@ impl Overview {
         let mut overview = Self {
             hop: HopState::of(&cluster.status.history),
             usual_hop_seconds: estimate::usual_hop_seconds(&cluster.status.history),
-            pools: pools
-                .map(|pool| PoolOverview::of(snapshot, pool, skipped))
-                .collect(),
+            pools: pools.map(|pool| PoolOverview::of(snapshot, pool, skipped)).collect(),
             ..Self::default()
         };
         // In a move to the multi-architecture image, every operator has the version from the start.

@@ -38,12 +38,7 @@ pub(super) enum PolicyState {
 
 impl PolicyState {
     pub(super) fn permission() -> Permission {
-        on(
-            "get",
-            "admissionregistration.k8s.io",
-            "validatingadmissionpolicies",
-        )
-        .named(TICKETS)
+        on("get", "admissionregistration.k8s.io", "validatingadmissionpolicies").named(TICKETS)
     }
 
     pub(super) async fn read(cluster: &Cluster) {
@@ -65,10 +60,7 @@ impl PolicyState {
             // An idle cluster is not asked.
             let is_any_open = {
                 let snapshot = snapshots.borrow();
-                snapshot
-                    .pools
-                    .values()
-                    .any(|it| it.holds("Updating").is_some())
+                snapshot.pools.values().any(|it| it.holds("Updating").is_some())
             };
             if is_any_open {
                 Self::read(cx.world()).await;
@@ -83,10 +75,7 @@ impl PolicyState {
             Self::Absent => return None,
             Self::Unread => {
                 let has_waited = snapshot.now.since(opened) >= LONGER_THAN_A_ROUND;
-                (
-                    has_waited && pool.annotation(HELD).is_some(),
-                    "probably holds",
-                )
+                (has_waited && pool.annotation(HELD).is_some(), "probably holds")
             }
             Self::InForce { grants, at } => {
                 let has_ticket = grants.tickets.iter().any(|(config, until)| {

@@ -41,23 +41,18 @@ pub(super) struct WatchReporter {
 
 impl WatchReporter {
     pub(super) fn new(cx: ActivityContext<Cluster>) -> Self {
-        Self {
-            cx,
-            latest: Arc::default(),
-        }
+        Self { cx, latest: Arc::default() }
     }
 
     /// The context for the wait.
     pub(super) fn context(&self) -> ActivityContext<Cluster> {
         let Self { cx, latest } = self.clone();
-        self.cx
-            .clone()
-            .with_details(Arc::new(move |text: String, details: Json| {
-                let mut latest = latest.lock().unwrap_or_else(PoisonError::into_inner);
-                latest.0.clone_from(&text);
-                latest.1.report = details.to().unwrap_or_default();
-                cx.progress_with(text, &latest.1);
-            }))
+        self.cx.clone().with_details(Arc::new(move |text: String, details: Json| {
+            let mut latest = latest.lock().unwrap_or_else(PoisonError::into_inner);
+            latest.0.clone_from(&text);
+            latest.1.report = details.to().unwrap_or_default();
+            cx.progress_with(text, &latest.1);
+        }))
     }
 
     pub(super) fn set<T: PartialEq>(&self, part: fn(&mut WatchReport) -> &mut T, value: T) {

@@ -60,17 +60,11 @@ impl Sight {
     }
 
     pub(super) fn save(&mut self, cx: &ActivityContext<Cluster>, now: Timestamp) -> io::Result<()> {
-        if self
-            .saved_at
-            .is_some_and(|at| now.since(at) < SAVE_INTERVAL)
-        {
+        if self.saved_at.is_some_and(|at| now.since(at) < SAVE_INTERVAL) {
             return Ok(());
         }
         let files = cx.world().files().map_err(io::Error::other)?;
-        DirBuilder::new()
-            .recursive(true)
-            .mode(0o700)
-            .create(files)?;
+        DirBuilder::new().recursive(true).mode(0o700).create(files)?;
         // One write of a fixed length over the old one, so that a kill leaves no empty file.
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(false).mode(0o600);

@@ -39,11 +39,6 @@ impl SkippedPools {
         let name = pool.name();
         let remedy = format!("correct the cause; unless pool {name} is paused, it then reboots");
         let reason = Reason::waiting(UPDATE, format!("leaves nodes out: {why}"));
-        Some(
-            reason
-                .look(LOG.to_owned())
-                .remedy(remedy)
-                .graded(Concern::Broken),
-        )
+        Some(reason.look(LOG.to_owned()).remedy(remedy).graded(Concern::Broken))
     }
 }

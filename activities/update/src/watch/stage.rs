@@ -69,9 +69,7 @@ impl Stage {
         skipped: &SkippedPools,
     ) -> Self {
         if let Some(release) = release_under_way(cluster) {
-            return Self::ControlPlane {
-                version: release.title(),
-            };
+            return Self::ControlPlane { version: release.title() };
         }
         let version = cluster.status.desired.version.clone();
         if settled_at == Some(version.as_str()) {
@@ -87,16 +85,10 @@ impl Stage {
             }
         }
         match goal_beyond(snapshot, cluster, &version) {
-            _ if !rolling.is_empty() => Self::Pools {
-                version,
-                pools: rolling,
-            },
+            _ if !rolling.is_empty() => Self::Pools { version, pools: rolling },
             Some(goal) => Self::BetweenHops { version, goal },
             None if paused.is_empty() => Self::Complete { version },
-            None => Self::Paused {
-                version,
-                pools: paused,
-            },
+            None => Self::Paused { version, pools: paused },
         }
     }
 }
@@ -213,10 +205,7 @@ pub(super) fn release_under_way(cluster: &ClusterVersion) -> Option<Release> {
 
 fn release(version: &str, image: &str) -> Release {
     match version.parse() {
-        Ok(version) => Release {
-            version,
-            image: image.to_owned(),
-        },
+        Ok(version) => Release { version, image: image.to_owned() },
         Err(_) => Release::unnamed(image),
     }
 }
@@ -320,7 +309,5 @@ fn lacks_release(
         return false;
     };
     let kubelet = &master.status.node_info.kubelet_version;
-    snapshot
-        .nodes_of(pool)
-        .any(|node| node.status.node_info.kubelet_version != *kubelet)
+    snapshot.nodes_of(pool).any(|node| node.status.node_info.kubelet_version != *kubelet)
 }

@@ -34,32 +34,21 @@ fn requested(channel: &str, release: &str) -> Snapshot {
     let mut snapshot = healthy();
     version(&mut snapshot, |it| {
         it.spec.channel = channel.to_owned();
-        it.spec.desired_update = Some(DesiredUpdate {
-            version: release.to_owned(),
-            ..DesiredUpdate::default()
-        });
+        it.spec.desired_update =
+            Some(DesiredUpdate { version: release.to_owned(), ..DesiredUpdate::default() });
     });
     snapshot
 }
 
 fn first(snapshot: &Snapshot) -> Sighting {
     let cluster = snapshot.version().unwrap();
-    Sighting::first(
-        snapshot,
-        cluster,
-        SkippedPools::default(),
-        &ConfigReleases::default(),
-    )
+    Sighting::first(snapshot, cluster, SkippedPools::default(), &ConfigReleases::default())
 }
 
 fn findings(snapshot: &Snapshot) -> Vec<String> {
     let seen = first(snapshot);
-    let reasons = super::findings::reasons(
-        snapshot,
-        snapshot.version().unwrap(),
-        &seen.stage,
-        &seen.skipped,
-    );
+    let reasons =
+        super::findings::reasons(snapshot, snapshot.version().unwrap(), &seen.stage, &seen.skipped);
     reasons.iter().map(ToString::to_string).collect()
 }
 
@@ -81,11 +70,7 @@ fn only_an_eus_hop_with_an_open_pool_is_a_mistake() {
     let patch = "watch the control plane update to 4.16.21";
     check(&requested("eus-4.18", "4.16.21"), patch, &[]);
     let early = "watch pool worker update to 4.17.11";
-    check(
-        &after_hop("eus-4.18", "4.17.11", false),
-        early,
-        &[NotPaused],
-    );
+    check(&after_hop("eus-4.18", "4.17.11", false), early, &[NotPaused]);
     let between = "wait for the next hop to 4.18";
     check(&after_hop("eus-4.18", "4.17.11", true), between, &[]);
     let last = "watch pool worker update to 4.18.5";
@@ -112,9 +97,7 @@ fn an_unread_policy_is_named_once_a_pool_is_open_for_longer_than_a_round() {
     let mut snapshot = after_hop("eus-4.18", "4.18.5", false);
     pool(&mut snapshot, "worker", |it| {
         it.metadata.annotations = Some([(HELD.to_owned(), String::new())].into());
-        it.status
-            .conditions
-            .push(condition("Updating", Status::True, ""));
+        it.status.conditions.push(condition("Updating", Status::True, ""));
     });
     for (minute, expect) in [(-119, vec![]), (-105, vec![HeldByPolicy])] {
         snapshot.now = at(minute);
@@ -156,11 +139,7 @@ fn another_image_of_the_same_version_is_followed_to_its_pools() {
     pool(&mut snapshot, "worker", |it| {
         it.spec.configuration.name = "rendered-worker-r1".to_owned();
     });
-    let next = first.next(
-        &snapshot,
-        snapshot.version().unwrap(),
-        SkippedPools::default(),
-    );
+    let next = first.next(&snapshot, snapshot.version().unwrap(), SkippedPools::default());
     assert!(matches!(next.stage, Stage::Pools { .. }), "{next:?}");
 }
 
@@ -173,10 +152,8 @@ fn an_eus_channel_alone_makes_no_eus_update() {
     }
     check(&snapshot, "wait for an update of 4.17.11 to begin", &[]);
     version(&mut snapshot, |it| {
-        it.spec.desired_update = Some(DesiredUpdate {
-            version: "4.17.15".to_owned(),
-            ..DesiredUpdate::default()
-        });
+        it.spec.desired_update =
+            Some(DesiredUpdate { version: "4.17.15".to_owned(), ..DesiredUpdate::default() });
     });
     check(&snapshot, "watch the control plane update to 4.17.15", &[]);
 }
@@ -202,13 +179,8 @@ fn a_policy_is_named_at_once_unless_it_lets_the_pool_roll() {
         it.status.conditions = vec![condition("Updating", Status::True, "")];
     });
     let is_named = |grants: &Grants, minute: i64| {
-        let policy = PolicyState::InForce {
-            grants: grants.clone(),
-            at: at(minute),
-        };
-        policy
-            .warning(&snapshot, &snapshot.pools["worker"])
-            .is_some()
+        let policy = PolicyState::InForce { grants: grants.clone(), at: at(minute) };
+        policy.warning(&snapshot, &snapshot.pools["worker"]).is_some()
     };
     let mut grants = Grants::default();
     assert!(!is_named(&grants, -121) && is_named(&grants, -119));
@@ -225,10 +197,7 @@ fn a_chosen_node_is_followed_in_a_paused_pool() {
     node(&mut snapshot, "worker-0", |it| {
         for (key, value) in [("state", "Working"), ("desiredDrain", "drain-r1")] {
             let key = format!("machineconfiguration.openshift.io/{key}");
-            it.metadata
-                .annotations
-                .get_or_insert_default()
-                .insert(key, value.to_owned());
+            it.metadata.annotations.get_or_insert_default().insert(key, value.to_owned());
         }
     });
     snapshot.draining_since = Arc::new([("worker-0".to_owned(), at(-11))].into());

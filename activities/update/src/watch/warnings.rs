@@ -120,10 +120,7 @@ fn near_deadline(stage: &Stage, pool: &MachineConfigPool, now: Timestamp) -> Opt
     } else {
         return None;
     };
-    let advice = if matches!(
-        stage,
-        Stage::ControlPlane { .. } | Stage::BetweenHops { .. }
-    ) {
+    let advice = if matches!(stage, Stage::ControlPlane { .. } | Stage::BetweenHops { .. }) {
         "; finish the control plane first, or the pool's nodes may reboot twice"
     } else {
         "; unpausing the pool drains and reboots its nodes"

@@ -94,10 +94,8 @@ fn replace_runs(source: &ReportSource<'_>, pseudonyms: &mut Pseudonyms) -> Resul
         for member in fleet.waves.iter().flat_map(|wave| &wave.clusters) {
             let name = pseudonyms.text(&member.name);
             let mut turn = 1;
-            while pseudonyms.set_run(
-                child_id(old, &member.name, turn),
-                child_id(new, &name, turn),
-            ) {
+            while pseudonyms.set_run(child_id(old, &member.name, turn), child_id(new, &name, turn))
+            {
                 turn += 1;
             }
         }
@@ -134,11 +132,7 @@ fn check_replay(original: &[Record], replaced: &[Record]) -> ReplayCheck {
 
 fn contents(report: &BugReport, source: &ReportSource<'_>) -> Vec<String> {
     let events = count(report.history.len(), "event");
-    let rest = if source.is_cut_short {
-        "; the rest can't be read"
-    } else {
-        ""
-    };
+    let rest = if source.is_cut_short { "; the rest can't be read" } else { "" };
     let layout = match &source.layout {
         Ok(layout) => {
             let objects = layout["objects"].as_array().map_or(0, Vec::len);

@@ -86,9 +86,7 @@ impl BugReport {
         if !is_report(path) {
             return Ok(None);
         }
-        let text = SNAPSHOT
-            .text(path)
-            .map_err(|error| Failure::io("reading", path, &error))?;
+        let text = SNAPSHOT.text(path).map_err(|error| Failure::io("reading", path, &error))?;
         let refused = |error| Failure::input(path, &error);
         let ReportHeader { format } = SNAPSHOT.json(&text).map_err(refused)?;
         if format != FORMAT {
@@ -140,9 +138,7 @@ fn is_report(path: &Path) -> bool {
         return false;
     }
     let mut head = Vec::new();
-    let read = SNAPSHOT
-        .open(path)
-        .and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
+    let read = SNAPSHOT.open(path).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
     head.retain(u8::is_ascii_graphic);
     read.is_ok() && head.starts_with(format!(r#"{{"windlass":"{MARK}""#).as_bytes())
 }
@@ -155,13 +151,7 @@ pub(super) fn decode(run: RunId, history: &[ReportedEvent]) -> Result<Vec<Record
         }
         let event = serde_json::from_str(&entry.event.to_string())
             .map_err(|error| format!("event {seq} is not valid: {error}"))?;
-        records.push(Record {
-            global: seq,
-            run,
-            seq,
-            at: entry.at,
-            event,
-        });
+        records.push(Record { global: seq, run, seq, at: entry.at, event });
     }
     Ok(records)
 }

@@ -11,25 +11,13 @@ use super::strings::strings_in;
 use super::words::Splitter;
 
 /// The fields that workflows sort by.
-const SORTED: [&str; 8] = [
-    "name",
-    "key",
-    "pool",
-    "pools",
-    "node",
-    "nodes",
-    "namespace",
-    "id",
-];
+const SORTED: [&str; 8] = ["name", "key", "pool", "pools", "node", "nodes", "namespace", "id"];
 
 /// The private words whose order matters, in order, each with a prefix that sorts like it.
 pub(super) fn prefixes<'a>(events: &'a [Value], splitter: &Splitter) -> Vec<(&'a str, String)> {
     let deciding = deciding_words(events, splitter);
-    let public: BTreeSet<&str> = deciding
-        .iter()
-        .filter(|(_, is_private)| !**is_private)
-        .map(|(word, _)| *word)
-        .collect();
+    let public: BTreeSet<&str> =
+        deciding.iter().filter(|(_, is_private)| !**is_private).map(|(word, _)| *word).collect();
     let mut found = Vec::new();
     for (word, is_private) in deciding {
         if is_private {

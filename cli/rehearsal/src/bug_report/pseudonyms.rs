@@ -89,10 +89,7 @@ impl Pseudonyms {
         let mut previous: Option<&str> = None;
         for &word in sorted {
             let pseudonym = if ID.is_match(word) {
-                if previous
-                    .replace(word)
-                    .is_none_or(|it| !word.starts_with(it))
-                {
+                if previous.replace(word).is_none_or(|it| !word.starts_with(it)) {
                     id += 1;
                 }
                 if word.contains('-') {
@@ -118,10 +115,8 @@ impl Pseudonyms {
 
     /// Addresses keep their order, in ranges that no real host has.
     fn add_addresses(&mut self, words: &[&str]) {
-        let sorted: BTreeSet<(IpAddr, &str)> = words
-            .iter()
-            .filter_map(|word| Some((word.parse().ok()?, *word)))
-            .collect();
+        let sorted: BTreeSet<(IpAddr, &str)> =
+            words.iter().filter_map(|word| Some((word.parse().ok()?, *word))).collect();
         for (rank, (address, word)) in (1_u32..).zip(sorted) {
             let pseudonym = match address {
                 IpAddr::V4(_) => IpAddr::V4(((240_u32 << 24) + rank).into()),
@@ -149,8 +144,7 @@ impl Pseudonyms {
             return false;
         };
         *known = pseudonym.to_string();
-        self.by_word
-            .insert(format!("{run:#}"), format!("{pseudonym:#}"));
+        self.by_word.insert(format!("{run:#}"), format!("{pseudonym:#}"));
         true
     }
 
@@ -176,10 +170,9 @@ impl Pseudonyms {
         match value {
             Value::String(text) => self.text(text).into(),
             Value::Array(items) => items.iter().map(|item| self.value(item)).collect(),
-            Value::Object(fields) => fields
-                .iter()
-                .map(|(key, inner)| (self.text(key), self.field(key, inner)))
-                .collect(),
+            Value::Object(fields) => {
+                fields.iter().map(|(key, inner)| (self.text(key), self.field(key, inner))).collect()
+            }
             Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
         }
     }

@@ -36,11 +36,7 @@ fn visit<'a>(
     each: &mut dyn FnMut(FieldText<'a>),
 ) {
     match value {
-        Value::String(text) => each(FieldText {
-            parent,
-            field,
-            text,
-        }),
+        Value::String(text) => each(FieldText { parent, field, text }),
         Value::Array(items) => {
             for item in items {
                 visit(item, parent, field, each);
@@ -48,11 +44,7 @@ fn visit<'a>(
         }
         Value::Object(fields) => {
             for (key, inner) in fields {
-                each(FieldText {
-                    parent: field,
-                    field: KEY,
-                    text: key,
-                });
+                each(FieldText { parent: field, field: KEY, text: key });
                 // The name of a user's object then has the parent `Node`, for example.
                 let key = match value["kind"].as_str() {
                     Some(kind) if key == "metadata" && !is_of_platform(inner) => kind,

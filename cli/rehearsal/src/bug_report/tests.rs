@@ -114,14 +114,9 @@ async fn names_planted_in_all_fields_are_gone() {
     }
     // Texts that no workflow reads can have them in a whole report, and so can a layout.
     let changes = ["summary", "site", "text", "by", "build"].map(|field| format!(r#""{field}":""#));
-    let planted = changes
-        .clone()
-        .map(|start| start + &PLANTED.join(", ") + ", ");
-    let changes: Vec<_> = changes
-        .iter()
-        .zip(&planted)
-        .map(|(old, new)| (old.as_str(), new.as_str()))
-        .collect();
+    let planted = changes.clone().map(|start| start + &PLANTED.join(", ") + ", ");
+    let changes: Vec<_> =
+        changes.iter().zip(&planted).map(|(old, new)| (old.as_str(), new.as_str())).collect();
     let source = ReportSource {
         run: records[0].run,
         records: &recorded("eus-update-r2-overrides", &changes),
@@ -140,28 +135,16 @@ async fn names_planted_in_all_fields_are_gone() {
 #[test]
 fn texts_keep_their_form() {
     let check = |text: &str, expect: &str| assert_eq!(replaced(&[json!(text)])[0], expect);
-    check(
-        "release-pool-zebra of pool zebra",
-        "release-pool-x0001 of pool x0001",
-    );
-    check(
-        "tcp:[10.0.0.10]:6643, 10.0.0.9/24",
-        "tcp:[240.0.0.2]:6643, 240.0.0.1/24",
-    );
+    check("release-pool-zebra of pool zebra", "release-pool-x0001 of pool x0001");
+    check("tcp:[10.0.0.10]:6643, 10.0.0.9/24", "tcp:[240.0.0.2]:6643, 240.0.0.1/24");
     check("[fd00::7]:443", "[2001:db8::1]:443");
     check("ip-10-0-3-4", "ip-x0001");
-    check(
-        "https://api.next.co.uk:6443",
-        "https://api.x0001.example:6443",
-    );
+    check("https://api.next.co.uk:6443", "https://api.x0001.example:6443");
     check("read /home/mark/config", "read /x0001/config");
     check("ask will.green@redhat.com", "ask x0001");
     check("account 4711007", "account 10001");
     check("since 2026-03-01 11:54:05Z", "since 2026-03-01 11:54:05Z");
-    check(
-        "abcdef012345 of abcdef0123456789",
-        "900000010000 of 9000000100000000",
-    );
+    check("abcdef012345 of abcdef0123456789", "900000010000 of 9000000100000000");
     check(
         "ae50443d631baec00e651313ab41ff30 ends in ab41ff30",
         "90000002000000000000000090000002 ends in 90000002",
@@ -198,10 +181,7 @@ fn names_keep_their_order_among_public_ones() {
     let backwards: Vec<_> = names.iter().rev().collect();
     let after = replaced(&[json!({ "pools": backwards })]);
     let pools = after[0]["pools"].as_array().expect("it is a list");
-    assert!(
-        pools.is_sorted_by(|a, b| a.as_str() > b.as_str()),
-        "{after}"
-    );
+    assert!(pools.is_sorted_by(|a, b| a.as_str() > b.as_str()), "{after}");
 }
 
 /// Catches: a name is sorted among the fields of other objects, which gives its start away.
@@ -217,12 +197,7 @@ fn a_pseudonym_is_ordered_only_among_its_kind() {
 /// So no guess at a name can be checked against the report.
 #[tokio::test]
 async fn other_names_give_the_same_report() {
-    let with = |pool| {
-        json!(report(
-            &recorded("eus-update-r1-calm", &[("infra", pool)]),
-            &[]
-        ))
-    };
+    let with = |pool| json!(report(&recorded("eus-update-r1-calm", &[("infra", pool)]), &[]));
     let one = with("acme");
     assert_eq!(one["replay"], "replays");
     assert_eq!(one, with("goldfinch"));

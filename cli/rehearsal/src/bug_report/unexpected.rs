@@ -50,9 +50,7 @@ impl Course {
         course.builds.dedup();
         if let Some(state) = labels::begin(records) {
             if course.releases.is_empty() {
-                course
-                    .releases
-                    .extend(labels::version(&state).map(str::to_owned));
+                course.releases.extend(labels::version(&state).map(str::to_owned));
             }
             course.workflow = state.workflow;
         }
@@ -70,12 +68,7 @@ impl Course {
             }
             Event::ActivityFailed { command, error, .. }
             | Event::ActivityRetryScheduled { command, error, .. } => {
-                self.add(
-                    record,
-                    &format!("{STEP}{command}"),
-                    &error.message,
-                    Some(&error.code),
-                );
+                self.add(record, &format!("{STEP}{command}"), &error.message, Some(&error.code));
             }
             Event::ActivityCompleted { command, .. } => {
                 self.end(record, |subject| subject == format!("{STEP}{command}"));
@@ -91,9 +84,7 @@ impl Course {
         }
         for node in &changes.nodes {
             if node.stage == NodeStage::Settled {
-                self.end(record, |it| {
-                    SubjectKind::Node.name_in(it) == Some(&node.name)
-                });
+                self.end(record, |it| SubjectKind::Node.name_in(it) == Some(&node.name));
             }
             if node.target.is_some() && node.pool.as_deref() != Some("master") {
                 self.nodes_started.insert(node.name.clone());

@@ -36,11 +36,7 @@ impl RehearsalBaseline {
             return hosted.violations(view, &self.hosted);
         }
         if view.state.workflow == RELEASE_MIRROR {
-            return [
-                describe(&self.cluster.check_reverted(sim)),
-                unmirrored(view, sim),
-            ]
-            .concat();
+            return [describe(&self.cluster.check_reverted(sim)), unmirrored(view, sim)].concat();
         }
         match (sim.kube_ovn(), destination(&view.state.workflow)) {
             (Some(kube_ovn), _) if is_done => kube_ovn.violations().await,
@@ -65,10 +61,7 @@ impl RehearsalBaseline {
         let left = CloudBaseline::left_of_kuryr(cloud)
             .into_iter()
             .map(|object| format!("{object} is left in the cloud"));
-        describe(&then.check_others(cloud))
-            .into_iter()
-            .chain(left)
-            .collect()
+        describe(&then.check_others(cloud)).into_iter().chain(left).collect()
     }
 }
 
@@ -100,14 +93,7 @@ fn of_hardware(sim: &Sim, baseline: &ClusterBaseline) -> Vec<String> {
     let ledger = sim.ledger();
     let counts = sim.reboot_counts();
     let restarts = rebooted(&ledger.reboots, &counts.keys().collect(), 0..=1);
-    describe(
-        &[
-            restarts,
-            budgets_kept(&ledger),
-            baseline.check_reverted(sim),
-        ]
-        .concat(),
-    )
+    describe(&[restarts, budgets_kept(&ledger), baseline.check_reverted(sim)].concat())
 }
 
 /// The releases of a completed run's report that the simulated mirror lacks.
@@ -147,8 +133,5 @@ fn versions_visited(view: &RunView) -> Vec<String> {
     };
     let output = output.to_value();
     let releases = output["through"].as_array().map_or_default(Vec::as_slice);
-    releases
-        .iter()
-        .filter_map(|release| release["version"].as_str().map(str::to_owned))
-        .collect()
+    releases.iter().filter_map(|release| release["version"].as_str().map(str::to_owned)).collect()
 }

@@ -79,11 +79,8 @@ impl ShapeArgs {
 
     /// The help text, if `--faults help` was given.
     pub fn faults_help(&self) -> Option<String> {
-        matches!(
-            self.faults.as_deref().map(str::trim),
-            Some("help" | "list" | "?")
-        )
-        .then(faults_help)
+        matches!(self.faults.as_deref().map(str::trim), Some("help" | "list" | "?"))
+            .then(faults_help)
     }
 
     /// Like `plan`, for a served cluster. It gets a unique id, like a real one, unless a seed is
@@ -124,9 +121,7 @@ impl ShapeArgs {
             notes.push(origin.to_owned());
             cluster
         } else {
-            from.map(SnapshotFile::load)
-                .transpose()
-                .map_err(|e| usage_failure(&e.to_string()))?
+            from.map(SnapshotFile::load).transpose().map_err(|e| usage_failure(&e.to_string()))?
         };
         let epoch = copied.as_ref().map_or_else(epoch, |copied| copied.taken);
         notes.extend(copied.iter().flat_map(SnapshotFile::notes));
@@ -139,37 +134,21 @@ impl ShapeArgs {
         };
         adapt(&mut shape);
         faults.apply(&mut shape);
-        let mut scenario = faults
-            .scenario(&shape)
-            .map_err(|e| usage_failure(&e.to_string()))?;
+        let mut scenario = faults.scenario(&shape).map_err(|e| usage_failure(&e.to_string()))?;
         if let Some(report) = &report {
             notes.extend(reported::add_faults(report, &shape, &mut scenario));
         }
-        Ok(PlannedSim {
-            shape,
-            scenario,
-            epoch,
-            notes,
-            stuck,
-            has_faults: !faults.is_empty(),
-        })
+        Ok(PlannedSim { shape, scenario, epoch, notes, stuck, has_faults: !faults.is_empty() })
     }
 
     fn shape(&self) -> Result<ClusterShape, Failure> {
-        let mut shape = ClusterShape {
-            seed: self.seed(),
-            ..ClusterShape::default()
-        };
+        let mut shape = ClusterShape { seed: self.seed(), ..ClusterShape::default() };
         if let Some(version) = &self.version {
-            shape = shape
-                .clone()
-                .with_version(&full_version(version, &shape.version)?);
+            shape = shape.clone().with_version(&full_version(version, &shape.version)?);
         }
         if let Some(version) = &self.kube_ovn {
-            shape.kube_ovn = Some(KubeOvnShape {
-                version: version.clone(),
-                ..KubeOvnShape::default()
-            });
+            shape.kube_ovn =
+                Some(KubeOvnShape { version: version.clone(), ..KubeOvnShape::default() });
         }
         if let Some(plugin) = self.network {
             shape.network = plugin;
@@ -180,23 +159,17 @@ impl ShapeArgs {
             shape.use_kuryr();
         }
         if let Some(pools) = &self.pools {
-            shape = shape
-                .with_pools(pools)
-                .map_err(|e| usage_failure(&e.to_string()))?;
+            shape = shape.with_pools(pools).map_err(|e| usage_failure(&e.to_string()))?;
         }
         if let Some(nodes) = &self.nodes {
             let pools = shape.pools.clone();
-            shape = shape
-                .with_nodes(nodes)
-                .map_err(|e| usage_failure(&e.to_string()))?;
+            shape = shape.with_nodes(nodes).map_err(|e| usage_failure(&e.to_string()))?;
             if let Some(named) = &self.pools {
                 refuse_other_sizes(nodes, named, &pools, &shape.pools)?;
             }
         }
         if let Some(names) = &self.with {
-            shape = shape
-                .with_add_ons(names)
-                .map_err(|e| usage_failure(&e.to_string()))?;
+            shape = shape.with_add_ons(names).map_err(|e| usage_failure(&e.to_string()))?;
         }
         Ok(shape)
     }
@@ -208,16 +181,10 @@ fn faults_help() -> String {
         text.line(format!("  {name:<10} {what}"));
     }
     let groups = [
-        (
-            "OpenShift updates and reboots",
-            hazards::all().collect::<Vec<_>>(),
-        ),
+        ("OpenShift updates and reboots", hazards::all().collect::<Vec<_>>()),
         ("Network migrations", hazards::NETWORK.iter().collect()),
         ("Kube-OVN", hazards::KUBE_OVN.iter().collect()),
-        (
-            "Alerts, etcd backups and pre-pulls",
-            hazards::AROUND_UPDATES.iter().collect(),
-        ),
+        ("Alerts, etcd backups and pre-pulls", hazards::AROUND_UPDATES.iter().collect()),
         ("Hosted control planes", hazards::of_hosted_clusters()),
         ("Operators", hazards::OPERATORS.iter().collect()),
         ("Disconnected clusters", hazards::MIRROR.iter().collect()),
@@ -247,10 +214,7 @@ fn refuse_other_sizes(
     after: &[PoolShape],
 ) -> Result<(), Failure> {
     let kept = |pool: &PoolShape| {
-        pool.nodes == 0
-            || after
-                .iter()
-                .any(|now| now.name == pool.name && now.nodes == pool.nodes)
+        pool.nodes == 0 || after.iter().any(|now| now.name == pool.name && now.nodes == pool.nodes)
     };
     if before.iter().all(kept) {
         return Ok(());
@@ -351,9 +315,7 @@ fn full_version(text: &str, usual: &str) -> Result<String, Failure> {
         let patch = usual.rsplit('.').next().unwrap_or("0");
         return Ok(format!("{minor}.{patch}"));
     }
-    parse::version(text)
-        .map(|version| version.to_string())
-        .map_err(wrong)
+    parse::version(text).map(|version| version.to_string()).map_err(wrong)
 }
 
 /// Parses a Kube-OVN version. Any other word after the option was not meant as its value.
@@ -364,9 +326,7 @@ fn kube_ovn_version(text: &str) -> Result<String, String> {
             "{text:?} is not a version; write it as in --kube-ovn=1.13.2, or put --kube-ovn last"
         )
     };
-    semver::Version::parse(version)
-        .map(|version| version.to_string())
-        .map_err(describe)
+    semver::Version::parse(version).map(|version| version.to_string()).map_err(describe)
 }
 
 fn network(text: &str) -> Result<NetworkPlugin, String> {
@@ -395,9 +355,7 @@ fn epoch() -> DateTime<Utc> {
 /// Parses a factor: `600`, `600x`.
 pub fn speed(text: &str) -> Result<f64, String> {
     let factor = text.trim().trim_end_matches(['x', 'X', ' ']);
-    factor
-        .parse()
-        .map_err(|_| format!("{text:?} is not a factor, as in 600"))
+    factor.parse().map_err(|_| format!("{text:?} is not a factor, as in 600"))
 }
 
 /// Refuses speeds at which nothing would happen.
@@ -431,9 +389,5 @@ pub fn cloud_access(sim: &Sim) -> Option<CloudAccess> {
     let account = sim.openstack()?.account();
     let url = format!("http://openstack.sim{}", account.auth_path);
     let secret = Secret::new(account.application_credential_secret);
-    Some(CloudAccess::application(
-        &url,
-        &account.application_credential_id,
-        secret,
-    ))
+    Some(CloudAccess::application(&url, &account.application_credential_id, secret))
 }

@@ -67,15 +67,9 @@ impl Comparison {
         }
         let (moments, rows): (Vec<&StepComparison>, Vec<&StepComparison>) =
             self.0.iter().partition(|line| line.is_a_moment());
-        let names: Vec<String> = rows
-            .iter()
-            .map(|line| format::one_line(&line.step, STEP_WIDTH))
-            .collect();
-        let width = names
-            .iter()
-            .map(|name| name.chars().count())
-            .max()
-            .unwrap_or(0);
+        let names: Vec<String> =
+            rows.iter().map(|line| format::one_line(&line.step, STEP_WIDTH)).collect();
+        let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
         // Figures that don't fit next to their step go below it.
         let is_narrow = width + FIGURES_WIDTH > columns;
         let width = if is_narrow { "STEP".len() } else { width };
@@ -91,21 +85,13 @@ impl Comparison {
             let p90 = time(line.p90_seconds);
             let verdict = line.describe();
             if is_narrow {
-                text.line(format!(
-                    "  {}",
-                    format::one_line(&line.step, columns.saturating_sub(2))
-                ));
+                text.line(format!("  {}", format::one_line(&line.step, columns.saturating_sub(2))));
             }
             let name = if is_narrow { "" } else { name };
-            text.line(format!(
-                "  {name:<width$}  {p50:>12}  {p90:>12}  {actual:>12}  {verdict}"
-            ));
+            text.line(format!("  {name:<width$}  {p50:>12}  {p90:>12}  {actual:>12}  {verdict}"));
         }
         if !moments.is_empty() {
-            text.line(format!(
-                "  and {}, as planned",
-                format::count(moments.len(), "short step")
-            ));
+            text.line(format!("  and {}, as planned", format::count(moments.len(), "short step")));
         }
         text
     }
@@ -114,9 +100,7 @@ impl Comparison {
 impl StepComparison {
     fn is_a_moment(&self) -> bool {
         self.p90_seconds <= MOMENT_SECONDS
-            && self
-                .actual_seconds
-                .is_some_and(|seconds| seconds <= MOMENT_SECONDS)
+            && self.actual_seconds.is_some_and(|seconds| seconds <= MOMENT_SECONDS)
     }
 
     fn describe(&self) -> String {
@@ -127,10 +111,7 @@ impl StepComparison {
             TimingVerdict::WithinP50 => "within P50".to_owned(),
             TimingVerdict::WithinP90 => "within P90".to_owned(),
             TimingVerdict::Over => {
-                let over = self
-                    .actual_seconds
-                    .unwrap_or(0)
-                    .saturating_sub(self.p90_seconds);
+                let over = self.actual_seconds.unwrap_or(0).saturating_sub(self.p90_seconds);
                 format!("over by {}", format::duration(Duration::from_secs(over)))
             }
             TimingVerdict::NotRun => "not run".to_owned(),
@@ -156,9 +137,7 @@ fn with_lanes_as_one(steps: &[PlannedStep]) -> Vec<PlannedStep> {
             ..part[first].clone()
         });
         // The run's own wait for its last nodes stands for those of the other pools.
-        let waits = part[last + 1..]
-            .iter()
-            .take_while(|it| it.is::<AwaitRound>());
+        let waits = part[last + 1..].iter().take_while(|it| it.is::<AwaitRound>());
         merged.extend_from_slice(&part[last + waits.count().max(1)..]);
     }
     merged
@@ -171,11 +150,7 @@ fn durations<'a>(plan: &Plan, view: &RunView, summaries: &'a [String]) -> Vec<(&
         let end = step.ended_at.unwrap_or(view.state.last_at);
         end.since(step.started_at).as_secs()
     };
-    let pools: Vec<_> = view
-        .steps
-        .iter()
-        .map(|step| Some(pool_before(step)?.pool))
-        .collect();
+    let pools: Vec<_> = view.steps.iter().map(|step| Some(pool_before(step)?.pool)).collect();
     let mut started = Vec::new();
     let mut rounds = 0..0;
     for (index, step) in view.steps.iter().enumerate() {
@@ -185,10 +160,7 @@ fn durations<'a>(plan: &Plan, view: &RunView, summaries: &'a [String]) -> Vec<(&
             if index + 1 == rounds.end {
                 started.push((summary, 0));
             }
-        } else if plan
-            .steps
-            .iter()
-            .any(|it| it.is_in_rounds() && it.released_summary() == summary)
+        } else if plan.steps.iter().any(|it| it.is_in_rounds() && it.released_summary() == summary)
         {
             let is_in_lanes = pools_before(step).count() > 1;
             let of_pool = (0..pools.len()).filter(|at| {
@@ -196,10 +168,7 @@ fn durations<'a>(plan: &Plan, view: &RunView, summaries: &'a [String]) -> Vec<(&
             });
             rounds = index..of_pool.clone().max().unwrap_or(index) + 1;
             started.push((summary, of_pool.map(|at| seconds(&view.steps[at])).sum()));
-        } else if matches!(
-            step.kind,
-            StepKind::Activity { .. } | StepKind::Timer { .. }
-        ) {
+        } else if matches!(step.kind, StepKind::Activity { .. } | StepKind::Timer { .. }) {
             // A plan names the waits for windows, which are timers.
             started.push((summary, seconds(step)));
         }
@@ -235,8 +204,7 @@ fn matched(planned: &[&PlannedStep], started: &[(&str, u64)]) -> Vec<StepCompari
             let rest = &started[at + 1..];
             let following = planned[number + 1..].first();
             let until = following.and_then(|following| {
-                rest.iter()
-                    .position(|(summary, _)| matches_planned(following, summary))
+                rest.iter().position(|(summary, _)| matches_planned(following, summary))
             });
             let again: Vec<(usize, u64)> = rest[..until.unwrap_or(0)]
                 .iter()
@@ -272,11 +240,7 @@ mod tests {
     use super::*;
 
     fn step(summary: &str, p50: u64, p90: u64) -> PlannedStep {
-        PlannedStep {
-            p50_seconds: p50,
-            p90_seconds: p90,
-            ..PlannedStep::from_summary(summary)
-        }
+        PlannedStep { p50_seconds: p50, p90_seconds: p90, ..PlannedStep::from_summary(summary) }
     }
 
     #[test]
@@ -292,10 +256,7 @@ mod tests {
             };
         let wait = step("wait until the control plane is at 4.17.11", 60, 600);
         let started = |seconds| {
-            [
-                ("pause pool infra", 0),
-                ("wait until the control plane is at 4.17.11", seconds),
-            ]
+            [("pause pool infra", 0), ("wait until the control plane is at 4.17.11", seconds)]
         };
         check(&wait, &started(60), (Some(60), "within P50"));
         check(&wait, &started(61), (Some(61), "within P90"));
@@ -305,18 +266,8 @@ mod tests {
 
     #[test]
     fn restarted_step_sums_its_durations() {
-        let planned = [
-            step("ask", 1, 5),
-            step("wait", 60, 600),
-            step("verify", 1, 5),
-        ];
-        let started = [
-            ("ask", 1),
-            ("wait", 100),
-            ("ask", 1),
-            ("wait", 200),
-            ("verify", 2),
-        ];
+        let planned = [step("ask", 1, 5), step("wait", 60, 600), step("verify", 1, 5)];
+        let started = [("ask", 1), ("wait", 100), ("ask", 1), ("wait", 200), ("verify", 2)];
         let lines = matched(&planned.iter().collect::<Vec<_>>(), &started);
         let seen: Vec<Option<u64>> = lines.iter().map(|line| line.actual_seconds).collect();
         assert_eq!(seen, [Some(1), Some(300), Some(2)]);
@@ -345,9 +296,6 @@ mod tests {
         let seen: Vec<Option<u64>> = lines.iter().map(|line| line.actual_seconds).collect();
         assert_eq!(seen, [Some(2), None, Some(9)]);
         let text = Comparison(lines).text(usize::MAX);
-        assert!(
-            text.contains("pause pool gpu") && !text.contains("pause pool infra"),
-            "{text}"
-        );
+        assert!(text.contains("pause pool gpu") && !text.contains("pause pool infra"), "{text}");
     }
 }

@@ -22,11 +22,7 @@ pub(super) struct HostedRehearsal<'a> {
 impl<'a> HostedRehearsal<'a> {
     /// `None` unless the run is on a hosted cluster.
     pub(super) fn of(view: &RunView, sim: &'a Sim) -> Option<Self> {
-        Some(Self {
-            sim,
-            hosted: sim.hosted()?,
-            cluster: hosted_cluster(&view.state.input)?,
-        })
+        Some(Self { sim, hosted: sim.hosted()?, cluster: hosted_cluster(&view.state.input)? })
     }
 
     /// The releases that its control plane was asked for.

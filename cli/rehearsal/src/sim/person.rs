@@ -52,11 +52,8 @@ impl<'a> Person<'a> {
             Ok(hours) => (hours, None),
             Err(part) => (None, Some(part)),
         };
-        let start = Start {
-            hours,
-            versions: Some(versions_in(plan)),
-            ..start_of(&plan.workflow, input)
-        };
+        let start =
+            Start { hours, versions: Some(versions_in(plan)), ..start_of(&plan.workflow, input) };
         let mut ledger = Ledger::default();
         ledger.say(sim, NAME, Word::Start(start));
         for gate in approvals {

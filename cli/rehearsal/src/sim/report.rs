@@ -155,9 +155,7 @@ struct PlayedFault {
 
 fn played_faults(sim: &Sim) -> Vec<PlayedFault> {
     let faults = sim.ledger().faults.into_iter();
-    faults
-        .map(|(at, fault)| PlayedFault { at, fault })
-        .collect()
+    faults.map(|(at, fault)| PlayedFault { at, fault }).collect()
 }
 
 /// Above this count, objects of one kind share a line.
@@ -167,20 +165,14 @@ const MOST_OF_A_KIND: usize = 10;
 fn grouped(writes: BTreeMap<String, usize>) -> BTreeMap<String, usize> {
     let mut kinds: BTreeMap<String, Vec<(String, usize)>> = BTreeMap::new();
     for (write, times) in writes {
-        kinds
-            .entry(kind_of(&write))
-            .or_default()
-            .push((write, times));
+        kinds.entry(kind_of(&write)).or_default().push((write, times));
     }
     let lines = kinds.into_iter().flat_map(|(kind, writes)| {
         if writes.len() <= MOST_OF_A_KIND {
             return writes;
         }
         let objects = format::count(writes.len(), "object");
-        vec![(
-            format!("{kind}, {objects}"),
-            writes.iter().map(|(_, times)| times).sum(),
-        )]
+        vec![(format!("{kind}, {objects}"), writes.iter().map(|(_, times)| times).sum())]
     });
     lines.collect()
 }
@@ -225,10 +217,7 @@ impl Rehearsal {
                 .rsplit_once('/')
                 .map_or(record.path.as_str(), |(collection, _)| collection);
             *cloud_writes
-                .entry(format!(
-                    "{} {collection}/…: {}",
-                    record.method, record.status
-                ))
+                .entry(format!("{} {collection}/…: {}", record.method, record.status))
                 .or_default() += 1;
         }
         Self {
@@ -303,11 +292,7 @@ impl Rehearsal {
         text.push('\n');
         if self.kind == RehearsalKind::Update || !self.updates_asked_for.is_empty() {
             let updates = self.updates_asked_for.join(", then ");
-            let updates = if updates.is_empty() {
-                "none"
-            } else {
-                updates.as_str()
-            };
+            let updates = if updates.is_empty() { "none" } else { updates.as_str() };
             text.line(format!("updates requested: {updates}"));
         }
         text.push_str(&self.verdict());
@@ -327,9 +312,7 @@ impl Rehearsal {
         let retried = self.steps.iter().filter(|step| step.attempts > 1).count();
         if retried > 0 {
             let steps = format::count(retried, "step");
-            text.line(format!(
-                "  {steps} took several attempts; the history has each error."
-            ));
+            text.line(format!("  {steps} took several attempts; the history has each error."));
         }
         let shown: usize = self.key_steps.iter().map(|row| row.steps.len()).sum();
         let writes = self.writes.values().chain(self.cloud_writes.values());
@@ -344,12 +327,7 @@ impl Rehearsal {
     fn add_details(&self, text: &mut String, columns: usize) {
         let time = |seconds: u64| format::duration(Duration::from_secs(seconds));
         text.push_str("\nsteps\n");
-        let width = self
-            .steps
-            .iter()
-            .map(|step| step.summary.chars().count())
-            .max()
-            .unwrap_or(0);
+        let width = self.steps.iter().map(|step| step.summary.chars().count()).max().unwrap_or(0);
         // The mark and the duration take the rest.
         let width = width.min(columns.saturating_sub(18).max(20));
         for step in &self.steps {
@@ -390,17 +368,8 @@ impl Rehearsal {
         text.push_str("\nreboots\n");
         for (times, nodes) in self.nodes_by_reboots() {
             let more = nodes.len().saturating_sub(NAMED);
-            let more = if more > 0 {
-                format!(" and {more} more")
-            } else {
-                String::new()
-            };
-            let named = nodes
-                .iter()
-                .take(NAMED)
-                .copied()
-                .collect::<Vec<_>>()
-                .join(", ");
+            let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+            let named = nodes.iter().take(NAMED).copied().collect::<Vec<_>>().join(", ");
             let line = format!("  {} each: {named}{more}", format::count(times, "reboot"));
             for part in wrap(&line, columns, 2) {
                 text.line(part);
@@ -454,11 +423,7 @@ impl Rehearsal {
 
 fn key_row(step: &Row) -> StepRow {
     let outcome = if step.is_done { "✓" } else { "✗" };
-    let mark = if step.is_irreversible {
-        "IRREVERSIBLE"
-    } else {
-        ""
-    };
+    let mark = if step.is_irreversible { "IRREVERSIBLE" } else { "" };
     StepRow {
         when: format!("{outcome} {}", day_and_time(step.started_at)),
         summary: step.describe(),
@@ -470,17 +435,10 @@ fn key_row(step: &Row) -> StepRow {
 const SUMMARY_WIDTH: usize = 72;
 
 fn steps(view: &RunView) -> Vec<RehearsedStep> {
-    let acts = view
-        .steps
-        .iter()
-        .filter(|step| matches!(step.kind, StepKind::Activity { .. }));
+    let acts = view.steps.iter().filter(|step| matches!(step.kind, StepKind::Activity { .. }));
     acts.map(|step| RehearsedStep {
         summary: format::one_line(&step.summary, SUMMARY_WIDTH),
-        seconds: step
-            .ended_at
-            .unwrap_or(view.state.last_at)
-            .since(step.started_at)
-            .as_secs(),
+        seconds: step.ended_at.unwrap_or(view.state.last_at).since(step.started_at).as_secs(),
         attempts: step.attempts,
         done: step.state == StepState::Done,
     })

@@ -30,10 +30,7 @@ pub(super) struct ExcusedDisruption {
 
 impl From<Excused> for ExcusedDisruption {
     fn from(excused: Excused) -> Self {
-        Self {
-            disruption: excused.what,
-            reason: excused.excuse.to_string(),
-        }
+        Self { disruption: excused.what, reason: excused.excuse.to_string() }
     }
 }
 
@@ -57,10 +54,9 @@ impl RuleReport {
         if let Some(window) = &self.unjudged_window {
             text.line(format!("windows not judged: the judge can't read {window}"));
         }
-        for (which, gates) in [
-            ("with the plan", &self.approved_gates),
-            ("beyond the plan", &self.answered_gates),
-        ] {
+        for (which, gates) in
+            [("with the plan", &self.approved_gates), ("beyond the plan", &self.answered_gates)]
+        {
             if !gates.is_empty() {
                 let gates = gates.join(", ");
                 text.line(format!("approved by the rehearsal, {which}: {gates}"));
@@ -71,10 +67,6 @@ impl RuleReport {
 
     /// The last line for a run that has completed without a violation.
     pub(super) fn conclusion(&self) -> &'static str {
-        if self.is_clean() {
-            VERIFIED
-        } else {
-            NOT_VERIFIED
-        }
+        if self.is_clean() { VERIFIED } else { NOT_VERIFIED }
     }
 }

@@ -30,9 +30,7 @@ pub(crate) fn start_of(workflow: &str, input: &Json) -> Start {
 fn deletable_pods(option: &Value) -> Option<BTreeMap<String, TimeDelta>> {
     let after = TimeDelta::try_seconds(option["after_seconds"].as_i64()?)?;
     let namespaces = option["namespaces"].as_array()?.iter();
-    namespaces
-        .map(|name| Some((name.as_str()?.to_owned(), after)))
-        .collect()
+    namespaces.map(|name| Some((name.as_str()?.to_owned(), after))).collect()
 }
 
 /// Fails with the part of the calendar that the judge does not understand.
@@ -60,18 +58,14 @@ pub fn note_shown(ledger: &mut Ledger, history: &[Record]) {
                     ledger.see(at, Fact::Closed { gate: gate.clone() });
                 }
             }
-        } else if let Event::SignalReceived {
-            signal, payload, ..
-        } = &record.event
+        } else if let Event::SignalReceived { signal, payload, .. } = &record.event
             && signal == UNDONE_SIGNAL
             && let Some(key) = payload.to_value()["key"].as_str()
         {
             let mut earlier = history[..index].iter().map(|one| one.at.to_datetime());
             let away_since = earlier.rfind(|seen| *seen < at - REPORT_MARGIN);
-            let undone = Fact::Undone {
-                key: key.to_owned(),
-                away_since: away_since.unwrap_or_default(),
-            };
+            let undone =
+                Fact::Undone { key: key.to_owned(), away_since: away_since.unwrap_or_default() };
             ledger.see(at, undone);
         } else if record.event.ends_run() {
             let held = OpenRun::fold(&history[..=index]).map(|run| run.held);

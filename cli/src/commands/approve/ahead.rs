@@ -28,16 +28,12 @@ impl GateSender for UserSender<'_> {
             let what = Action::approve_ahead(gate, digest.clone());
             user_request(run, self.reason.map(str::to_owned), what)
         });
-        let sent = self
-            .runner
-            .send_approvals(run, requests.collect(), &self.clock);
+        let sent = self.runner.send_approvals(run, requests.collect(), &self.clock);
         sent.await
     }
 
     async fn withdraw(&self, run: RunId, gate: &str) -> Result<(), Failure> {
-        let sent = self
-            .runner
-            .withdraw_approval(run, gate, self.reason, &self.clock);
+        let sent = self.runner.withdraw_approval(run, gate, self.reason, &self.clock);
         sent.await.map(drop)
     }
 }
@@ -49,23 +45,10 @@ pub(super) async fn send(
     withdraws: bool,
     reason: Option<&str>,
 ) -> Outcome {
-    let sender = UserSender {
-        runner: &app.runner,
-        clock: app.clock(),
-        reason,
-    };
-    let request = ClustersRequest {
-        gates,
-        withdraws,
-        sender,
-    };
+    let sender = UserSender { runner: &app.runner, clock: app.clock(), reason };
+    let request = ClustersRequest { gates, withdraws, sender };
     let mut answer = clusters.send(&app.runner, &request).await;
-    for ClusterGate {
-        label,
-        gate,
-        allows,
-    } in &answer.recorded
-    {
+    for ClusterGate { label, gate, allows } in &answer.recorded {
         app.ui.info(&if withdraws {
             format!("cluster {label}: approval withdrawn; gate {gate} waits for a new one")
         } else {
@@ -97,10 +80,6 @@ pub(super) fn not_started(fleet: RunId, name: &str, gate: Option<&String>) -> Fa
         format!(
             "cluster {name} waits for its turn in fleet {fleet:#}, so none of its gates is open"
         ),
-        format!(
-            "windlass approve {} {} --ahead",
-            quote(name),
-            gate.map_or("GATE", String::as_str)
-        ),
+        format!("windlass approve {} {} --ahead", quote(name), gate.map_or("GATE", String::as_str)),
     )
 }

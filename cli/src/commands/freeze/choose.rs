@@ -45,10 +45,7 @@ pub(super) async fn choose_cluster(
     let Some(name) = name else {
         return by_default(app).await;
     };
-    Ok(ChosenCluster {
-        selector: Some(name.to_owned()),
-        ..by_name(app, name).await?
-    })
+    Ok(ChosenCluster { selector: Some(name.to_owned()), ..by_name(app, name).await? })
 }
 
 /// That of the only open run, unless the options name another.
@@ -97,10 +94,8 @@ async fn by_name(app: &App, name: &str) -> Result<ChosenCluster, Failure> {
             Err(failure) => return Err(failure),
         }
     }
-    let named = Connection {
-        kubeconfig: app.global.kubeconfig.clone(),
-        context: Some(name.to_owned()),
-    };
+    let named =
+        Connection { kubeconfig: app.global.kubeconfig.clone(), context: Some(name.to_owned()) };
     if app.global.context.is_none() && named.contexts().iter().any(|it| it == name) {
         let access = app.access_to(ClusterEndpoint::Kubeconfig(named));
         return ChosenCluster::at(app, access).await;

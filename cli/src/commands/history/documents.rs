@@ -19,8 +19,7 @@ pub(super) fn notes_after_end(app: &App, run: RunId) -> Vec<Note> {
         // An exported file needs no journal.
         if !matches!(failure.kind, FailureClass::NotFound | FailureClass::Usage) {
             let cause = failure.message;
-            app.ui
-                .notice(&format!("warning: later notes are not shown: {cause}"));
+            app.ui.notice(&format!("warning: later notes are not shown: {cause}"));
         }
         Vec::new()
     })
@@ -37,9 +36,7 @@ pub(super) fn print(
     RunRedactor::default().history(&mut records);
     if app.ui.format != Format::Table {
         return match (RecordedPlan::of(&records), fleet_history(&records)) {
-            (Some(own), _) => app
-                .ui
-                .value(&plan::object(&own.plan).map_err(|_| no_plan())?),
+            (Some(own), _) => app.ui.value(&plan::object(&own.plan).map_err(|_| no_plan())?),
             (None, Some(fleet)) => app.ui.value(&fleet_plan::object(&fleet.progress.input)),
             (None, None) => Err(no_plan()),
         };

@@ -54,13 +54,9 @@ async fn take_old_copies(app: &App, runs: &mut Vec<OpenRun>, found: &mut OtherOw
             continue;
         }
         let copies = runs.extract_if(.., |run| run.run == standing.run);
-        found
-            .going_on
-            .extend(copies.filter(|_| standing.end.is_none()));
+        found.going_on.extend(copies.filter(|_| standing.end.is_none()));
         if let Some(summary) = standing.summary() {
-            app.ui.notice(&format!(
-                "{summary}; its changes are not this copy's to revert"
-            ));
+            app.ui.notice(&format!("{summary}; its changes are not this copy's to revert"));
         }
     }
 }
@@ -68,12 +64,8 @@ async fn take_old_copies(app: &App, runs: &mut Vec<OpenRun>, found: &mut OtherOw
 /// Drops the changes of ended runs that an open run of another machine has, or may have, taken over.
 async fn drop_held_elsewhere(app: &App, runs: &mut [OpenRun], found: &mut OtherOwners) {
     let ended = runs.iter_mut().filter(|run| has_leftovers(run));
-    let ask = async |run: &mut OpenRun| {
-        (
-            run.cluster.clone(),
-            app.runner.yield_to_later_run(run).await,
-        )
-    };
+    let ask =
+        async |run: &mut OpenRun| (run.cluster.clone(), app.runner.yield_to_later_run(run).await);
     let answers = futures::stream::iter(ended).map(ask);
     for (cluster, answer) in answers.buffered(AT_ONCE).collect::<Vec<_>>().await {
         match answer.map(|later| later?.warning) {

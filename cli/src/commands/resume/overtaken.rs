@@ -74,8 +74,7 @@ async fn replace(app: &App, model: &RunModel, stop: Stop, replica: &ReplicaArgs)
             // The run's own changes may be in the way, so its end is still on offer.
             Err(failure) => {
                 let why = failure.message;
-                app.ui
-                    .prose(&format!("The rest can't be planned now: {why}"));
+                app.ui.prose(&format!("The rest can't be planned now: {why}"));
                 app.ui.notice(&format!("{NEXT}{}", failure.next));
                 format!("End run {run:#} all the same, and try that plan again? [y/N]")
             }

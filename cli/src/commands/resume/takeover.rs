@@ -20,9 +20,7 @@ pub(super) async fn offer(app: &App, options: &ResumeOptions) -> Result<Takeover
     let text = options.run.as_deref();
     let select = |runs: &JournalView| runs.resolve_or_open(text);
     // The resumption itself says why there is no such run.
-    let Ok(found) = Located::find(app, Purpose::View, text, select)
-        .await
-        .map(Located::into_visit)
+    let Ok(found) = Located::find(app, Purpose::View, text, select).await.map(Located::into_visit)
     else {
         return Ok(Takeover::NotOffered);
     };
@@ -33,13 +31,7 @@ pub(super) async fn offer(app: &App, options: &ResumeOptions) -> Result<Takeover
     if !other.standing.is_offered() {
         return Ok(Takeover::NotOffered);
     }
-    status::print_from(
-        &app.with_runner(visit.runner.clone()),
-        run,
-        Some(other),
-        true,
-    )
-    .await?;
+    status::print_from(&app.with_runner(visit.runner.clone()), run, Some(other), true).await?;
     let question = format!(
         "The runner on {} is not active. Take run {run:#} over, and continue it here? [y/N]",
         other.machine()
@@ -56,10 +48,7 @@ pub(super) async fn offer(app: &App, options: &ResumeOptions) -> Result<Takeover
         backup_dir: None,
         replica: options.replica.clone(),
     };
-    let prompt = ConsentPrompt {
-        ui: &app.ui,
-        consent: &LocalConsent::default(),
-    };
+    let prompt = ConsentPrompt { ui: &app.ui, consent: &LocalConsent::default() };
     let adopted = app.runner.adopt(visit.access(), &adoption, &prompt).await?;
     adopted.session.close().await?;
     Ok(Takeover::Done(run))

@@ -50,9 +50,7 @@ impl WatchedContext {
 
     /// Each has a task of its own, which ends when the set is dropped.
     pub(super) fn spawn(all: Vec<Self>, worker: &WorkerHandle) -> JoinSet<()> {
-        all.into_iter()
-            .map(|one| one.keep_watching(worker.clone()))
-            .collect()
+        all.into_iter().map(|one| one.keep_watching(worker.clone())).collect()
     }
 
     async fn keep_watching(self, worker: WorkerHandle) {
@@ -63,8 +61,7 @@ impl WatchedContext {
                 if failure != reported {
                     let name = &self.name;
                     let why = why.with_next();
-                    self.ui
-                        .notice(&format!("warning: can't watch {name} yet: {why}"));
+                    self.ui.notice(&format!("warning: can't watch {name} yet: {why}"));
                 }
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
@@ -74,8 +71,7 @@ impl WatchedContext {
 
     async fn watch_one_update(&self, worker: &WorkerHandle) -> Result<(), Failure> {
         let run = self.runner.watch(&self.access, None).await?.0;
-        self.ui
-            .info(&format!("watching {}: run {run:#}", self.name));
+        self.ui.info(&format!("watching {}: run {run:#}", self.name));
         let mut updates = worker.watch();
         let mut has_ended = self.has_ended(run)?;
         while !has_ended {

@@ -20,27 +20,16 @@ pub(super) async fn run(app: &App, args: &Args, run: &str) -> Outcome {
             "--rest-of already names the workflow; {} can't be given as well",
             subject.name()
         );
-        return Err(Failure::usage(
-            message,
-            "leave out the workflow or --rest-of",
-        ));
+        return Err(Failure::usage(message, "leave out the workflow or --rest-of"));
     }
     let run = app.runs().await?.resolve(run)?;
-    let RestOfRun {
-        ended,
-        rest,
-        new_local_use,
-    } = app.runner.rest_of(run).await?;
+    let RestOfRun { ended, rest, new_local_use } = app.runner.rest_of(run).await?;
     let input = match rest {
         Rest::Nothing(why) => {
             app.ui.info(&format!("nothing to do: {why}"));
             return Ok(Exit::Done);
         }
-        Rest::Work {
-            what,
-            command,
-            input,
-        } => input.ok_or_else(|| {
+        Rest::Work { what, command, input } => input.ok_or_else(|| {
             let message =
                 format!("the options of run {run:#} can't be used for what is left: {what}");
             Failure::new(FailureClass::NeedsPerson, message, command)
@@ -49,13 +38,7 @@ pub(super) async fn run(app: &App, args: &Args, run: &str) -> Outcome {
     let source = format!("The options of run {run:#}");
     let local = &args.consent.inherit.local;
     local.require(&app.ui, &source, &new_local_use).await?;
-    Box::pin(start(
-        app,
-        &ended,
-        WorkflowInput::read(input.0, &input.1)?,
-        &args.consent,
-    ))
-    .await
+    Box::pin(start(app, &ended, WorkflowInput::read(input.0, &input.1)?, &args.consent)).await
 }
 
 /// For `resume` at a terminal, which approves nothing in advance.
@@ -65,10 +48,7 @@ pub(in crate::commands) async fn ask_and_start(
     input: WorkflowInput,
     replica: &ReplicaArgs,
 ) -> Outcome {
-    let consent = Consent {
-        replica: replica.clone(),
-        ..Consent::default()
-    };
+    let consent = Consent { replica: replica.clone(), ..Consent::default() };
     Box::pin(start(app, ended, input, &consent)).await
 }
 
@@ -84,29 +64,15 @@ pub(in crate::commands) async fn check(
 }
 
 async fn start(app: &App, ended: &OpenRun, input: WorkflowInput, consent: &Consent) -> Outcome {
-    let access = app
-        .runner
-        .access_to_run(app.cluster_access(), ended)
-        .await?;
+    let access = app.runner.access_to_run(app.cluster_access(), ended).await?;
     let starter = app.runner.starter(&access).await?;
     starter.refuse_open_run(&input)?;
     let prepared = plan(app, starter.planner(), input).await?;
     let mut consent = consent.clone();
     let reason = format!("the rest of run {:#}", ended.run);
     consent.reason.get_or_insert(reason);
-    let args = Args {
-        workflow: None,
-        plan: None,
-        signer: Vec::new(),
-        rest_of: None,
-        consent,
-    };
-    let proposed = ProposedRun {
-        starter,
-        prepared,
-        drift: Vec::new(),
-        reason: None,
-    };
+    let args = Args { workflow: None, plan: None, signer: Vec::new(), rest_of: None, consent };
+    let proposed = ProposedRun { starter, prepared, drift: Vec::new(), reason: None };
     confirm_and_start(app, &args, proposed).await
 }
 

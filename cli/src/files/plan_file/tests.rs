@@ -11,10 +11,7 @@ fn plan_file_is_owner_only_and_round_trips() {
     let home = tempfile::tempdir().unwrap();
     let path = home.path().join("plan.json");
     let key = SigningKey::of(home.path()).unwrap();
-    let mut plan = Plan {
-        workflow: "eus-update".to_owned(),
-        ..Plan::default()
-    };
+    let mut plan = Plan { workflow: "eus-update".to_owned(), ..Plan::default() };
     plan.digest = plan.digest_of_content();
     let file = PlanFile::new(
         plan.clone(),
@@ -24,18 +21,10 @@ fn plan_file_is_owner_only_and_round_trips() {
         std::time::Duration::from_secs(1),
     );
     write(file, &path, &key).unwrap();
-    assert_eq!(
-        std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
-        0o600
-    );
+    assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     assert_eq!(read(&path, NOW, &[key.public()]).unwrap().plan, plan);
     // As an editor on Windows saves it.
-    let text = format!(
-        "\u{feff}{}",
-        std::fs::read_to_string(&path)
-            .unwrap()
-            .replace('\n', "\r\n")
-    );
+    let text = format!("\u{feff}{}", std::fs::read_to_string(&path).unwrap().replace('\n', "\r\n"));
     std::fs::write(&path, text).unwrap();
     assert_eq!(read(&path, NOW, &[key.public()]).unwrap().plan, plan);
 }

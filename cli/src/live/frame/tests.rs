@@ -14,15 +14,7 @@ use super::*;
 
 fn plain(width: usize, height: usize) -> Canvas {
     let none = || Style::new().force_styling(false);
-    Canvas {
-        width,
-        height,
-        head: none(),
-        good: none(),
-        bad: none(),
-        now: none(),
-        dim: none(),
-    }
+    Canvas { width, height, head: none(), good: none(), bad: none(), now: none(), dim: none() }
 }
 
 fn seconds(at: i64) -> Timestamp {
@@ -40,18 +32,10 @@ fn board(events: Vec<Event>) -> RunModel {
         cluster: Some("5a2c0f6e-0000-4000-8000-000000000001".to_owned()),
         by: "ana@bastion".to_owned(),
     };
-    let mut records = (1..)
-        .zip(std::iter::once(started).chain(events))
-        .map(|(seq, event)| {
-            let at = seconds(i64::try_from(seq).unwrap_or(0) * 10 - 10);
-            Record {
-                global: seq,
-                run,
-                seq,
-                at,
-                event,
-            }
-        });
+    let mut records = (1..).zip(std::iter::once(started).chain(events)).map(|(seq, event)| {
+        let at = seconds(i64::try_from(seq).unwrap_or(0) * 10 - 10);
+        Record { global: seq, run, seq, at, event }
+    });
     let first = records.next().expect("a run has a first event");
     let mut board = RunModel::new(RunView::begin(&first).expect("it is RunStarted"));
     records.for_each(|record| assert!(board.apply(&record)));
@@ -82,12 +66,7 @@ fn done(command: u32) -> Event {
 fn gate(name: &str) -> Event {
     let gate = name.to_owned();
     let text = "shall it?".to_owned();
-    Event::GateOpened {
-        command: CommandId(0),
-        gate,
-        text,
-        site: "eus.rs:2".to_owned(),
-    }
+    Event::GateOpened { command: CommandId(0), gate, text, site: "eus.rs:2".to_owned() }
 }
 
 const WAIT: &str = "wait until every node of pool worker is updated and back";
@@ -134,11 +113,7 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
                  legacy/till-worker-0-eda3a1596-x7k2p (1 healthy, 1 required)";
     let node = |number: usize| NodeRollout {
         name: format!("worker-{number}"),
-        phase: if number == 0 {
-            NodePhase::Draining
-        } else {
-            NodePhase::Waiting
-        },
+        phase: if number == 0 { NodePhase::Draining } else { NodePhase::Waiting },
         since: (number == 0).then(|| seconds(since)),
         may_be_older: false,
         trouble: (number == 0).then(|| drain["node worker-0 ".len()..].to_owned()),
@@ -147,16 +122,8 @@ fn blocked_drain(nodes: usize, since: i64) -> WaitReport {
     WaitReport {
         budget_delay: windlass_activities::condition::BudgetDelay::default(),
         findings: vec![
-            finding(
-                Severity::Problem,
-                drain,
-                Some("oc -n legacy get pdb,pods -o wide"),
-            ),
-            finding(
-                Severity::Waiting,
-                "pool worker is moving to r1: 0 of 4 nodes updated",
-                None,
-            ),
+            finding(Severity::Problem, drain, Some("oc -n legacy get pdb,pods -o wide")),
+            finding(Severity::Waiting, "pool worker is moving to r1: 0 of 4 nodes updated", None),
         ],
         more: 0,
         rollouts: vec![PoolRollout {
@@ -191,58 +158,32 @@ fn check(board: &RunModel, now: i64, size: (usize, usize), expect: &[(&str, &str
         };
         format!("{left}{}{right}", " ".repeat(gap))
     };
-    assert_eq!(
-        lines(board, now, size),
-        expect.iter().map(spread).collect::<Vec<_>>()
-    );
+    assert_eq!(lines(board, now, size), expect.iter().map(spread).collect::<Vec<_>>());
 }
 
 fn lines(board: &RunModel, now: i64, size: (usize, usize)) -> Vec<String> {
     let lines = frame(board, seconds(now), &plain(size.0, size.1));
     for line in &lines {
-        assert!(
-            console::measure_text_width(line) <= size.0,
-            "{line:?} is too wide"
-        );
+        assert!(console::measure_text_width(line) <= size.0, "{line:?} is too wide");
     }
     assert!(lines.len() < size.1, "{} lines on {}", lines.len(), size.1);
-    lines
-        .into_iter()
-        .map(|line| line.trim_end().to_owned())
-        .collect()
+    lines.into_iter().map(|line| line.trim_end().to_owned()).collect()
 }
 
 #[test]
 fn frame_shows_past_current_and_upcoming_steps() {
-    let mut board = board(vec![
-        plan(),
-        begin(0, "pause pool worker"),
-        done(0),
-        begin(1, WAIT),
-    ]);
-    report(
-        &mut board,
-        1,
-        "27 of 33 operators done\nwaiting for network",
-        100,
-        None,
-    );
+    let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
+    report(&mut board, 1, "27 of 33 operators done\nwaiting for network", 100, None);
     board.status = Some("pool worker".to_owned());
     check(
         &board,
         460,
         (79, 24),
         &[
-            (
-                "eus-update to 4.18  run abababab  cluster 5a2c0f6e",
-                "7 min 40 s",
-            ),
+            ("eus-update to 4.18  run abababab  cluster 5a2c0f6e", "7 min 40 s"),
             ("pool worker", &ends_about(seconds(5020))),
             (" ✓ pause pool worker", "10 s"),
-            (
-                " ▸ wait until every node of pool worker is updated",
-                "7 min of about 1 h 21 min",
-            ),
+            (" ▸ wait until every node of pool worker is updated", "7 min of about 1 h 21 min"),
             ("   and back", ""),
             ("   27 of 33 operators done", ""),
             ("   waiting for network", ""),
@@ -274,26 +215,13 @@ fn finished_steps_fold_and_the_last_two_are_named() {
 /// On-call must see this at once, at any window size.
 #[test]
 fn blocked_drain_is_shown_in_full_at_every_size() {
-    for (size, nodes) in [
-        ((59, 24), 4),
-        ((79, 24), 4),
-        ((79, 24), 60),
-        ((110, 34), 12),
-        ((79, 16), 60),
-    ] {
-        let mut board = board(vec![
-            plan(),
-            begin(0, "pause pool worker"),
-            done(0),
-            begin(1, WAIT),
-        ]);
+    for (size, nodes) in
+        [((59, 24), 4), ((79, 24), 4), ((79, 24), 60), ((110, 34), 12), ((79, 16), 60)]
+    {
+        let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
         report(&mut board, 1, "…", 100, Some(&blocked_drain(nodes, 40)));
         let lines = lines(&board, 9100, size);
-        let text = lines
-            .iter()
-            .map(|line| line.trim())
-            .collect::<Vec<_>>()
-            .join(" ");
+        let text = lines.iter().map(|line| line.trim()).collect::<Vec<_>>().join(" ");
         for part in [
             "!! node worker-0 does not drain: PDB legacy/till-worker-0 allows no eviction of pod \
              legacy/till-worker-0-eda3a1596-x7k2p",
@@ -302,28 +230,15 @@ fn blocked_drain_is_shown_in_full_at_every_size() {
             "overdue by 1 h 10 min",
             &format!("pool worker: 0 of {nodes} nodes updated"),
         ] {
-            assert!(
-                text.contains(part),
-                "{part:?} at {size:?}:\n{}",
-                lines.join("\n")
-            );
+            assert!(text.contains(part), "{part:?} at {size:?}:\n{}", lines.join("\n"));
         }
-        assert!(
-            !text.contains("left") && !text.contains("is moving to"),
-            "{}",
-            lines.join("\n")
-        );
+        assert!(!text.contains("left") && !text.contains("is moving to"), "{}", lines.join("\n"));
     }
 }
 
 #[test]
 fn rollout_nodes_are_shown_in_a_table() {
-    let mut board = board(vec![
-        plan(),
-        begin(0, "pause pool worker"),
-        done(0),
-        begin(1, WAIT),
-    ]);
+    let mut board = board(vec![plan(), begin(0, "pause pool worker"), done(0), begin(1, WAIT)]);
     report(&mut board, 1, "…", 100, Some(&blocked_drain(60, 40)));
     insta::assert_snapshot!(lines(&board, 9100, (79, 23)).join("\n"));
 }
@@ -370,11 +285,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
         let expect = expect.map(|why| format!("eus-update abababab: {why}"));
         assert_eq!(call(board, seconds(now)), expect);
     };
-    check(
-        &board(vec![gate("go")]),
-        40,
-        Some("waiting for approval at gate go"),
-    );
+    check(&board(vec![gate("go")]), 40, Some("waiting for approval at gate go"));
     let parked = ParkReason::InDoubt {
         command: CommandId(0),
         summary: "kick".to_owned(),
@@ -385,11 +296,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
     let mut rolling = board(vec![plan(), begin(1, WAIT)]);
     check(&rolling, 4000, None);
     check(&rolling, 9000, None);
-    check(
-        &rolling,
-        9800,
-        Some(&format!("taking longer than its P90 estimate: {WAIT}")),
-    );
+    check(&rolling, 9800, Some(&format!("taking longer than its P90 estimate: {WAIT}")));
     let mut slow = blocked_drain(4, 100);
     slow.findings.truncate(1);
     slow.findings[0].severity = Severity::Slow;
@@ -406,11 +313,7 @@ fn gates_parking_lasting_problems_and_late_steps_need_attention() {
         ),
         "{why}"
     );
-    assert_eq!(
-        call(&rolling, seconds(5000)),
-        Some(why),
-        "the words stay the same"
-    );
+    assert_eq!(call(&rolling, seconds(5000)), Some(why), "the words stay the same");
 }
 
 #[test]
@@ -438,38 +341,24 @@ fn a_wait_that_is_blind_or_has_no_news_does_not_say_that_nothing_is_wrong() {
     let quiet = doubt("pool worker is moving", 760);
     assert_eq!(quiet, "with nothing new for 11 min");
     let blind = doubt("the API server does not answer: reset", 101);
-    assert!(
-        blind.starts_with("without a view of the cluster"),
-        "{blind}"
-    );
+    assert!(blind.starts_with("without a view of the cluster"), "{blind}");
 }
 
 #[test]
 fn hostile_text_is_escaped_throughout_a_frame() {
     let hostile = "\x1b[2J\u{202e}\nnext: FORGED";
-    let mut board = board(vec![
-        begin(0, hostile),
-        done(0),
-        begin(1, hostile),
-        gate(hostile),
-    ]);
+    let mut board = board(vec![begin(0, hostile), done(0), begin(1, hostile), gate(hostile)]);
     board.status = Some(hostile.to_owned());
     let mut details = blocked_drain(2, 0);
     for finding in &mut details.findings {
         (finding.text, finding.look) = (hostile.to_owned(), Some(hostile.to_owned()));
     }
     let pool = &mut details.rollouts[0];
-    (pool.pool, pool.nodes[0].name, pool.nodes[0].trouble) = (
-        hostile.to_owned(),
-        hostile.to_owned(),
-        Some(hostile.to_owned()),
-    );
+    (pool.pool, pool.nodes[0].name, pool.nodes[0].trouble) =
+        (hostile.to_owned(), hostile.to_owned(), Some(hostile.to_owned()));
     report(&mut board, 1, hostile, 60, Some(&details));
     let lines = frame(&board, seconds(70), &plain(110, 40));
-    assert!(
-        lines.iter().filter(|line| line.contains("FORGED")).count() >= 6,
-        "{lines:#?}"
-    );
+    assert!(lines.iter().filter(|line| line.contains("FORGED")).count() >= 6, "{lines:#?}");
     for line in lines {
         assert!(
             !line.contains(['\x1b', '\u{202e}', '\n']) && !line.trim_start().starts_with("next:"),
@@ -493,10 +382,7 @@ fn interference_stands_out_and_an_expired_step_does_not() {
     };
     let board = board(vec![begin(1, "unpause pool infra"), expired, undone]);
     let lines = frame(&board, seconds(60), &plain(100, 24));
-    assert!(
-        lines[1].starts_with(" ! pool worker was unpaused by argocd"),
-        "{lines:?}"
-    );
+    assert!(lines[1].starts_with(" ! pool worker was unpaused by argocd"), "{lines:?}");
     assert_eq!(lines[2], " – not started: unpause pool infra: too late");
 }
 
@@ -543,8 +429,5 @@ fn a_frame_names_what_a_recheck_has_found() {
     };
     let board = board(vec![found, gate("despite-1")]);
     let text = frame(&board, seconds(30), &plain(80, 24)).join("\n");
-    assert!(
-        text.contains("! the preflight blocks pool-a: PDB web is full"),
-        "{text}"
-    );
+    assert!(text.contains("! the preflight blocks pool-a: PDB web is full"), "{text}");
 }

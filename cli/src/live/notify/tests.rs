@@ -27,26 +27,13 @@ const LATER: Timestamp = Timestamp::from_micros(36_000_000_000);
 
 fn record(seq: u64, event: Event) -> Record {
     let at = Timestamp::from_micros(i64::try_from(seq).unwrap_or(0) * 60_000_000);
-    Record {
-        global: seq,
-        run: RunId::from_bytes(RUN),
-        seq,
-        at,
-        event,
-    }
+    Record { global: seq, run: RunId::from_bytes(RUN), seq, at, event }
 }
 
 fn notifier(dir: &Path, command: &str) -> Notifier {
-    let channels = Channels {
-        command: Some(command.to_owned()),
-        is_typed: true,
-        ..Channels::default()
-    };
-    Notifier::driving(
-        &Ui::new(Format::Table, Detail::Normal, false),
-        &channels,
-        dir,
-    )
+    let channels =
+        Channels { command: Some(command.to_owned()), is_typed: true, ..Channels::default() };
+    Notifier::driving(&Ui::new(Format::Table, Detail::Normal, false), &channels, dir)
 }
 
 impl Harness {
@@ -61,11 +48,7 @@ impl Harness {
         };
         let dir = tempfile::tempdir().unwrap();
         let notifier = notifier(dir.path(), &write_to(dir.path()));
-        Self {
-            board: RunModel::new(RunView::begin(&record(1, started)).unwrap()),
-            dir,
-            notifier,
-        }
+        Self { board: RunModel::new(RunView::begin(&record(1, started)).unwrap()), dir, notifier }
     }
 
     /// Resumes the run as another process would.
@@ -74,10 +57,7 @@ impl Harness {
     }
 
     fn happens(&mut self, event: Event) {
-        assert!(
-            self.board
-                .apply(&record(self.board.view.state.next_seq, event))
-        );
+        assert!(self.board.apply(&record(self.board.view.state.next_seq, event)));
     }
 
     /// Checks twice, and returns the notifications sent since the last call.
@@ -89,9 +69,7 @@ impl Harness {
         let file = self.dir.path().join("calls");
         let text = fs::read_to_string(&file).unwrap_or_default();
         let _ = fs::remove_file(&file);
-        text.lines()
-            .map(|line| serde_json::from_str(line).unwrap())
-            .collect()
+        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 }
 
@@ -128,23 +106,15 @@ async fn each_event_notifies_once() {
 
     harness.happens(gate(0));
     let calls = harness.calls().await;
-    let [call] = calls.as_slice() else {
-        panic!("{calls:?}")
-    };
+    let [call] = calls.as_slice() else { panic!("{calls:?}") };
     assert_eq!(
         (&call["event"], &call["gate"], &call["cluster"]),
         (&"gate".into(), &"go".into(), &"c1".into())
     );
-    assert_eq!(
-        call["text"],
-        "gate go needs approval: Unpause pool worker? Its nodes reboot."
-    );
+    assert_eq!(call["text"], "gate go needs approval: Unpause pool worker? Its nodes reboot.");
     assert_eq!(call["next"], "windlass approve abababab go --reason '…'");
     harness.resume();
-    assert!(
-        harness.calls().await.is_empty(),
-        "the gate has called already"
-    );
+    assert!(harness.calls().await.is_empty(), "the gate has called already");
 
     harness.happens(wait(1));
     let error = ActivityError::transient("conflict", "it changed");
@@ -156,26 +126,12 @@ async fn each_event_notifies_once() {
     };
     harness.happens(Event::RunParked { why });
     let calls = harness.calls().await;
-    assert_eq!(
-        calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
-        ["parked"]
-    );
+    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["parked"]);
 
-    harness.happens(Event::RunFailed {
-        error: "the graph moved".to_owned(),
-    });
+    harness.happens(Event::RunFailed { error: "the graph moved".to_owned() });
     let calls = harness.calls().await;
-    assert_eq!(
-        calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
-        ["ended"]
-    );
-    assert!(
-        calls[0]["text"]
-            .as_str()
-            .unwrap()
-            .ends_with(": the graph moved"),
-        "{calls:?}"
-    );
+    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["ended"]);
+    assert!(calls[0]["text"].as_str().unwrap().ends_with(": the graph moved"), "{calls:?}");
 }
 
 /// Catches: a blocked drain never notifies, or notifies whenever its numbers change.
@@ -194,11 +150,8 @@ async fn a_stuck_drain_notifies_once() {
             is_silent_node: false,
             may_yield: false,
         };
-        let details = Json::of(&WaitReport {
-            findings: vec![finding],
-            ..WaitReport::default()
-        })
-        .unwrap();
+        let details =
+            Json::of(&WaitReport { findings: vec![finding], ..WaitReport::default() }).unwrap();
         let run = RunId::from_bytes(RUN);
         let command = CommandId(0);
         let at = Timestamp::from_micros(0);
@@ -212,31 +165,13 @@ async fn a_stuck_drain_notifies_once() {
     };
     says(&mut harness, Severity::Waiting, "node worker-1 drains");
     assert!(harness.calls().await.is_empty());
-    says(
-        &mut harness,
-        Severity::Problem,
-        "node worker-0 does not drain: 2 pods are left",
-    );
+    says(&mut harness, Severity::Problem, "node worker-0 does not drain: 2 pods are left");
     let calls = harness.calls().await;
-    assert_eq!(
-        calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(),
-        ["stuck"]
-    );
-    assert_eq!(
-        calls[0]["text"],
-        "stuck: node worker-0 does not drain: 2 pods are left"
-    );
-    says(
-        &mut harness,
-        Severity::Waiting,
-        "the API server does not answer",
-    );
+    assert_eq!(calls.iter().map(|call| &call["event"]).collect::<Vec<_>>(), ["stuck"]);
+    assert_eq!(calls[0]["text"], "stuck: node worker-0 does not drain: 2 pods are left");
+    says(&mut harness, Severity::Waiting, "the API server does not answer");
     assert!(harness.calls().await.is_empty());
-    says(
-        &mut harness,
-        Severity::Problem,
-        "node worker-0 does not drain: 1 pod is left",
-    );
+    says(&mut harness, Severity::Problem, "node worker-0 does not drain: 1 pod is left");
     assert!(harness.calls().await.is_empty());
 }
 
@@ -257,9 +192,7 @@ async fn a_command_that_fails_is_only_reported() {
 
 #[tokio::test]
 async fn a_call_that_no_command_has_got_is_owed_by_the_next_runner() {
-    let failed = || Event::RunFailed {
-        error: "no".to_owned(),
-    };
+    let failed = || Event::RunFailed { error: "no".to_owned() };
     for (command, event, later, owed) in [
         (None, gate(0), None, "gate"),
         (Some(KILLED), gate(0), None, "gate"),
@@ -267,10 +200,7 @@ async fn a_call_that_no_command_has_got_is_owed_by_the_next_runner() {
         (Some(KILLED), gate(0), Some(failed()), "ended"),
     ] {
         let mut harness = Harness::new();
-        let channels = Channels {
-            command: command.map(str::to_owned),
-            ..Channels::default()
-        };
+        let channels = Channels { command: command.map(str::to_owned), ..Channels::default() };
         let ui = Ui::new(Format::Table, Detail::Normal, false);
         harness.notifier = Notifier::driving(&ui, &channels, harness.dir.path());
         harness.happens(event);

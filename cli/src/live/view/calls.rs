@@ -91,12 +91,7 @@ impl LiveView<'_> {
         let mut runs: Vec<RunId> = self.beside.keys().copied().collect();
         if self.boards.get(&focus).is_some_and(|it| it.fleet.is_some()) {
             let open = journal.open_runs();
-            runs.extend(
-                open.runs
-                    .iter()
-                    .map(|it| it.run)
-                    .filter(|it| is_fleet_child(*it)),
-            );
+            runs.extend(open.runs.iter().map(|it| it.run).filter(|it| is_fleet_child(*it)));
         }
         for run in runs {
             self.read_beside(run, |view| fleet_of(&view.by) == Some(focus));
@@ -135,9 +130,8 @@ impl LiveView<'_> {
     ) {
         for (run, model) in &mut self.beside {
             model.on_obstacle(undriven.get(run).cloned().flatten(), now);
-            model.is_replica_full = self
-                .runner
-                .is_some_and(|it| it.is_replica_full(&model.view.state));
+            model.is_replica_full =
+                self.runner.is_some_and(|it| it.is_replica_full(&model.view.state));
         }
     }
 }

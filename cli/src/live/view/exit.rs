@@ -11,9 +11,7 @@ impl LiveView<'_> {
         let now = self.clock.now();
         let runs = self.boards.iter().chain(&self.beside);
         let driven = runs.filter(|(run, _)| self.reported.contains(run));
-        driven
-            .filter_map(|(_, model)| work_before_exit(model, now))
-            .collect()
+        driven.filter_map(|(_, model)| work_before_exit(model, now)).collect()
     }
 
     /// Says what the runner finishes first, and returns whether there is any such work.

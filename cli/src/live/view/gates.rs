@@ -94,14 +94,10 @@ impl LiveView<'_> {
                     self.info_wrapped(&board.hints.complete(line));
                 }
             }
-            self.info_wrapped(&format!(
-                "If you can't fix it, {subject} {run:#} can go on anyway:"
-            ));
+            self.info_wrapped(&format!("If you can't fix it, {subject} {run:#} can go on anyway:"));
         } else {
             let name = &gate.name;
-            self.info_wrapped(&format!(
-                "{subject} {run:#} waits for your approval: gate {name}"
-            ));
+            self.info_wrapped(&format!("{subject} {run:#} waits for your approval: gate {name}"));
         }
         for line in &quoted(&local_time::local_times(&board.hints.complete(&gate.text))) {
             self.info_wrapped(line);
@@ -122,11 +118,8 @@ impl LiveView<'_> {
                  asks again). Add a reason if you like: \"y known fault\"",
             );
         } else if self.rejecting.is_none() {
-            let effect = if rejection_ends_run(&gate.name) {
-                "ends the run"
-            } else {
-                "the run stays open"
-            };
+            let effect =
+                if rejection_ends_run(&gate.name) { "ends the run" } else { "the run stays open" };
             self.info_wrapped(&format!(
                 "Approve? [y]es, [n]o ({effect}), [l]ater (exit; resume asks again). Add a reason \
                  if you like: \"y graphs look fine\""
@@ -201,12 +194,7 @@ impl LiveView<'_> {
                 (Action::Reject { gate }, reason.or(more))
             }
             (GateReply::Approve(reason), None) => (
-                Action::Approve {
-                    seen: Some(shown.digest()),
-                    gate,
-                    in_advance: false,
-                    plan: None,
-                },
+                Action::Approve { seen: Some(shown.digest()), gate, in_advance: false, plan: None },
                 reason,
             ),
             (GateReply::Later, _) => {
@@ -276,9 +264,5 @@ impl LiveView<'_> {
 }
 
 fn letters(gate: &str) -> &'static str {
-    if is_about_findings(gate) {
-        "c/y/n/l: "
-    } else {
-        "y/n/l: "
-    }
+    if is_about_findings(gate) { "c/y/n/l: " } else { "y/n/l: " }
 }

@@ -52,9 +52,7 @@ impl LiveView<'_> {
         let now = self.clock.now();
         let key = (progress.run, progress.command);
         let new = Printed::new(progress, now, self.ui.verbose());
-        let step = self
-            .view(progress.run)
-            .and_then(|it| it.step(progress.command));
+        let step = self.view(progress.run).and_then(|it| it.step(progress.command));
         let is_due = match self.printed.get(&key) {
             Some(known) => new.is_news_after(known),
             None => !new.is_routine || step.is_some_and(|it| now.since(it.started_at) >= QUICK),
@@ -64,8 +62,7 @@ impl LiveView<'_> {
                 if !self.ui.verbose() && !self.recent.insert(progress.run, line, now) {
                     continue;
                 }
-                self.ui
-                    .info(&format!("{}              … {line}", local_time::clock(now)));
+                self.ui.info(&format!("{}              … {line}", local_time::clock(now)));
             }
             self.printed.insert(key, new);
         }

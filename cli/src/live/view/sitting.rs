@@ -155,11 +155,7 @@ impl LiveView<'_> {
             let checked = tokio::time::timeout(CHECK_LIMIT, runner.check_again(run)).await;
             let late = |_| {
                 let message = "the cluster has not answered in time";
-                Err(Failure::new(
-                    FailureClass::Unavailable,
-                    message,
-                    "windlass preflight",
-                ))
+                Err(Failure::new(FailureClass::Unavailable, message, "windlass preflight"))
             };
             (run, checked.unwrap_or_else(late))
         }));
@@ -179,10 +175,7 @@ impl LiveView<'_> {
                 return Ok(());
             }
             Err(failure) => {
-                self.say(&format!(
-                    "warning: the check has failed: {}",
-                    failure.with_next()
-                ));
+                self.say(&format!("warning: the check has failed: {}", failure.with_next()));
                 return Ok(());
             }
         };
@@ -286,12 +279,8 @@ impl LiveView<'_> {
     }
 
     pub(super) fn show_question_in_advance(&mut self) {
-        let Some(QuestionAhead {
-            run,
-            gate,
-            is_likely,
-            is_window_open,
-        }) = self.sitting.asking.clone()
+        let Some(QuestionAhead { run, gate, is_likely, is_window_open }) =
+            self.sitting.asking.clone()
         else {
             return;
         };
@@ -314,10 +303,7 @@ impl LiveView<'_> {
         self.say(
             "The gate's own text does not exist yet. It still asks if the run finds something new.",
         );
-        self.prompt.confirm(
-            self.ui,
-            "Approve it now? Otherwise it asks when it opens. [y/N]",
-        );
+        self.prompt.confirm(self.ui, "Approve it now? Otherwise it asks when it opens. [y/N]");
     }
 
     /// Only a yes is sent. Anything else leaves the gate to ask when it opens.
@@ -337,9 +323,7 @@ impl LiveView<'_> {
             if board.is_some_and(|it| it.view.state.approved.contains(&gate)) {
                 self.say(&format!("Gate {gate} is approved in advance."));
             } else if is_admitted {
-                self.say(&format!(
-                    "Nothing was approved: the run has moved on to gate {gate}."
-                ));
+                self.say(&format!("Nothing was approved: the run has moved on to gate {gate}."));
             }
             self.sitting.await_reaction();
         } else {
@@ -368,11 +352,7 @@ mod tests {
         assert!(!sitting.displace_question() && !sitting.is_busy());
         sitting.asking = Some(QuestionAhead {
             run: RunId::from_bytes([1; 16]),
-            gate: PlannedGate {
-                name: "go".to_owned(),
-                expected_at: None,
-                allows: Vec::new(),
-            },
+            gate: PlannedGate { name: "go".to_owned(), expected_at: None, allows: Vec::new() },
             is_likely: true,
             is_window_open: false,
         });

@@ -25,10 +25,9 @@ fn with_journal() -> CliHarness {
 
 #[test]
 fn existing_directory_keeps_its_mode() {
-    for (before, code, text) in [
-        (0o1777, 1, "other users can write to it"),
-        (0o755, 0, "completed"),
-    ] {
+    for (before, code, text) in
+        [(0o1777, 1, "other users can write to it"), (0o755, 0, "completed")]
+    {
         let cli = CliHarness::new();
         fs::create_dir(cli.journal()).unwrap();
         chmod(&cli.journal(), before);
@@ -72,21 +71,10 @@ fn journal_warns_if_readable_and_fails_if_writable_by_others() {
     let cli = with_journal();
     assert!(!run(&cli, NOTE).err.contains("warning"));
     let segment = cli.journal().join("log/00000001.seg");
-    segment
-        .ancestors()
-        .take(3)
-        .for_each(|path| chmod(path, 0o755));
-    expect(
-        &run(&cli, NOTE),
-        0,
-        "other users can read the journal; fix it with: chmod -R go= ",
-    );
+    segment.ancestors().take(3).for_each(|path| chmod(path, 0o755));
+    expect(&run(&cli, NOTE), 0, "other users can read the journal; fix it with: chmod -R go= ");
     chmod(&segment, 0o666);
-    expect(
-        &run(&cli, NOTE),
-        1,
-        "other users can write to it (mode 0666)",
-    );
+    expect(&run(&cli, NOTE), 1, "other users can write to it (mode 0666)");
     expect(&run(&cli, "list"), 0, "other users can write to it");
 }
 
@@ -107,10 +95,7 @@ fn status_names_settings_of_the_replica_that_it_can_not_read() {
     let cli = with_journal();
     fs::write(cli.journal().join("default-mirror.json"), "").unwrap();
     let said = run(&cli, "status 22222222").transcript();
-    assert!(
-        said.contains("unknown: ") && said.contains("default-mirror.json"),
-        "{said}"
-    );
+    assert!(said.contains("unknown: ") && said.contains("default-mirror.json"), "{said}");
     assert!(!said.contains("error: "), "{said}");
 }
 
@@ -120,11 +105,7 @@ fn shared_or_foreign_key_or_journal_is_refused() {
     let key = cli.journal().join("signing.key");
     expect(&run(&cli, "export 11111111"), 0, "");
     chmod(&key, 0o644);
-    expect(
-        &run(&cli, "export 11111111"),
-        1,
-        "other users have access to it (mode 0644)",
-    );
+    expect(&run(&cli, "export 11111111"), 1, "other users have access to it (mode 0644)");
     chmod(&key, 0o600);
     // Only root can change a file's owner.
     if rustix::process::geteuid().is_root() {
@@ -142,11 +123,7 @@ fn a_plan_file_is_private_and_not_written_through_a_link() {
     cluster.write("mine", "kept");
     chmod(&file, 0o666);
     symlink(&file, cluster.cli.path("link")).unwrap();
-    expect(
-        &cluster.run("plan eus-update --to 4.18 --out link"),
-        1,
-        "it is a symbolic link",
-    );
+    expect(&cluster.run("plan eus-update --to 4.18 --out link"), 1, "it is a symbolic link");
     assert_eq!(stored(&file), "kept");
     expect(&cluster.run("plan eus-update --to 4.18 --out mine"), 0, "");
     assert_eq!(mode(&file), 0o600);

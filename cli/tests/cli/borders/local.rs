@@ -22,10 +22,7 @@ fn with_probes() -> (TestCluster, Receiver<String>) {
     let cluster = TestCluster::new();
     let (url, requests) = listen(|_| {
         let watchdog = json!({"labels": {"alertname": "Watchdog"}, "state": "firing"});
-        (
-            200,
-            json!({"status": "success", "data": {"alerts": [watchdog]}}).to_string(),
-        )
+        (200, json!({"status": "success", "data": {"alerts": [watchdog]}}).to_string())
     });
     cluster.write("token", &format!("{MARK}\n"));
     let command = json!({"program": "sh", "args": ["-c", "touch ran"]});
@@ -38,11 +35,7 @@ fn with_probes() -> (TestCluster, Receiver<String>) {
 }
 
 fn expect_listed(output: &CommandOutput, code: i32) {
-    expect(
-        output,
-        code,
-        "  run sh -c 'touch ran'\n  send the token in /",
-    );
+    expect(output, code, "  run sh -c 'touch ran'\n  send the token in /");
     expect(output, code, "/token to http://127.0.0.1:");
 }
 
@@ -53,44 +46,23 @@ fn expect_question(cluster: &TestCluster, requests: &Receiver<String>, command: 
     assert!(requests.try_recv().is_err() && !cluster.cli.path("ran").exists());
     let (_, next) = asked.err.rsplit_once("next: windlass ").expect("a way on");
     let allowed = run(&cluster.cli, next);
-    assert!(
-        !allowed.err.contains("needs your permission"),
-        "{}",
-        allowed.transcript()
-    );
+    assert!(!allowed.err.contains("needs your permission"), "{}", allowed.transcript());
     expect(&cluster.run(&format!("resume --yes {ALLOW}")), 0, "");
-    assert!(
-        requests
-            .try_recv()
-            .is_ok_and(|request| request.contains(&format!("Bearer {MARK}")))
-    );
+    assert!(requests.try_recv().is_ok_and(|request| request.contains(&format!("Bearer {MARK}"))));
     assert!(cluster.cli.path("ran").exists());
 }
 
 #[test]
 fn colleagues_plan_needs_consent_for_local_effects() {
     let (cluster, requests) = with_probes();
-    let planned = cluster.run(&format!(
-        "--journal theirs plan {UPDATE} --out plan.json --valid 60d"
-    ));
+    let planned =
+        cluster.run(&format!("--journal theirs plan {UPDATE} --out plan.json --valid 60d"));
     expect_listed(&planned, 0);
-    let key = planned
-        .err
-        .split("your key ")
-        .nth(1)
-        .and_then(|rest| rest.lines().next())
-        .unwrap();
+    let key = planned.err.split("your key ").nth(1).and_then(|rest| rest.lines().next()).unwrap();
     let kubeconfig = cluster.server.kubeconfig().to_str().unwrap();
     let plan = cluster.cli.path("plan.json");
-    let start = [
-        "--kubeconfig",
-        kubeconfig,
-        "start",
-        "--plan",
-        plan.to_str().unwrap(),
-        "--signer",
-        key,
-    ];
+    let start =
+        ["--kubeconfig", kubeconfig, "start", "--plan", plan.to_str().unwrap(), "--signer", key];
     let refused = cluster.cli.on_terminal(&start, "n\n");
     expect(&refused, 3, "Allow this on your machine? [y/N]");
     assert!(!refused.out.contains("--allow-local"), "{}", refused.out);
@@ -117,9 +89,7 @@ fn own_plan_prompts_only_if_its_commands_were_not_shown() {
     cluster.write(
         "plan.json",
         &earlier
-            .signed(STANDARD.encode(key.public_key()), &|bytes| {
-                STANDARD.encode(key.sign(bytes))
-            })
+            .signed(STANDARD.encode(key.public_key()), &|bytes| STANDARD.encode(key.sign(bytes)))
             .unwrap(),
     );
     expect(&cluster.run(&start), 3, "needs your permission");
@@ -168,10 +138,7 @@ fn neither_a_clouds_password_nor_its_token_is_sent_over_http() {
         listen(move |_| (201, json!({"token": {"catalog": catalog}}).to_string()));
     let auth =
         json!({"auth_url": keystone, "username": "ana", "password": MARK, "project_name": "lab"});
-    cluster.write(
-        "clouds.yaml",
-        &json!({"clouds": {"lab": {"auth": auth}}}).to_string(),
-    );
+    cluster.write("clouds.yaml", &json!({"clouds": {"lab": {"auth": auth}}}).to_string());
     let plan = |more: &str| cluster.run(&format!("plan kuryr-to-ovn --os-cloud lab {more}"));
     expect(&plan(""), 2, ALLOW);
     assert!(logins.try_recv().is_err());

@@ -47,20 +47,12 @@ impl TestCluster {
             let server = windlass_tests::serve(&sim, &cli.path("sim")).await;
             (sim, server)
         });
-        Self {
-            cli,
-            sim,
-            server,
-            runtime,
-        }
+        Self { cli, sim, server, runtime }
     }
 
     /// Runs a command line as it is typed in that home.
     fn run(&self, line: &str) -> CommandOutput {
-        run(
-            &self.cli,
-            &format!("--kubeconfig {} {line}", self.server.kubeconfig().display()),
-        )
+        run(&self.cli, &format!("--kubeconfig {} {line}", self.server.kubeconfig().display()))
     }
 
     fn write(&self, name: &str, text: &str) {
@@ -70,19 +62,11 @@ impl TestCluster {
 
 fn run(cli: &CliHarness, line: &str) -> CommandOutput {
     let words = shlex::split(line).expect("a command line");
-    let output = cli
-        .command(&[])
-        .args(words)
-        .current_dir(cli.path(""))
-        .output()
-        .expect("the binary runs");
+    let output =
+        cli.command(&[]).args(words).current_dir(cli.path("")).output().expect("the binary runs");
     let [out, err] =
         [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
-    CommandOutput {
-        out,
-        err,
-        code: output.status.code().unwrap_or(-1),
-    }
+    CommandOutput { out, err, code: output.status.code().unwrap_or(-1) }
 }
 
 #[track_caller]
@@ -122,9 +106,8 @@ fn listen(answer: impl Fn(&str) -> (u16, String) + Send + 'static) -> (String, R
                 .map_while(Result::ok)
                 .take_while(|line| !line.is_empty())
                 .collect();
-            let length = head
-                .iter()
-                .find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+            let length =
+                head.iter().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
             let mut request = head.join("\n");
             reader
                 .take(length.unwrap_or(0))

@@ -10,10 +10,7 @@ use super::{TestCluster, expect};
 fn a_login_with_some_writes_is_told_which_it_lacks() {
     let cluster = TestCluster::new();
     let api = vec![ApiFault {
-        on: Match {
-            verbs: vec![Verb::Patch],
-            ..Match::default()
-        },
+        on: Match { verbs: vec![Verb::Patch], ..Match::default() },
         when: FaultTrigger::default(),
         effect: FaultEffect::Forbidden,
     }];

@@ -122,13 +122,7 @@ fn check_resume_and_serve_name_a_right_that_the_rounds_of_an_open_run_lack() {
 
     let log = cluster.cli.path("serve.log");
     let kubeconfig = cluster.server.kubeconfig().display().to_string();
-    let serve = [
-        "--kubeconfig",
-        &kubeconfig,
-        "serve",
-        "--listen",
-        "127.0.0.1:0",
-    ];
+    let serve = ["--kubeconfig", &kubeconfig, "serve", "--listen", "127.0.0.1:0"];
     let mut serve = cluster.cli.command(&serve);
     let _server = Running::serving(serve.stderr(std::fs::File::create(&log).unwrap()));
     try_seldom("the server's warning", || {

@@ -22,11 +22,7 @@ fn operator_server_and_command_output_is_stored_without_secrets() {
             condition["message"] = json!(SECRETS);
         }
     };
-    cluster
-        .sim
-        .store()
-        .modify(&CLUSTEROPERATORS, None, "authentication", degrade)
-        .unwrap();
+    cluster.sim.store().modify(&CLUSTEROPERATORS, None, "authentication", degrade).unwrap();
     let (echo, requests) = listen(|request| (500, format!("{request} {SECRETS}")));
     cluster.write("token", MARK);
     cluster.write("address", &format!("{echo}/{MARK}\r\n"));
@@ -56,11 +52,7 @@ fn operator_server_and_command_output_is_stored_without_secrets() {
         expect(&output, code, text);
         expect_no_secret(command, &output.transcript());
     }
-    assert!(
-        requests
-            .try_iter()
-            .any(|request| request.starts_with(&format!("GET /{MARK} ")))
-    );
+    assert!(requests.try_iter().any(|request| request.starts_with(&format!("GET /{MARK} "))));
     for name in ["plan.json", "journal", "share", "export.jsonl"] {
         let text = stored(&cluster.cli.path(name));
         assert!(text.contains("password=REDACTED"), "{name}");
@@ -81,11 +73,7 @@ fn user_text_is_stored_without_secrets() {
     ] {
         // The pool of that run goes on rolling.
         let code = if command.starts_with("pause") { 3 } else { 0 };
-        expect(
-            &run(&cli, &command.replace("TEXT", &format!("'{SECRETS}'"))),
-            code,
-            "",
-        );
+        expect(&run(&cli, &command.replace("TEXT", &format!("'{SECRETS}'"))), code, "");
     }
     expect_no_secret("the journal", &stored(&cli.journal()));
 }
@@ -94,9 +82,7 @@ fn user_text_is_stored_without_secrets() {
 fn an_input_with_a_secret_is_refused_without_repeating_it() {
     let cluster = TestCluster::new();
     let refused = |options: &str| {
-        let output = cluster.run(&format!(
-            "plan eus-update --to 4.18 --out plan.json {options}"
-        ));
+        let output = cluster.run(&format!("plan eus-update --to 4.18 --out plan.json {options}"));
         expect(&output, 2, "");
         expect_no_secret(options, &output.transcript());
         assert!(!cluster.cli.path("plan.json").exists());
@@ -168,20 +154,11 @@ fn the_text_of_an_acknowledgement_is_stored_without_secrets() {
     cluster
         .sim
         .store()
-        .modify(
-            &CONFIGMAPS,
-            Some("openshift-config-managed"),
-            "admin-gates",
-            ask,
-        )
+        .modify(&CONFIGMAPS, Some("openshift-config-managed"), "admin-gates", ask)
         .unwrap();
     let asked = cluster.run("start eus-update --to 4.18");
     let (_, start) = asked.err.rsplit_once("next: windlass ").unwrap();
-    expect(
-        &run(&cluster.cli, start),
-        3,
-        "waiting for approval at gate ack-hop-1",
-    );
+    expect(&run(&cluster.cli, start), 3, "waiting for approval at gate ack-hop-1");
     let journal = stored(&cluster.cli.journal());
     expect_no_secret("the journal", &journal);
     assert!(journal.contains("password=REDACTED"));

@@ -38,29 +38,22 @@ fn poison(value: &mut Value, field: &str, is_chosen: &dyn Fn(&str) -> bool, with
         {
             text.push_str(with);
         }
-        Value::Array(items) => items
-            .iter_mut()
-            .for_each(|item| poison(item, field, is_chosen, with)),
-        Value::Object(fields) => fields
-            .iter_mut()
-            .for_each(|(field, value)| poison(value, field, is_chosen, with)),
+        Value::Array(items) => {
+            items.iter_mut().for_each(|item| poison(item, field, is_chosen, with))
+        }
+        Value::Object(fields) => {
+            fields.iter_mut().for_each(|(field, value)| poison(value, field, is_chosen, with))
+        }
         Value::String(_) | Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 
 /// Healthy objects never appear in the output.
 fn turn_conditions(object: &mut Value) {
-    for condition in object
-        .pointer_mut("/status/conditions")
-        .and_then(Value::as_array_mut)
-        .into_iter()
-        .flatten()
+    for condition in
+        object.pointer_mut("/status/conditions").and_then(Value::as_array_mut).into_iter().flatten()
     {
-        condition["status"] = json!(if condition["status"] == "True" {
-            "False"
-        } else {
-            "True"
-        });
+        condition["status"] = json!(if condition["status"] == "True" { "False" } else { "True" });
         condition["message"] = json!("trouble");
     }
 }
@@ -68,10 +61,7 @@ fn turn_conditions(object: &mut Value) {
 #[test]
 fn every_object_field_is_escaped_and_stored_without_secrets() {
     let cluster = TestCluster::new();
-    cluster.write(
-        "graph.json",
-        &cluster.sim.update_document("eus-4.18").to_string(),
-    );
+    cluster.write("graph.json", &cluster.sim.update_document("eus-4.18").to_string());
     let kinds: Vec<_> = ALL
         .iter()
         .map(|kind| (*kind, cluster.sim.store().list(kind)))
@@ -86,18 +76,11 @@ fn every_object_field_is_escaped_and_stored_without_secrets() {
     let mut shown = 0;
     // One kind at a time, then the free text of all kinds: a bad name or version hides the fields
     // that depend on it.
-    for chosen in kinds
-        .iter()
-        .map(|(kind, _)| Some(kind.qualified()))
-        .chain([None])
-    {
+    for chosen in kinds.iter().map(|(kind, _)| Some(kind.qualified())).chain([None]) {
         let store = Store::new(clock.clone(), 1);
         for (kind, objects) in &kinds {
             for mut object in objects.iter().map(|object| Value::clone(object)) {
-                if chosen
-                    .as_ref()
-                    .is_none_or(|chosen| *chosen == kind.qualified())
-                {
+                if chosen.as_ref().is_none_or(|chosen| *chosen == kind.qualified()) {
                     turn_conditions(&mut object);
                     let is_listed = objects.len() > 1 && kind.plural != "configmaps";
                     let is_chosen = |field: &str| match field {
@@ -119,42 +102,24 @@ fn every_object_field_is_escaped_and_stored_without_secrets() {
             "preflight -v eus-update --to 4.18",
             "plan eus-update --to 4.18 --graph graph.json --requests",
         ] {
-            shown += usize::from(assert_escaped(
-                &format!("{chosen:?}: {command}"),
-                &run(command),
-            ));
+            shown += usize::from(assert_escaped(&format!("{chosen:?}: {command}"), &run(command)));
         }
         assert!(!run("snapshot -o json").out.contains(MARK), "{chosen:?}");
     }
-    assert!(
-        shown >= 10,
-        "only {shown} commands came to the hostile text"
-    );
+    assert!(shown >= 10, "only {shown} commands came to the hostile text");
 }
 
 /// Copies the journal of `clean` to `cli`, with hostile text in its events.
 fn copy_poisoned(clean: &CliHarness, cli: &CliHarness) {
     let mut journal = open(&cli.journal());
-    for record in JournalReader::open(&clean.journal())
-        .unwrap()
-        .records()
-        .map(Result::unwrap)
-    {
+    for record in JournalReader::open(&clean.journal()).unwrap().records().map(Result::unwrap) {
         let mut event = serde_json::to_value(&record.event).unwrap();
-        poison(
-            &mut event,
-            "",
-            &|field| !["class", "kind", "verdict"].contains(&field),
-            HOSTILE,
-        );
+        poison(&mut event, "", &|field| !["class", "kind", "verdict"].contains(&field), HOSTILE);
         append(
             &mut journal,
             record.run,
             record.seq,
-            vec![(
-                0,
-                serde_json::from_str::<Event>(&event.to_string()).unwrap(),
-            )],
+            vec![(0, serde_json::from_str::<Event>(&event.to_string()).unwrap())],
         );
     }
     Box::new(journal).close().unwrap();
@@ -165,27 +130,16 @@ fn every_event_field_is_escaped_and_json_stays_exact() {
     let clean = CliHarness::new();
     let cli = CliHarness::new();
     crafted(&clean.journal());
-    for command in [
-        "note 2222 x",
-        "cancel 4444 --reason x",
-        "set-timeout 3333 1 2h --reason x",
-    ] {
+    for command in ["note 2222 x", "cancel 4444 --reason x", "set-timeout 3333 1 2h --reason x"] {
         expect(&run(&clean, command), 0, "");
     }
     expect(&run(&clean, "pause 7777 --reason x"), 3, "goes on rolling");
     copy_poisoned(&clean, &cli);
     let check = |command: &str| assert_escaped(command, &run(&cli, command));
     assert!(
-        [
-            "list",
-            "leftovers",
-            "check",
-            "approve 2222",
-            "reject 2222",
-            "resume 7777"
-        ]
-        .into_iter()
-        .all(check)
+        ["list", "leftovers", "check", "approve 2222", "reject 2222", "resume 7777"]
+            .into_iter()
+            .all(check)
     );
     for id in (1..=7).map(|number| number.to_string().repeat(8)) {
         expect(&run(&cli, &format!("export {id} {id}.jsonl")), 0, "");
@@ -198,13 +152,7 @@ fn every_event_field_is_escaped_and_json_stays_exact() {
             "verify ID.jsonl",
             "replay ID.jsonl",
         ];
-        assert!(
-            commands
-                .iter()
-                .filter(|command| check(&command.replace("ID", &id)))
-                .count()
-                >= 3
-        );
+        assert!(commands.iter().filter(|command| check(&command.replace("ID", &id))).count() >= 3);
     }
     let exact = json!(format!("ana@bastion{HOSTILE}")).to_string();
     expect(&run(&cli, "history 1111 -o json"), 0, &exact);
@@ -216,11 +164,7 @@ fn plan_author_is_escaped_and_file_names_are_quoted() {
     let cluster = TestCluster::new();
     let name = "'ev$(touch x) il.json'";
     let plan = format!("plan eus-update --to 4.18 --out {name}");
-    expect(
-        &cluster.run(&plan),
-        0,
-        &format!("/kubeconfig start --plan {name}\n"),
-    );
+    expect(&cluster.run(&plan), 0, &format!("/kubeconfig start --plan {name}\n"));
     let mut theirs = cluster.cli.command(&[
         "--journal",
         "theirs",
@@ -238,16 +182,9 @@ fn plan_author_is_escaped_and_file_names_are_quoted() {
         .output()
         .unwrap();
     assert!(stored(&cluster.cli.path("theirs.json")).contains("FORGED"));
-    assert!(assert_escaped(
-        "start",
-        &cluster.run("start --plan theirs.json")
-    ));
+    assert!(assert_escaped("start", &cluster.run("start --plan theirs.json")));
     crafted(&cluster.cli.journal());
-    expect(
-        &cluster.run("export 1111 'x y;z'"),
-        0,
-        "windlass verify 'x y;z' --signer",
-    );
+    expect(&cluster.run("export 1111 'x y;z'"), 0, "windlass verify 'x y;z' --signer");
     for (command, code) in [("verify", 3), ("history", 0)] {
         expect(
             &cluster.run(&format!("--journal theirs {command} 'x y;z'")),

@@ -27,10 +27,7 @@ pub(crate) struct CommandOutput {
 impl CommandOutput {
     /// Everything at once, for a snapshot.
     pub(crate) fn transcript(&self) -> String {
-        format!(
-            "{}--- stderr\n{}--- exit {}\n",
-            self.out, self.err, self.code
-        )
+        format!("{}--- stderr\n{}--- exit {}\n", self.out, self.err, self.code)
     }
 }
 
@@ -41,9 +38,7 @@ pub(crate) struct CliHarness {
 
 impl CliHarness {
     pub(crate) fn new() -> Self {
-        Self {
-            dir: tempfile::tempdir().expect("a temporary directory"),
-        }
+        Self { dir: tempfile::tempdir().expect("a temporary directory") }
     }
 
     pub(crate) fn path(&self, name: &str) -> PathBuf {
@@ -110,14 +105,8 @@ fn without_ages(line: &str) -> String {
             .split_once(')')
             .filter(|(inner, _)| since || inner.ends_with(" ago"))
             .filter(|(inner, _)| {
-                let inner = inner
-                    .trim_start_matches("since ")
-                    .trim_start_matches("last seen ");
-                let inner = inner
-                    .split(',')
-                    .next()
-                    .unwrap_or(inner)
-                    .trim_end_matches(" ago");
+                let inner = inner.trim_start_matches("since ").trim_start_matches("last seen ");
+                let inner = inner.split(',').next().unwrap_or(inner).trim_end_matches(" ago");
                 let units = ["d", "h", "min", "s"];
                 let words: Vec<&str> = inner.split(' ').collect();
                 words.len() >= 2
@@ -137,9 +126,7 @@ fn without_ages(line: &str) -> String {
 
 /// A crafted run's id: a fixed prefix, then its number.
 pub(crate) fn id(number: u8) -> RunId {
-    let mut bytes = [
-        0x01, 0x9a, 0x48, 0xba, 0xe8, 0x00, 0x70, 0x00, 0x80, 0x00, 0, 0, 0, 0, 0, 0,
-    ];
+    let mut bytes = [0x01, 0x9a, 0x48, 0xba, 0xe8, 0x00, 0x70, 0x00, 0x80, 0x00, 0, 0, 0, 0, 0, 0];
     bytes[12..].copy_from_slice(&[number * 0x11; 4]);
     RunId::from_bytes(bytes)
 }
@@ -156,17 +143,13 @@ pub(crate) fn append(
     first_seq: u64,
     events: Vec<(i64, Event)>,
 ) {
-    let events = (first_seq..)
-        .zip(events)
-        .map(|(seq, (seconds, event))| NewEvent {
-            run,
-            seq,
-            at: at(seconds),
-            event,
-        });
-    journal
-        .append(&events.collect::<Vec<_>>())
-        .expect("the journal takes it");
+    let events = (first_seq..).zip(events).map(|(seq, (seconds, event))| NewEvent {
+        run,
+        seq,
+        at: at(seconds),
+        event,
+    });
+    journal.append(&events.collect::<Vec<_>>()).expect("the journal takes it");
 }
 
 /// Opens and locks the journal. A process spawned by a parallel test also holds the lock file
@@ -261,18 +244,9 @@ fn retried_pause() -> Vec<(i64, Event)> {
         due_at: at(12),
     };
     vec![
-        (
-            1,
-            scheduled(1, "pause-pool", Effect::Declare, "pause pool worker"),
-        ),
+        (1, scheduled(1, "pause-pool", Effect::Declare, "pause pool worker")),
         (2, retry),
-        (
-            12,
-            Event::ActivityStarted {
-                command: CommandId(1),
-                attempt: 2,
-            },
-        ),
+        (12, Event::ActivityStarted { command: CommandId(1), attempt: 2 }),
         (13, done(1, 2, None)),
     ]
 }
@@ -296,13 +270,7 @@ fn interrupted_update() -> Vec<(i64, Event)> {
         (7200, resumed(2)),
         (7200, doubt),
         (7201, probed),
-        (
-            7201,
-            Event::ActivityStarted {
-                command: CommandId(2),
-                attempt: 2,
-            },
-        ),
+        (7201, Event::ActivityStarted { command: CommandId(2), attempt: 2 }),
         (7202, done(2, 2, Some("spec.desiredUpdate names it"))),
     ]
 }
@@ -330,27 +298,14 @@ fn eventful() -> Vec<(i64, Event)> {
                 why: None,
             },
         ),
-        (
-            18_000,
-            Event::TimerFired {
-                command: CommandId(3),
-            },
-        ),
+        (18_000, Event::TimerFired { command: CommandId(3) }),
         (18_000, gate(4)),
         (18_100, approved),
         (
             18_101,
-            Event::ChangeGivenBack {
-                command: CommandId(5),
-                key: "pool/worker/paused".to_owned(),
-            },
+            Event::ChangeGivenBack { command: CommandId(5), key: "pool/worker/paused".to_owned() },
         ),
-        (
-            18_102,
-            Event::RunCompleted {
-                output: Json::of("4.18.5").expect("it is JSON"),
-            },
-        ),
+        (18_102, Event::RunCompleted { output: Json::of("4.18.5").expect("it is JSON") }),
     ]);
     events
 }
@@ -382,47 +337,25 @@ pub(crate) fn crafted(dir: &Path) {
         &mut journal,
         id(3),
         1,
-        vec![
-            (21_000, started()),
-            (21_001, pause()),
-            (21_400, Event::RunParked { why: exhausted }),
-        ],
+        vec![(21_000, started()), (21_001, pause()), (21_400, Event::RunParked { why: exhausted })],
     );
     append(&mut journal, id(4), 1, parked_in_doubt());
-    let failed = Event::RunFailed {
-        error: "the update graph has moved since the plan".to_owned(),
-    };
-    append(
-        &mut journal,
-        id(5),
-        1,
-        vec![(23_000, started()), (23_005, failed)],
-    );
+    let failed = Event::RunFailed { error: "the update graph has moved since the plan".to_owned() };
+    append(&mut journal, id(5), 1, vec![(23_000, started()), (23_005, failed)]);
     let cancel = Event::CancelRequested {
         by: "bo@bastion".to_owned(),
         reason: Some("window over".to_owned()),
     };
-    let cancelled = Event::RunCancelled {
-        error: "cancelled".to_owned(),
-    };
+    let cancelled = Event::RunCancelled { error: "cancelled".to_owned() };
     append(
         &mut journal,
         id(6),
         1,
         vec![(24_000, started()), (24_060, cancel), (24_061, cancelled)],
     );
-    let wait = scheduled(
-        0,
-        "await-pool",
-        Effect::Observe,
-        "wait until every node of pool worker is back",
-    );
-    append(
-        &mut journal,
-        id(7),
-        1,
-        vec![(25_000, started()), (25_001, wait)],
-    );
+    let wait =
+        scheduled(0, "await-pool", Effect::Observe, "wait until every node of pool worker is back");
+    append(&mut journal, id(7), 1, vec![(25_000, started()), (25_001, wait)]);
     Box::new(journal).close().expect("the journal closes");
 }
 
@@ -433,9 +366,5 @@ fn parked_in_doubt() -> Vec<(i64, Event)> {
         evidence: "the leader is unknown since 3 min".to_owned(),
     };
     let kick = scheduled(1, "kick-server", Effect::Once, "kick server d64b");
-    vec![
-        (22_000, started()),
-        (22_001, kick),
-        (22_300, Event::RunParked { why: in_doubt }),
-    ]
+    vec![(22_000, started()), (22_001, kick), (22_300, Event::RunParked { why: in_doubt })]
 }

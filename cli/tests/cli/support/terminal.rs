@@ -30,9 +30,7 @@ impl<'a> Terminal<'a> {
     pub(crate) fn with_columns(cli: &'a CliHarness, columns: u16, args: &[&str]) -> Self {
         let plain = cli.command(args);
         let words = std::iter::once(plain.get_program()).chain(plain.get_args());
-        let line: Vec<String> = words
-            .map(|word| format!("'{}'", word.to_string_lossy()))
-            .collect();
+        let line: Vec<String> = words.map(|word| format!("'{}'", word.to_string_lossy())).collect();
         let line = format!("stty rows 24 cols {columns}; exec {}", line.join(" "));
         let mut child = in_environment_of(&plain, "script")
             .args(["--quiet", "--return", "--command"])

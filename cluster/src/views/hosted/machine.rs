@@ -50,9 +50,7 @@ pub struct CapiMachineStatus {
 impl CapiMachine {
     /// The name of its NodePool.
     pub fn pool(&self) -> Option<&str> {
-        let (_, name) = self
-            .annotation("hypershift.openshift.io/nodePool")?
-            .split_once('/')?;
+        let (_, name) = self.annotation("hypershift.openshift.io/nodePool")?.split_once('/')?;
         Some(name)
     }
 

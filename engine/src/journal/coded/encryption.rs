@@ -37,10 +37,7 @@ pub struct Encryption {
 impl Encryption {
     /// Encrypts and decrypts with this key, which must be random bytes and not a password.
     pub fn new(key: [u8; 32]) -> Self {
-        Self {
-            current: extract(&key),
-            earlier: Vec::new(),
-        }
+        Self { current: extract(&key), earlier: Vec::new() }
     }
 
     /// Also decrypts what an earlier key encrypted. Keep that key until the runs written with it

@@ -93,12 +93,7 @@ impl Encodable for Json {
 
 impl Encodable for ActivityError {
     fn add_to<'a>(&'a mut self, found: &mut Vec<CodedField<'a>>) {
-        let Self {
-            message,
-            kind: _,
-            code: _,
-            retry_after_seconds: _,
-        } = self;
+        let Self { message, kind: _, code: _, retry_after_seconds: _ } = self;
         found.push(Text(message));
     }
 }

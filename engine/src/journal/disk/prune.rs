@@ -18,12 +18,7 @@ use crate::time::Timestamp;
 const STAGED: &str = "log.pruned";
 
 /// Copies of records that are not needed to read the journal.
-const DERIVED: [&str; 4] = [
-    "store",
-    "store.damaged-1",
-    "store.damaged-2",
-    "log.repaired",
-];
+const DERIVED: [&str; 4] = ["store", "store.damaged-1", "store.damaged-2", "log.repaired"];
 
 /// How many bytes of notes are carried over to the new store.
 const NOTE_BYTES: usize = 8 << 20;
@@ -39,11 +34,7 @@ impl DiskJournal {
         before: Timestamp,
         reverted: &[RunId],
     ) -> Result<Pruned, JournalError> {
-        let dir = self
-            .log_dir
-            .parent()
-            .map_or(Path::new("."), within)
-            .to_owned();
+        let dir = self.log_dir.parent().map_or(Path::new("."), within).to_owned();
         let media = self.log.media();
         self.log.check_poison()?;
         self.refuse_followers(&dir)?;
@@ -57,10 +48,7 @@ impl DiskJournal {
         self.log.check_poison()?;
         let removed = remove_staged(&dir, &*media);
         replaced.and(removed).map_err(not_fatal)?;
-        Ok(Pruned {
-            runs: runs.len() as u64,
-            events,
-        })
+        Ok(Pruned { runs: runs.len() as u64, events })
     }
 
     fn refuse_followers(&self, dir: &Path) -> Result<(), JournalError> {
@@ -121,16 +109,9 @@ impl DiskJournal {
 
     fn switch(&mut self, dir: &Path, copy: Log, heads: Heads) -> Result<(), JournalError> {
         // First, so that no crash leaves a store with runs that the log has forgotten.
-        for path in DERIVED
-            .map(|name| dir.join(name))
-            .iter()
-            .filter(|path| path.exists())
-        {
-            let removed = if path.is_dir() {
-                fs::remove_dir_all(path)
-            } else {
-                fs::remove_file(path)
-            };
+        for path in DERIVED.map(|name| dir.join(name)).iter().filter(|path| path.exists()) {
+            let removed =
+                if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
             removed.map_err(|e| JournalError::io("removing", path, e))?;
         }
         sync(dir, &*self.log.media())?;
@@ -146,9 +127,7 @@ impl DiskJournal {
             bytes <= NOTE_BYTES
         };
         let open = self.heads.sorted().into_iter().filter(|head| !head.ended);
-        open.flat_map(|head| self.store.notes(head.run))
-            .take_while(fits)
-            .collect()
+        open.flat_map(|head| self.store.notes(head.run)).take_while(fits).collect()
     }
 
     fn restart_store(
@@ -179,19 +158,14 @@ pub(super) fn remove_staged(dir: &Path, media: &dyn Media) -> Result<(), Journal
     }
     // A worker may have died between the swap and its sync, so on disk this may still be the log.
     sync(dir, media)?;
-    media
-        .remove_dir(&staged)
-        .map_err(|e| JournalError::io("removing", &staged, e))?;
+    media.remove_dir(&staged).map_err(|e| JournalError::io("removing", &staged, e))?;
     sync(dir, media)
 }
 
 fn sync(dir: &Path, media: &dyn Media) -> Result<(), JournalError> {
     media
         .sync_dir(within(dir))
-        .map_err(|source| JournalError::SyncFailed {
-            path: dir.to_owned(),
-            source,
-        })
+        .map_err(|source| JournalError::SyncFailed { path: dir.to_owned(), source })
 }
 
 /// `SyncFailed` stops the worker, which is unnecessary if no record depends on the sync.

@@ -26,13 +26,7 @@ pub(crate) fn write_event(out: &mut Vec<u8>, event: &Event) -> serde_json::Resul
         write(out, r#","input":"#, input)?;
         write(out, r#","summary":"#, summary)?;
         write(out, r#","site":"#, site)?;
-    } else if let Event::ActivityCompleted {
-        command,
-        attempt,
-        output,
-        evidence: None,
-    } = event
-    {
+    } else if let Event::ActivityCompleted { command, attempt, output, evidence: None } = event {
         write(out, r#"{"ActivityCompleted":{"command":"#, command)?;
         write(out, r#","attempt":"#, attempt)?;
         write(out, r#","output":"#, output)?;
@@ -81,11 +75,8 @@ impl Rest<'_> {
     #[inline]
     fn text(&mut self, before: &str) -> Option<String> {
         let inside = self.0.strip_prefix(before)?.strip_prefix('"')?;
-        let (text, rest) = inside.split_at(
-            inside
-                .bytes()
-                .position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))?,
-        );
+        let (text, rest) =
+            inside.split_at(inside.bytes().position(|byte| matches!(byte, b'"' | b'\\' | ..b' '))?);
         let Some(rest) = rest.strip_prefix('"') else {
             return self.value(before);
         };

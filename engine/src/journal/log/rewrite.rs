@@ -29,13 +29,10 @@ impl Log {
         runs: &HashSet<RunId>,
         to: &Path,
     ) -> Result<(Self, Heads), JournalError> {
-        self.media
-            .create_dir(to)
-            .map_err(|e| JournalError::refused("creating", to, e))?;
+        self.media.create_dir(to).map_err(|e| JournalError::refused("creating", to, e))?;
         let mut copy = Self::create(to.to_owned(), self.media(), self.segment_bytes)?.log;
-        let mut scan = Scanner::new(self.dir.clone(), Position::START)
-            .checking_chain()
-            .until(self.end);
+        let mut scan =
+            Scanner::new(self.dir.clone(), Position::START).checking_chain().until(self.end);
         let mut all = Heads::default();
         let mut kept = Heads::default();
         while check_next(&mut scan, &mut all)? {
@@ -50,8 +47,7 @@ impl Log {
                 ));
             }
             let (header, at) = copy.push(header, scan.frame())?;
-            kept.absorb(&header, at)
-                .map_err(|detail| scan.damage_here(detail))?;
+            kept.absorb(&header, at).map_err(|detail| scan.damage_here(detail))?;
         }
         // No later record covers the last one, but this worker knows its hash.
         if scan.chain_head() != Some(self.next.prev) {
@@ -73,20 +69,14 @@ impl Log {
         {
             return Err(JournalError::refused("exchanging", &self.dir, error));
         }
-        *self = Self {
-            dir: self.dir.clone(),
-            incarnation: self.incarnation,
-            ..copy
-        };
+        *self = Self { dir: self.dir.clone(), incarnation: self.incarnation, ..copy };
         Ok(())
     }
 
     /// Makes a switch durable. If that fails, a power cut may bring the old log back, so nothing
     /// more may be appended.
     pub(crate) fn sync_name(&mut self, parent: &Path) -> Result<(), JournalError> {
-        self.media
-            .sync_dir(parent)
-            .map_err(|error| self.poisoned_by(&error))
+        self.media.sync_dir(parent).map_err(|error| self.poisoned_by(&error))
     }
 
     /// Adds a record from another log, with its payload unchanged.
@@ -106,35 +96,17 @@ impl Log {
         } else if self.buffer.len() >= WRITE_BYTES {
             self.write_pushed()?;
         }
-        let NextRecord {
-            global,
-            commit,
-            prev,
-        } = self.next;
-        let header = FrameHeader {
-            global,
-            commit,
-            prev,
-            last_of_commit: true,
-            ..*header
-        };
+        let NextRecord { global, commit, prev } = self.next;
+        let header = FrameHeader { global, commit, prev, last_of_commit: true, ..*header };
         let begin = self.buffer.len();
         self.buffer.extend_from_slice(bytes);
-        header
-            .seal(&mut self.buffer[begin..])
-            .map_err(|e| self.encoding(io::Error::other(e)))?;
+        header.seal(&mut self.buffer[begin..]).map_err(|e| self.encoding(io::Error::other(e)))?;
         self.next = NextRecord {
             global: global + 1,
             commit: header.next_commit(),
             prev: frame::hash(&self.buffer[begin..]),
         };
-        Ok((
-            header,
-            Position {
-                offset: self.end.offset + begin as u64,
-                ..self.end
-            },
-        ))
+        Ok((header, Position { offset: self.end.offset + begin as u64, ..self.end }))
     }
 
     fn write_pushed(&mut self) -> Result<(), JournalError> {
@@ -149,8 +121,6 @@ impl Log {
 
     fn sync_pushed(&mut self) -> Result<(), JournalError> {
         self.write_pushed()?;
-        self.file
-            .sync_data()
-            .map_err(|error| self.poisoned_by(&error))
+        self.file.sync_data().map_err(|error| self.poisoned_by(&error))
     }
 }

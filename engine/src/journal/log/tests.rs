@@ -42,10 +42,7 @@ impl Media for Faulty {
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(FaultyFile {
-            inner: FileSystem.open(path)?,
-            counts: Arc::clone(&self.counts),
-        }))
+        Ok(Box::new(FaultyFile { inner: FileSystem.open(path)?, counts: Arc::clone(&self.counts) }))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
@@ -54,9 +51,7 @@ impl Media for Faulty {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.counts.dir_syncs.fetch_add(1, Ordering::Relaxed);
-        path.is_dir()
-            .then_some(())
-            .ok_or_else(|| io::ErrorKind::NotFound.into())
+        path.is_dir().then_some(()).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 }
 
@@ -127,19 +122,10 @@ fn fill(log: &mut Log, commits: u64) {
 /// Where the records of the last segment end, and whether each is the last of its commit.
 fn boundaries(dir: &Path) -> Vec<(u64, bool)> {
     let last = *segment::list(dir).unwrap().last().unwrap();
-    let mut scan = Scanner::new(
-        dir.to_owned(),
-        Position {
-            segment: last,
-            offset: 0,
-        },
-    );
+    let mut scan = Scanner::new(dir.to_owned(), Position { segment: last, offset: 0 });
     let mut ends = vec![(SEGMENT_HEADER_BYTES as u64, true)];
     while scan.advance().unwrap() {
-        ends.push((
-            scan.position().offset,
-            scan.header().unwrap().last_of_commit,
-        ));
+        ends.push((scan.position().offset, scan.header().unwrap().last_of_commit));
     }
     ends
 }
@@ -173,11 +159,7 @@ fn an_append_costs_one_sync_and_a_new_segment_two_more() {
     let dir = tempfile::tempdir().unwrap();
     let media = Faulty::default();
     let mut log = open_on(dir.path(), 1_000, &media).unwrap().log;
-    assert_eq!(
-        media.counts.syncs.load(Ordering::Relaxed),
-        1,
-        "the first segment's header"
-    );
+    assert_eq!(media.counts.syncs.load(Ordering::Relaxed), 1, "the first segment's header");
     let mut segments = 1;
     for seq in 1..=20 {
         let before = (
@@ -187,14 +169,8 @@ fn an_append_costs_one_sync_and_a_new_segment_two_more() {
         log.append(&[event(1, seq)]).map(Iterator::count).unwrap();
         let rotated = log.durable().end.segment - segments;
         segments += rotated;
-        assert_eq!(
-            media.counts.syncs.load(Ordering::Relaxed),
-            before.0 + 1 + rotated
-        );
-        assert_eq!(
-            media.counts.dir_syncs.load(Ordering::Relaxed),
-            before.1 + rotated
-        );
+        assert_eq!(media.counts.syncs.load(Ordering::Relaxed), before.0 + 1 + rotated);
+        assert_eq!(media.counts.dir_syncs.load(Ordering::Relaxed), before.1 + rotated);
     }
     assert!(segments > 2);
 }
@@ -206,42 +182,20 @@ fn a_log_cut_at_any_length_opens_with_all_records_before_the_cut() {
     fill(&mut open(origin.path(), 800).unwrap().log, 9);
     let ends = boundaries(origin.path());
     assert!(ends.len() > 2, "{ends:?}");
-    let last = segment::path(
-        dir.path(),
-        *segment::list(origin.path()).unwrap().last().unwrap(),
-    );
+    let last = segment::path(dir.path(), *segment::list(origin.path()).unwrap().last().unwrap());
     let all = {
         copy(origin.path(), dir.path());
         open(dir.path(), 800).unwrap().log.durable().global
     };
     for length in 0..ends.last().unwrap().0 {
         copy(origin.path(), dir.path());
-        fs::OpenOptions::new()
-            .write(true)
-            .open(&last)
-            .unwrap()
-            .set_len(length)
-            .unwrap();
-        let kept = ends
-            .iter()
-            .filter(|(end, _)| *end <= length)
-            .count()
-            .saturating_sub(1);
-        let OpenedLog {
-            mut log,
-            cut,
-            heads,
-            ..
-        } = open(dir.path(), BIG).unwrap();
+        fs::OpenOptions::new().write(true).open(&last).unwrap().set_len(length).unwrap();
+        let kept = ends.iter().filter(|(end, _)| *end <= length).count().saturating_sub(1);
+        let OpenedLog { mut log, cut, heads, .. } = open(dir.path(), BIG).unwrap();
         let good = all - (ends.len() - 1 - kept) as u64;
         assert_eq!(log.durable().global, good, "cut to {length}");
         let bytes = length
-            - ends
-                .iter()
-                .map(|(end, _)| *end)
-                .filter(|end| *end <= length)
-                .max()
-                .unwrap_or(0);
+            - ends.iter().map(|(end, _)| *end).filter(|end| *end <= length).max().unwrap_or(0);
         let header_gone = length < SEGMENT_HEADER_BYTES as u64;
         let reported = (bytes > 0 || header_gone).then(|| RecoveryNote::TailCut {
             segment: last.clone(),
@@ -252,16 +206,10 @@ fn a_log_cut_at_any_length_opens_with_all_records_before_the_cut() {
         // It continues from the cut, even mid-commit, and can be reopened.
         let next = heads.next_seq(RunId::from_bytes([9; 16]));
         log.append(&[event(9, next)]).map(Iterator::count).unwrap();
-        log.append(&[event(9, next + 1)])
-            .map(Iterator::count)
-            .unwrap();
+        log.append(&[event(9, next + 1)]).map(Iterator::count).unwrap();
         drop(log);
         let again = open(dir.path(), BIG).unwrap();
-        assert_eq!(
-            (again.log.durable().global, again.cut),
-            (good + 2, None),
-            "cut to {length}"
-        );
+        assert_eq!((again.log.durable().global, again.cut), (good + 2, None), "cut to {length}");
     }
 }
 
@@ -271,11 +219,7 @@ fn a_flip_in_the_last_commit_is_cut_and_one_before_it_is_damage() {
     let dir = tempfile::tempdir().unwrap();
     fill(&mut open(origin.path(), BIG).unwrap().log, 6);
     let ends = boundaries(origin.path());
-    let last_commit = ends[..ends.len() - 1]
-        .iter()
-        .rfind(|(_, last)| *last)
-        .unwrap()
-        .0;
+    let last_commit = ends[..ends.len() - 1].iter().rfind(|(_, last)| *last).unwrap().0;
     let path = segment::path(dir.path(), 1);
     for at in SEGMENT_HEADER_BYTES as u64..ends.last().unwrap().0 {
         copy(origin.path(), dir.path());
@@ -285,10 +229,7 @@ fn a_flip_in_the_last_commit_is_cut_and_one_before_it_is_damage() {
         let good = ends.iter().filter(|(end, _)| *end <= at).count() as u64 - 1;
         match open(dir.path(), BIG) {
             Ok(OpenedLog { log, cut, .. }) => {
-                assert!(
-                    at >= last_commit,
-                    "byte {at} was acknowledged before a later commit"
-                );
+                assert!(at >= last_commit, "byte {at} was acknowledged before a later commit");
                 assert_eq!(log.durable().global, good);
                 assert!(
                     matches!(cut, Some(RecoveryNote::TailCut { last_good, .. }) if last_good == good)
@@ -314,11 +255,9 @@ fn missing_renamed_or_corrupt_segments_are_damage() {
         fill(&mut open(dir.path(), 1_000).unwrap().log, 12);
         spoil(dir.path());
         match open(dir.path(), 1_000).map(|opened| opened.cut) {
-            Err(JournalError::Corrupt {
-                record: r,
-                segment: s,
-                ..
-            }) => assert_eq!((r, s.as_str()), (record, segment)),
+            Err(JournalError::Corrupt { record: r, segment: s, .. }) => {
+                assert_eq!((r, s.as_str()), (record, segment))
+            }
             other => panic!("{other:?}"),
         }
     };
@@ -327,24 +266,13 @@ fn missing_renamed_or_corrupt_segments_are_damage() {
         fill(&mut open(dir.path(), 1_000).unwrap().log, 12);
         let mut scan = Scanner::new(dir.path().to_owned(), Position { segment, offset: 0 });
         scan.advance().unwrap();
-        (
-            scan.header().unwrap().global,
-            *segment::list(dir.path()).unwrap().last().unwrap(),
-        )
+        (scan.header().unwrap().global, *segment::list(dir.path()).unwrap().last().unwrap())
     };
     let (second, last) = first_of(2);
     let at_last = first_of(last).0;
     let file = segment::path;
-    check(
-        &|dir| fs::remove_file(file(dir, 2)).unwrap(),
-        second,
-        "00000002.seg",
-    );
-    check(
-        &|dir| fs::remove_file(file(dir, 1)).unwrap(),
-        1,
-        "00000001.seg",
-    );
+    check(&|dir| fs::remove_file(file(dir, 2)).unwrap(), second, "00000002.seg");
+    check(&|dir| fs::remove_file(file(dir, 1)).unwrap(), 1, "00000001.seg");
     let flip_last = |dir: &Path, at: usize| {
         let mut bytes = fs::read(file(dir, last)).unwrap();
         bytes[at] ^= 4;
@@ -374,19 +302,12 @@ fn a_crash_between_creating_a_segment_and_its_header_loses_nothing() {
         let segment = segment::path(dir.path(), 2);
         assert_eq!(
             cut,
-            Some(RecoveryNote::TailCut {
-                segment,
-                bytes: bytes as u64,
-                last_good: records
-            })
+            Some(RecoveryNote::TailCut { segment, bytes: bytes as u64, last_good: records })
         );
         log.append(&[event(9, 1)]).map(Iterator::count).unwrap();
         assert_eq!(log.durable().end.segment, 2);
         drop(log);
-        assert_eq!(
-            open(dir.path(), BIG).unwrap().log.durable().global,
-            records + 1
-        );
+        assert_eq!(open(dir.path(), BIG).unwrap().log.durable().global, records + 1);
     }
 }
 
@@ -403,10 +324,7 @@ fn a_torn_end_of_a_segment_that_has_a_successor_is_damage() {
         .unwrap();
     fs::write(segment::path(dir.path(), 2), []).unwrap();
     let error = open(dir.path(), BIG).map(|opened| opened.cut).unwrap_err();
-    assert!(
-        matches!(error, JournalError::Corrupt { record: 9, .. }),
-        "{error}"
-    );
+    assert!(matches!(error, JournalError::Corrupt { record: 9, .. }), "{error}");
 }
 
 #[test]
@@ -436,28 +354,16 @@ fn full_disk_leaves_no_partial_write_and_recovers() {
     let mut seq = 0;
     for _ in 0..8 {
         let before = log.durable();
-        let length = || {
-            fs::metadata(segment::path(dir.path(), before.end.segment))
-                .unwrap()
-                .len()
-        };
+        let length = || fs::metadata(segment::path(dir.path(), before.end.segment)).unwrap().len();
         media.counts.full.store(true, Ordering::Relaxed);
-        let refused = log
-            .append(&[event(1, seq + 1), event(1, seq + 2)])
-            .map(Iterator::count);
-        assert!(
-            matches!(refused, Err(JournalError::NoSpace { .. })),
-            "{refused:?}"
-        );
+        let refused = log.append(&[event(1, seq + 1), event(1, seq + 2)]).map(Iterator::count);
+        assert!(matches!(refused, Err(JournalError::NoSpace { .. })), "{refused:?}");
         assert_eq!((length(), log.durable()), (before.end.offset, before));
         media.counts.full.store(false, Ordering::Relaxed);
         seq += 1;
         log.append(&[event(1, seq)]).map(Iterator::count).unwrap();
     }
-    assert!(
-        log.durable().end.segment > 1,
-        "a new segment was refused and then made"
-    );
+    assert!(log.durable().end.segment > 1, "a new segment was refused and then made");
     drop(log);
     let opened = open(dir.path(), BIG).unwrap();
     assert_eq!((opened.log.durable().global, opened.cut), (8, None));
@@ -468,20 +374,10 @@ fn an_event_above_the_limit_is_refused_before_anything_is_written() {
     let dir = tempfile::tempdir().unwrap();
     let mut log = open(dir.path(), BIG).unwrap().log;
     let error = "x".repeat(MAX_PAYLOAD_BYTES);
-    let large = NewEvent {
-        event: Event::RunFailed { error },
-        ..event(1, 2)
-    };
+    let large = NewEvent { event: Event::RunFailed { error }, ..event(1, 2) };
     let refused = log.append(&[event(1, 1), large]).map(Iterator::count);
     assert!(
-        matches!(
-            refused,
-            Err(JournalError::TooLarge {
-                seq: 2,
-                limit: MAX_PAYLOAD_BYTES,
-                ..
-            })
-        ),
+        matches!(refused, Err(JournalError::TooLarge { seq: 2, limit: MAX_PAYLOAD_BYTES, .. })),
         "{refused:?}"
     );
     assert_eq!(log.durable().global, 0);
@@ -499,12 +395,7 @@ fn read_before_locking_is_reused_only_if_the_log_is_unchanged() {
             .unwrap();
     };
     let resize = |dir: &Path, length| {
-        File::options()
-            .write(true)
-            .open(segment::path(dir, 1))
-            .unwrap()
-            .set_len(length)
-            .unwrap();
+        File::options().write(true).open(segment::path(dir, 1)).unwrap().set_len(length).unwrap();
     };
     let check = |what: &str, runs: &[u8], change: &dyn Fn(&Path)| {
         let dir = tempfile::tempdir().unwrap();
@@ -512,24 +403,12 @@ fn read_before_locking_is_reused_only_if_the_log_is_unchanged() {
         let seen = Tail::read(dir.path().to_owned(), 1).unwrap();
         assert!(seen.is_current(1));
         change(dir.path());
-        let opened = Log::open_with(
-            dir.path().to_owned(),
-            Arc::new(Faulty::default()),
-            BIG,
-            Some(seen),
-        )
-        .unwrap();
-        let found: Vec<u8> = opened
-            .heads
-            .sorted()
-            .iter()
-            .map(|head| head.run.as_bytes()[0])
-            .collect();
-        assert_eq!(
-            (found.as_slice(), opened.cut.is_some()),
-            (runs, what == "torn"),
-            "{what}"
-        );
+        let opened =
+            Log::open_with(dir.path().to_owned(), Arc::new(Faulty::default()), BIG, Some(seen))
+                .unwrap();
+        let found: Vec<u8> =
+            opened.heads.sorted().iter().map(|head| head.run.as_bytes()[0]).collect();
+        assert_eq!((found.as_slice(), opened.cut.is_some()), (runs, what == "torn"), "{what}");
     };
     check("the same", &[1], &|_| {});
     check("grown", &[1, 2], &|dir| append(dir, BIG, 2));

@@ -53,17 +53,11 @@ impl Directories for RealDirectories {
         let from = File::open(file).map_err(|e| JournalError::io("opening", file, e))?;
         let mut new = self.create(to)?;
         let copied = io::copy(&mut from.take(length), &mut new);
-        copied
-            .map(|_| ())
-            .map_err(|e| JournalError::io("copying", file, e))
+        copied.map(|_| ()).map_err(|e| JournalError::io("copying", file, e))
     }
 
     fn create(&mut self, file: &Path) -> Result<File, JournalError> {
-        let new = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(file);
+        let new = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
         new.map_err(|e| JournalError::io("creating", file, e))
     }
 

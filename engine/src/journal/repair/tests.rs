@@ -30,26 +30,16 @@ enum Undo {
 
 impl FaultyDirectories {
     fn ending_after(changes_left: usize, graves: &Path) -> Self {
-        Self {
-            changes_left,
-            unsynced: Vec::new(),
-            graves: graves.to_owned(),
-        }
+        Self { changes_left, unsynced: Vec::new(), graves: graves.to_owned() }
     }
 
     fn change(&mut self) -> Result<(), JournalError> {
-        self.changes_left = self
-            .changes_left
-            .checked_sub(1)
-            .ok_or_else(|| crash("changing"))?;
+        self.changes_left = self.changes_left.checked_sub(1).ok_or_else(|| crash("changing"))?;
         Ok(())
     }
 
     fn remember(&mut self, until: &Path, undo: Undo) {
-        self.unsynced.push(Unsynced {
-            until: until.to_owned(),
-            undo,
-        });
+        self.unsynced.push(Unsynced { until: until.to_owned(), undo });
     }
 
     fn remember_in_parent(&mut self, path: &Path, undo: fn(PathBuf) -> Undo) {
@@ -68,12 +58,9 @@ impl FaultyDirectories {
                 Undo::Removed { grave, dir } => fs::rename(grave, dir).unwrap(),
                 Undo::MadeDirectory(dir) => fs::remove_dir_all(dir).unwrap(),
                 Undo::NamedFile(file) => fs::remove_file(file).unwrap(),
-                Undo::WroteData(file) => fs::File::options()
-                    .write(true)
-                    .open(file)
-                    .unwrap()
-                    .set_len(0)
-                    .unwrap(),
+                Undo::WroteData(file) => {
+                    fs::File::options().write(true).open(file).unwrap().set_len(0).unwrap()
+                }
             }
         }
     }
@@ -82,9 +69,8 @@ impl FaultyDirectories {
         let renamed = |path: &mut PathBuf| {
             let inside_one = path.strip_prefix(one).ok();
             let inside_other = path.strip_prefix(other).ok();
-            let new = inside_one
-                .map(|rest| other.join(rest))
-                .or(inside_other.map(|rest| one.join(rest)));
+            let new =
+                inside_one.map(|rest| other.join(rest)).or(inside_other.map(|rest| one.join(rest)));
             *path = new.unwrap_or(path.clone());
         };
         for Unsynced { until, undo } in &mut self.unsynced {
@@ -100,11 +86,7 @@ impl FaultyDirectories {
 }
 
 fn crash(action: &'static str) -> JournalError {
-    JournalError::io(
-        action,
-        Path::new("anything"),
-        io::Error::other("the machine is gone"),
-    )
+    JournalError::io(action, Path::new("anything"), io::Error::other("the machine is gone"))
 }
 
 impl Directories for FaultyDirectories {
@@ -143,10 +125,7 @@ impl Directories for FaultyDirectories {
     fn exchange(&mut self, one: &Path, other: &Path) -> Result<(), JournalError> {
         self.change()?;
         self.rename_what_is_remembered(one, other);
-        self.remember(
-            one.parent().unwrap(),
-            Undo::Exchanged(one.to_owned(), other.to_owned()),
-        );
+        self.remember(one.parent().unwrap(), Undo::Exchanged(one.to_owned(), other.to_owned()));
         RealDirectories.exchange(one, other)
     }
 
@@ -155,10 +134,7 @@ impl Directories for FaultyDirectories {
         let grave = tempfile::tempdir_in(&self.graves).unwrap().keep();
         self.remember(
             dir.parent().unwrap(),
-            Undo::Removed {
-                grave: grave.clone(),
-                dir: dir.to_owned(),
-            },
+            Undo::Removed { grave: grave.clone(), dir: dir.to_owned() },
         );
         fs::rename(dir, grave).unwrap();
         Ok(())
@@ -172,10 +148,7 @@ fn run(number: u8) -> RunId {
 /// Three runs in several segments; the third has ended.
 fn filled(dir: &Path) {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    let options = JournalOptions {
-        segment_bytes: 700,
-        ..JournalOptions::default()
-    };
+    let options = JournalOptions { segment_bytes: 700, ..JournalOptions::default() };
     let mut journal = DiskJournal::open(dir, &clock, options).unwrap();
     let event = |number: u8, seq: u64, event| NewEvent {
         run: run(number),
@@ -183,26 +156,9 @@ fn filled(dir: &Path) {
         at: Timestamp::from_micros(1),
         event,
     };
-    let fired = |number, seq| {
-        event(
-            number,
-            seq,
-            Event::TimerFired {
-                command: CommandId(1),
-            },
-        )
-    };
+    let fired = |number, seq| event(number, seq, Event::TimerFired { command: CommandId(1) });
     journal
-        .append(&[
-            fired(3, 1),
-            event(
-                3,
-                2,
-                Event::RunFailed {
-                    error: "no".to_owned(),
-                },
-            ),
-        ])
+        .append(&[fired(3, 1), event(3, 2, Event::RunFailed { error: "no".to_owned() })])
         .unwrap();
     for seq in 1..8 {
         journal.append(&[fired(1, seq), fired(2, seq)]).unwrap();
@@ -212,12 +168,7 @@ fn filled(dir: &Path) {
 fn contents(dir: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap());
     entries
-        .map(|entry| {
-            (
-                entry.file_name().into_string().unwrap(),
-                fs::read(entry.path()).unwrap(),
-            )
-        })
+        .map(|entry| (entry.file_name().into_string().unwrap(), fs::read(entry.path()).unwrap()))
         .collect()
 }
 
@@ -247,11 +198,7 @@ fn assert_old_or_new(
     if now == *before {
         return false;
     }
-    let records: Vec<_> = JournalReader::open(dir)
-        .unwrap()
-        .records()
-        .map(Result::unwrap)
-        .collect();
+    let records: Vec<_> = JournalReader::open(dir).unwrap().records().map(Result::unwrap).collect();
     let good = usize::try_from(loss.kept).unwrap();
     assert!(
         verify(dir).unwrap().damage.is_none() && records.len() > good,
@@ -262,27 +209,16 @@ fn assert_old_or_new(
         .filter(|record| matches!(&record.event, Event::RunPaused { by, .. } if by == BY))
         .map(|record| record.run)
         .collect();
-    let open: Vec<RunId> = loss
-        .runs
-        .iter()
-        .filter(|lost| lost.last_good > 0)
-        .map(|lost| lost.run)
-        .collect();
+    let open: Vec<RunId> =
+        loss.runs.iter().filter(|lost| lost.last_good > 0).map(|lost| lost.run).collect();
     assert_eq!(paused, open, "{when}: who is paused");
     let kept = contents(&damaged_dirs(dir).unwrap().last().unwrap().1);
-    let damaged = before
-        .iter()
-        .filter(|(name, _)| **name >= loss.damage.segment);
+    let damaged = before.iter().filter(|(name, _)| **name >= loss.damage.segment);
     for (name, bytes) in damaged {
-        assert_eq!(
-            kept.get(name),
-            Some(bytes),
-            "{when}: {name} is kept as it was"
-        );
+        assert_eq!(kept.get(name), Some(bytes), "{when}: {name} is kept as it was");
     }
     assert!(
-        kept.get("readable.jsonl")
-            .is_some_and(|text| text.is_empty() == (loss.readable == 0)),
+        kept.get("readable.jsonl").is_some_and(|text| text.is_empty() == (loss.readable == 0)),
         "{when}"
     );
     true
@@ -328,9 +264,8 @@ fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
                 let repair = examined(dir.path()).unwrap();
                 let loss = repair.loss().clone();
                 let mut brittle = FaultyDirectories::ending_after(changes, graves.path());
-                let done = repair
-                    .apply_with(&mut brittle, "ada", Timestamp::from_micros(2))
-                    .is_ok();
+                let done =
+                    repair.apply_with(&mut brittle, "ada", Timestamp::from_micros(2)).is_ok();
                 if power {
                     brittle.cut_power(exchanged);
                 }
@@ -339,18 +274,12 @@ fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
                      {exchanged}"
                 );
                 let new = assert_old_or_new(dir.path(), &before, &loss, &when);
-                ended = if new {
-                    (ended.0, ended.1 + 1)
-                } else {
-                    (ended.0 + 1, ended.1)
-                };
+                ended = if new { (ended.0, ended.1 + 1) } else { (ended.0 + 1, ended.1) };
                 assert!(new || !done, "{when}: a repair that was reported is there");
                 // The next repair finishes from any state.
                 if let Some(again) = examined(dir.path()) {
                     let mut whole = FaultyDirectories::ending_after(usize::MAX, graves.path());
-                    again
-                        .apply_with(&mut whole, "ada", Timestamp::from_micros(3))
-                        .unwrap();
+                    again.apply_with(&mut whole, "ada", Timestamp::from_micros(3)).unwrap();
                     assert!(assert_old_or_new(
                         dir.path(),
                         &before,
@@ -369,10 +298,7 @@ fn interrupted_repair_leaves_the_old_log_or_the_new_one() {
                 }
             }
         }
-        assert!(
-            ended.0 > 20 && ended.1 > 3,
-            "{segment} byte {byte}: {ended:?}"
-        );
+        assert!(ended.0 > 20 && ended.1 > 3, "{segment} byte {byte}: {ended:?}");
     }
 }
 
@@ -386,20 +312,12 @@ fn files_moved_aside_are_never_removed() {
         let last = bytes.len() - 1;
         bytes[last] ^= 1;
         fs::write(&path, bytes).unwrap();
-        let repaired = examined(dir.path())
-            .unwrap()
-            .apply("ada", Timestamp::from_micros(2))
-            .unwrap();
-        assert_eq!(
-            repaired.moved_to,
-            dir.path().join(format!("log.damaged-{repairs}"))
-        );
+        let repaired =
+            examined(dir.path()).unwrap().apply("ada", Timestamp::from_micros(2)).unwrap();
+        assert_eq!(repaired.moved_to, dir.path().join(format!("log.damaged-{repairs}")));
         // The user archives the files; the directory is theirs.
-        fs::rename(
-            repaired.moved_to.join("00000002.seg"),
-            repaired.moved_to.join("packed"),
-        )
-        .unwrap();
+        fs::rename(repaired.moved_to.join("00000002.seg"), repaired.moved_to.join("packed"))
+            .unwrap();
     }
     assert_eq!(damaged_dirs(dir.path()).unwrap().len(), 3);
 }

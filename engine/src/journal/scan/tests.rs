@@ -17,17 +17,7 @@ fn bogus_length_never_costs_more_than_the_largest_record() {
     }
     .encode()
     .unwrap();
-    for length in [
-        0,
-        1,
-        95,
-        1 << 20,
-        4 << 20,
-        (4 << 20) + 1,
-        64 << 20,
-        1 << 31,
-        u32::MAX,
-    ] {
+    for length in [0, 1, 95, 1 << 20, 4 << 20, (4 << 20) + 1, 64 << 20, 1 << 31, u32::MAX] {
         let mut bytes = header.to_vec();
         bytes.extend_from_slice(&length.to_le_bytes());
         bytes.resize(SEGMENT_HEADER_BYTES + 1_000, 7);
@@ -35,11 +25,7 @@ fn bogus_length_never_costs_more_than_the_largest_record() {
         let mut scan = Scanner::new(dir.path().to_owned(), Position::START);
         assert!(!scan.advance().unwrap(), "length {length}");
         let torn = scan.torn().map(|torn| (torn.at.offset, torn.bytes));
-        assert_eq!(
-            torn,
-            Some((SEGMENT_HEADER_BYTES as u64, 1_000)),
-            "length {length}"
-        );
+        assert_eq!(torn, Some((SEGMENT_HEADER_BYTES as u64, 1_000)), "length {length}");
         assert!(
             scan.buffer.len() <= FRAME_HEADER_BYTES + MAX_PAYLOAD_BYTES,
             "length {length}: {} bytes",

@@ -80,9 +80,8 @@ impl Db {
                 late.abandon();
             }
         };
-        let started = std::thread::Builder::new()
-            .name("windlass-store-opener".to_owned())
-            .spawn(open);
+        let started =
+            std::thread::Builder::new().name("windlass-store-opener".to_owned()).spawn(open);
         started.map_err(|e| Damaged(format!("opening it: {e}")))?;
         opened
             .recv_timeout(timeout)
@@ -91,10 +90,7 @@ impl Db {
 
     fn open_here(path: &Path) -> Result<Self, Damaged> {
         let opened = guard("opening it", || {
-            fs::DirBuilder::new()
-                .recursive(true)
-                .mode(0o700)
-                .create(path)?;
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(path)?;
             if let Ok(file) = fs::File::open(path.join("db")) {
                 await_unlocked(&file)?;
             }
@@ -103,11 +99,7 @@ impl Db {
                 .flush_every_ms(None)
                 .cache_capacity(CACHE_BYTES)
                 .open()?;
-            Ok(Self {
-                events: sled.open_tree("events")?,
-                ops: sled.open_tree("ops")?,
-                sled,
-            })
+            Ok(Self { events: sled.open_tree("events")?, ops: sled.open_tree("ops")?, sled })
         })?;
         // sled's files are world-readable. The directory keeps others out; this protects copies.
         for file in fs::read_dir(path)
@@ -130,27 +122,17 @@ impl Db {
         Ok(Some(Checkpoint {
             global,
             hash,
-            begins: Position {
-                segment: begins.0,
-                offset: begins.1,
-            },
-            ends: Position {
-                segment: ends.0,
-                offset: ends.1,
-            },
+            begins: Position { segment: begins.0, offset: begins.1 },
+            ends: Position { segment: ends.0, offset: ends.1 },
         }))
     }
 
     pub(super) fn heads(&self) -> Result<Vec<Head>, Damaged> {
         let pairs = guard("reading its heads", || {
-            self.events
-                .scan_prefix(HEAD_PREFIX)
-                .collect::<sled::Result<Vec<_>>>()
+            self.events.scan_prefix(HEAD_PREFIX).collect::<sled::Result<Vec<_>>>()
         })?;
         // A run id may begin with these letters too, but then its keys are longer.
-        let heads = pairs
-            .iter()
-            .filter(|(key, _)| key.len() == HEAD_PREFIX.len() + 16);
+        let heads = pairs.iter().filter(|(key, _)| key.len() == HEAD_PREFIX.len() + 16);
         heads.map(|(key, value)| head(key, value)).collect()
     }
 
@@ -190,9 +172,7 @@ impl Db {
         guard("reading a run", || {
             let range = key(run, from)..=key(run, u64::MAX);
             let pairs = self.events.range(range).take(max);
-            pairs
-                .map(|pair| pair.map(|(key, value)| (seq_of(&key), value.to_vec())))
-                .collect()
+            pairs.map(|pair| pair.map(|(key, value)| (seq_of(&key), value.to_vec()))).collect()
         })
     }
 
@@ -223,11 +203,7 @@ impl Db {
 
     pub(super) fn notes(&self, run: RunId) -> Result<Vec<Vec<u8>>, Damaged> {
         guard("reading notes", || {
-            self.ops
-                .scan_prefix(run.as_bytes())
-                .values()
-                .map(|v| v.map(|v| v.to_vec()))
-                .collect()
+            self.ops.scan_prefix(run.as_bytes()).values().map(|v| v.map(|v| v.to_vec())).collect()
         })
     }
 
@@ -292,9 +268,7 @@ fn key(run: RunId, seq: u64) -> [u8; KEY_BYTES] {
 }
 
 fn seq_of(key: &[u8]) -> u64 {
-    key.iter()
-        .skip(16)
-        .fold(0, |seq, byte| seq << 8 | u64::from(*byte))
+    key.iter().skip(16).fold(0, |seq, byte| seq << 8 | u64::from(*byte))
 }
 
 /// Parses an event key into run and sequence number.
@@ -333,10 +307,7 @@ pub(super) fn sealed<const LENGTH: usize>(
 
 pub(super) fn unsealed<T: bincode::Decode<()>>(key: &[u8], value: &[u8]) -> Result<T, Damaged> {
     let damaged = || {
-        Damaged(format!(
-            "its {} is damaged",
-            String::from_utf8_lossy(&key[..key.len().min(10)])
-        ))
+        Damaged(format!("its {} is damaged", String::from_utf8_lossy(&key[..key.len().min(10)])))
     };
     let (crc, layout) = value.split_at_checked(4).ok_or_else(damaged)?;
     if crc != crc32c::crc32c_append(crc32c::crc32c(key), layout).to_le_bytes() {
@@ -359,10 +330,7 @@ fn guard<T>(what: &str, act: impl FnOnce() -> sled::Result<T>) -> Result<T, Dama
         Err(panic) => {
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-            Err(Damaged(format!(
-                "{what}: sled panicked: {}",
-                text.unwrap_or_default()
-            )))
+            Err(Damaged(format!("{what}: sled panicked: {}", text.unwrap_or_default())))
         }
     }
 }

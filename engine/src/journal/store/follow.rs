@@ -106,9 +106,7 @@ impl StoreFollower {
                 if !self.behind() {
                     self.attempt(Db::flush);
                 }
-                requests
-                    .try_recv()
-                    .map_err(|e| e == TryRecvError::Disconnected)
+                requests.try_recv().map_err(|e| e == TryRecvError::Disconnected)
             } else if self.behind() {
                 requests
                     .recv_timeout(PAUSE.saturating_sub(now - changed))
@@ -206,17 +204,10 @@ impl StoreFollower {
                 let notes = self.attempt(|db| db.notes(run)).unwrap_or_default();
                 // Notes are safe to lose, so skip a damaged one.
                 let _ = reply.send(
-                    notes
-                        .iter()
-                        .filter_map(|note| serde_json::from_slice(note).ok())
-                        .collect(),
+                    notes.iter().filter_map(|note| serde_json::from_slice(note).ok()).collect(),
                 );
             }
-            StoreRequest::Replay {
-                run,
-                last_seq,
-                pages,
-            } => self.replay(run, last_seq, &pages),
+            StoreRequest::Replay { run, last_seq, pages } => self.replay(run, last_seq, &pages),
         }
     }
 
@@ -231,10 +222,7 @@ impl StoreFollower {
             None => self.attempt(|db| db.next_note(run)),
         };
         let Some(next) = next else { return };
-        if self
-            .attempt(|db| db.add_note(run, next, max, &text))
-            .is_some()
-        {
+        if self.attempt(|db| db.add_note(run, next, max, &text)).is_some() {
             self.next_note.insert(run, next + 1);
         }
     }
@@ -329,12 +317,7 @@ impl StoreFollower {
             frame.extend_from_slice(self.scan.frame());
             let begins = self.scan.begins();
             let ends = self.scan.position();
-            last = Some(Checkpoint {
-                global: header.global,
-                hash: [0; 32],
-                begins,
-                ends,
-            });
+            last = Some(Checkpoint { global: header.global, hash: [0; 32], begins, ends });
         }
         let Some(mut last) = last else {
             return Ok(None);
@@ -355,9 +338,9 @@ impl StoreFollower {
         let why = match self.open_sound(&mut report) {
             Ok(()) if durable == self.applied() => return report,
             Ok(()) if existed => {
-                report.notes.push(RecoveryNote::StoreCaughtUp {
-                    records: durable - self.applied(),
-                });
+                report
+                    .notes
+                    .push(RecoveryNote::StoreCaughtUp { records: durable - self.applied() });
                 return report;
             }
             Ok(()) => "it was missing".to_owned(),
@@ -368,25 +351,16 @@ impl StoreFollower {
         };
         let moved_to = if existed { self.start_over() } else { None };
         let note = match &self.db {
-            Some(_) => RecoveryNote::StoreRebuilt {
-                reason: why,
-                records: durable,
-                moved_to,
-            },
+            Some(_) => RecoveryNote::StoreRebuilt { reason: why, records: durable, moved_to },
             None => RecoveryNote::StoreLost { reason: why },
         };
-        StoreReport {
-            notes: vec![note],
-            ..StoreReport::default()
-        }
+        StoreReport { notes: vec![note], ..StoreReport::default() }
     }
 
     fn open_sound(&mut self, report: &mut StoreReport) -> Result<(), Damaged> {
         mark::check(&self.path(), &self.log_dir, self.shared.durable())?;
         mark::remove(&self.path());
-        let db = self
-            .db
-            .insert(Db::open(&self.dir.join("store"), self.limits.timeout)?);
+        let db = self.db.insert(Db::open(&self.dir.join("store"), self.limits.timeout)?);
         let Some(checkpoint) = db.checkpoint()? else {
             return Ok(());
         };
@@ -418,19 +392,13 @@ impl StoreFollower {
 
     /// Rebuilds the store while the worker continues.
     fn rebuild(&mut self, damaged: &Damaged) {
-        tracing::warn!(
-            why = damaged.0,
-            "the store is damaged; rebuilding it from the log"
-        );
+        tracing::warn!(why = damaged.0, "the store is damaged; rebuilding it from the log");
         self.abandon();
         self.start_over();
     }
 
     fn lose(&mut self, why: &str) {
-        tracing::error!(
-            why,
-            "the store can't be updated; runs are read from the log"
-        );
+        tracing::error!(why, "the store can't be updated; runs are read from the log");
         self.abandon();
     }
 
@@ -490,10 +458,7 @@ fn checked_page(db: &Db, run: RunId, from: u64, last_seq: u64) -> Result<Vec<Vec
         usize::try_from(last_seq - from + 1).map_or(CHUNK_RECORDS, |left| left.min(CHUNK_RECORDS));
     let page = db.page(run, from, wanted)?;
     if page.len() < wanted {
-        return Err(Damaged(format!(
-            "run {run:#} has no event {}",
-            from + page.len() as u64
-        )));
+        return Err(Damaged(format!("run {run:#} has no event {}", from + page.len() as u64)));
     }
     for (seq, (found, bytes)) in (from..).zip(&page) {
         if *found != seq || !is_event(bytes, run, seq) {
@@ -506,14 +471,10 @@ fn checked_page(db: &Db, run: RunId, from: u64, last_seq: u64) -> Result<Vec<Vec
 fn check_all(db: &Db, heads: &Heads, records: u64) -> Result<(), Damaged> {
     let count = db.walk(&mut |key, bytes| {
         let place = db::parse_key(key).filter(|(run, seq)| {
-            heads
-                .get(*run)
-                .is_some_and(|head| *seq >= 1 && *seq <= head.last_seq)
+            heads.get(*run).is_some_and(|head| *seq >= 1 && *seq <= head.last_seq)
                 && is_event(bytes, *run, *seq)
         });
-        place
-            .map(|_| ())
-            .ok_or_else(|| Damaged("an event is damaged".to_owned()))
+        place.map(|_| ()).ok_or_else(|| Damaged("an event is damaged".to_owned()))
     })?;
     if count == records {
         Ok(())

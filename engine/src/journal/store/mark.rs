@@ -58,16 +58,9 @@ pub(super) fn check(store: &Path, log_dir: &Path, log: Durable) -> Result<(), Da
     } else {
         let mut scan =
             Scanner::new(log_dir.to_owned(), Position { segment, offset }).until(log.end);
-        scan.advance()
-            .ok()
-            .and_then(|_| scan.header())
-            .map(|next| next.prev)
+        scan.advance().ok().and_then(|_| scan.header()).map(|next| next.prev)
     };
-    if found == Some(hash) {
-        Ok(())
-    } else {
-        Err(Damaged::foreign())
-    }
+    if found == Some(hash) { Ok(()) } else { Err(Damaged::foreign()) }
 }
 
 /// Removes the mark when the store is created. A leftover mark is still valid.

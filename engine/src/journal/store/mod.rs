@@ -175,11 +175,7 @@ impl DerivedStore {
     ) -> Result<ControlFlow<(), u64>, JournalError> {
         let mut next = 1;
         let (pages, replies) = sync_channel(4);
-        if !self.send(StoreRequest::Replay {
-            run,
-            last_seq,
-            pages,
-        }) {
+        if !self.send(StoreRequest::Replay { run, last_seq, pages }) {
             return Ok(ControlFlow::Continue(next));
         }
         loop {
@@ -227,10 +223,7 @@ impl DerivedStore {
     fn send(&self, request: StoreRequest) -> bool {
         // The queue is full only of notes, and only for as long as the thread is alive and busy.
         !self.given_up.load(Ordering::Relaxed)
-            && self
-                .requests
-                .as_ref()
-                .is_some_and(|requests| requests.send(request).is_ok())
+            && self.requests.as_ref().is_some_and(|requests| requests.send(request).is_ok())
     }
 }
 

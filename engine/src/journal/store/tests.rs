@@ -25,11 +25,8 @@ impl RestingStore {
         fs::create_dir(&log_dir).unwrap();
         let opened = Log::open(log_dir.clone(), Arc::new(FileSystem), 1 << 20);
         let log = opened.unwrap().log;
-        let limits = StoreLimits {
-            notes_per_run: 100,
-            timeout: PATIENCE,
-            rest_after: Duration::ZERO,
-        };
+        let limits =
+            StoreLimits { notes_per_run: 100, timeout: PATIENCE, rest_after: Duration::ZERO };
         let store = DerivedStore::start(dir.path(), log_dir, log.durable(), limits).unwrap();
         store.report();
         Self { store, log, dir }
@@ -40,9 +37,7 @@ impl RestingStore {
             run: RUN,
             seq: self.log.durable().global + 1,
             at: Timestamp::default(),
-            event: Event::TimerFired {
-                command: CommandId(0),
-            },
+            event: Event::TimerFired { command: CommandId(0) },
         };
         drop(self.log.append(&[event]).unwrap());
         self.store.follow(self.log.durable());

@@ -40,18 +40,13 @@ pub(super) fn from_format_0(event: &mut Value) -> Result<(), String> {
     };
     match kind.as_str() {
         "TimeoutChanged" => {
-            let minutes = event["TimeoutChanged"]["seconds"]
-                .as_u64()
-                .ok_or("its time is no number")?;
+            let minutes =
+                event["TimeoutChanged"]["seconds"].as_u64().ok_or("its time is no number")?;
             event["TimeoutChanged"]["seconds"] = json!(minutes * 60);
         }
         "TimerFired" => *event = json!({"TimerFired": {"command": take("timer")?}}),
         "GateDecided" => {
-            let kind = if take("yes")? == true {
-                "GateApproved"
-            } else {
-                "GateRejected"
-            };
+            let kind = if take("yes")? == true { "GateApproved" } else { "GateRejected" };
             let gate = take("gate")?;
             let by = take("by")?;
             *event = json!({kind: {"gate": gate, "by": by}});
@@ -76,12 +71,7 @@ fn known() -> [(&'static str, Event); 4] {
                 reason: "a slow disk".to_owned(),
             },
         ),
-        (
-            r#"{"TimerFired":{"timer":3}}"#,
-            Event::TimerFired {
-                command: CommandId(3),
-            },
-        ),
+        (r#"{"TimerFired":{"timer":3}}"#, Event::TimerFired { command: CommandId(3) }),
         (
             r#"{"GateDecided":{"gate":"go","yes":true,"by":"ada"}}"#,
             Event::GateApproved {
@@ -95,11 +85,7 @@ fn known() -> [(&'static str, Event); 4] {
         ),
         (
             r#"{"GateDecided":{"gate":"go","yes":false,"by":"ada"}}"#,
-            Event::GateRejected {
-                gate: gate_2,
-                by: by_2,
-                reason: None,
-            },
+            Event::GateRejected { gate: gate_2, by: by_2, reason: None },
         ),
     ]
 }
@@ -156,15 +142,8 @@ fn old_journal() -> tempfile::TempDir {
 
 fn open(dir: &Path, replay_from: ReplaySource) -> DiskJournal {
     let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-    DiskJournal::open(
-        dir,
-        &clock,
-        JournalOptions {
-            replay_from,
-            ..JournalOptions::default()
-        },
-    )
-    .unwrap()
+    DiskJournal::open(dir, &clock, JournalOptions { replay_from, ..JournalOptions::default() })
+        .unwrap()
 }
 
 fn replayed(journal: &mut DiskJournal) -> Vec<Event> {
@@ -178,24 +157,12 @@ fn replayed(journal: &mut DiskJournal) -> Vec<Event> {
 }
 
 fn read(dir: &Path) -> Vec<Event> {
-    JournalReader::open(dir)
-        .unwrap()
-        .records()
-        .map(|record| record.unwrap().event)
-        .collect()
+    JournalReader::open(dir).unwrap().records().map(|record| record.unwrap().event).collect()
 }
 
 fn note(seq: u64) -> NewEvent {
-    let event = Event::NoteAdded {
-        by: "bo".to_owned(),
-        text: format!("note {seq}"),
-    };
-    NewEvent {
-        run: run(),
-        seq,
-        at: Timestamp::from_micros(2),
-        event,
-    }
+    let event = Event::NoteAdded { by: "bo".to_owned(), text: format!("note {seq}") };
+    NewEvent { run: run(), seq, at: Timestamp::from_micros(2), event }
 }
 
 fn segments(dir: &Path) -> Vec<Vec<u8>> {
@@ -220,14 +187,8 @@ fn wrap<const NUMBER: u32>(event: &mut Value) -> Result<(), String> {
 #[test]
 fn remaining_upgrade_steps_apply_in_order() {
     let steps: [Upcaster; 3] = [wrap::<1>, wrap::<2>, wrap::<0>];
-    assert_eq!(
-        upcast_with(&steps[..2], "0", 0),
-        Ok(Cow::Owned("[[0,1],2]".to_owned()))
-    );
-    assert_eq!(
-        upcast_with(&steps[..2], "0", 1),
-        Ok(Cow::Owned("[0,2]".to_owned()))
-    );
+    assert_eq!(upcast_with(&steps[..2], "0", 0), Ok(Cow::Owned("[[0,1],2]".to_owned())));
+    assert_eq!(upcast_with(&steps[..2], "0", 1), Ok(Cow::Owned("[0,2]".to_owned())));
     assert_eq!(upcast_with(&steps[..2], " 0", 2), Ok(Cow::Borrowed(" 0")));
     assert_eq!(upcast_with(&steps, "0", 0), Err("no".to_owned()));
     assert!(upcast_with(&steps, "0 0", 0).is_err());
@@ -239,10 +200,7 @@ fn old_journal_is_upgraded_on_read() {
     let dir = old_journal();
     assert_eq!(read(dir.path()), today());
     let report = verify(dir.path()).unwrap();
-    assert_eq!(
-        (report.records, report.segments, report.damage),
-        (4, 2, None)
-    );
+    assert_eq!((report.records, report.segments, report.damage), (4, 2, None));
     refuse_newer(dir.path()).unwrap();
 }
 
@@ -260,10 +218,7 @@ fn old_journal_continues_in_a_current_format_segment() {
     assert_eq!(after[..2], before);
     assert_eq!(after.len(), 3);
     assert_eq!(after[2][8..12], JournalFormat::CURRENT.0.to_le_bytes());
-    let expect: Vec<Event> = today()
-        .into_iter()
-        .chain((5..9).map(|seq| note(seq).event))
-        .collect();
+    let expect: Vec<Event> = today().into_iter().chain((5..9).map(|seq| note(seq).event)).collect();
     assert_eq!(read(dir.path()), expect);
     assert_eq!(verify(dir.path()).unwrap().damage, None);
 }
@@ -275,17 +230,12 @@ fn old_run_is_upgraded_when_replayed_and_followed() {
     for round in 0..2 {
         let mut journal = open(dir.path(), ReplaySource::Store);
         journal.append(&[note(5 + round)]).unwrap();
-        let expect: Vec<Event> = today()
-            .into_iter()
-            .chain((5..=5 + round).map(|seq| note(seq).event))
-            .collect();
+        let expect: Vec<Event> =
+            today().into_iter().chain((5..=5 + round).map(|seq| note(seq).event)).collect();
         assert_eq!(replayed(&mut journal), expect, "round {round}");
         let followed = journal.tail().next_batch(100, 1 << 20).unwrap();
         assert_eq!(
-            followed
-                .into_iter()
-                .map(|record| record.event)
-                .collect::<Vec<_>>(),
+            followed.into_iter().map(|record| record.event).collect::<Vec<_>>(),
             expect,
             "round {round}"
         );
@@ -322,13 +272,7 @@ fn an_old_segment_without_records_is_left_as_it_is() {
 fn failed_upgrade_is_reported_as_damage_with_its_position() {
     let dir = tempfile::tempdir().unwrap();
     let [first, ..] = known().map(|(text, _)| text);
-    lay_down(
-        dir.path(),
-        &[
-            (0, &[first]),
-            (0, &[first, r#"{"TimerFired":{"command":3}}"#, first]),
-        ],
-    );
+    lay_down(dir.path(), &[(0, &[first]), (0, &[first, r#"{"TimerFired":{"command":3}}"#, first])]);
     let second = segment::SEGMENT_HEADER_BYTES + FRAME_HEADER_BYTES + first.len();
     let detail = "its event can't be decoded: it has no `timer`";
     let damage = Damage {
@@ -353,10 +297,7 @@ fn failed_upgrade_is_reported_as_damage_with_its_position() {
     let repaired = repair.apply("ada", Timestamp::from_micros(5)).unwrap();
     assert_eq!(repaired.paused, [run()]);
     let after = segments(dir.path());
-    assert_eq!(
-        (after.len(), &after[0], &after[1][..]),
-        (3, &before[0], &before[1][..second])
-    );
+    assert_eq!((after.len(), &after[0], &after[1][..]), (3, &before[0], &before[1][..second]));
     assert_eq!(verify(dir.path()).unwrap().damage, None);
 }
 
@@ -367,14 +308,8 @@ fn formats_do_not_go_back() {
     let [first, ..] = known().map(|(text, _)| text);
     lay_down(dir.path(), &[(0, &[first]), (1, &[first]), (0, &[first])]);
     let damage = verify(dir.path()).unwrap().damage.unwrap();
-    assert_eq!(
-        (damage.record, damage.segment.as_str()),
-        (3, "00000003.seg")
-    );
-    assert_eq!(
-        damage.detail,
-        "the segment has format 0, after one of format 1"
-    );
+    assert_eq!((damage.record, damage.segment.as_str()), (3, "00000003.seg"));
+    assert_eq!(damage.detail, "the segment has format 0, after one of format 1");
 }
 
 /// A new build updates an old journal's replica. Catches: an old segment is appended to.
@@ -390,24 +325,13 @@ async fn old_replica_continues_in_a_current_format_segment() {
     assert_eq!(held.last_seq(run()), 4);
     let NewEvent { seq, at, event, .. } = note(5);
     mirror
-        .put(vec![Record {
-            global: 5,
-            run: run(),
-            seq,
-            at,
-            event: event.clone(),
-        }])
+        .put(vec![Record { global: 5, run: run(), seq, at, event: event.clone() }])
         .await
         .unwrap();
     drop(mirror);
     assert_eq!((segments(&dir).len(), &segments(&dir)[0]), (2, &before[0]));
     let copies = read_directory(root.path()).unwrap();
-    let adopted: Vec<Event> = copies[0].open[&run()]
-        .iter()
-        .map(|record| record.event.clone())
-        .collect();
-    assert_eq!(
-        adopted,
-        today().into_iter().chain([event]).collect::<Vec<_>>()
-    );
+    let adopted: Vec<Event> =
+        copies[0].open[&run()].iter().map(|record| record.event.clone()).collect();
+    assert_eq!(adopted, today().into_iter().chain([event]).collect::<Vec<_>>());
 }

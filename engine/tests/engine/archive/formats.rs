@@ -15,17 +15,9 @@ const FORMAT_1: &str = r#"{"windlass":"history","format":1,"build":"0.1.0","run"
 #[test]
 fn an_export_of_format_1_is_read_and_proves_nothing() {
     let (archive, records) = read_back(FORMAT_1.as_bytes()).unwrap();
+    assert_eq!((archive.format, archive.build.as_str(), archive.run), (1, "0.1.0", run(1)));
     assert_eq!(
-        (archive.format, archive.build.as_str(), archive.run),
-        (1, "0.1.0", run(1))
-    );
-    assert_eq!(
-        (
-            archive.events,
-            archive.ended,
-            archive.signer,
-            archive.journal
-        ),
+        (archive.events, archive.ended, archive.signer, archive.journal),
         (4, true, None, None)
     );
     let input = serde_json::json!({"pool": "worker"});
@@ -36,10 +28,8 @@ fn an_export_of_format_1_is_read_and_proves_nothing() {
         done(0, &serde_json::json!([1.5, null])),
         ended(),
     ];
-    let places: Vec<(u64, i64)> = records
-        .iter()
-        .map(|record| (record.seq, record.at.as_micros()))
-        .collect();
+    let places: Vec<(u64, i64)> =
+        records.iter().map(|record| (record.seq, record.at.as_micros())).collect();
     assert_eq!(
         places,
         [1, 2, 3, 4].map(|seq| (seq, 1_700_000_000_000_000 + i64::try_from(seq).unwrap()))

@@ -23,22 +23,12 @@ fn history(run: RunId, events: u64) -> Vec<Record> {
             cluster: None,
             by: "ada".to_owned(),
         },
-        seq if seq == events => Event::RunCompleted {
-            output: Json::null(),
-        },
-        seq => Event::TimerFired {
-            command: CommandId(u32::try_from(seq).unwrap()),
-        },
+        seq if seq == events => Event::RunCompleted { output: Json::null() },
+        seq => Event::TimerFired { command: CommandId(u32::try_from(seq).unwrap()) },
     };
     let at = |seq| Timestamp::from_micros(1_000 * i64::try_from(seq).unwrap());
     (1..=events)
-        .map(|seq| Record {
-            global: seq + 40,
-            run,
-            seq,
-            at: at(seq),
-            event: event(seq),
-        })
+        .map(|seq| Record { global: seq + 40, run, seq, at: at(seq), event: event(seq) })
         .collect()
 }
 
@@ -54,10 +44,7 @@ fn records(journal: &mut dyn Journal, run: RunId) -> Vec<Record> {
 
 /// A history without its journal-specific numbers.
 fn contents(records: &[Record]) -> Vec<(RunId, u64, Timestamp, Event)> {
-    records
-        .iter()
-        .map(|record| (record.run, record.seq, record.at, record.event.clone()))
-        .collect()
+    records.iter().map(|record| (record.run, record.seq, record.at, record.event.clone())).collect()
 }
 
 #[test]
@@ -74,11 +61,7 @@ fn import_keeps_id_seq_and_times_but_not_global_numbers() {
         assert_eq!(import_run(journal, theirs.clone()).unwrap(), 2_500);
         let ours = records(journal, run(1));
         assert_eq!(contents(&ours), contents(&theirs));
-        assert!(
-            ours.iter()
-                .zip(4..)
-                .all(|(record, global)| record.global == global)
-        );
+        assert!(ours.iter().zip(4..).all(|(record, global)| record.global == global));
         assert!(journal.runs().unwrap().iter().all(|head| head.ended));
     }
 }
@@ -99,11 +82,7 @@ fn a_run_that_is_there_already_is_completed_and_never_changed() {
             contents(&theirs),
             "{held} of 10 events were there"
         );
-        assert_eq!(
-            import_run(&mut journal, theirs.clone()).unwrap(),
-            0,
-            "again"
-        );
+        assert_eq!(import_run(&mut journal, theirs.clone()).unwrap(), 0, "again");
         assert_eq!(
             import_run(&mut journal, theirs[..held.max(1)].to_vec()).unwrap(),
             0,
@@ -119,24 +98,15 @@ fn a_run_that_is_there_already_is_completed_and_never_changed() {
             matches!(refused, ImportError::Differs { seq, .. } if seq == changed as u64),
             "{refused}"
         );
-        assert_eq!(
-            contents(&journal.records()),
-            contents(&other),
-            "nothing was changed"
-        );
+        assert_eq!(contents(&journal.records()), contents(&other), "nothing was changed");
     }
     let mut other = theirs.clone();
-    other[4].event = Event::TimerFired {
-        command: CommandId(77),
-    };
+    other[4].event = Event::TimerFired { command: CommandId(77) };
     let mut journal = MemoryJournal::truncated(&other, 6);
     let refused = import_run(&mut journal, theirs).unwrap_err();
     assert_eq!(
         refused.to_string(),
-        format!(
-            "run {:#} is already in this journal, with a different event 5",
-            run(1)
-        )
+        format!("run {:#} is already in this journal, with a different event 5", run(1))
     );
 }
 
@@ -147,35 +117,17 @@ fn invalid_history_is_refused_entirely() {
         let mut records = history(run(1), 6);
         change(&mut records);
         let mut journal = MemoryJournal::new();
-        assert_eq!(
-            import_run(&mut journal, records).unwrap_err().to_string(),
-            expect
-        );
+        assert_eq!(import_run(&mut journal, records).unwrap_err().to_string(), expect);
         assert!(journal.records().is_empty(), "{expect}");
     };
     let of = |seq: u64, detail: &str| format!("run {:#}, event {seq}: {detail}", run(1));
     check(&Vec::clear, "the history is empty");
-    check(
-        &|records| drop(records.remove(3)),
-        &of(4, "found event 5 instead"),
-    );
-    check(
-        &|records| records.swap(2, 3),
-        &of(3, "found event 4 instead"),
-    );
-    check(
-        &|records| records[4].run = run(2),
-        &of(5, &format!("it belongs to run {:#}", run(2))),
-    );
+    check(&|records| drop(records.remove(3)), &of(4, "found event 5 instead"));
+    check(&|records| records.swap(2, 3), &of(3, "found event 4 instead"));
+    check(&|records| records[4].run = run(2), &of(5, &format!("it belongs to run {:#}", run(2))));
     let started = "a history starts with RunStarted and has only one";
-    check(
-        &|records| records[2].event = records[0].event.clone(),
-        &of(3, started),
-    );
-    check(
-        &|records| records[0].event = records[1].event.clone(),
-        &of(1, started),
-    );
+    check(&|records| records[2].event = records[0].event.clone(), &of(3, started));
+    check(&|records| records[0].event = records[1].event.clone(), &of(1, started));
     check(
         &|records| records[3].event = records[5].event.clone(),
         &of(5, "the run had already ended"),
@@ -190,18 +142,12 @@ fn an_import_that_was_cut_off_is_completed_by_the_next() {
         journal.fail_after(appends);
         let refused = import_run(&mut journal, theirs.clone()).unwrap_err();
         assert!(
-            matches!(
-                refused,
-                ImportError::Journal(JournalError::SyncFailed { .. })
-            ),
+            matches!(refused, ImportError::Journal(JournalError::SyncFailed { .. })),
             "{refused}"
         );
         let held = usize::try_from(appends).unwrap() * 1_000;
         assert_eq!(journal.records().len(), held);
-        assert_eq!(
-            import_run(&mut journal.reopen(), theirs.clone()).unwrap(),
-            2_500 - held
-        );
+        assert_eq!(import_run(&mut journal.reopen(), theirs.clone()).unwrap(), 2_500 - held);
         assert_eq!(contents(&journal.records()), contents(&theirs));
     }
 }
@@ -214,9 +160,7 @@ fn journal_accepts_appends_after_an_import() {
         run: run(1),
         seq: 6,
         at: Timestamp::from_micros(9_000),
-        event: Event::RunCompleted {
-            output: Json::null(),
-        },
+        event: Event::RunCompleted { output: Json::null() },
     };
     journal.append(&[next]).unwrap();
     assert!(journal.runs().unwrap()[0].ended);

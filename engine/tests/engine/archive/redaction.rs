@@ -30,17 +30,7 @@ const SECRETS: [&str; 9] = [
 /// A history with secrets everywhere. The context that identifies a secret often comes after its
 /// first use.
 fn leaky() -> Vec<Event> {
-    let [
-        named,
-        password,
-        jwt,
-        oauth,
-        auth,
-        pem,
-        bearer,
-        quoted,
-        robot,
-    ] = SECRETS;
+    let [named, password, jwt, oauth, auth, pem, bearer, quoted, robot] = SECRETS;
     let input = json!({
         "customer": named,
         "deep": [{"note": format!("ask {password} for it"), "list": [robot, 17]}],
@@ -81,10 +71,7 @@ fn leaky() -> Vec<Event> {
         Event::GateApproved {
             gate,
             by: "ada".to_owned(),
-            reason: Some(format!(
-                "{named} says {quoted}, and {}",
-                json!({"x": named})
-            )),
+            reason: Some(format!("{named} says {quoted}, and {}", json!({"x": named}))),
             in_advance: false,
             seen: None,
             plan: None,
@@ -94,13 +81,7 @@ fn leaky() -> Vec<Event> {
 }
 
 fn redactor(named: &[&str]) -> Redactor {
-    Redactor::new(
-        &named
-            .iter()
-            .map(|text| (*text).to_owned())
-            .collect::<Vec<_>>(),
-    )
-    .unwrap()
+    Redactor::new(&named.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>()).unwrap()
 }
 
 // Catches: only `input` is redacted; one pass instead of two; field names are skipped; JSON-escaped
@@ -112,28 +93,17 @@ fn no_secret_is_left_in_the_file() {
     for secret in SECRETS {
         let spelled = Value::from(secret).to_string();
         let twice = Value::from(spelled.as_str()).to_string();
-        for spelling in [
-            secret,
-            &spelled[1..spelled.len() - 1],
-            &twice[3..twice.len() - 3],
-        ] {
+        for spelling in [secret, &spelled[1..spelled.len() - 1], &twice[3..twice.len() - 3]] {
             let line = text.lines().position(|line| line.contains(spelling));
             assert_eq!(line, None, "{spelling} is still there\n{text}");
         }
     }
     let (archive, _) = read_back(text.as_bytes()).unwrap();
-    assert_eq!(
-        (archive.redacted, exported.redacted),
-        (vec![1, 2, 3, 4, 5, 6, 7], 7)
-    );
+    assert_eq!((archive.redacted, exported.redacted), (vec![1, 2, 3, 4, 5, 6, 7], 7));
     // Everything else is there.
-    for kept in [
-        "https://robot:REDACTED-",
-        "@git.example.com/x",
-        "ask REDACTED-",
-        "&x=1",
-        " right?",
-    ] {
+    for kept in
+        ["https://robot:REDACTED-", "@git.example.com/x", "ask REDACTED-", "&x=1", " right?"]
+    {
         assert!(text.contains(kept), "{kept}\n{text}");
     }
     let paths = |line: usize| {
@@ -152,33 +122,19 @@ fn no_secret_is_left_in_the_file() {
 #[test]
 fn a_value_has_the_same_placeholder_everywhere() {
     let dir = journal(leaky());
-    let (text, _) = try_export(
-        dir.path(),
-        "test",
-        Some(redactor(&["quay.io", "git-robot-pass"])),
-    )
-    .unwrap();
+    let (text, _) =
+        try_export(dir.path(), "test", Some(redactor(&["quay.io", "git-robot-pass"]))).unwrap();
     let event = |line: usize| {
         serde_json::from_str::<Value>(text.lines().nth(line).unwrap()).unwrap()["event"].clone()
     };
-    let robot = event(1)["RunStarted"]["input"]["deep"][0]["list"][0]
-        .as_str()
-        .unwrap()
-        .to_owned();
+    let robot = event(1)["RunStarted"]["input"]["deep"][0]["list"][0].as_str().unwrap().to_owned();
     assert_eq!(robot, "REDACTED-2");
     assert_eq!(
         event(2)["ActivityScheduled"]["input"]["url"],
         json!(format!("https://robot:{robot}@git.example.com/x"))
     );
-    assert_eq!(
-        event(4)["ActivityCompleted"]["output"]["keyed"][&robot],
-        json!(2)
-    );
-    assert!(
-        event(4)["ActivityCompleted"]["output"]["auths"]
-            .get("REDACTED-1")
-            .is_some()
-    );
+    assert_eq!(event(4)["ActivityCompleted"]["output"]["keyed"][&robot], json!(2));
+    assert!(event(4)["ActivityCompleted"]["output"]["auths"].get("REDACTED-1").is_some());
 }
 
 #[test]
@@ -201,9 +157,7 @@ fn redacts_only_secrets_and_only_on_request() {
 fn redacting_an_essential_value_is_refused() {
     let check = |named: &[&str], seq: u64| {
         let dir = journal(ordinary());
-        let error = try_export(dir.path(), "test", Some(redactor(named)))
-            .unwrap_err()
-            .to_string();
+        let error = try_export(dir.path(), "test", Some(redactor(named))).unwrap_err().to_string();
         assert!(
             error.starts_with(&format!("event {seq} can't be redacted: ")),
             "{named:?}: {error}"
@@ -248,40 +202,24 @@ impl Activity for Call {
 
 async fn calls(ctx: WorkflowContext, token: String) -> WorkflowResult<()> {
     let seen = ctx
-        .run(Call {
-            url: format!("https://robot:{token}@git.example.com/x"),
-            token: token.clone(),
-        })
+        .run(Call { url: format!("https://robot:{token}@git.example.com/x"), token: token.clone() })
         .await?;
     // The result passes on another secret.
-    let next = seen["next"]["password"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
-    ctx.run(Call {
-        url: "https://git.example.com/y".to_owned(),
-        token: next,
-    })
-    .await?;
+    let next = seen["next"]["password"].as_str().unwrap_or_default().to_owned();
+    ctx.run(Call { url: "https://git.example.com/y".to_owned(), token: next }).await?;
     Ok(())
 }
 
 // Catches: placeholders are numbered per event.
 #[test]
 fn a_redacted_history_replays() {
-    let registry = Registry::new()
-        .workflow("call", 1, calls)
-        .activity::<Call>(&Arc::new(()));
+    let registry = Registry::new().workflow("call", 1, calls).activity::<Call>(&Arc::new(()));
     let token = "git-robot-pass";
     let call = |url: &str, token: &str| json!({"url": url, "token": token});
     let history = |second: &str| {
         vec![
             started(&json!(token)),
-            scheduled(
-                0,
-                &call(&format!("https://robot:{token}@git.example.com/x"), token),
-                "call",
-            ),
+            scheduled(0, &call(&format!("https://robot:{token}@git.example.com/x"), token), "call"),
             done(0, &json!({"next": {"password": "swordfish99"}})),
             scheduled(1, &call("https://git.example.com/y", second), "call"),
         ]
@@ -298,12 +236,7 @@ fn a_redacted_history_replays() {
     };
     assert_eq!(outcome("swordfish99"), Ok(0));
     // Another value has another placeholder, so that a deviation still shows.
-    assert!(
-        outcome("swordfish98")
-            .unwrap_err()
-            .message
-            .contains("input.token")
-    );
+    assert!(outcome("swordfish98").unwrap_err().message.contains("input.token"));
 }
 
 #[test]

@@ -66,18 +66,11 @@ pub(crate) fn done(command: u32, output: &serde_json::Value) -> Event {
 pub(crate) fn failed(command: u32, message: &str) -> Event {
     let error = ActivityError::transient("refused", message);
     let due_at = Timestamp::from_micros(1_700_000_009_000_000);
-    Event::ActivityRetryScheduled {
-        command: CommandId(command),
-        attempt: 1,
-        error,
-        due_at,
-    }
+    Event::ActivityRetryScheduled { command: CommandId(command), attempt: 1, error, due_at }
 }
 
 pub(crate) fn ended() -> Event {
-    Event::RunCompleted {
-        output: Json::null(),
-    }
+    Event::RunCompleted { output: Json::null() }
 }
 
 pub(crate) fn open(dir: &Path) -> DiskJournal {
@@ -91,32 +84,20 @@ pub(crate) fn journal(events: Vec<Event>) -> tempfile::TempDir {
     let mut journal = open(dir.path());
     let new = |run, seq, event| {
         let at = Timestamp::from_micros(1_700_000_000_000_000 + i64::try_from(seq).unwrap());
-        NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        }
+        NewEvent { run, seq, at, event }
     };
     let mut other = 0;
     for (seq, event) in (1..).zip(events) {
         let mut commit = vec![new(run(1), seq, event)];
         if seq % 3 == 0 {
             other += 1;
-            let event = Event::NoteAdded {
-                by: "bo".to_owned(),
-                text: "meanwhile".to_owned(),
-            };
+            let event = Event::NoteAdded { by: "bo".to_owned(), text: "meanwhile".to_owned() };
             commit.insert(
                 0,
                 new(
                     run(2),
                     other,
-                    if other == 1 {
-                        started(&serde_json::Value::Null)
-                    } else {
-                        event
-                    },
+                    if other == 1 { started(&serde_json::Value::Null) } else { event },
                 ),
             );
         }
@@ -133,15 +114,9 @@ pub(crate) fn ordinary() -> Vec<Event> {
         started(&input),
         scheduled(0, &input, "call the \"worker\", and wait …"),
         failed(0, "connection refused"),
-        Event::ActivityStarted {
-            command: CommandId(0),
-            attempt: 2,
-        },
+        Event::ActivityStarted { command: CommandId(0), attempt: 2 },
         done(0, &serde_json::json!({"link": "x", "events": 3})),
-        Event::NoteAdded {
-            by: "ada".to_owned(),
-            text: "fine".to_owned(),
-        },
+        Event::NoteAdded { by: "ada".to_owned(), text: "fine".to_owned() },
         ended(),
     ]
 }

@@ -10,10 +10,9 @@ use crate::archive::support::{
 /// The error for an export that must be invalid.
 fn expect_error(bytes: &[u8], what: &str) -> ReadError {
     match read_back(bytes) {
-        Ok((archive, _)) => panic!(
-            "{what} was not noticed: {archive:?}\n{}",
-            String::from_utf8_lossy(bytes)
-        ),
+        Ok((archive, _)) => {
+            panic!("{what} was not noticed: {archive:?}\n{}", String::from_utf8_lossy(bytes))
+        }
         Err(error) => error,
     }
 }
@@ -27,10 +26,7 @@ fn check(lines: &[&str], what: &str, expect: &str) {
 fn both() -> [String; 2] {
     let dir = journal(ordinary());
     let redactor = Redactor::new(&["worker".to_owned()]).unwrap();
-    [
-        exported(dir.path()),
-        try_export(dir.path(), "test", Some(redactor)).unwrap().0,
-    ]
+    [exported(dir.path()), try_export(dir.path(), "test", Some(redactor)).unwrap().0]
 }
 
 #[test]
@@ -39,25 +35,13 @@ fn export_matches_the_journal() {
     let (archive, records) = read_back(exported(dir.path()).as_bytes()).unwrap();
     let events: Vec<_> = records.into_iter().map(|record| record.event).collect();
     assert_eq!(events, ordinary());
+    assert_eq!((archive.run, archive.events, archive.ended), (run(1), 7, true));
     assert_eq!(
-        (archive.run, archive.events, archive.ended),
-        (run(1), 7, true)
-    );
-    assert_eq!(
-        (
-            archive.format,
-            archive.build.as_str(),
-            archive.journal.as_deref()
-        ),
+        (archive.format, archive.build.as_str(), archive.journal.as_deref()),
         (2, "test", Some("j"))
     );
     assert_eq!(
-        (
-            archive.signer,
-            archive.redacted,
-            archive.beyond,
-            archive.damage
-        ),
+        (archive.signer, archive.redacted, archive.beyond, archive.damage),
         (Some(public(&key(1))), vec![], None, None)
     );
 }
@@ -90,18 +74,12 @@ fn every_changed_byte_is_noticed_in_its_line() {
 fn a_file_that_is_cut_off_anywhere_is_noticed() {
     for text in both() {
         for length in 0..text.len() {
-            expect_error(
-                &text.as_bytes()[..length],
-                &format!("the cut at byte {length}"),
-            );
+            expect_error(&text.as_bytes()[..length], &format!("the cut at byte {length}"));
         }
         let end = text.trim_end().rfind('\n').unwrap() + 1;
         let error =
             |length: usize| expect_error(&text.as_bytes()[..length], "the trailer cut").to_string();
-        assert_eq!(
-            error(end),
-            "the trailer is missing: the file is cut off after event 7"
-        );
+        assert_eq!(error(end), "the trailer is missing: the file is cut off after event 7");
         assert_eq!(error(end + 20), "the trailer is cut off");
         assert_eq!(error(text.len() - 1), "the trailer is cut off");
         assert_eq!(error(end - 1), "event 7 is cut off");
@@ -170,11 +148,7 @@ fn two_exports_do_not_splice() {
     let strange = exported(strange.path());
     let strange: Vec<&str> = strange.lines().collect();
     // Up to event 4 they are the same run.
-    check(
-        &[&one[..6], &strange[6..]].concat(),
-        "another history",
-        "event 6 ",
-    );
+    check(&[&one[..6], &strange[6..]].concat(), "another history", "event 6 ");
     check(
         &[&one[..7], &strange[7..]].concat(),
         "the end of another history",
@@ -209,9 +183,7 @@ fn relinked(bodies: &[String], seed: u8) -> String {
 
 /// The lines without their links.
 fn bodies(text: &str) -> Vec<String> {
-    text.lines()
-        .map(|line| format!("{}}}", &line[..line.rfind(",\"link\":").unwrap()]))
-        .collect()
+    text.lines().map(|line| format!("{}}}", &line[..line.rfind(",\"link\":").unwrap()])).collect()
 }
 
 #[test]
@@ -237,22 +209,14 @@ fn changes_cannot_be_relinked_without_the_key() {
     for seed in [1, 2] {
         let error =
             expect_error(relinked(&changed, seed).as_bytes(), "changed content").to_string();
-        assert!(
-            error.starts_with("event 2 was changed: its hash does not match"),
-            "{error}"
-        );
+        assert!(error.starts_with("event 2 was changed: its hash does not match"), "{error}");
     }
     // A redacted event can't be checked against its hash, but forging it still needs the key.
     let changed = change(&redacted, 2, "REDACTED-1", "REDACTED-7");
     assert!(read_back(relinked(&changed, 1).as_bytes()).is_ok());
     let error = expect_error(relinked(&changed, 2).as_bytes(), "another key").to_string();
     assert!(error.starts_with(&unsigned), "{error}");
-    let claimed = change(
-        &text,
-        2,
-        ",\"global\":",
-        ",\"redacted\":[\"x\"],\"global\":",
-    );
+    let claimed = change(&text, 2, ",\"global\":", ",\"redacted\":[\"x\"],\"global\":");
     let error =
         expect_error(relinked(&claimed, 2).as_bytes(), "a redaction that is none").to_string();
     assert!(error.starts_with(&unsigned), "{error}");
@@ -275,10 +239,7 @@ fn adjacent_record_carries_its_predecessors_hash() {
     let mut changed = bodies(&redacted);
     changed[1] = changed[1].replace(right.as_str().unwrap(), wrong.as_str().unwrap());
     let error = expect_error(relinked(&changed, 1).as_bytes(), "another hash").to_string();
-    assert!(
-        error.starts_with("event 2 does not follow the previous event"),
-        "{error}"
-    );
+    assert!(error.starts_with("event 2 does not follow the previous event"), "{error}");
     let mut behind = bodies(&redacted);
     behind[2] = behind[2].replace("\"global\":2,", "\"global\":1,");
     let error = expect_error(relinked(&behind, 1).as_bytes(), "another place").to_string();
@@ -291,10 +252,7 @@ fn adjacent_record_carries_its_predecessors_hash() {
 #[test]
 fn the_format_without_links_is_read_and_proves_nothing() {
     let text = exported(journal(ordinary()).path());
-    let lines: Vec<Value> = text
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap())
-        .collect();
+    let lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let header =
         serde_json::json!({"windlass": "history", "format": 1, "build": "0.1.0", "run": run(1)});
     let old = |lines: &[Value]| {
@@ -307,27 +265,15 @@ fn the_format_without_links_is_read_and_proves_nothing() {
             .collect::<String>()
     };
     let (archive, records) = read_back(old(&lines[1..8]).as_bytes()).unwrap();
-    assert_eq!(
-        records
-            .into_iter()
-            .map(|record| record.event)
-            .collect::<Vec<_>>(),
-        ordinary()
-    );
-    assert_eq!(
-        (archive.format, archive.signer, archive.ended),
-        (1, None, true)
-    );
+    assert_eq!(records.into_iter().map(|record| record.event).collect::<Vec<_>>(), ordinary());
+    assert_eq!((archive.format, archive.signer, archive.ended), (1, None, true));
     let error = expect_error(old(&lines[2..8]).as_bytes(), "the first event gone").to_string();
     assert_eq!(error, "event 1 is missing: found event 2 instead");
     // Passing a linked export off as an old one makes it prove nothing.
     let downgraded = text.replacen("\"format\":2", "\"format\":1", 1);
     assert!(read_back(downgraded.as_bytes()).is_err());
     let end = downgraded.trim_end().rfind('\n').unwrap() + 1;
-    assert_eq!(
-        read_back(&downgraded.as_bytes()[..end]).unwrap().0.signer,
-        None
-    );
+    assert_eq!(read_back(&downgraded.as_bytes()[..end]).unwrap().0.signer, None);
 }
 
 #[test]
@@ -338,19 +284,13 @@ fn impossible_input_is_refused_without_buffering_it() {
     };
     check(b"", "not an exported history: it is empty");
     check(b"\n", "not an exported history");
-    check(
-        b"\xff\xfe\n",
-        "not an exported history: its first line is not text",
-    );
+    check(b"\xff\xfe\n", "not an exported history: its first line is not text");
     check(
         b"{\"windlass\":\"plan\",\"format\":1,\"build\":\"\",\"run\":\"01010101-0101-0101-0101-010101010101\"}\n",
         "not an exported history: its header says",
     );
     let newer = "{\"windlass\":\"history\",\"format\":4,\"build\":\"\",\"run\":\"01010101-0101-0101-0101-010101010101\"}\n";
-    check(
-        newer.as_bytes(),
-        "it has format 4; this windlass supports formats up to 3",
-    );
+    check(newer.as_bytes(), "it has format 4; this windlass supports formats up to 3");
     let text = exported(journal(ordinary()).path());
     let begin = text.lines().next().unwrap().to_owned() + "\n";
     check(
@@ -358,13 +298,9 @@ fn impossible_input_is_refused_without_buffering_it() {
         "event 1 is nested deeper than 160 levels",
     );
     // An endless line.
-    let mut endless = std::io::BufReader::new(std::io::Read::chain(
-        begin.as_bytes(),
-        std::io::repeat(b' '),
-    ));
-    let error = windlass_engine::archive::read(&mut endless, &mut |_| {})
-        .unwrap_err()
-        .to_string();
+    let mut endless =
+        std::io::BufReader::new(std::io::Read::chain(begin.as_bytes(), std::io::repeat(b' ')));
+    let error = windlass_engine::archive::read(&mut endless, &mut |_| {}).unwrap_err().to_string();
     assert_eq!(error, "event 1 is longer than 16777216 bytes");
 }
 
@@ -385,8 +321,5 @@ fn an_event_that_only_a_newer_build_knows_is_named() {
     more[6] = more[6]
         .replace("\"text\":", "\"tune\":1,\"text\":")
         .replace(",\"global\"", ",\"redacted\":[\"x\"],\"global\"");
-    assert_eq!(
-        read_back(relinked(&more, 1).as_bytes()).unwrap().0.beyond,
-        Some(6)
-    );
+    assert_eq!(read_back(relinked(&more, 1).as_bytes()).unwrap().0.beyond, Some(6));
 }

@@ -121,11 +121,7 @@ pub enum Flag {
 impl Case {
     pub fn new(mut tree: Node, script: &[Act], flags: &[Flag]) -> Self {
         tree.number(&mut 0);
-        Self {
-            tree,
-            script: script.into(),
-            flags: flags.into(),
-        }
+        Self { tree, script: script.into(), flags: flags.into() }
     }
 
     pub fn has(&self, flag: Flag) -> bool {
@@ -134,18 +130,9 @@ impl Case {
 
     /// Takes parts away for as long as it still `fails`.
     pub fn shrink(self, fails: impl Fn(&Self) -> bool) -> Self {
-        let scripts = one_fewer(&self.script).map(|script| Self {
-            script,
-            ..self.clone()
-        });
-        let flags = one_fewer(&self.flags).map(|flags| Self {
-            flags,
-            ..self.clone()
-        });
-        let trees = self.tree.smaller().into_iter().map(|tree| Self {
-            tree,
-            ..self.clone()
-        });
+        let scripts = one_fewer(&self.script).map(|script| Self { script, ..self.clone() });
+        let flags = one_fewer(&self.flags).map(|flags| Self { flags, ..self.clone() });
+        let trees = self.tree.smaller().into_iter().map(|tree| Self { tree, ..self.clone() });
         let smaller = flags.chain(scripts).chain(trees).find(&fails);
         smaller.map_or(self, |it| it.shrink(fails))
     }
@@ -153,11 +140,7 @@ impl Case {
 
 impl Kind {
     pub fn of(self, parts: impl IntoIterator<Item = Node>) -> Node {
-        Node {
-            id: 0,
-            kind: self,
-            parts: parts.into_iter().collect(),
-        }
+        Node { id: 0, kind: self, parts: parts.into_iter().collect() }
     }
 }
 
@@ -178,10 +161,7 @@ impl Node {
     fn smaller(&self) -> Vec<Self> {
         let mut all = self.parts.clone();
         if self.kind != Kind::Nothing {
-            all.push(Self {
-                id: self.id,
-                ..Kind::Nothing.of([])
-            });
+            all.push(Self { id: self.id, ..Kind::Nothing.of([]) });
         }
         for (index, part) in self.parts.iter().enumerate() {
             for smaller in part.smaller() {
@@ -195,7 +175,5 @@ impl Node {
 }
 
 fn one_fewer<T: Clone>(items: &[T]) -> impl Iterator<Item = Vec<T>> {
-    (0..items.len())
-        .rev()
-        .map(|at| [&items[..at], &items[at + 1..]].concat())
+    (0..items.len()).rev().map(|at| [&items[..at], &items[at + 1..]].concat())
 }

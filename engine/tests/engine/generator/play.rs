@@ -97,12 +97,7 @@ impl Stage {
 
     /// A random request may well be refused, or meet a worker that dies.
     async fn send(&self, run: RunId, what: Action, reason: Option<String>) {
-        let request = Request {
-            run,
-            by: "operator".to_owned(),
-            reason,
-            what,
-        };
+        let request = Request { run, by: "operator".to_owned(), reason, what };
         if let Some((handle, _)) = &self.worker {
             drop(handle.send(request).await);
         } else {
@@ -113,11 +108,7 @@ impl Stage {
     }
 
     fn open_journal(&self, may_tear: bool) -> TearingJournal {
-        TearingJournal {
-            inner: self.journal.reopen(),
-            build: self.build.clone(),
-            may_tear,
-        }
+        TearingJournal { inner: self.journal.reopen(), build: self.build.clone(), may_tear }
     }
 
     async fn start_worker(&mut self) {
@@ -214,10 +205,7 @@ fn is_step(open: &OpenCommand) -> bool {
 }
 
 fn signal(name: &str) -> Action {
-    Action::Signal {
-        signal: name.to_owned(),
-        payload: Json::of(&9).unwrap(),
-    }
+    Action::Signal { signal: name.to_owned(), payload: Json::of(&9).unwrap() }
 }
 
 /// The action and its reason; `None` if the run has nothing that fits.

@@ -65,11 +65,7 @@ impl Build {
         if self.case.has(Flag::StopsAtCancel) {
             ctx = ctx.stopping_at_cancel();
         }
-        let walk = Walk {
-            ctx,
-            is_new: self.is_new,
-            state: Mutex::default(),
-        };
+        let walk = Walk { ctx, is_new: self.is_new, state: Mutex::default() };
         let mut whole = Box::pin(walk.whole(self.case.tree.find(&|it| it.id == id).unwrap()));
         let mut watched = None;
         poll_fn(|cx| {
@@ -190,8 +186,7 @@ impl Walk {
                 ctx.hold(key, "a change", &ctx.random())?;
                 ctx.keep(key, &Restore(key.to_owned()));
                 self.state().reverts.insert(key.to_owned(), fate);
-                self.call(Effect::Declare, key, Fate::Takes(1), Role::Make)
-                    .await?;
+                self.call(Effect::Declare, key, Fate::Takes(1), Role::Make).await?;
                 let value = part(0).await?;
                 self.revert(key, fate).await.map(|_| value)
             }
@@ -257,16 +252,8 @@ impl Walk {
     }
 
     fn call(&self, class: Effect, key: &str, fate: Fate, role: Role) -> StepCall<u64> {
-        let input = Call {
-            key: key.to_owned(),
-            fate,
-            role,
-            seen: self.state().seen,
-        };
-        let retry = RetryPolicy {
-            attempts: 2,
-            ..RetryPolicy::default()
-        };
+        let input = Call { key: key.to_owned(), fate, role, seen: self.state().seen };
+        let retry = RetryPolicy { attempts: 2, ..RetryPolicy::default() };
         let call = self.ctx.call(&step_of(class), input);
         call.retry(retry).timeout(Duration::from_secs(20))
     }

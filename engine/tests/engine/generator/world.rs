@@ -16,13 +16,8 @@ use windlass_engine::{
 
 use super::case::Fate;
 
-pub const CLASSES: [Effect; 5] = [
-    Effect::Observe,
-    Effect::Declare,
-    Effect::Guarded,
-    Effect::Once,
-    Effect::Irreversible,
-];
+pub const CLASSES: [Effect; 5] =
+    [Effect::Observe, Effect::Declare, Effect::Guarded, Effect::Once, Effect::Irreversible];
 
 /// A write shows this late, which is within the default time to settle.
 const LANDS_AFTER: Duration = Duration::from_secs(4);
@@ -106,11 +101,7 @@ impl Ledger {
     }
 
     fn check_write(&mut self, role: Role, attempt: Attempt, now: Timestamp) {
-        let Attempt {
-            run,
-            command,
-            number,
-        } = attempt;
+        let Attempt { run, command, number } = attempt;
         let state = &self.states[&run];
         let is_recorded = state.activity(command).map(|it| it.attempt) == Some(number);
         let is_paused = state.paused.is_some();
@@ -157,11 +148,7 @@ impl Ledger {
             Role::Work => {
                 let effect = (class, attempt.command, now.plus(LANDS_AFTER));
                 let is_first = self.effects.insert(key, effect).is_none();
-                self.check(
-                    is_first || !class.needs_outcome_check(),
-                    "never twice",
-                    attempt,
-                );
+                self.check(is_first || !class.needs_outcome_check(), "never twice", attempt);
             }
         }
         reply
@@ -183,9 +170,7 @@ pub fn step_of(class: Effect) -> StepDef<Call, u64> {
 }
 
 pub fn steps(world: &Arc<World>) -> Registry {
-    let mut registry = Registry::new()
-        .activity::<Restore>(world)
-        .activity::<Look>(world);
+    let mut registry = Registry::new().activity::<Restore>(world).activity::<Look>(world);
     for class in CLASSES {
         let step = step_of(class);
         registry = registry.step(&step, world, move |cx, call| attempt(class, cx, call));
@@ -207,8 +192,7 @@ async fn attempt(
 ) -> Result<u64, ActivityError> {
     let reply = (cx.world().ledger()).serve(class, &call, cx.attempt(), cx.now());
     if reply != Ok(0) {
-        cx.sleep(Duration::from_secs(reply.clone().unwrap_or(1)))
-            .await;
+        cx.sleep(Duration::from_secs(reply.clone().unwrap_or(1))).await;
     }
     reply.map(|_| output(&call))
 }

@@ -17,17 +17,13 @@ fn coded(inner: impl Journal + 'static, key: u8) -> CodedJournal {
 }
 
 fn events(journal: &mut dyn Journal, number: u8) -> Vec<Event> {
-    history(journal, run(number))
-        .into_iter()
-        .map(|record| record.event)
-        .collect()
+    history(journal, run(number)).into_iter().map(|record| record.event).collect()
 }
 
 fn append(journal: &mut dyn Journal, number: u8, events: &[Event]) -> Result<(), JournalError> {
-    let placed = (1..).zip(events).map(|(seq, new)| NewEvent {
-        event: new.clone(),
-        ..event(run(number), seq)
-    });
+    let placed = (1..)
+        .zip(events)
+        .map(|(seq, new)| NewEvent { event: new.clone(), ..event(run(number), seq) });
     journal.append(&placed.collect::<Vec<_>>())
 }
 
@@ -41,19 +37,10 @@ fn events_with_secrets() -> Vec<Event> {
     });
     for (names, value) in [
         ("revision command attempt attempts seconds", json!(1)),
-        (
-            "workflow build host activity site signal gate key",
-            json!("name"),
-        ),
-        (
-            "by from reason summary evidence why text seen plan message",
-            json!(secret),
-        ),
+        ("workflow build host activity site signal gate key", json!("name")),
+        ("by from reason summary evidence why text seen plan message", json!(secret)),
         ("input output payload prior", json!({secret: [1.5, null]})),
-        (
-            "error",
-            json!(windlass_engine::ActivityError::permanent("code", secret)),
-        ),
+        ("error", json!(windlass_engine::ActivityError::permanent("code", secret))),
     ] {
         names.split(' ').for_each(|name| all[name] = value.clone());
     }
@@ -61,22 +48,11 @@ fn events_with_secrets() -> Vec<Event> {
          ActivityFailed ActivityInDoubt ActivityProbed TimerStarted SignalReceived GateOpened \
          GateApproved GateRejected ChangeHeld CancelRequested RunUnparked RunPaused RunUnpaused \
          RetryRequested StepSkipped StepMarkedDone TimeoutChanged NoteAdded RunCompleted";
-    let parks = [
-        "RetriesExhausted",
-        "InDoubt",
-        "Nondeterminism",
-        "Unsupported",
-    ];
+    let parks = ["RetriesExhausted", "InDoubt", "Nondeterminism", "Unsupported"];
     let parks = parks.map(|why| json!({"RunParked": {"why": {why: all}}}));
     let ends = ["RunFailed", "RunCancelled"].map(|kind| json!({kind: {"error": secret}}));
-    let events = kinds
-        .split(' ')
-        .map(|kind| json!({kind: all}))
-        .chain(parks)
-        .chain(ends);
-    events
-        .map(|event| serde_json::from_str(&event.to_string()).unwrap())
-        .collect()
+    let events = kinds.split(' ').map(|kind| json!({kind: all})).chain(parks).chain(ends);
+    events.map(|event| serde_json::from_str(&event.to_string()).unwrap()).collect()
 }
 
 #[test]
@@ -95,10 +71,8 @@ fn no_value_or_text_reaches_the_disk_and_all_come_back() {
         (events(&mut journal, 1), journal.notes(run(1))),
         (events_with_secrets(), vec![note])
     );
-    let sizes: Vec<usize> = events_with_secrets()
-        .iter()
-        .map(|event| journal.stored_bytes(event))
-        .collect();
+    let sizes: Vec<usize> =
+        events_with_secrets().iter().map(|event| journal.stored_bytes(event)).collect();
     drop(journal);
     for file in files(dir.path()) {
         assert!(
@@ -169,13 +143,8 @@ fn encryption_never_repeats_and_notices_every_change() {
 #[test]
 fn memory_and_disk_have_the_same_size_limit() {
     let dir = tempfile::tempdir().unwrap();
-    let sized = |length| Event::RunFailed {
-        error: "x".repeat(length),
-    };
-    for journal in [
-        &mut MemoryJournal::new() as &mut dyn Journal,
-        &mut open(dir.path()),
-    ] {
+    let sized = |length| Event::RunFailed { error: "x".repeat(length) };
+    for journal in [&mut MemoryJournal::new() as &mut dyn Journal, &mut open(dir.path())] {
         let room = MAX_PAYLOAD_BYTES - journal.stored_bytes(&sized(0));
         let refused = append(journal, 1, &[sized(0), sized(room + 1)]);
         assert!(

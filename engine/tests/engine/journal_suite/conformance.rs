@@ -17,9 +17,7 @@ fn assert_conforms(open: Open<'_>) {
 fn the_memory_journal_conforms() {
     let mut journal = None;
     assert_conforms(&mut || {
-        let next = journal
-            .as_ref()
-            .map_or_else(MemoryJournal::new, MemoryJournal::reopen);
+        let next = journal.as_ref().map_or_else(MemoryJournal::new, MemoryJournal::reopen);
         journal = Some(next.clone());
         Box::new(next)
     });
@@ -41,11 +39,7 @@ fn the_disk_journal_conforms_when_it_replays_from_the_store_and_has_many_segment
 fn memory_journal_crashes_at_the_configured_append() {
     let mut journal = MemoryJournal::new();
     journal.fail_after(2);
-    assert!(
-        journal
-            .append(&[event(run(1), 1), event(run(1), 2)])
-            .is_ok()
-    );
+    assert!(journal.append(&[event(run(1), 1), event(run(1), 2)]).is_ok());
     assert!(journal.append(&[event(run(1), 3)]).is_ok());
     for _ in 0..2 {
         assert!(matches!(

@@ -18,29 +18,20 @@ pub(crate) fn assert_contract(open: Open<'_>) {
 
 fn assert_keeps_order(open: Open<'_>) {
     let mut journal = open();
-    assert_eq!(
-        (journal.incarnation(), journal.runs().unwrap()),
-        (1, Vec::new())
-    );
+    assert_eq!((journal.incarnation(), journal.runs().unwrap()), (1, Vec::new()));
     journal.append(&[]).unwrap();
     fill(journal.as_mut(), 40);
     assert_history(journal.as_mut(), run(1), 40);
     assert_history(journal.as_mut(), run(2), 40);
-    assert_eq!(
-        history(journal.as_mut(), run(9)),
-        Vec::new(),
-        "an unknown run has no records"
-    );
+    assert_eq!(history(journal.as_mut(), run(9)), Vec::new(), "an unknown run has no records");
     journal.close().unwrap();
     let mut journal = open();
     assert_eq!(journal.incarnation(), 2);
     assert_history(journal.as_mut(), run(1), 40);
     journal.append(&[event(run(1), 41)]).unwrap();
     assert_history(journal.as_mut(), run(1), 41);
-    let globals: Vec<u64> = history(journal.as_mut(), run(2))
-        .iter()
-        .map(|record| record.global)
-        .collect();
+    let globals: Vec<u64> =
+        history(journal.as_mut(), run(2)).iter().map(|record| record.global).collect();
     assert!(globals.is_sorted_by(|one, next| one < next), "{globals:?}");
 }
 
@@ -49,11 +40,9 @@ fn assert_refuses_conflicts_and_gaps(open: Open<'_>) {
     let mut check = |seqs: &[u64], wanted: u64, free: u64| {
         let events: Vec<_> = seqs.iter().map(|seq| event(run(3), *seq)).collect();
         match journal.append(&events) {
-            Err(JournalError::Conflict {
-                run: of,
-                expected,
-                found,
-            }) => assert_eq!((of, expected, found), (run(3), wanted, free)),
+            Err(JournalError::Conflict { run: of, expected, found }) => {
+                assert_eq!((of, expected, found), (run(3), wanted, free))
+            }
             other => panic!("{seqs:?}: {other:?}"),
         }
         assert_eq!(
@@ -66,16 +55,10 @@ fn assert_refuses_conflicts_and_gaps(open: Open<'_>) {
     check(&[2], 2, 1);
     check(&[1, 1], 1, 2);
     check(&[1, 3], 3, 2);
-    journal
-        .append(&[event(run(3), 1), event(run(3), 2)])
-        .unwrap();
+    journal.append(&[event(run(3), 1), event(run(3), 2)]).unwrap();
     assert!(matches!(
         journal.append(&[event(run(3), 2)]),
-        Err(JournalError::Conflict {
-            expected: 2,
-            found: 3,
-            ..
-        })
+        Err(JournalError::Conflict { expected: 2, found: 3, .. })
     ));
     assert_history(journal.as_mut(), run(3), 2);
 }
@@ -85,11 +68,7 @@ fn assert_replay_can_stop(open: Open<'_>) {
     let mut seen = 0;
     let mut each = |record: Record| {
         seen = record.seq;
-        if record.seq == 7 {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+        if record.seq == 7 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     journal.replay(run(1), &mut each).unwrap();
     assert_eq!(seen, 7);
@@ -97,16 +76,9 @@ fn assert_replay_can_stop(open: Open<'_>) {
 
 fn assert_lists_runs(open: Open<'_>) {
     let mut journal = open();
-    journal
-        .append(&[event(run(0), 1), ending(run(2), 41)])
-        .unwrap();
-    let expect = [(1, 41, false), (2, 41, true), (3, 2, false), (0, 1, false)].map(
-        |(n, last_seq, ended)| RunHead {
-            run: run(n),
-            last_seq,
-            ended,
-        },
-    );
+    journal.append(&[event(run(0), 1), ending(run(2), 41)]).unwrap();
+    let expect = [(1, 41, false), (2, 41, true), (3, 2, false), (0, 1, false)]
+        .map(|(n, last_seq, ended)| RunHead { run: run(n), last_seq, ended });
     assert_eq!(journal.runs().unwrap(), expect, "the oldest first");
     journal.close().unwrap();
     assert_eq!(open().runs().unwrap(), expect);
@@ -127,18 +99,12 @@ fn assert_bounds_notes(open: Open<'_>) {
             journal.notes(run(1));
         }
     }
-    assert_eq!(
-        journal.notes(run(1)),
-        (500..1_500).map(note).collect::<Vec<_>>()
-    );
+    assert_eq!(journal.notes(run(1)), (500..1_500).map(note).collect::<Vec<_>>());
     assert_eq!(journal.notes(run(2)), Vec::new());
     journal.close().unwrap();
     let mut journal = open();
     journal.note(note(1_500));
-    assert_eq!(
-        journal.notes(run(1)),
-        (501..=1_500).map(note).collect::<Vec<_>>()
-    );
+    assert_eq!(journal.notes(run(1)), (501..=1_500).map(note).collect::<Vec<_>>());
 }
 
 pub(crate) fn run(number: u8) -> RunId {
@@ -162,28 +128,17 @@ pub(crate) fn event(run: RunId, seq: u64) -> NewEvent {
             evidence: None,
         },
     };
-    NewEvent {
-        run,
-        seq,
-        at: Timestamp::from_micros(1_000 + i64::from(command.0)),
-        event,
-    }
+    NewEvent { run, seq, at: Timestamp::from_micros(1_000 + i64::from(command.0)), event }
 }
 
 pub(crate) fn ending(run: RunId, seq: u64) -> NewEvent {
-    NewEvent {
-        event: Event::RunCompleted {
-            output: Json::null(),
-        },
-        ..event(run, seq)
-    }
+    NewEvent { event: Event::RunCompleted { output: Json::null() }, ..event(run, seq) }
 }
 
 /// Two runs with `each` events each, in commits of up to three.
 pub(crate) fn fill(journal: &mut dyn Journal, each: u64) {
-    let events: Vec<NewEvent> = (1..=each)
-        .flat_map(|seq| [event(run(1), seq), event(run(2), seq)])
-        .collect();
+    let events: Vec<NewEvent> =
+        (1..=each).flat_map(|seq| [event(run(1), seq), event(run(2), seq)]).collect();
     let mut rest = events.as_slice();
     let mut size = 1;
     while !rest.is_empty() {
@@ -208,20 +163,7 @@ pub(crate) fn history(journal: &mut dyn Journal, run: RunId) -> Vec<Record> {
 pub(crate) fn assert_history(journal: &mut dyn Journal, run: RunId, count: u64) {
     let found: Vec<NewEvent> = history(journal, run)
         .into_iter()
-        .map(
-            |Record {
-                 run,
-                 seq,
-                 at,
-                 event,
-                 ..
-             }| NewEvent {
-                run,
-                seq,
-                at,
-                event,
-            },
-        )
+        .map(|Record { run, seq, at, event, .. }| NewEvent { run, seq, at, event })
         .collect();
     let expect: Vec<NewEvent> = (1..=count).map(|seq| event(run, seq)).collect();
     assert_eq!(found, expect);

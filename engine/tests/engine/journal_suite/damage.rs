@@ -43,12 +43,7 @@ fn flipped_byte_is_located_and_earlier_records_stay_readable() {
             let damage = report
                 .damage
                 .unwrap_or_else(|| panic!("byte {at} of {name} is not guarded against {mask:#x}"));
-            let found = (
-                damage.record,
-                damage.segment.as_str(),
-                damage.offset,
-                report.records,
-            );
+            let found = (damage.record, damage.segment.as_str(), damage.offset, report.records);
             assert_eq!(
                 found,
                 (record, name.as_str(), begins as u64, record - 1),
@@ -58,11 +53,7 @@ fn flipped_byte_is_located_and_earlier_records_stay_readable() {
             let (good, error) = readable(dir.path());
             let good_until = usize::try_from(record - 1).unwrap();
             assert_eq!(good, whole[..good_until], "byte {at} of {name}");
-            assert_eq!(
-                error.is_none(),
-                damage.at_tail,
-                "byte {at} of {name}: {error:?}"
-            );
+            assert_eq!(error.is_none(), damage.at_tail, "byte {at} of {name}: {error:?}");
             bytes[at] ^= mask;
         }
         fs::write(&file, &bytes).unwrap();
@@ -105,11 +96,7 @@ fn truncated_segment_is_located_damage_or_a_torn_tail() {
             assert_eq!(report.records, record - 1, "{name} cut to {length} bytes");
             let (read, error) = readable(dir.path());
             assert_eq!(read, whole[..good], "{name} cut to {length} bytes");
-            assert_eq!(
-                error.is_some(),
-                next.is_some(),
-                "{name} cut to {length} bytes: {error:?}"
-            );
+            assert_eq!(error.is_some(), next.is_some(), "{name} cut to {length} bytes: {error:?}");
         }
         fs::write(&file, &bytes).unwrap();
     }
@@ -127,10 +114,8 @@ fn hash_chain_detects_removed_or_moved_records() {
     let ends = records[5].0;
     let at = begins + 40;
     bytes[at] ^= 1;
-    let crc = crc32c::crc32c_append(
-        crc32c::crc32c(&bytes[begins..begins + 4]),
-        &bytes[begins + 8..ends],
-    );
+    let crc =
+        crc32c::crc32c_append(crc32c::crc32c(&bytes[begins..begins + 4]), &bytes[begins + 8..ends]);
     bytes[begins + 4..begins + 8].copy_from_slice(&crc.to_le_bytes());
     fs::write(&file, &bytes).unwrap();
     let damage = verify(dir.path()).unwrap().damage.unwrap();
@@ -145,17 +130,10 @@ fn worker_reports_a_torn_log_and_refuses_a_damaged_one() {
     fill(&mut open(origin.path()), 6);
     let records = segments(origin.path()).remove(0).1;
     let file = dir.path().join("log/00000001.seg");
-    let whole = fs::metadata(origin.path().join("log/00000001.seg"))
-        .unwrap()
-        .len();
+    let whole = fs::metadata(origin.path().join("log/00000001.seg")).unwrap().len();
     for length in [whole - 1, records[11].0 as u64 + 1, records[10].0 as u64] {
         copy(origin.path(), dir.path());
-        fs::OpenOptions::new()
-            .write(true)
-            .open(&file)
-            .unwrap()
-            .set_len(length)
-            .unwrap();
+        fs::OpenOptions::new().write(true).open(&file).unwrap().set_len(length).unwrap();
         let good = records
             .iter()
             .filter(|(begins, _)| *begins > HEADER && *begins as u64 <= length)
@@ -169,19 +147,12 @@ fn worker_reports_a_torn_log_and_refuses_a_damaged_one() {
         );
         let ahead =
             notes.iter().any(|n| matches!(n, RecoveryNote::StoreRebuilt { reason, .. } if reason.contains("ahead of the log")));
-        assert_eq!(
-            (cut, ahead),
-            (length != records[10].0 as u64, true),
-            "{notes:?}"
-        );
+        assert_eq!((cut, ahead), (length != records[10].0 as u64, true), "{notes:?}");
     }
     copy(origin.path(), dir.path());
     flip(&file, records[3].0 + 100);
     let refused = try_open(dir.path(), small_segments()).map(|_| ());
-    assert!(
-        matches!(refused, Err(JournalError::Corrupt { record: 3, .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(JournalError::Corrupt { record: 3, .. })), "{refused:?}");
 }
 
 #[test]
@@ -193,19 +164,13 @@ fn damage_in_an_earlier_segment_is_reported_on_read() {
     flip(&dir.path().join("log/00000002.seg"), begins + 100);
     // The store still has every event, so a worker can start. Reading the log reports the damage.
     let mut journal = try_open(dir.path(), small_segments()).unwrap();
-    let error = journal
-        .replay(run(1), &mut |_| std::ops::ControlFlow::Continue(()))
-        .unwrap_err();
+    let error = journal.replay(run(1), &mut |_| std::ops::ControlFlow::Continue(())).unwrap_err();
     assert!(
         matches!(error, JournalError::Corrupt { record: found, .. } if found == record),
         "{error}"
     );
     drop(journal);
-    assert_history(
-        &mut crate::journal_suite::support::open_on_store(dir.path()),
-        run(1),
-        12,
-    );
+    assert_history(&mut crate::journal_suite::support::open_on_store(dir.path()), run(1), 12);
     // Without the store there is nothing to start from.
     fs::remove_dir_all(dir.path().join("store")).unwrap();
     let refused = try_open(dir.path(), small_segments()).map(|_| ());
@@ -213,17 +178,8 @@ fn damage_in_an_earlier_segment_is_reported_on_read() {
         matches!(refused, Err(JournalError::Corrupt { record: found, .. }) if found == record),
         "{refused:?}"
     );
-    assert_eq!(
-        verify(dir.path())
-            .unwrap()
-            .damage
-            .map(|damage| damage.record),
-        Some(record)
-    );
+    assert_eq!(verify(dir.path()).unwrap().damage.map(|damage| damage.record), Some(record));
     let readable = JournalReader::open(dir.path()).unwrap().runs();
-    assert_eq!(
-        readable.runs.iter().map(|head| head.last_seq).sum::<u64>(),
-        record - 1
-    );
+    assert_eq!(readable.runs.iter().map(|head| head.last_seq).sum::<u64>(), record - 1);
     assert!(readable.damage.is_some());
 }

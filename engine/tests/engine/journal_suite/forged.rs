@@ -35,24 +35,14 @@ fn copy_renumbered(dir: &Path, from: usize, to: u8) {
 
 /// The number of records a reader returns before it stops.
 fn readable(dir: &Path) -> usize {
-    JournalReader::open(dir)
-        .unwrap()
-        .records()
-        .take_while(Result::is_ok)
-        .count()
+    JournalReader::open(dir).unwrap().records().take_while(Result::is_ok).count()
 }
 
 /// `record 5 at 00000002.seg:76: detail`.
 fn place(damage: Option<&Damage>) -> String {
     damage.map_or_else(
         || "sound".to_owned(),
-        |Damage {
-             record,
-             segment,
-             offset,
-             detail,
-             at_tail,
-         }| {
+        |Damage { record, segment, offset, detail, at_tail }| {
             let tail = if *at_tail { " (tail)" } else { "" };
             format!("record {record} at {segment}:{offset}{tail}: {detail}")
         },
@@ -104,17 +94,11 @@ fn segments_that_are_missing_doubled_or_swapped_are_found() {
         });
     }
     let end = layout[last - 1].1.last().unwrap().1 + 1;
-    let expect = format!(
-        "record {end} at {:08}.seg:0: the file holds segment 2",
-        last + 1
-    );
+    let expect = format!("record {end} at {:08}.seg:0: the file holds segment 2", last + 1);
     check("a second copy at the end", end, &expect, &|dir| {
         copy_file(&path(dir, 2), &path(dir, last + 1));
     });
-    let expect = format!(
-        "record {} at 00000002.seg:0: the file holds segment 3",
-        first_of(2)
-    );
+    let expect = format!("record {} at 00000002.seg:0: the file holds segment 3", first_of(2));
     check("swapped", first_of(2), &expect, &|dir| {
         swap_files(&path(dir, 2), &path(dir, 3));
     });
@@ -143,10 +127,7 @@ fn nonexistent_old_format_is_damage() {
     fs::write(path(dir.path(), 1), bytes).unwrap();
     let report = verify(dir.path()).unwrap();
     let detail = "the segment's header has an unknown format";
-    assert_eq!(
-        place(report.damage.as_ref()),
-        format!("record 1 at 00000001.seg:0: {detail}")
-    );
+    assert_eq!(place(report.damage.as_ref()), format!("record 1 at 00000001.seg:0: {detail}"));
     assert_eq!(readable(dir.path()), 0);
 }
 
@@ -200,11 +181,7 @@ fn forgery_checker() -> impl Fn(&str, usize, &str, usize, &Forgery) {
         let report = verify(dir.path()).unwrap();
         let expect = format!("record {first_bad} at 00000001.seg:{offset}: {detail}");
         assert_eq!(place(report.damage.as_ref()), expect, "{what}");
-        assert_eq!(
-            (report.records, readable(dir.path())),
-            (first_bad as u64 - 1, read),
-            "{what}"
-        );
+        assert_eq!((report.records, readable(dir.path())), (first_bad as u64 - 1, read), "{what}");
     }
 }
 
@@ -216,27 +193,11 @@ fn swapped_dropped_or_forged_records_are_detected() {
     check("flipped", 5, "its checksum does not match", 4, &|records| {
         records[4][100] ^= 8;
     });
-    check(
-        "swapped",
-        4,
-        "found record 5 where 4 should be",
-        3,
-        &|records| records.swap(3, 4),
-    );
-    check(
-        "dropped",
-        4,
-        "found record 5 where 4 should be",
-        3,
-        &|records| drop(records.remove(3)),
-    );
-    check(
-        "doubled",
-        5,
-        "found record 4 where 5 should be",
-        4,
-        &|records| records.insert(4, records[3].clone()),
-    );
+    check("swapped", 4, "found record 5 where 4 should be", 3, &|records| records.swap(3, 4));
+    check("dropped", 4, "found record 5 where 4 should be", 3, &|records| drop(records.remove(3)));
+    check("doubled", 5, "found record 4 where 5 should be", 4, &|records| {
+        records.insert(4, records[3].clone())
+    });
     // Checksums can't catch the following: a reader accepts them, but `verify` does not.
     check("replaced", 5, chain, 9, &|records| {
         records[3][40] ^= 1;
@@ -266,19 +227,13 @@ fn swapped_dropped_or_forged_records_are_detected() {
             seal(record);
         }
     });
-    check(
-        "replaced, and the next one's hash fixed",
-        6,
-        chain,
-        9,
-        &|records| {
-            records[3][40] ^= 1;
-            seal(&mut records[3]);
-            let hash = blake3::hash(&records[3]);
-            records[4][PREVIOUS].copy_from_slice(hash.as_bytes());
-            seal(&mut records[4]);
-        },
-    );
+    check("replaced, and the next one's hash fixed", 6, chain, 9, &|records| {
+        records[3][40] ^= 1;
+        seal(&mut records[3]);
+        let hash = blake3::hash(&records[3]);
+        records[4][PREVIOUS].copy_from_slice(hash.as_bytes());
+        seal(&mut records[4]);
+    });
 }
 
 /// The chain can't reveal a forged end, but the store or an earlier head from `verify` can.
@@ -306,18 +261,10 @@ fn forged_end_is_detected_by_the_store_and_the_head() {
             .any(|note| matches!(note, RecoveryNote::StoreRebuilt { reason, .. } if reason.contains(expect)));
         assert!(reported, "{what}: {:?}", journal.recovery());
     };
-    check(
-        "the last record taken away",
-        "ahead of the log",
-        &|records| drop(records.pop()),
-    );
-    check(
-        "the last record replaced",
-        "belongs to another log",
-        &|records| {
-            let last = records.last_mut().unwrap();
-            last[40] ^= 1;
-            seal(last);
-        },
-    );
+    check("the last record taken away", "ahead of the log", &|records| drop(records.pop()));
+    check("the last record replaced", "belongs to another log", &|records| {
+        let last = records.last_mut().unwrap();
+        last[40] ^= 1;
+        seal(last);
+    });
 }

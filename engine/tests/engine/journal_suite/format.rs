@@ -25,20 +25,8 @@ fn events() -> [NewEvent; 2] {
     let at = Timestamp::from_micros(1_700_000_000_000_001);
     let output = Json::of("done").unwrap();
     [
-        NewEvent {
-            run,
-            seq: 1,
-            at,
-            event: Event::TimerFired {
-                command: CommandId(7),
-            },
-        },
-        NewEvent {
-            run,
-            seq: 2,
-            at,
-            event: Event::RunCompleted { output },
-        },
+        NewEvent { run, seq: 1, at, event: Event::TimerFired { command: CommandId(7) } },
+        NewEvent { run, seq: 2, at, event: Event::RunCompleted { output } },
     ]
 }
 
@@ -56,28 +44,17 @@ fn the_bytes_of_a_segment_are_frozen() {
 fn frozen_bytes_are_read() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("log")).unwrap();
-    let text: String = [SEGMENT_HEADER, RECORDS]
-        .concat()
-        .split_whitespace()
-        .collect();
+    let text: String = [SEGMENT_HEADER, RECORDS].concat().split_whitespace().collect();
     let bytes: Vec<u8> = (0..text.len())
         .step_by(2)
         .map(|at| u8::from_str_radix(&text[at..at + 2], 16).unwrap())
         .collect();
     fs::write(dir.path().join("log/00000001.seg"), bytes).unwrap();
-    let records: Vec<_> = JournalReader::open(dir.path())
-        .unwrap()
-        .records()
-        .map(Result::unwrap)
-        .collect();
+    let records: Vec<_> =
+        JournalReader::open(dir.path()).unwrap().records().map(Result::unwrap).collect();
     let read: Vec<_> = records
         .into_iter()
-        .map(|r| NewEvent {
-            run: r.run,
-            seq: r.seq,
-            at: r.at,
-            event: r.event,
-        })
+        .map(|r| NewEvent { run: r.run, seq: r.seq, at: r.at, event: r.event })
         .collect();
     assert_eq!(read, events());
 }

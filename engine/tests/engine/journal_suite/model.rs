@@ -41,11 +41,7 @@ struct Model {
 
 impl Model {
     fn next(&self, of: u8) -> u64 {
-        self.records
-            .iter()
-            .filter(|record| record.run == run(of))
-            .count() as u64
-            + 1
+        self.records.iter().filter(|record| record.run == run(of)).count() as u64 + 1
     }
 
     fn open(&self, dir: &Path) -> DiskJournal {
@@ -61,11 +57,7 @@ impl Model {
         let before = self.records.len();
         for of in runs {
             let seq = self.next(*of);
-            self.records.push(if seq == 9 {
-                ending(run(*of), seq)
-            } else {
-                event(run(*of), seq)
-            });
+            self.records.push(if seq == 9 { ending(run(*of), seq) } else { event(run(*of), seq) });
         }
         journal.append(&self.records[before..]).unwrap();
     }
@@ -97,33 +89,16 @@ impl Model {
             at: record.at,
             event: record.event,
         };
-        let read: Vec<Record> = JournalReader::open(dir)
-            .unwrap()
-            .records()
-            .collect::<Result<_, _>>()
-            .unwrap();
-        assert!(
-            read.iter()
-                .map(|record| record.global)
-                .eq(1..=self.records.len() as u64)
-        );
-        assert_eq!(
-            read.into_iter().map(plain).collect::<Vec<_>>(),
-            self.records
-        );
+        let read: Vec<Record> =
+            JournalReader::open(dir).unwrap().records().collect::<Result<_, _>>().unwrap();
+        assert!(read.iter().map(|record| record.global).eq(1..=self.records.len() as u64));
+        assert_eq!(read.into_iter().map(plain).collect::<Vec<_>>(), self.records);
         for of in 0..4 {
-            let expect: Vec<&NewEvent> = self
-                .records
-                .iter()
-                .filter(|record| record.run == run(of))
-                .collect();
+            let expect: Vec<&NewEvent> =
+                self.records.iter().filter(|record| record.run == run(of)).collect();
             let found: Vec<NewEvent> = history(journal, run(of)).into_iter().map(plain).collect();
             assert_eq!(found.iter().collect::<Vec<_>>(), expect);
-            let head = journal
-                .runs()
-                .unwrap()
-                .into_iter()
-                .find(|head| head.run == run(of));
+            let head = journal.runs().unwrap().into_iter().find(|head| head.run == run(of));
             assert_eq!(
                 head.map(|head| (head.last_seq, head.ended)),
                 expect.last().map(|e| (e.seq, e.event.ends_run()))

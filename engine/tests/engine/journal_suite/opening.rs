@@ -22,11 +22,7 @@ fn lock_error_names_the_first_worker() {
         other => panic!("{other:?}"),
     }
     drop(first);
-    assert_eq!(
-        open(dir.path()).incarnation(),
-        2,
-        "the refused start did not count"
-    );
+    assert_eq!(open(dir.path()).incarnation(), 2, "the refused start did not count");
 }
 
 #[test]
@@ -52,18 +48,12 @@ fn a_newer_format_is_refused_and_nothing_is_touched() {
     ];
     for answer in refused {
         assert!(
-            matches!(
-                answer,
-                Err(JournalError::NewerFormat { found: 2, known: 1 })
-            ),
+            matches!(answer, Err(JournalError::NewerFormat { found: 2, known: 1 })),
             "{answer:?}"
         );
     }
     let contents = |dir: &std::path::Path| -> Vec<_> {
-        files(dir)
-            .iter()
-            .map(|file| fs::read(file).unwrap())
-            .collect()
+        files(dir).iter().map(|file| fs::read(file).unwrap()).collect()
     };
     assert_eq!(contents(&journal), contents(&before));
 }
@@ -100,11 +90,7 @@ fn starts_are_counted_without_the_store() {
         fs::remove_dir_all(dir.path().join("store")).unwrap();
     }
     fs::remove_file(dir.path().join("incarnation")).unwrap();
-    assert_eq!(
-        open(dir.path()).incarnation(),
-        4,
-        "the log's last record knows its own"
-    );
+    assert_eq!(open(dir.path()).incarnation(), 4, "the log's last record knows its own");
 }
 
 #[test]
@@ -114,9 +100,6 @@ fn a_reader_does_not_make_a_journal() {
     assert!(
         matches!(JournalReader::open(&missing), Err(JournalError::Missing { path }) if path == missing)
     );
-    assert!(matches!(
-        verify(&missing),
-        Err(JournalError::Missing { .. })
-    ));
+    assert!(matches!(verify(&missing), Err(JournalError::Missing { .. })));
     assert!(!missing.exists());
 }

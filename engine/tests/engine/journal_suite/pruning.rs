@@ -43,21 +43,11 @@ fn append_runs_with_temporary_changes(journal: &mut dyn Journal) {
     };
     for (run, key) in [(run(3), "pool"), (run(4), "another")] {
         let back = NewEvent {
-            event: Event::ChangeGivenBack {
-                command,
-                key: key.to_owned(),
-            },
+            event: Event::ChangeGivenBack { command, key: key.to_owned() },
             ..event(run, 2)
         };
         journal
-            .append(&[
-                NewEvent {
-                    event: held.clone(),
-                    ..event(run, 1)
-                },
-                back,
-                ending(run, 3),
-            ])
+            .append(&[NewEvent { event: held.clone(), ..event(run, 1) }, back, ending(run, 3)])
             .unwrap();
     }
 }
@@ -65,48 +55,22 @@ fn append_runs_with_temporary_changes(journal: &mut dyn Journal) {
 #[test]
 fn prunes_only_expired_runs_without_pending_reverts() {
     let dir = tempfile::tempdir().unwrap();
-    for journal in [
-        &mut MemoryJournal::new() as &mut dyn Journal,
-        &mut open_on_store(dir.path()),
-    ] {
+    for journal in [&mut MemoryJournal::new() as &mut dyn Journal, &mut open_on_store(dir.path())] {
         fill(journal, 9);
         append_runs_with_temporary_changes(journal);
         journal.append(&[ending(run(1), 10)]).unwrap();
         journal.note(note(1, "goes"));
         journal.note(note(2, "stays"));
-        assert_eq!(
-            journal.prune(ending(run(1), 10).at).unwrap(),
-            Pruned { runs: 1, events: 3 }
-        );
-        assert_eq!(
-            prune_all(journal).unwrap(),
-            Pruned {
-                runs: 1,
-                events: 10
-            }
-        );
+        assert_eq!(journal.prune(ending(run(1), 10).at).unwrap(), Pruned { runs: 1, events: 3 });
+        assert_eq!(prune_all(journal).unwrap(), Pruned { runs: 1, events: 10 });
         assert_eq!(prune_all(journal).unwrap(), Pruned::default());
-        assert!(
-            journal
-                .runs()
-                .unwrap()
-                .iter()
-                .map(|head| head.run)
-                .eq([run(2), run(4)])
-        );
+        assert!(journal.runs().unwrap().iter().map(|head| head.run).eq([run(2), run(4)]));
         assert_eq!(
             (journal.notes(run(1)), journal.notes(run(2))),
             (vec![], vec![note(2, "stays")])
         );
-        assert!(
-            history(journal, run(2))
-                .iter()
-                .map(|record| record.global)
-                .eq(1..=9)
-        );
-        journal
-            .append(&[event(run(2), 10), event(run(1), 1)])
-            .unwrap();
+        assert!(history(journal, run(2)).iter().map(|record| record.global).eq(1..=9));
+        journal.append(&[event(run(2), 10), event(run(1), 1)]).unwrap();
         assert_history(journal, run(1), 1);
         assert_history(journal, run(2), 10);
     }
@@ -121,18 +85,13 @@ fn pruned_run_leaves_no_trace_and_empty_journal_still_works() {
     let mut journal = open(dir.path());
     journal
         .append(&[NewEvent {
-            event: Event::RunFailed {
-                error: "card 4242".to_owned(),
-            },
+            event: Event::RunFailed { error: "card 4242".to_owned() },
             ..event(run(1), 1)
         }])
         .unwrap();
     journal.note(note(1, "card 4242"));
     drop(journal);
-    copy(
-        &dir.path().join("store"),
-        &dir.path().join("store.damaged-1"),
-    );
+    copy(&dir.path().join("store"), &dir.path().join("store.damaged-1"));
     assert_eq!(holding(dir.path(), "card 4242"), 3);
     assert_eq!(prune_all(&mut open(dir.path())).unwrap().runs, 1);
     assert_eq!(holding(dir.path(), "card 4242"), 0);
@@ -147,11 +106,7 @@ fn a_long_log_and_many_notes_are_carried_over() {
     journal.append(&[ending(run(3), 1)]).unwrap();
     for number in [1, 2] {
         journal
-            .append(
-                &(1..=2_000)
-                    .map(|seq| event(run(number), seq))
-                    .collect::<Vec<_>>(),
-            )
+            .append(&(1..=2_000).map(|seq| event(run(number), seq)).collect::<Vec<_>>())
             .unwrap();
         (0..700).for_each(|_| journal.note(note(number, "busy")));
         assert_eq!(journal.notes(run(number)).len(), 700);
@@ -192,9 +147,7 @@ fn a_forged_record_is_not_given_a_new_chain() {
 fn a_journal_that_is_followed_is_not_pruned() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open(dir.path());
-    journal
-        .append(&[ending(run(1), 1), event(run(2), 1)])
-        .unwrap();
+    journal.append(&[ending(run(1), 1), event(run(2), 1)]).unwrap();
     let tail = journal.tail();
     assert!(
         prune_all(&mut journal)
@@ -207,10 +160,7 @@ fn a_journal_that_is_followed_is_not_pruned() {
     assert!(prune_all(&mut journal).is_err());
     fs::remove_file(dir.path().join("mirror.json")).unwrap();
     assert_eq!(prune_all(&mut journal).unwrap().runs, 1);
-    assert_eq!(
-        journal.tail().next_batch(10, 1 << 20).unwrap(),
-        history(&mut journal, run(2))
-    );
+    assert_eq!(journal.tail().next_batch(10, 1 << 20).unwrap(), history(&mut journal, run(2)));
 }
 
 #[test]
@@ -228,13 +178,7 @@ fn reader_detects_a_prune_at_any_position() {
     let readers: Vec<_> = (1..=before.len()).map(stopped_at).collect();
     prune_all(&mut journal).unwrap();
     for (count, records) in readers {
-        assert!(
-            reader
-                .records_from(records.position())
-                .next()
-                .unwrap()
-                .is_err()
-        );
+        assert!(reader.records_from(records.position()).next().unwrap().is_err());
         let mut rest: Vec<_> = records.collect();
         let last = rest.pop();
         assert!(

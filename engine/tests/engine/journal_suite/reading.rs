@@ -55,20 +55,8 @@ fn a_reader_stops_before_a_record_that_is_being_written() {
     let cut = usize::try_from(before).unwrap();
     assert_eq!(follow.by_ref().count(), 10);
     for at in cut..bytes.len() {
-        assert!(
-            follow.next().is_none(),
-            "{} bytes of the record are there",
-            at - cut
-        );
-        assert_eq!(
-            reader
-                .runs()
-                .runs
-                .iter()
-                .map(|head| head.last_seq)
-                .sum::<u64>(),
-            10
-        );
+        assert!(follow.next().is_none(), "{} bytes of the record are there", at - cut);
+        assert_eq!(reader.runs().runs.iter().map(|head| head.last_seq).sum::<u64>(), 10);
         file.write_all_at(&bytes[at..=at], at as u64).unwrap();
     }
     assert_eq!(follow.next().unwrap().unwrap().seq, 6);
@@ -79,24 +67,16 @@ fn a_reader_stops_before_a_record_that_is_being_written() {
 fn an_event_of_a_newer_windlass_is_refused_by_name() {
     let dir = tempfile::tempdir().unwrap();
     let mut journal = open(dir.path());
-    journal
-        .append(&[event(run(1), 1), event(run(1), 2)])
-        .unwrap();
+    journal.append(&[event(run(1), 1), event(run(1), 2)]).unwrap();
     drop(journal);
     // Rename the variant in place and recompute the checksum. It is the last record, so the chain
     // holds.
     let segment = dir.path().join("log/00000001.seg");
     let mut bytes = fs::read(&segment).unwrap();
-    let at = bytes
-        .windows(10)
-        .rposition(|window| window == b"TimerFired")
-        .unwrap();
+    let at = bytes.windows(10).rposition(|window| window == b"TimerFired").unwrap();
     bytes[at..at + 10].copy_from_slice(b"TimerMoved");
     let frame = at - 2 - 96;
-    let crc = crc32c::crc32c_append(
-        crc32c::crc32c(&bytes[frame..frame + 4]),
-        &bytes[frame + 8..],
-    );
+    let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes[frame..frame + 4]), &bytes[frame + 8..]);
     bytes[frame + 4..frame + 8].copy_from_slice(&crc.to_le_bytes());
     fs::write(&segment, bytes).unwrap();
     let moved = |error: &JournalError| matches!(error, JournalError::UnknownEvent { name, record: 2 } if name == "TimerMoved");
@@ -106,10 +86,7 @@ fn an_event_of_a_newer_windlass_is_refused_by_name() {
     assert_eq!(records.next().unwrap().unwrap().seq, 1);
     let error = records.next().unwrap().unwrap_err();
     assert!(moved(&error), "{error:?}");
-    assert!(matches!(
-        verify(dir.path()),
-        Err(JournalError::UnknownEvent { record: 2, .. })
-    ));
+    assert!(matches!(verify(dir.path()), Err(JournalError::UnknownEvent { record: 2, .. })));
 }
 
 #[test]
@@ -125,19 +102,7 @@ fn verify_counts_intact_records() {
     );
     assert!(segments > 3);
     assert_eq!(report.head.len(), 64);
-    let NewEvent {
-        run,
-        seq,
-        at,
-        event,
-    } = ending(run(1), 16);
-    journal
-        .append(&[NewEvent {
-            run,
-            seq,
-            at,
-            event,
-        }])
-        .unwrap();
+    let NewEvent { run, seq, at, event } = ending(run(1), 16);
+    journal.append(&[NewEvent { run, seq, at, event }]).unwrap();
     assert_ne!(verify(dir.path()).unwrap().head, report.head);
 }

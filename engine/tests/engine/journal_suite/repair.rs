@@ -25,31 +25,17 @@ fn examined(dir: &Path) -> Repair {
 
 fn repair(dir: &Path) -> (Loss, Repaired) {
     let repair = examined(dir);
-    (
-        repair.loss().clone(),
-        repair
-            .apply("ada@bastion", Timestamp::from_micros(5))
-            .unwrap(),
-    )
+    (repair.loss().clone(), repair.apply("ada@bastion", Timestamp::from_micros(5)).unwrap())
 }
 
 fn records(dir: &Path) -> Vec<Record> {
-    JournalReader::open(dir)
-        .unwrap()
-        .records()
-        .map(Result::unwrap)
-        .collect()
+    JournalReader::open(dir).unwrap().records().map(Result::unwrap).collect()
 }
 
 fn contents(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     files(dir)
         .into_iter()
-        .map(|file| {
-            (
-                file.strip_prefix(dir).unwrap().to_owned(),
-                fs::read(&file).unwrap(),
-            )
-        })
+        .map(|file| (file.strip_prefix(dir).unwrap().to_owned(), fs::read(&file).unwrap()))
         .collect()
 }
 
@@ -72,16 +58,9 @@ fn damage(dir: &Path, record: u64) -> usize {
 fn assert_paused_by_repair(pauses: &[Record]) {
     for (record, number) in pauses.iter().zip([1, 2]) {
         assert_eq!((record.run, record.seq), (run(number), 5));
-        let Event::RunPaused { by, reason } = &record.event else {
-            panic!("{record:?}")
-        };
+        let Event::RunPaused { by, reason } = &record.event else { panic!("{record:?}") };
         assert_eq!(by, "windlass repair");
-        for part in [
-            "events after 4 were lost",
-            "record 9",
-            "log.damaged-1",
-            "ada@bastion",
-        ] {
+        for part in ["events after 4 were lost", "record 9", "log.damaged-1", "ada@bastion"] {
             assert!(reason.contains(part), "{reason}");
         }
     }
@@ -89,21 +68,10 @@ fn assert_paused_by_repair(pauses: &[Record]) {
 
 fn assert_continues_with_rebuilt_store(dir: &Path) {
     let mut journal = open_on_store(dir);
-    let rebuilt = |note: &RecoveryNote| {
-        matches!(
-            note,
-            RecoveryNote::StoreRebuilt {
-                moved_to: Some(_),
-                ..
-            }
-        )
-    };
+    let rebuilt =
+        |note: &RecoveryNote| matches!(note, RecoveryNote::StoreRebuilt { moved_to: Some(_), .. });
     assert_eq!(
-        journal
-            .recovery()
-            .iter()
-            .filter(|note| rebuilt(note))
-            .count(),
+        journal.recovery().iter().filter(|note| rebuilt(note)).count(),
         1,
         "{:?}",
         journal.recovery()
@@ -123,30 +91,14 @@ fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
     Box::new(journal).close().unwrap();
     let segment = damage(dir.path(), 9);
     let before = contents(&dir.path().join("log"));
-    assert!(
-        segment > 1 && segment < before.len(),
-        "the damage is in the middle"
-    );
+    assert!(segment > 1 && segment < before.len(), "the damage is in the middle");
     let (loss, repaired) = repair(dir.path());
-    assert_eq!(
-        (loss.kept, loss.damage.record, loss.readable, loss.accounted),
-        (8, 9, 15, true)
-    );
+    assert_eq!((loss.kept, loss.damage.record, loss.readable, loss.accounted), (8, 9, 15, true));
     assert_eq!(
         loss.runs,
         [
-            RunLoss {
-                run: run(1),
-                last_good: 4,
-                last_seen: 12,
-                ended: false
-            },
-            RunLoss {
-                run: run(2),
-                last_good: 4,
-                last_seen: 12,
-                ended: false
-            }
+            RunLoss { run: run(1), last_good: 4, last_seen: 12, ended: false },
+            RunLoss { run: run(2), last_good: 4, last_seen: 12, ended: false }
         ]
     );
     // The intact records remain, and both runs are paused.
@@ -160,10 +112,7 @@ fn repair_keeps_intact_records_saves_the_rest_and_pauses_runs() {
     assert_eq!(repaired.moved_to, dir.path().join("log.damaged-1"));
     let mut kept = contents(&repaired.moved_to);
     let (_, lines) = kept.pop().unwrap();
-    assert!(
-        kept == before[segment - 1..],
-        "the files from the damaged one on"
-    );
+    assert!(kept == before[segment - 1..], "the files from the damaged one on");
     let lines: Vec<serde_json::Value> = String::from_utf8(lines)
         .unwrap()
         .lines()
@@ -201,61 +150,33 @@ fn repair_leaves_intact_and_locked_journals_alone() {
     damage(dir.path(), 3);
     let held = try_open(dir.path(), small_segments()).unwrap();
     let refused = examine(dir.path(), Timestamp::from_micros(5)).map(|_| ());
-    assert!(
-        matches!(refused, Err(JournalError::Locked { .. })),
-        "{refused:?}"
-    );
+    assert!(matches!(refused, Err(JournalError::Locked { .. })), "{refused:?}");
     drop(held);
     let before = contents(&dir.path().join("log"));
     let _ = examined(dir.path());
-    assert!(
-        contents(&dir.path().join("log")) == before,
-        "looking changes nothing"
-    );
+    assert!(contents(&dir.path().join("log")) == before, "looking changes nothing");
     let missing = examine(&dir.path().join("nowhere"), Timestamp::from_micros(5)).map(|_| ());
-    assert!(
-        matches!(missing, Err(JournalError::Missing { .. })),
-        "{missing:?}"
-    );
+    assert!(matches!(missing, Err(JournalError::Missing { .. })), "{missing:?}");
 }
 
 /// One line for each run of a loss: what it keeps, what is known to be lost.
 fn describe_loss(loss: &Loss) -> String {
     let run = |lost: &RunLoss| {
         let end = if lost.ended { " ended" } else { "" };
-        format!(
-            "{}: {}..{}{end}",
-            lost.run.as_bytes()[0],
-            lost.last_good,
-            lost.last_seen
-        )
+        format!("{}: {}..{}{end}", lost.run.as_bytes()[0], lost.last_good, lost.last_seen)
     };
     let runs: Vec<String> = loss.runs.iter().map(run).collect();
-    format!(
-        "{} {}",
-        if loss.accounted {
-            "these:"
-        } else {
-            "at least:"
-        },
-        runs.join(", ")
-    )
+    format!("{} {}", if loss.accounted { "these:" } else { "at least:" }, runs.join(", "))
 }
 
 fn write_five_runs(dir: &Path) {
     let mut journal = open(dir);
     // Run 3 waits and run 4 has ended. Then 1 and 2 continue, 2 ends, and 5 starts.
-    journal
-        .append(&[event(run(3), 1), event(run(4), 1), ending(run(4), 2)])
-        .unwrap();
+    journal.append(&[event(run(3), 1), event(run(4), 1), ending(run(4), 2)]).unwrap();
     for seq in 1..=3 {
-        journal
-            .append(&[event(run(1), seq), event(run(2), seq)])
-            .unwrap();
+        journal.append(&[event(run(1), seq), event(run(2), seq)]).unwrap();
     }
-    journal
-        .append(&[ending(run(2), 4), event(run(5), 1), event(run(1), 4)])
-        .unwrap();
+    journal.append(&[ending(run(2), 4), event(run(5), 1), event(run(1), 4)]).unwrap();
     Box::new(journal).close().unwrap();
 }
 
@@ -263,15 +184,9 @@ fn assert_only_paused(dir: &Path, paused: &[u8], what: &str) {
     let mut journal = open(dir);
     for number in 1..=5 {
         let records = history(&mut journal, run(number));
-        let pause_events = records
-            .iter()
-            .filter(|record| matches!(record.event, Event::RunPaused { .. }))
-            .count();
-        assert_eq!(
-            pause_events,
-            usize::from(paused.contains(&number)),
-            "{what}: run {number}"
-        );
+        let pause_events =
+            records.iter().filter(|record| matches!(record.event, Event::RunPaused { .. })).count();
+        assert_eq!(pause_events, usize::from(paused.contains(&number)), "{what}: run {number}");
     }
 }
 
@@ -301,18 +216,12 @@ fn only_runs_that_may_have_lost_events_are_paused() {
         assert_only_paused(dir.path(), paused, what);
     };
     let all = "at least: 3: 1..1, 1: 2..4, 2: 2..4 ended, 5: 0..1";
-    check(
-        "a flipped bit",
-        "these: 1: 2..4, 2: 2..4 ended, 5: 0..1",
-        &[1, 2],
-        &|bytes| bytes[begins(8) + 97] ^= 4,
-    );
-    check(
-        "the last record flipped",
-        "at least: 3: 1..1, 1: 3..3, 5: 1..1",
-        &[3, 1, 5],
-        &|bytes| bytes[begins(12) + 97] ^= 4,
-    );
+    check("a flipped bit", "these: 1: 2..4, 2: 2..4 ended, 5: 0..1", &[1, 2], &|bytes| {
+        bytes[begins(8) + 97] ^= 4
+    });
+    check("the last record flipped", "at least: 3: 1..1, 1: 3..3, 5: 1..1", &[3, 1, 5], &|bytes| {
+        bytes[begins(12) + 97] ^= 4
+    });
     check(
         "the end cut off too",
         "at least: 3: 1..1, 1: 2..2, 2: 2..4 ended, 5: 0..1",
@@ -325,16 +234,11 @@ fn only_runs_that_may_have_lost_events_are_paused() {
     check("a record taken out", all, &[3, 1, 2], &|bytes| {
         drop(bytes.drain(begins(8)..begins(9)));
     });
-    check(
-        "a record that is whole and no event",
-        all,
-        &[3, 1, 2],
-        &|bytes| {
-            let frame = &mut bytes[begins(8)..begins(9)];
-            frame[97] = b'?';
-            seal(frame);
-        },
-    );
+    check("a record that is whole and no event", all, &[3, 1, 2], &|bytes| {
+        let frame = &mut bytes[begins(8)..begins(9)];
+        frame[97] = b'?';
+        seal(frame);
+    });
 }
 
 #[test]
@@ -344,11 +248,7 @@ fn the_first_record_can_be_the_damaged_one() {
     for at in [20, 80] {
         flip(&dir.path().join("log/00000001.seg"), at);
         let (loss, repaired) = repair(dir.path());
-        assert_eq!(
-            (loss.kept, repaired.paused.len()),
-            (0, 0),
-            "no run is left to be paused"
-        );
+        assert_eq!((loss.kept, repaired.paused.len()), (0, 0), "no run is left to be paused");
         let mut journal = open(dir.path());
         assert_eq!(journal.runs().unwrap(), []);
         fill(&mut journal, 4);
@@ -363,9 +263,7 @@ fn repair_keeps_the_intact_prefix_for_any_damage() {
     let whole = records(origin.path());
     let layout = segments(origin.path());
     for (index, (name, _)) in layout.iter().enumerate() {
-        let length = fs::metadata(origin.path().join("log").join(name))
-            .unwrap()
-            .len();
+        let length = fs::metadata(origin.path().join("log").join(name)).unwrap().len();
         for at in (index..usize::try_from(length).unwrap()).step_by(97) {
             let dir = tempfile::tempdir().unwrap();
             copy(&origin.path().join("log"), &dir.path().join("log"));
@@ -374,18 +272,11 @@ fn repair_keeps_the_intact_prefix_for_any_damage() {
             let good = usize::try_from(loss.kept).unwrap();
             let now = records(dir.path());
             assert_eq!(now[..good], whole[..good], "byte {at} of {name}");
-            assert_eq!(
-                now.len(),
-                good + repaired.paused.len(),
-                "byte {at} of {name}"
-            );
+            assert_eq!(now.len(), good + repaired.paused.len(), "byte {at} of {name}");
             let mut journal = open(dir.path());
             for head in journal.runs().unwrap() {
                 let pause = history(&mut journal, head.run).pop().unwrap().event;
-                assert!(
-                    matches!(pause, Event::RunPaused { .. }),
-                    "byte {at} of {name}: {pause:?}"
-                );
+                assert!(matches!(pause, Event::RunPaused { .. }), "byte {at} of {name}: {pause:?}");
             }
         }
     }

@@ -58,10 +58,7 @@ fn foreign_journal() -> tempfile::TempDir {
 fn a_deleted_store_is_rebuilt() {
     let dir = origin();
     fs::remove_dir_all(dir.path().join("store")).unwrap();
-    assert_eq!(
-        assert_history_survives(dir.path(), "deleted").as_deref(),
-        Some("it was missing")
-    );
+    assert_eq!(assert_history_survives(dir.path(), "deleted").as_deref(), Some("it was missing"));
 }
 
 // Catches: the store is opened eagerly.
@@ -85,11 +82,7 @@ fn store_is_created_only_for_sparse_runs() {
     let dir = tempfile::tempdir().unwrap();
     let grow = |number, events| {
         open(dir.path())
-            .append(
-                &(1..=events)
-                    .map(|seq| event(run(number), seq))
-                    .collect::<Vec<_>>(),
-            )
+            .append(&(1..=events).map(|seq| event(run(number), seq)).collect::<Vec<_>>())
             .unwrap();
         dir.path().join("store/db").exists()
     };
@@ -107,10 +100,7 @@ fn deferred_store_is_not_reported_missing_and_is_kept_current() {
         if torn {
             crate::journal_suite::support::flip(&mark, 9);
         }
-        assert_eq!(
-            open(dir.path()).recovery(),
-            [RecoveryNote::StoreCaughtUp { records: EVENTS }]
-        );
+        assert_eq!(open(dir.path()).recovery(), [RecoveryNote::StoreCaughtUp { records: EVENTS }]);
         assert!(!mark.exists());
         open(dir.path()).append(&[event(run(3), 1)]).unwrap();
         assert_eq!(open(dir.path()).recovery(), []);
@@ -125,10 +115,7 @@ fn a_mark_that_contradicts_the_log_is_not_written_over() {
     copy(&other.path().join("store"), &mine.path().join("store"));
     let mut journal = open(mine.path());
     journal.append(&[event(run(3), 1)]).unwrap();
-    assert_eq!(
-        rebuilt(&journal).as_deref(),
-        Some("it belongs to another log")
-    );
+    assert_eq!(rebuilt(&journal).as_deref(), Some("it belongs to another log"));
 }
 
 #[test]
@@ -158,11 +145,7 @@ fn a_store_with_any_file_missing_cut_or_flipped_harms_nothing() {
         }
         // sled pads its file to a segment that is mostly never read, so cover the written part
         // densely.
-        let written = fs::read(&file)
-            .unwrap()
-            .iter()
-            .rposition(|byte| *byte != 0)
-            .unwrap_or(0);
+        let written = fs::read(&file).unwrap().iter().rposition(|byte| *byte != 0).unwrap_or(0);
         for at in (0..written).step_by((written / 24).max(1)) {
             check("flipped", &|dir| {
                 crate::journal_suite::support::flip(&dir.join(&name), at);
@@ -195,10 +178,7 @@ fn a_store_that_is_behind_is_caught_up() {
     Box::new(journal).close().unwrap();
     copy(old.path(), &dir.path().join("store"));
     let mut journal = open_on_store(dir.path());
-    assert_eq!(
-        journal.recovery(),
-        [RecoveryNote::StoreCaughtUp { records: 9 }]
-    );
+    assert_eq!(journal.recovery(), [RecoveryNote::StoreCaughtUp { records: 9 }]);
     assert_history(&mut journal, run(7), 9);
     assert_history(&mut journal, run(2), EVENTS);
 }
@@ -216,12 +196,8 @@ fn two_damaged_stores_are_kept_and_no_more() {
         );
         Box::new(journal).close().unwrap();
     }
-    let kept = fs::read_dir(dir.path()).unwrap().filter(|e| {
-        e.as_ref()
-            .unwrap()
-            .path()
-            .to_string_lossy()
-            .contains("damaged")
-    });
+    let kept = fs::read_dir(dir.path())
+        .unwrap()
+        .filter(|e| e.as_ref().unwrap().path().to_string_lossy().contains("damaged"));
     assert_eq!(kept.count(), 2);
 }

@@ -33,10 +33,7 @@ impl Rng {
 fn corrupt(file: &Path, rng: &mut Rng) -> String {
     let mut bytes = fs::read(file).unwrap();
     // sled pads its file to a segment; most of it is never read.
-    let written = bytes
-        .iter()
-        .rposition(|byte| *byte != 0)
-        .map_or(0, |last| last + 1);
+    let written = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
     let what = match rng.below(7) {
         0 => {
             fs::remove_file(file).unwrap();
@@ -84,9 +81,7 @@ fn whatever_is_done_to_its_files_the_history_is_the_same() {
         copy(origin.path(), dir.path());
         let mut done = format!("seed {seed}");
         for _ in 0..=rng.below(2) {
-            let name = names[rng.below(names.len())]
-                .strip_prefix(origin.path())
-                .unwrap();
+            let name = names[rng.below(names.len())].strip_prefix(origin.path()).unwrap();
             let file = dir.path().join(name);
             if file.exists() {
                 done = format!("{done}, {} {}", name.display(), corrupt(&file, rng));
@@ -112,13 +107,7 @@ fn a_changed_log_without_a_snapshot_is_survived() {
     for at in (0..48).chain((48..written).step_by(written / 24)) {
         copy(origin.path(), dir.path());
         for file in files(&dir.path().join("store")) {
-            if file
-                .file_name()
-                .unwrap()
-                .to_str()
-                .unwrap()
-                .starts_with("snap.")
-            {
+            if file.file_name().unwrap().to_str().unwrap().starts_with("snap.") {
                 fs::remove_file(file).unwrap();
             }
         }
@@ -154,23 +143,14 @@ fn non_store_entries_are_moved_aside() {
         fs::write(dir.path().join("store.damaged-2"), "").unwrap();
         corrupt(&dir.path().join("store"));
         let notes = notes_of(dir.path(), Duration::from_millis(500));
-        let [
-            RecoveryNote::StoreRebuilt {
-                reason,
-                moved_to: Some(moved_to),
-                ..
-            },
-        ] = notes.as_slice()
+        let [RecoveryNote::StoreRebuilt { reason, moved_to: Some(moved_to), .. }] =
+            notes.as_slice()
         else {
             panic!("{what}: {notes:?}");
         };
         assert!(reason.contains(expect), "{what}: {reason}");
         assert!(fs::symlink_metadata(moved_to).is_ok(), "{what}");
-        assert_eq!(
-            notes_of(dir.path(), Duration::from_secs(10)),
-            [],
-            "{what}: it is told once"
-        );
+        assert_eq!(notes_of(dir.path(), Duration::from_secs(10)), [], "{what}: it is told once");
     };
     let replace = |path: &Path| {
         if path.is_dir() {
@@ -189,17 +169,11 @@ fn non_store_entries_are_moved_aside() {
             fs::create_dir(store.join(name)).unwrap();
         });
     }
-    check(
-        "a pipe, on which opening blocks indefinitely",
-        "timed out after",
-        &|store| {
-            replace(&store.join("conf"));
-            let made = std::process::Command::new("mkfifo")
-                .arg(store.join("conf"))
-                .status();
-            assert!(made.unwrap().success());
-        },
-    );
+    check("a pipe, on which opening blocks indefinitely", "timed out after", &|store| {
+        replace(&store.join("conf"));
+        let made = std::process::Command::new("mkfifo").arg(store.join("conf")).status();
+        assert!(made.unwrap().success());
+    });
 }
 
 /// Root can read everything; for other users the store fails to open.
@@ -211,9 +185,6 @@ fn a_store_that_may_not_be_read_harms_nothing() {
     }
     let notes = notes_of(origin.path(), Duration::from_secs(10));
     let names_the_cause = |note: &RecoveryNote| matches!(note, RecoveryNote::StoreRebuilt { reason, .. } if reason.starts_with("opening it"));
-    assert!(
-        notes.iter().all(names_the_cause) && notes.len() <= 1,
-        "{notes:?}"
-    );
+    assert!(notes.iter().all(names_the_cause) && notes.len() <= 1, "{notes:?}");
     assert_eq!(notes_of(origin.path(), Duration::from_secs(10)), []);
 }

@@ -29,21 +29,11 @@ pub(crate) fn open(dir: &Path) -> DiskJournal {
 }
 
 pub(crate) fn open_on_store(dir: &Path) -> DiskJournal {
-    try_open(
-        dir,
-        JournalOptions {
-            replay_from: ReplaySource::Store,
-            ..small_segments()
-        },
-    )
-    .unwrap()
+    try_open(dir, JournalOptions { replay_from: ReplaySource::Store, ..small_segments() }).unwrap()
 }
 
 pub(crate) fn small_segments() -> JournalOptions {
-    JournalOptions {
-        segment_bytes: 1_000,
-        ..JournalOptions::default()
-    }
+    JournalOptions { segment_bytes: 1_000, ..JournalOptions::default() }
 }
 
 pub(crate) fn try_open(dir: &Path, options: JournalOptions) -> Result<DiskJournal, JournalError> {
@@ -94,10 +84,8 @@ pub(crate) const HEADER: usize = 76;
 pub(crate) fn segments(dir: &Path) -> Vec<(String, Vec<(usize, u64)>)> {
     let mut next = 1;
     let mut segments = Vec::new();
-    let mut names: Vec<_> = fs::read_dir(dir.join("log"))
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name())
-        .collect();
+    let mut names: Vec<_> =
+        fs::read_dir(dir.join("log")).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     names.sort();
     for name in names {
         let bytes = fs::read(dir.join("log").join(&name)).unwrap();

@@ -9,9 +9,7 @@ async fn a_crash_at_any_append_after_an_override_leads_to_the_same_end() {
         || skip("0"),
         || mark_done("0", Some("7")),
         || timeout(7200),
-        || Action::Note {
-            text: "hm".to_owned(),
-        },
+        || Action::Note { text: "hm".to_owned() },
     ];
     for what in overrides {
         let expect = ended(&what(), None).await;
@@ -50,14 +48,7 @@ async fn ended(what: &Action, crash_at: Option<u64>) -> Option<(String, usize)> 
         );
         assert_eq!(step.state.is_suspended(), folded.is_suspended());
     }
-    Some((
-        harness.state(run),
-        harness
-            .touched()
-            .iter()
-            .filter(|name| *name == "kick")
-            .count(),
-    ))
+    Some((harness.state(run), harness.touched().iter().filter(|name| *name == "kick").count()))
 }
 
 fn check_stored(event: &Event, stored: &str) {
@@ -72,34 +63,16 @@ fn stored_form_of_overrides_is_stable() {
     let reason = || "why".to_owned();
     let output = || Json::of(&7).unwrap();
     check_stored(
-        &Event::RunPaused {
-            by: by(),
-            reason: reason(),
-        },
+        &Event::RunPaused { by: by(), reason: reason() },
         r#"{"RunPaused":{"by":"ann","reason":"why"}}"#,
     );
+    check_stored(&Event::RunUnpaused { by: by(), reason: None }, r#"{"RunUnpaused":{"by":"ann"}}"#);
     check_stored(
-        &Event::RunUnpaused {
-            by: by(),
-            reason: None,
-        },
-        r#"{"RunUnpaused":{"by":"ann"}}"#,
-    );
-    check_stored(
-        &Event::RetryRequested {
-            command,
-            by: by(),
-            reason: reason(),
-        },
+        &Event::RetryRequested { command, by: by(), reason: reason() },
         r#"{"RetryRequested":{"command":7,"by":"ann","reason":"why"}}"#,
     );
     check_stored(
-        &Event::StepSkipped {
-            command,
-            output: output(),
-            by: by(),
-            reason: reason(),
-        },
+        &Event::StepSkipped { command, output: output(), by: by(), reason: reason() },
         r#"{"StepSkipped":{"command":7,"output":7,"by":"ann","reason":"why"}}"#,
     );
     check_stored(
@@ -113,19 +86,11 @@ fn stored_form_of_overrides_is_stable() {
         r#"{"StepMarkedDone":{"command":7,"output":7,"evidence":"seen","by":"ann","reason":"why"}}"#,
     );
     check_stored(
-        &Event::TimeoutChanged {
-            command,
-            seconds: 60,
-            by: by(),
-            reason: reason(),
-        },
+        &Event::TimeoutChanged { command, seconds: 60, by: by(), reason: reason() },
         r#"{"TimeoutChanged":{"command":7,"seconds":60,"by":"ann","reason":"why"}}"#,
     );
     check_stored(
-        &Event::NoteAdded {
-            by: by(),
-            text: "hm".to_owned(),
-        },
+        &Event::NoteAdded { by: by(), text: "hm".to_owned() },
         r#"{"NoteAdded":{"by":"ann","text":"hm"}}"#,
     );
 }
@@ -165,10 +130,7 @@ fn stored_form_of_resumes_adoptions_and_approvals_is_stable() {
         seen,
         plan,
     };
-    check_stored(
-        &approved(None, None),
-        r#"{"GateApproved":{"gate":"go","by":"ann"}}"#,
-    );
+    check_stored(&approved(None, None), r#"{"GateApproved":{"gate":"go","by":"ann"}}"#);
     check_stored(
         &approved(Some("d1".to_owned()), Some("d2".to_owned())),
         r#"{"GateApproved":{"gate":"go","by":"ann","seen":"d1","plan":"d2"}}"#,

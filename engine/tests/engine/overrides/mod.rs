@@ -16,15 +16,9 @@ use windlass_engine::{
 use crate::support::{DeclareTouch, Mode, OnceTouch, Touch, Wait, WorkerHarness, signed, touch};
 
 async fn impatient(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
-    let few = RetryPolicy {
-        attempts: 2,
-        ..RetryPolicy::default()
-    };
-    let waited = ctx
-        .run(Wait { seconds: 3600 })
-        .timeout(Duration::from_secs(60))
-        .retry(few)
-        .await?;
+    let few = RetryPolicy { attempts: 2, ..RetryPolicy::default() };
+    let waited =
+        ctx.run(Wait { seconds: 3600 }).timeout(Duration::from_secs(60)).retry(few).await?;
     ctx.run(DeclareTouch(touch("after"))).await?;
     Ok(waited)
 }
@@ -39,28 +33,16 @@ async fn distant(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 }
 
 async fn waiting(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
-    ctx.run(Wait { seconds: 3600 })
-        .timeout(Duration::from_secs(7200))
-        .await
+    ctx.run(Wait { seconds: 3600 }).timeout(Duration::from_secs(7200)).await
 }
 
 async fn pair(ctx: WorkflowContext, (): ()) -> WorkflowResult<Vec<u32>> {
     let waiting = |first: u64, attempts: u32| {
         let initial = Duration::from_secs(first);
-        let policy = RetryPolicy {
-            initial,
-            longest: initial,
-            attempts,
-            ..RetryPolicy::default()
-        };
-        ctx.run(Wait { seconds: 3600 })
-            .timeout(Duration::from_secs(60))
-            .retry(policy)
+        let policy = RetryPolicy { initial, longest: initial, attempts, ..RetryPolicy::default() };
+        ctx.run(Wait { seconds: 3600 }).timeout(Duration::from_secs(60)).retry(policy)
     };
-    ctx.all([waiting(2, 2), waiting(300, 9)])
-        .await
-        .into_iter()
-        .collect()
+    ctx.all([waiting(2, 2), waiting(300, 9)]).await.into_iter().collect()
 }
 
 async fn once(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
@@ -70,11 +52,7 @@ async fn once(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
 }
 
 async fn slow_then_once(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
-    ctx.run(DeclareTouch(Touch {
-        mode: Mode::Slow,
-        ..touch("slow")
-    }))
-    .await?;
+    ctx.run(DeclareTouch(Touch { mode: Mode::Slow, ..touch("slow") })).await?;
     ctx.run(OnceTouch(touch("kick"))).await
 }
 
@@ -85,8 +63,7 @@ async fn sleeper(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 
 async fn two_waits(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
     let waits = [
-        ctx.run(Wait { seconds: 3600 })
-            .timeout(Duration::from_secs(7200)),
+        ctx.run(Wait { seconds: 3600 }).timeout(Duration::from_secs(7200)),
         ctx.run(Wait { seconds: 60 }),
     ];
     ctx.all(waits).await;
@@ -95,10 +72,7 @@ async fn two_waits(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 
 async fn gated(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
     match ctx
-        .race(
-            ctx.gate(Gate::new("go", "Shall it?")),
-            ctx.sleep(Duration::from_hours(24)),
-        )
+        .race(ctx.gate(Gate::new("go", "Shall it?")), ctx.sleep(Duration::from_hours(24)))
         .await
     {
         Either::First(yes) => Ok(yes?.by),
@@ -122,40 +96,24 @@ fn harness() -> WorkerHarness {
 }
 
 fn retry(step: &str) -> Action {
-    Action::Retry {
-        step: step.to_owned(),
-    }
+    Action::Retry { step: step.to_owned() }
 }
 
 fn skip(step: &str) -> Action {
-    Action::Skip {
-        step: step.to_owned(),
-    }
+    Action::Skip { step: step.to_owned() }
 }
 
 fn mark_done(step: &str, output: Option<&str>) -> Action {
     let output = output.map(|text| serde_json::from_str::<Json>(text).unwrap());
-    Action::MarkDone {
-        step: step.to_owned(),
-        evidence: "seen in the console".to_owned(),
-        output,
-    }
+    Action::MarkDone { step: step.to_owned(), evidence: "seen in the console".to_owned(), output }
 }
 
 fn timeout(seconds: u64) -> Action {
-    Action::SetTimeout {
-        step: "0".to_owned(),
-        seconds,
-    }
+    Action::SetTimeout { step: "0".to_owned(), seconds }
 }
 
 fn approve(seen: Option<String>) -> Action {
-    Action::Approve {
-        gate: "go".to_owned(),
-        in_advance: false,
-        seen,
-        plan: None,
-    }
+    Action::Approve { gate: "go".to_owned(), in_advance: false, seen, plan: None }
 }
 
 async fn seconds(n: u64) {
@@ -179,10 +137,7 @@ async fn in_doubt(mode: Mode) -> (WorkerHarness, RunId) {
     harness.world.set_unobservable(true);
     let run = harness.start_and_kill("once").await;
     harness.resume().await;
-    assert_eq!(
-        harness.state(run),
-        "parked: kick: in doubt: the world is dark"
-    );
+    assert_eq!(harness.state(run), "parked: kick: in doubt: the world is dark");
     harness.world.set_unobservable(false);
     (harness, run)
 }

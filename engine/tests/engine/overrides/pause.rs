@@ -21,10 +21,7 @@ async fn pause_lets_attempts_finish_and_starts_no_new_ones() {
         harness.history(run),
         "RunStarted\nActivityScheduled #0\nRunPaused\nActivityCompleted #0"
     );
-    assert_eq!(
-        RunView::fold(&harness.records(run)).unwrap().status(),
-        RunStatus::Parked
-    );
+    assert_eq!(RunView::fold(&harness.records(run)).unwrap().status(), RunStatus::Parked);
     harness.resume().await;
     assert_eq!(harness.state(run), "paused by tester: because");
     harness.send(run, Action::Unpause).await;
@@ -43,11 +40,7 @@ async fn request_in_the_same_turn_sees_the_step_as_started() {
             (harness.state(run).as_str(), harness.touched()),
             (expect, vec!["kick".to_owned(), "after".to_owned()])
         );
-        assert!(
-            !harness.history(run).contains("InDoubt"),
-            "{}",
-            harness.history(run)
-        );
+        assert!(!harness.history(run).contains("InDoubt"), "{}", harness.history(run));
     };
     check(vec![Action::Pause, Action::Unpause], "completed 1").await;
     check(vec![skip("0")], "completed 1").await;
@@ -115,10 +108,7 @@ async fn an_approval_holds_for_the_text_that_was_seen() {
     let harness = harness();
     let run = harness.start("gated").await;
     // The gate's deadline does not keep the worker alive while it waits for a user.
-    assert_eq!(
-        (harness.state(run).as_str(), harness.elapsed().as_secs()),
-        ("waits at go", 0)
-    );
+    assert_eq!((harness.state(run).as_str(), harness.elapsed().as_secs()), ("waits at go", 0));
     let asked = text_digest("Shall it?");
     assert_eq!(asked.len(), 16);
     let refused = harness
@@ -135,24 +125,11 @@ async fn an_approval_holds_for_the_text_that_was_seen() {
     harness.send(run, approve(Some(asked.clone()))).await;
     assert_eq!(harness.state(run), r#"completed "tester""#);
     let view = RunView::fold(&harness.records(run)).unwrap();
-    assert_eq!(
-        view.gates[0].decision.as_ref().unwrap().seen.as_ref(),
-        Some(&asked)
-    );
+    assert_eq!(view.gates[0].decision.as_ref().unwrap().seen.as_ref(), Some(&asked));
     let early = harness.start_and_kill("sleeper").await;
-    let unseen = Action::Approve {
-        gate: "go".to_owned(),
-        in_advance: true,
-        seen: Some(asked),
-        plan: None,
-    };
-    assert!(
-        harness
-            .try_send(early, unseen)
-            .unwrap_err()
-            .to_string()
-            .contains("is not open")
-    );
+    let unseen =
+        Action::Approve { gate: "go".to_owned(), in_advance: true, seen: Some(asked), plan: None };
+    assert!(harness.try_send(early, unseen).unwrap_err().to_string().contains("is not open"));
 }
 
 #[tokio::test(start_paused = true)]

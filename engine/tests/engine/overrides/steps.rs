@@ -6,10 +6,7 @@ use super::*;
 async fn retry_resumes_a_parked_step() {
     let harness = harness();
     let run = harness.start("impatient").await;
-    assert_eq!(
-        harness.state(run),
-        "parked: wait 3600 s: timed out after 60 s (2 attempts)"
-    );
+    assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
     harness.world.make_quick();
     harness.override_as(run, retry("wait")).unwrap();
     harness.resume().await;
@@ -43,10 +40,7 @@ async fn retry_of_a_step_in_doubt_rechecks_before_repeating() {
         harness.history(run)
     };
     let happened = check(Mode::HangAfter, "completed 1").await;
-    assert!(
-        happened.contains("RetryRequested #0\nActivityCompleted #0"),
-        "{happened}"
-    );
+    assert!(happened.contains("RetryRequested #0\nActivityCompleted #0"), "{happened}");
     let not = check(Mode::HangBefore, "completed 2").await;
     assert!(
         not.contains(
@@ -68,11 +62,7 @@ async fn a_worker_retries_at_once() {
             assert_eq!(harness.state(run), "completed 2");
         })
         .await;
-    assert!(
-        harness.elapsed() < Duration::from_secs(60),
-        "it waited {:?}",
-        harness.elapsed()
-    );
+    assert!(harness.elapsed() < Duration::from_secs(60), "it waited {:?}", harness.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -95,12 +85,7 @@ async fn running_wait_restarts_and_running_change_is_left_alone() {
                 "step #0 (declare-touch: slow) of run {run:#} is running and may change the \
                  cluster"
             );
-            for what in [
-                retry("0"),
-                skip("0"),
-                mark_done("0", None),
-                mark_done("0", Some("7")),
-            ] {
+            for what in [retry("0"), skip("0"), mark_done("0", None), mark_done("0", Some("7"))] {
                 let refused = send(&handle, run, what).await;
                 assert!(refused.starts_with(&under_way), "{refused}");
             }
@@ -120,50 +105,17 @@ async fn a_step_is_skipped_or_attested_with_a_result_that_its_type_can_hold() {
         harness.resume().await;
         let seen = output.map_or_else(|refusal| refusal.to_string(), |()| harness.state(run));
         assert_eq!(
-            (
-                seen.replace(&format!("{run:#}"), "RUN").as_str(),
-                harness.touched()
-            ),
+            (seen.replace(&format!("{run:#}"), "RUN").as_str(), harness.touched()),
             (expect, touched.iter().map(ToString::to_string).collect())
         );
     };
-    check(
-        Mode::HangAfter,
-        skip("0"),
-        "completed 0",
-        &["kick", "after"],
-    )
-    .await;
-    check(
-        Mode::HangBefore,
-        skip("once-touch"),
-        "completed 0",
-        &["after"],
-    )
-    .await;
-    check(
-        Mode::HangBefore,
-        mark_done("0", None),
-        "completed 0",
-        &["after"],
-    )
-    .await;
-    check(
-        Mode::HangBefore,
-        mark_done("0", Some("7")),
-        "completed 7",
-        &["after"],
-    )
-    .await;
+    check(Mode::HangAfter, skip("0"), "completed 0", &["kick", "after"]).await;
+    check(Mode::HangBefore, skip("once-touch"), "completed 0", &["after"]).await;
+    check(Mode::HangBefore, mark_done("0", None), "completed 0", &["after"]).await;
+    check(Mode::HangBefore, mark_done("0", Some("7")), "completed 7", &["after"]).await;
     let bad = "not a valid result of step #0 (once-touch: kick) of run RUN: invalid type: string \
          \"x\", expected u32";
-    check(
-        Mode::HangAfter,
-        mark_done("0", Some("\"x\"")),
-        bad,
-        &["kick"],
-    )
-    .await;
+    check(Mode::HangAfter, mark_done("0", Some("\"x\"")), bad, &["kick"]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -178,16 +130,8 @@ async fn result_that_cannot_be_assumed_must_be_given() {
              type: map, expected u32)"
         )
     );
-    assert_eq!(
-        harness
-            .override_as(run, mark_done("0", None))
-            .unwrap_err()
-            .to_string(),
-        refused
-    );
-    harness
-        .override_as(run, mark_done("0", Some("41")))
-        .unwrap();
+    assert_eq!(harness.override_as(run, mark_done("0", None)).unwrap_err().to_string(), refused);
+    harness.override_as(run, mark_done("0", Some("41"))).unwrap();
     harness.resume().await;
     assert_eq!(
         (harness.state(run).as_str(), harness.touched()),
@@ -201,10 +145,7 @@ async fn a_skipped_timer_fires() {
     let run = harness.start_and_kill("sleeper").await;
     harness.override_as(run, skip("0")).unwrap();
     harness.resume().await;
-    assert_eq!(
-        (harness.state(run).as_str(), harness.elapsed_days()),
-        ("completed null", 0)
-    );
+    assert_eq!((harness.state(run).as_str(), harness.elapsed_days()), ("completed null", 0));
     assert_eq!(harness.touched(), ["late"]);
 }
 
@@ -218,45 +159,17 @@ async fn an_override_must_name_one_open_step_and_a_reason() {
         assert_eq!(refused.replace(&format!("{run:#}"), "RUN"), expect);
     };
     let open = "#0 (wait: wait 3600 s), #1 (wait: wait 60 s)";
+    check(run, retry("wait"), &format!("wait matches several open steps of run RUN: {open}"));
+    check(run, retry("7"), &format!("run RUN has no open step 7; open: {open}"));
+    check(run, retry("await"), &format!("run RUN has no open step await; open: {open}"));
+    check(run, timeout(0), "a timeout must be between 1 second and 366 days");
+    check(run, timeout(u64::MAX), "a timeout must be between 1 second and 366 days");
     check(
         run,
-        retry("wait"),
-        &format!("wait matches several open steps of run RUN: {open}"),
-    );
-    check(
-        run,
-        retry("7"),
-        &format!("run RUN has no open step 7; open: {open}"),
-    );
-    check(
-        run,
-        retry("await"),
-        &format!("run RUN has no open step await; open: {open}"),
-    );
-    check(
-        run,
-        timeout(0),
-        "a timeout must be between 1 second and 366 days",
-    );
-    check(
-        run,
-        timeout(u64::MAX),
-        "a timeout must be between 1 second and 366 days",
-    );
-    check(
-        run,
-        Action::Note {
-            text: " ".to_owned(),
-        },
+        Action::Note { text: " ".to_owned() },
         "the note is empty; it is recorded in the history",
     );
-    check(
-        run,
-        Action::Note {
-            text: "x".repeat(20_000),
-        },
-        "the note is longer than 16384 bytes",
-    );
+    check(run, Action::Note { text: "x".repeat(20_000) }, "the note is longer than 16384 bytes");
     check(run, Action::Unpause, "run RUN is not paused");
     let due = "2027-02-14T08:00:10.000Z";
     check(
@@ -269,14 +182,8 @@ async fn an_override_must_name_one_open_step_and_a_reason() {
         mark_done("0", None),
         &format!("step #0 (wait until {due}) of run RUN is a timer and can't be marked as done"),
     );
-    let unsigned = harness
-        .try_send(run, Action::Pause)
-        .unwrap_err()
-        .to_string();
-    assert_eq!(
-        unsigned,
-        "the reason is empty; it is recorded in the history"
-    );
+    let unsigned = harness.try_send(run, Action::Pause).unwrap_err().to_string();
+    assert_eq!(unsigned, "the reason is empty; it is recorded in the history");
 }
 
 #[tokio::test(start_paused = true)]
@@ -299,11 +206,7 @@ async fn a_changed_timeout_holds_for_the_attempt_in_flight_and_after_a_restart()
             let view = RunView::fold(&shorter.records(run)).unwrap();
             let step = view.step(CommandId(0)).unwrap();
             assert!(
-                step.error
-                    .as_ref()
-                    .unwrap()
-                    .message
-                    .starts_with("timed out after 20 s"),
+                step.error.as_ref().unwrap().message.starts_with("timed out after 20 s"),
                 "{step:?}"
             );
             assert_eq!(step.timeout, Some(Duration::from_secs(20)));
@@ -314,11 +217,7 @@ async fn a_changed_timeout_holds_for_the_attempt_in_flight_and_after_a_restart()
     restarted.override_as(run, timeout(7200)).unwrap();
     restarted.resume().await;
     assert_eq!(restarted.state(run), "completed 2");
-    assert!(
-        !restarted.history(run).contains("RetryScheduled"),
-        "{}",
-        restarted.history(run)
-    );
+    assert!(!restarted.history(run).contains("RetryScheduled"), "{}", restarted.history(run));
 }
 
 /// Both fail at first; one parks the run before the other's next attempt is due.
@@ -346,10 +245,7 @@ async fn a_retry_gives_a_step_all_of_its_attempts_again() {
     let run = harness.start("impatient").await;
     harness.override_as(run, retry("0")).unwrap();
     harness.resume().await;
-    assert_eq!(
-        harness.state(run),
-        "parked: wait 3600 s: timed out after 60 s (2 attempts)"
-    );
+    assert_eq!(harness.state(run), "parked: wait 3600 s: timed out after 60 s (2 attempts)");
     assert_eq!(
         harness.history(run).matches("ActivityStarted").count(),
         3,

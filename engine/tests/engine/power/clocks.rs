@@ -20,16 +20,12 @@ pub(crate) struct WallClock {
 impl WallClock {
     pub(crate) fn new() -> Self {
         let steady = TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000));
-        Self {
-            steady,
-            ahead_micros: Arc::default(),
-        }
+        Self { steady, ahead_micros: Arc::default() }
     }
 
     /// Moves the clock forward, or back if negative.
     pub(crate) fn jump(&self, seconds: i64) {
-        self.ahead_micros
-            .fetch_add(seconds * 1_000_000, Ordering::Relaxed);
+        self.ahead_micros.fetch_add(seconds * 1_000_000, Ordering::Relaxed);
     }
 }
 

@@ -200,9 +200,7 @@ impl Disk {
             Node::File(file) => Some((path.clone(), state.files[*file].stable.clone())),
             Node::Directory => None,
         });
-        files
-            .filter(|(path, _)| state.is_reachable(path, &state.stable))
-            .collect()
+        files.filter(|(path, _)| state.is_reachable(path, &state.stable)).collect()
     }
 
     fn handle(&self, state: &mut State, path: &Path, file: usize) -> Box<dyn MediaFile> {
@@ -223,17 +221,8 @@ impl Disk {
 impl State {
     /// Counts a call and decides whether it fails.
     fn begin(&mut self, op: Op, path: &Path, handle: Option<usize>) -> Result<(), FaultKind> {
-        let wrong = if self.off {
-            Some(FaultKind::Freeze)
-        } else {
-            self.strike(op)
-        };
-        self.calls.push(Call {
-            op,
-            path: path.to_owned(),
-            handle,
-            failed: wrong.is_some(),
-        });
+        let wrong = if self.off { Some(FaultKind::Freeze) } else { self.strike(op) };
+        self.calls.push(Call { op, path: path.to_owned(), handle, failed: wrong.is_some() });
         wrong.map_or(Ok(()), Err)
     }
 
@@ -321,11 +310,7 @@ impl State {
 
     /// Shows an open file under the name that it has now.
     fn show_file(&self, file: usize) {
-        if let Some((path, _)) = self
-            .shown
-            .iter()
-            .find(|(_, node)| **node == Node::File(file))
-        {
+        if let Some((path, _)) = self.shown.iter().find(|(_, node)| **node == Node::File(file)) {
             self.show(path);
         }
     }
@@ -336,12 +321,8 @@ impl State {
             return;
         };
         let bytes = &self.files[*file].shown;
-        let real = fs::OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(false)
-            .open(path)
-            .unwrap();
+        let real =
+            fs::OpenOptions::new().write(true).create(true).truncate(false).open(path).unwrap();
         real.write_all_at(bytes, 0).unwrap();
         real.set_len(bytes.len() as u64).unwrap();
     }
@@ -353,21 +334,12 @@ fn exchanged<T, C: IntoIterator<Item = (PathBuf, T)> + FromIterator<(PathBuf, T)
     [one, other]: &[PathBuf; 2],
 ) -> C {
     let moved = |path: &Path, from: &Path, to: &Path| {
-        Some(
-            to.iter()
-                .chain(path.strip_prefix(from).ok()?)
-                .collect::<PathBuf>(),
-        )
+        Some(to.iter().chain(path.strip_prefix(from).ok()?).collect::<PathBuf>())
     };
     let rename = |path: PathBuf| {
-        moved(&path, one, other)
-            .or_else(|| moved(&path, other, one))
-            .unwrap_or(path)
+        moved(&path, one, other).or_else(|| moved(&path, other, one)).unwrap_or(path)
     };
-    names
-        .into_iter()
-        .map(|(path, node)| (rename(path), node))
-        .collect()
+    names.into_iter().map(|(path, node)| (rename(path), node)).collect()
 }
 
 /// Removes from the real directory what the disk no longer has.
@@ -391,9 +363,7 @@ fn clear(dir: &Path, shown: &Names, keep_store: bool) {
 impl Media for Disk {
     fn create_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state
-            .begin(Op::CreateDir, path, None)
-            .map_err(FaultKind::errno)?;
+        state.begin(Op::CreateDir, path, None).map_err(FaultKind::errno)?;
         fs::create_dir(path)?;
         state.name(path, Some(Node::Directory));
         Ok(())
@@ -402,9 +372,7 @@ impl Media for Disk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
         let mut state = self.lock();
         let handle = state.handles;
-        state
-            .begin(Op::Create, path, Some(handle))
-            .map_err(FaultKind::errno)?;
+        state.begin(Op::Create, path, Some(handle)).map_err(FaultKind::errno)?;
         if state.shown.contains_key(path) {
             return Err(Errno::EXIST.into());
         }
@@ -418,9 +386,7 @@ impl Media for Disk {
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
         let mut state = self.lock();
         let handle = state.handles;
-        state
-            .begin(Op::Open, path, Some(handle))
-            .map_err(FaultKind::errno)?;
+        state.begin(Op::Open, path, Some(handle)).map_err(FaultKind::errno)?;
         let Some(Node::File(file)) = state.shown.get(path).copied() else {
             return Err(Errno::NOENT.into());
         };
@@ -429,9 +395,7 @@ impl Media for Disk {
 
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state
-            .begin(Op::Remove, path, None)
-            .map_err(FaultKind::errno)?;
+        state.begin(Op::Remove, path, None).map_err(FaultKind::errno)?;
         fs::remove_file(path)?;
         state.name(path, None);
         Ok(())
@@ -439,35 +403,22 @@ impl Media for Disk {
 
     fn exchange(&self, one: &Path, other: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state
-            .begin(Op::Exchange, other, None)
-            .map_err(FaultKind::errno)?;
+        state.begin(Op::Exchange, other, None).map_err(FaultKind::errno)?;
         FileSystem.exchange(one, other)?;
         let pair = [one.to_owned(), other.to_owned()];
         state.shown = exchanged(state.shown.clone(), &pair);
         state.stable = exchanged(state.stable.clone(), &pair);
         state.renames = exchanged(state.renames.clone(), &pair);
-        assert_eq!(
-            state.exchanged.replace(pair),
-            None,
-            "the exchange before was never synced"
-        );
+        assert_eq!(state.exchanged.replace(pair), None, "the exchange before was never synced");
         Ok(())
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
-        let files: Vec<PathBuf> = self
-            .lock()
-            .shown
-            .keys()
-            .filter(|name| name.parent() == Some(path))
-            .cloned()
-            .collect();
+        let files: Vec<PathBuf> =
+            self.lock().shown.keys().filter(|name| name.parent() == Some(path)).cloned().collect();
         files.iter().try_for_each(|file| self.remove(file))?;
         let mut state = self.lock();
-        state
-            .begin(Op::Remove, path, None)
-            .map_err(FaultKind::errno)?;
+        state.begin(Op::Remove, path, None).map_err(FaultKind::errno)?;
         fs::remove_dir(path)?;
         state.name(path, None);
         Ok(())
@@ -475,12 +426,8 @@ impl Media for Disk {
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
-        state
-            .begin(Op::SyncDir, path, None)
-            .map_err(FaultKind::errno)?;
-        state
-            .exchanged
-            .take_if(|[one, _]| one.parent() == Some(path));
+        state.begin(Op::SyncDir, path, None).map_err(FaultKind::errno)?;
+        state.exchanged.take_if(|[one, _]| one.parent() == Some(path));
         let renames = std::mem::take(&mut state.renames);
         for (name, node) in renames {
             match node {

@@ -95,10 +95,7 @@ fn append_until_refused(
     let started = harness.started.clone();
     let again = harness.append_commit(journal, rng);
     if matches!(error, JournalError::SyncFailed { .. }) {
-        assert!(
-            matches!(again, Err(JournalError::SyncFailed { .. })),
-            "{again:?} after {error}"
-        );
+        assert!(matches!(again, Err(JournalError::SyncFailed { .. })), "{again:?} after {error}");
         assert_eq!(
             harness.disk.calls().len(),
             calls,
@@ -130,14 +127,10 @@ pub(crate) fn assert_explained(text: &str, what: FaultKind, root: &Path, case: &
 
 /// After a failed sync, that file handle is never written or synced again.
 pub(crate) fn assert_no_call_on_what_failed_to_sync(calls: &[Call], case: &str) {
-    for (at, call) in calls
-        .iter()
-        .enumerate()
-        .filter(|(_, call)| call.failed && call.op == Op::Sync)
+    for (at, call) in
+        calls.iter().enumerate().filter(|(_, call)| call.failed && call.op == Op::Sync)
     {
-        let again = calls[at + 1..]
-            .iter()
-            .find(|later| later.handle == call.handle);
+        let again = calls[at + 1..].iter().find(|later| later.handle == call.handle);
         assert_eq!(again, None, "{case}");
     }
 }
@@ -153,16 +146,9 @@ fn faults_among_crashes_lose_nothing() {
         let disk = Disk::below(root.path(), rng.next());
         let mut harness = JournalHarness::new(&disk, root.path(), 1_000 + rng.next() % 6_000);
         for _ in 0..3 + rng.below(4) {
-            let what = if rng.once_in(3) {
-                FaultKind::Freeze
-            } else {
-                FAULTS[rng.below(FAULTS.len())]
-            };
-            disk.trouble(
-                what,
-                rng.below(20),
-                what == FaultKind::Freeze || rng.once_in(2),
-            );
+            let what =
+                if rng.once_in(3) { FaultKind::Freeze } else { FAULTS[rng.below(FAULTS.len())] };
+            disk.trouble(what, rng.below(20), what == FaultKind::Freeze || rng.once_in(2));
             if let Ok(mut journal) = harness.open() {
                 let mut refusals = 0;
                 let most = rng.below(4);

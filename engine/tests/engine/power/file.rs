@@ -75,12 +75,8 @@ impl Content {
     /// The content after a power cut: any version of each changed sector, at any length the file
     /// had or passed through.
     fn survivor(&self, rng: &mut Rng) -> Vec<u8> {
-        let lengths: Vec<usize> = self
-            .versions
-            .iter()
-            .chain([&self.stable])
-            .map(Vec::len)
-            .collect();
+        let lengths: Vec<usize> =
+            self.versions.iter().chain([&self.stable]).map(Vec::len).collect();
         let least = *lengths.iter().min().unwrap();
         let most = *lengths.iter().max().unwrap();
         let between = least + rng.below(most - least + 1);

@@ -76,17 +76,9 @@ impl JournalHarness {
     }
 
     fn check(&mut self, journal: &mut DiskJournal) {
-        let records: Vec<Record> = JournalReader::open(&self.dir)
-            .unwrap()
-            .records()
-            .collect::<Result<_, _>>()
-            .unwrap();
-        assert!(
-            records
-                .iter()
-                .map(|record| record.global)
-                .eq(1..=records.len() as u64)
-        );
+        let records: Vec<Record> =
+            JournalReader::open(&self.dir).unwrap().records().collect::<Result<_, _>>().unwrap();
+        assert!(records.iter().map(|record| record.global).eq(1..=records.len() as u64));
         let found: Vec<NewEvent> = records.into_iter().map(plain).collect();
         let known = self.acknowledged.iter().chain(&self.started);
         assert!(
@@ -138,12 +130,8 @@ impl JournalHarness {
 
     fn event(&mut self, rng: &mut Rng) -> NewEvent {
         let run = run(u8::try_from(rng.below(usize::from(RUNS))).unwrap());
-        let known = self
-            .acknowledged
-            .iter()
-            .chain(&self.started)
-            .filter(|event| event.run == run)
-            .count();
+        let known =
+            self.acknowledged.iter().chain(&self.started).filter(|event| event.run == run).count();
         self.generated += 1;
         // Most are shorter than a sector, some span several.
         let most = if rng.once_in(5) { 1_800 } else { 120 };
@@ -154,10 +142,7 @@ impl JournalHarness {
             run,
             seq: known as u64 + 1,
             at,
-            event: Event::NoteAdded {
-                by: "ada".to_owned(),
-                text,
-            },
+            event: Event::NoteAdded { by: "ada".to_owned(), text },
         }
     }
 }
@@ -177,12 +162,7 @@ pub(crate) fn history(journal: &mut DiskJournal, run: RunId) -> Vec<NewEvent> {
 }
 
 pub(crate) fn plain(record: Record) -> NewEvent {
-    NewEvent {
-        run: record.run,
-        seq: record.seq,
-        at: record.at,
-        event: record.event,
-    }
+    NewEvent { run: record.run, seq: record.seq, at: record.at, event: record.event }
 }
 
 /// A stopped clock.

@@ -55,10 +55,7 @@ fn nothing_to_prune_writes_nothing() {
     let disk = Disk::below(root.path(), 0);
     let mut journal = filled(&disk, root.path());
     let calls = disk.calls();
-    assert_eq!(
-        journal.prune(Timestamp::from_micros(0)).unwrap(),
-        Pruned::default()
-    );
+    assert_eq!(journal.prune(Timestamp::from_micros(0)).unwrap(), Pruned::default());
     assert_eq!(disk.calls(), calls);
 }
 
@@ -67,19 +64,12 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, then: AfterFault) ->
     let root = scratch();
     let case = format!("{what:?} at call {place}, then {then:?}");
     let dir = root.path();
-    let disk = Disk::below(
-        root.path(),
-        seed.wrapping_mul(101).wrapping_add(place as u64),
-    );
+    let disk = Disk::below(root.path(), seed.wrapping_mul(101).wrapping_add(place as u64));
     let mut journal = filled(&disk, dir);
     disk.trouble(what, place, true);
     let pruned = journal.prune(Timestamp::from_micros(1));
     disk.heal();
-    assert_eq!(
-        pruned.is_err(),
-        disk.calls().iter().any(|call| call.failed),
-        "{case}"
-    );
+    assert_eq!(pruned.is_err(), disk.calls().iter().any(|call| call.failed), "{case}");
     assert!(
         what != FaultKind::Full || !dir.join("log.pruned").exists(),
         "{case}: a full disk gets its space back"
@@ -92,17 +82,9 @@ fn check_fault_at(seed: u64, what: FaultKind, place: usize, then: AfterFault) ->
     if then != AfterFault::Nothing {
         let stopped =
             then == AfterFault::GoOn && matches!(pruned, Err(JournalError::SyncFailed { .. }));
-        assert_eq!(
-            journal.append(&[event(KEPT, kept + 1)]).is_err(),
-            stopped,
-            "{case}"
-        );
+        assert_eq!(journal.append(&[event(KEPT, kept + 1)]).is_err(), stopped, "{case}");
         kept += u64::from(!stopped);
-        assert_eq!(
-            history(&mut journal, run(KEPT)),
-            events(KEPT, kept),
-            "{case}"
-        );
+        assert_eq!(history(&mut journal, run(KEPT)), events(KEPT, kept), "{case}");
     }
     drop(journal);
     disk.cut_power();
@@ -116,35 +98,19 @@ fn assert_recovers(disk: &Disk, dir: &Path, kept: u64, case: &str) {
     assert_eq!(verify(dir).unwrap().damage, None, "{case}");
     let reader = JournalReader::open(dir).unwrap();
     let found = |number| {
-        reader
-            .records_of(run(number))
-            .map(|record| plain(record.unwrap()))
-            .collect::<Vec<_>>()
+        reader.records_of(run(number)).map(|record| plain(record.unwrap())).collect::<Vec<_>>()
     };
     assert_eq!(found(KEPT), events(KEPT, kept), "{case}");
-    assert!(
-        found(ENDED).is_empty() || found(ENDED) == events(ENDED, EVENTS),
-        "{case}"
-    );
+    assert!(found(ENDED).is_empty() || found(ENDED) == events(ENDED, EVENTS), "{case}");
     let mut journal = open(disk, dir);
-    assert_eq!(
-        holds_secret(disk),
-        !found(ENDED).is_empty(),
-        "{case}: opening removes the old log"
-    );
+    assert_eq!(holds_secret(disk), !found(ENDED).is_empty(), "{case}: opening removes the old log");
     journal.prune(Timestamp::from_micros(1)).unwrap();
     assert!(!holds_secret(disk), "{case}");
-    assert_eq!(
-        history(&mut journal, run(KEPT)),
-        events(KEPT, kept),
-        "{case}"
-    );
+    assert_eq!(history(&mut journal, run(KEPT)), events(KEPT, kept), "{case}");
 }
 
 fn holds_secret(disk: &Disk) -> bool {
-    disk.stable_files()
-        .values()
-        .any(|bytes| bytes.windows(6).any(|window| window == b"secret"))
+    disk.stable_files().values().any(|bytes| bytes.windows(6).any(|window| window == b"secret"))
 }
 
 fn open(disk: &Disk, dir: &Path) -> DiskJournal {
@@ -160,9 +126,7 @@ fn open(disk: &Disk, dir: &Path) -> DiskJournal {
 fn filled(disk: &Disk, dir: &Path) -> DiskJournal {
     let mut journal = open(disk, dir);
     for seq in 1..=EVENTS {
-        journal
-            .append(&[event(KEPT, seq), event(ENDED, seq)])
-            .unwrap();
+        journal.append(&[event(KEPT, seq), event(ENDED, seq)]).unwrap();
     }
     journal
 }
@@ -173,22 +137,9 @@ fn events(number: u8, count: u64) -> Vec<NewEvent> {
 
 fn event(number: u8, seq: u64) -> NewEvent {
     let event = match (number, seq) {
-        (ENDED, EVENTS) => Event::RunFailed {
-            error: "secret".to_owned(),
-        },
-        (ENDED, _) => Event::NoteAdded {
-            by: "ada".to_owned(),
-            text: "secret".to_owned(),
-        },
-        _ => Event::NoteAdded {
-            by: "ada".to_owned(),
-            text: seq.to_string().repeat(300),
-        },
+        (ENDED, EVENTS) => Event::RunFailed { error: "secret".to_owned() },
+        (ENDED, _) => Event::NoteAdded { by: "ada".to_owned(), text: "secret".to_owned() },
+        _ => Event::NoteAdded { by: "ada".to_owned(), text: seq.to_string().repeat(300) },
     };
-    NewEvent {
-        run: run(number),
-        seq,
-        at: Timestamp::from_micros(0),
-        event,
-    }
+    NewEvent { run: run(number), seq, at: Timestamp::from_micros(0), event }
 }

@@ -79,32 +79,17 @@ doing!(Set, "set", Declare);
 doing!(Kick, "kick", Once);
 
 async fn upkeep(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32> {
-    ctx.run(Set("set".to_owned()))
-        .timeout(Duration::from_secs(30))
-        .await?;
-    ctx.run(Kick("first".to_owned()))
-        .timeout(Duration::from_secs(30))
-        .await?;
+    ctx.run(Set("set".to_owned())).timeout(Duration::from_secs(30)).await?;
+    ctx.run(Kick("first".to_owned())).timeout(Duration::from_secs(30)).await?;
     ctx.sleep(Duration::from_secs(3600)).await?;
-    let later = RetryPolicy {
-        initial: Duration::from_mins(20),
-        ..RetryPolicy::default()
-    };
-    ctx.run(Look("flaky".to_owned()))
-        .timeout(Duration::from_secs(30))
-        .retry(later)
-        .await?;
-    ctx.run(Kick("second".to_owned()))
-        .timeout(Duration::from_secs(30))
-        .await
+    let later = RetryPolicy { initial: Duration::from_mins(20), ..RetryPolicy::default() };
+    ctx.run(Look("flaky".to_owned())).timeout(Duration::from_secs(30)).retry(later).await?;
+    ctx.run(Kick("second".to_owned())).timeout(Duration::from_secs(30)).await
 }
 
 pub(crate) fn registry(world: &Arc<FakeWorld>) -> Registry {
     let registry = Registry::new().workflow("upkeep", 1, upkeep);
-    registry
-        .activity::<Look>(world)
-        .activity::<Set>(world)
-        .activity::<Kick>(world)
+    registry.activity::<Look>(world).activity::<Set>(world).activity::<Kick>(world)
 }
 
 pub(crate) fn the_run() -> RunId {
@@ -121,12 +106,7 @@ pub(crate) fn start() -> Request {
         approvals: Vec::new(),
         plan: None,
     };
-    Request {
-        run: the_run(),
-        by: "tester".to_owned(),
-        reason: None,
-        what,
-    }
+    Request { run: the_run(), by: "tester".to_owned(), reason: None, what }
 }
 
 pub(crate) fn history(journal: &mut DiskJournal) -> Vec<Record> {
@@ -148,11 +128,7 @@ pub(crate) struct DurabilityCheck {
 
 impl DurabilityCheck {
     pub(crate) fn new(disk: &Disk, dir: &Path) -> Arc<Self> {
-        Arc::new(Self {
-            disk: disk.clone(),
-            dir: dir.to_owned(),
-            premature: Mutex::default(),
-        })
+        Arc::new(Self { disk: disk.clone(), dir: dir.to_owned(), premature: Mutex::default() })
     }
 
     /// The attempts that began too early.
@@ -167,33 +143,23 @@ impl DurabilityCheck {
             return false;
         };
         let attempt = info.attempt;
-        #[expect(
-            clippy::wildcard_enum_match_arm,
-            reason = "no other event begins an attempt"
-        )]
-        reader
-            .records_of(attempt.run)
-            .map_while(Result::ok)
-            .any(|record| match record.event {
-                Event::ActivityScheduled { command, .. } => {
-                    (command, 1) == (attempt.command, attempt.number)
-                }
-                Event::ActivityStarted {
-                    command,
-                    attempt: number,
-                } => (command, number) == (attempt.command, attempt.number),
-                _ => false,
-            })
+        #[expect(clippy::wildcard_enum_match_arm, reason = "no other event begins an attempt")]
+        reader.records_of(attempt.run).map_while(Result::ok).any(|record| match record.event {
+            Event::ActivityScheduled { command, .. } => {
+                (command, 1) == (attempt.command, attempt.number)
+            }
+            Event::ActivityStarted { command, attempt: number } => {
+                (command, number) == (attempt.command, attempt.number)
+            }
+            _ => false,
+        })
     }
 }
 
 /// Writes the log of a journal into another directory.
 fn restore(files: &BTreeMap<PathBuf, Vec<u8>>, from: &Path, to: &Path) {
     std::fs::create_dir(to.join("log")).unwrap();
-    for (path, bytes) in files
-        .iter()
-        .filter(|(path, _)| path.starts_with(from.join("log")))
-    {
+    for (path, bytes) in files.iter().filter(|(path, _)| path.starts_with(from.join("log"))) {
         std::fs::write(to.join(path.strip_prefix(from).unwrap()), bytes).unwrap();
     }
 }

@@ -71,11 +71,8 @@ impl Harness {
         assert!(self.reported.iter().zip(&found).all(same));
         self.reported.clone_from(&found);
         let hook: Arc<DurabilityCheck> = Arc::clone(&self.durability);
-        let options = WorkerOptions {
-            until: Until::Settled,
-            hook: Some(hook),
-            ..WorkerOptions::default()
-        };
+        let options =
+            WorkerOptions { until: Until::Settled, hook: Some(hook), ..WorkerOptions::default() };
         let worker = Worker::new(
             Box::new(journal),
             registry(&self.world),
@@ -85,9 +82,7 @@ impl Harness {
         let handle = worker.handle();
         let mut updates = worker.handle().watch();
         let report = if found.is_empty() {
-            futures::future::join(handle.send(start()), worker.run())
-                .await
-                .1
+            futures::future::join(handle.send(start()), worker.run()).await.1
         } else {
             worker.run().await
         };
@@ -104,36 +99,15 @@ impl Harness {
     fn assert_done(&mut self, case: &str) -> Vec<Record> {
         let records = history(&mut self.open().unwrap());
         let ended = OpenRun::fold(&records).and_then(|state| state.ended);
-        assert!(
-            matches!(ended, Some(RunEnd::Completed(_))),
-            "{case}: {ended:?}"
-        );
-        assert!(
-            records
-                .iter()
-                .map(|record| record.seq)
-                .eq(1..=records.len() as u64),
-            "{case}"
-        );
+        assert!(matches!(ended, Some(RunEnd::Completed(_))), "{case}: {ended:?}");
+        assert!(records.iter().map(|record| record.seq).eq(1..=records.len() as u64), "{case}");
         let done = self.world.done();
-        for (name, once) in [
-            ("set", false),
-            ("first", true),
-            ("flaky", false),
-            ("second", true),
-        ] {
+        for (name, once) in [("set", false), ("first", true), ("flaky", false), ("second", true)] {
             let times = done.iter().filter(|done| *done == name).count();
-            assert!(
-                times == 1 || (times > 1 && !once),
-                "{case}: {name} was done {times} times"
-            );
+            assert!(times == 1 || (times > 1 && !once), "{case}: {name} was done {times} times");
         }
         assert_eq!(self.durability.premature(), Vec::<String>::new(), "{case}");
-        assert_eq!(
-            verify(&self.root.path().join("journal")).unwrap().damage,
-            None,
-            "{case}"
-        );
+        assert_eq!(verify(&self.root.path().join("journal")).unwrap().damage, None, "{case}");
         records
     }
 }
@@ -213,10 +187,7 @@ fn timers_and_retries_keep_to_a_clock_that_jumps() {
             .start_paused(true)
             .build()
             .unwrap();
-        went_back.fetch_add(
-            usize::from(runtime.block_on(jumps(seed))),
-            Ordering::Relaxed,
-        );
+        went_back.fetch_add(usize::from(runtime.block_on(jumps(seed))), Ordering::Relaxed);
         tried.fetch_add(1, Ordering::Relaxed);
     });
     let tried = tried.into_inner();
@@ -257,17 +228,10 @@ async fn jumps(seed: u64) -> bool {
 fn assert_on_time(records: &[Record]) {
     let mut due: BTreeMap<CommandId, Timestamp> = BTreeMap::new();
     for record in records {
-        #[expect(
-            clippy::wildcard_enum_match_arm,
-            reason = "no other event is about a time"
-        )]
+        #[expect(clippy::wildcard_enum_match_arm, reason = "no other event is about a time")]
         match &record.event {
-            Event::TimerStarted {
-                command, due_at, ..
-            }
-            | Event::ActivityRetryScheduled {
-                command, due_at, ..
-            } => {
+            Event::TimerStarted { command, due_at, .. }
+            | Event::ActivityRetryScheduled { command, due_at, .. } => {
                 due.insert(*command, *due_at);
             }
             Event::TimerFired { command } => {

@@ -26,9 +26,11 @@ async fn two_branches(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 }
 
 fn replayed(workflow: &str, events: &[Value]) -> Step {
-    let registry = Registry::new()
-        .workflow("asks-again", 1, asks_again)
-        .workflow("two-branches", 1, two_branches);
+    let registry = Registry::new().workflow("asks-again", 1, asks_again).workflow(
+        "two-branches",
+        1,
+        two_branches,
+    );
     let read = |event: &Value| serde_json::from_str(&event.to_string()).unwrap();
     let history = (events.iter().map(read)).fold(History::of(workflow), History::then);
     replay(history.0, &registry).unwrap()

@@ -16,10 +16,7 @@ async fn two_words(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
 }
 
 async fn both(ctx: WorkflowContext, (): ()) -> WorkflowResult<Vec<String>> {
-    ctx.all([ctx.run(echo("a")), ctx.run(echo("b"))])
-        .await
-        .into_iter()
-        .collect()
+    ctx.all([ctx.run(echo("a")), ctx.run(echo("b"))]).await.into_iter().collect()
 }
 
 async fn first_of_two(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
@@ -65,11 +62,7 @@ async fn keeps_a_waker(ctx: WorkflowContext, (): ()) -> WorkflowResult<()> {
 }
 
 async fn patched(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    let word = if ctx.patched("new-word") {
-        "new"
-    } else {
-        "old"
-    };
+    let word = if ctx.patched("new-word") { "new" } else { "old" };
     ctx.run(echo(word)).await
 }
 
@@ -93,21 +86,14 @@ fn outcome(history: History) -> String {
         Ok(step) => match step.ended {
             Some(Ok(output)) => format!("completed {output}"),
             Some(Err(error)) => format!("ended: {error}"),
-            None => step
-                .asked
-                .iter()
-                .map(in_short)
-                .collect::<Vec<_>>()
-                .join(", "),
+            None => step.asked.iter().map(in_short).collect::<Vec<_>>().join(", "),
         },
     }
 }
 
 fn in_short(event: &Event) -> String {
     match event {
-        Event::ActivityScheduled {
-            command, summary, ..
-        } => format!("{command} {summary}"),
+        Event::ActivityScheduled { command, summary, .. } => format!("{command} {summary}"),
         Event::GateOpened { command, gate, .. } => format!("{command} gate {gate}"),
         Event::PatchMarked { command, patch } => format!("{command} patch {patch}"),
         Event::CommandCancelled { command, target } => format!("{command} cancel {target}"),
@@ -123,20 +109,13 @@ fn replay_yields_the_next_commands() {
     check(words().asked(0, "one"), "");
     check(words().asked(0, "one").answered(0, "ONE"), "#1 say two");
     check(
-        words()
-            .asked(0, "one")
-            .answered(0, "ONE")
-            .asked(1, "two")
-            .answered(1, "TWO"),
+        words().asked(0, "one").answered(0, "ONE").asked(1, "two").answered(1, "TWO"),
         r#"completed "ONE TWO""#,
     );
     check(History::of("both"), "#0 say a, #1 say b");
     let both = || History::of("both").asked(0, "a").asked(1, "b");
     check(both().answered(1, "B"), "");
-    check(
-        both().answered(1, "B").answered(0, "A"),
-        r#"completed ["A","B"]"#,
-    );
+    check(both().answered(1, "B").answered(0, "A"), r#"completed ["A","B"]"#);
 }
 
 #[test]
@@ -149,10 +128,7 @@ fn race_cancels_the_loser_in_either_order() {
         (r#"completed "first A""#, r#"completed "second B""#)
     );
     let step = replay(started().answered(1, "B").0, &registry()).unwrap();
-    assert_eq!(
-        step.asked.iter().map(in_short).collect::<Vec<_>>(),
-        ["#2 cancel #0"]
-    );
+    assert_eq!(step.asked.iter().map(in_short).collect::<Vec<_>>(), ["#2 cancel #0"]);
 }
 
 #[test]
@@ -171,10 +147,7 @@ fn an_approval_recorded_offline_before_its_gate_is_kept() {
         text: String::new(),
         site: String::new(),
     };
-    let early = History::of("asks-then-gate")
-        .then(approve())
-        .asked(0, "one")
-        .answered(0, "ONE");
+    let early = History::of("asks-then-gate").then(approve()).asked(0, "one").answered(0, "ONE");
     assert_eq!(outcome(early), r#"completed "ann""#);
     // Between a result and its follow-up commands, as an offline approval after a crash would be.
     let between = History::of("asks-then-gate")
@@ -187,49 +160,27 @@ fn an_approval_recorded_offline_before_its_gate_is_kept() {
 
 #[test]
 fn a_cancellation_ends_the_wait_and_lets_the_workflow_clean_up() {
-    let cancel = || Event::CancelRequested {
-        by: "ann".to_owned(),
-        reason: None,
-    };
+    let cancel = || Event::CancelRequested { by: "ann".to_owned(), reason: None };
     let cancelled = || History::of("cleans-up").asked(0, "work").then(cancel());
     assert_eq!(outcome(cancelled()), "#1 say clean");
-    assert_eq!(
-        outcome(cancelled().asked(1, "clean").answered(1, "ok")),
-        "ended: cancelled"
-    );
+    assert_eq!(outcome(cancelled().asked(1, "clean").answered(1, "ok")), "ended: cancelled");
     // It also ends a step that is not recorded yet.
     assert_eq!(
-        outcome(
-            History::of("two-words")
-                .asked(0, "one")
-                .answered(0, "ONE")
-                .then(cancel())
-        ),
+        outcome(History::of("two-words").asked(0, "one").answered(0, "ONE").then(cancel())),
         "ended: cancelled"
     );
 }
 
 #[test]
 fn patch_marker_selects_the_code_path() {
-    assert_eq!(
-        outcome(History::of("patched")),
-        "#0 patch new-word, #1 say new"
-    );
+    assert_eq!(outcome(History::of("patched")), "#0 patch new-word, #1 say new");
     assert_eq!(
         outcome(History::of("patched").asked(0, "old").answered(0, "O")),
         r#"completed "O""#
     );
-    let marked = Event::PatchMarked {
-        command: CommandId(0),
-        patch: "new-word".to_owned(),
-    };
+    let marked = Event::PatchMarked { command: CommandId(0), patch: "new-word".to_owned() };
     assert_eq!(
-        outcome(
-            History::of("patched")
-                .then(marked)
-                .asked(1, "new")
-                .answered(1, "N")
-        ),
+        outcome(History::of("patched").then(marked).asked(1, "new").answered(1, "N")),
         r#"completed "N""#
     );
 }
@@ -248,15 +199,10 @@ fn a_patch_keeps_its_answer_behind_a_step_that_a_cancel_takes_back() {
         ctx.race(ctx.run(echo("one")), watch).await;
         Ok(is_patched)
     }
-    let registry = Registry::new()
-        .workflow("rests", 1, rests)
-        .activity::<Echo>(&Arc::new(()));
+    let registry = Registry::new().workflow("rests", 1, rests).activity::<Echo>(&Arc::new(()));
     let cancelled = || {
         let by = "ana".to_owned();
-        let pause = Event::RunPaused {
-            by: by.clone(),
-            reason: "wait".to_owned(),
-        };
+        let pause = Event::RunPaused { by: by.clone(), reason: "wait".to_owned() };
         let cancel = Event::CancelRequested { by, reason: None };
         History::of("rests").then(pause).then(cancel)
     };
@@ -279,30 +225,15 @@ fn time_and_randomness_are_the_same_on_each_replay() {
     async fn draws(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
         let before = ctx.now();
         ctx.run(echo("one")).await?;
-        Ok(format!(
-            "{before} {} {} {}",
-            ctx.now(),
-            ctx.uuid(),
-            ctx.random()
-        ))
+        Ok(format!("{before} {} {} {}", ctx.now(), ctx.uuid(), ctx.random()))
     }
-    let registry = Registry::new()
-        .workflow("draws", 1, draws)
-        .activity::<Echo>(&Arc::new(()));
+    let registry = Registry::new().workflow("draws", 1, draws).activity::<Echo>(&Arc::new(()));
     let run = || {
-        replay(
-            History::of("draws").asked(0, "one").answered(0, "ONE").0,
-            &registry,
-        )
-        .unwrap()
-        .ended
+        replay(History::of("draws").asked(0, "one").answered(0, "ONE").0, &registry).unwrap().ended
     };
     assert_eq!(run(), run());
     let text = run().unwrap().unwrap().to_string();
-    assert!(
-        text.starts_with("\"1970-01-01T00:00:01.000Z 1970-01-01T00:00:03.000Z "),
-        "{text}"
-    );
+    assert!(text.starts_with("\"1970-01-01T00:00:01.000Z 1970-01-01T00:00:03.000Z "), "{text}");
 }
 
 #[test]

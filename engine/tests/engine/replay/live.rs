@@ -24,9 +24,7 @@ async fn steady_then_by_hash(ctx: WorkflowContext, (): ()) -> WorkflowResult<u32
 #[tokio::test(start_paused = true)]
 async fn a_hash_map_is_caught_on_the_first_run() {
     let harness = WorkerHarness::new(|registry| {
-        registry
-            .workflow("hash", 1, touches_by_hash)
-            .workflow("later", 1, steady_then_by_hash)
+        registry.workflow("hash", 1, touches_by_hash).workflow("later", 1, steady_then_by_hash)
     });
     let run = harness.start("hash").await;
     assert_eq!(harness.touched(), Vec::<String>::new());
@@ -38,23 +36,10 @@ async fn a_hash_map_is_caught_on_the_first_run() {
         "RunStarted\nActivityScheduled #0\nActivityCompleted #0\nRunParked"
     );
     let why = harness.records(run).pop().map(|record| record.event);
-    let Some(Event::RunParked {
-        why: ParkReason::Nondeterminism { message },
-    }) = why
-    else {
+    let Some(Event::RunParked { why: ParkReason::Nondeterminism { message } }) = why else {
         panic!("{why:?}")
     };
-    assert!(
-        message.contains("two replays of the workflow differ after event 3"),
-        "{message}"
-    );
-    assert_eq!(
-        message.matches("tests/engine/replay/live.rs:").count(),
-        2,
-        "{message}"
-    );
-    assert!(
-        message.contains(&format!("`windlass resume {run:#}`")),
-        "{message}"
-    );
+    assert!(message.contains("two replays of the workflow differ after event 3"), "{message}");
+    assert_eq!(message.matches("tests/engine/replay/live.rs:").count(), 2, "{message}");
+    assert!(message.contains(&format!("`windlass resume {run:#}`")), "{message}");
 }

@@ -20,9 +20,7 @@ where
     F: Fn(WorkflowContext, ()) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = WorkflowResult<String>> + Send + 'static,
 {
-    let registry = Registry::new()
-        .workflow("talk", 2, now)
-        .activity::<Echo>(&Arc::new(()));
+    let registry = Registry::new().workflow("talk", 2, now).activity::<Echo>(&Arc::new(()));
     match replay(history.0, &registry) {
         Err(mismatch) => without_lines(&mismatch.message),
         Ok(step) => panic!("it replays, and asks for {:?}", step.asked),
@@ -47,11 +45,8 @@ async fn one_then_two(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
 }
 
 async fn both(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-    let words: WorkflowResult<Vec<String>> = ctx
-        .all([ctx.run(echo("a")), ctx.run(echo("b"))])
-        .await
-        .into_iter()
-        .collect();
+    let words: WorkflowResult<Vec<String>> =
+        ctx.all([ctx.run(echo("a")), ctx.run(echo("b"))]).await.into_iter().collect();
     ctx.run(echo(&words?.concat())).await
 }
 
@@ -105,20 +100,13 @@ fn a_changed_input() {
 
 #[test]
 fn a_command_that_is_missing() {
-    insta::assert_snapshot!(mismatch_text(
-        talk().asked(0, "one").asked(1, "two"),
-        one_then_two
-    ));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").asked(1, "two"), one_then_two));
 }
 
 #[test]
 fn a_command_that_is_missing_at_the_end() {
-    let history = talk()
-        .asked(0, "one")
-        .answered(0, "1")
-        .asked(1, "two")
-        .answered(1, "2")
-        .asked(2, "three");
+    let history =
+        talk().asked(0, "one").answered(0, "1").asked(1, "two").answered(1, "2").asked(2, "three");
     insta::assert_snapshot!(mismatch_text(history, one_then_two));
 }
 
@@ -135,9 +123,7 @@ fn an_extra_command() {
 
 #[test]
 fn an_extra_command_at_the_end() {
-    let done = Event::RunCompleted {
-        output: Json::null(),
-    };
+    let done = Event::RunCompleted { output: Json::null() };
     insta::assert_snapshot!(mismatch_text(
         talk().asked(0, "one").answered(0, "1").then(done),
         one_then_two
@@ -146,13 +132,8 @@ fn an_extra_command_at_the_end() {
 
 #[test]
 fn an_end_that_the_code_does_not_reach() {
-    let done = Event::RunCompleted {
-        output: Json::null(),
-    };
-    insta::assert_snapshot!(mismatch_text(
-        talk().asked(0, "one").then(done),
-        one_then_two
-    ));
+    let done = Event::RunCompleted { output: Json::null() };
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").then(done), one_then_two));
 }
 
 #[test]
@@ -164,16 +145,9 @@ fn a_changed_end() {
     let history = || talk().asked(0, "one").answered(0, "1");
     insta::assert_snapshot!(
         "good_end_is_bad",
-        mismatch_text(
-            history().then(Event::RunCompleted {
-                output: Json::null()
-            }),
-            gives_up
-        )
+        mismatch_text(history().then(Event::RunCompleted { output: Json::null() }), gives_up)
     );
-    let failed = Event::RunFailed {
-        error: "too much".to_owned(),
-    };
+    let failed = Event::RunFailed { error: "too much".to_owned() };
     insta::assert_snapshot!(
         "bad_end_is_good",
         mismatch_text(history().then(failed), async |ctx: WorkflowContext, ()| ctx
@@ -185,27 +159,16 @@ fn a_changed_end() {
 #[test]
 fn an_extra_cancellation() {
     insta::assert_snapshot!(mismatch_text(
-        talk()
-            .asked(0, "a")
-            .asked(1, "b")
-            .answered(1, "B")
-            .asked(2, "B"),
+        talk().asked(0, "a").asked(1, "b").answered(1, "B").asked(2, "B"),
         first_of_two
     ));
 }
 
 #[test]
 fn a_missing_cancellation() {
-    let given_up = Event::CommandCancelled {
-        command: command(2),
-        target: command(0),
-    };
+    let given_up = Event::CommandCancelled { command: command(2), target: command(0) };
     insta::assert_snapshot!(mismatch_text(
-        talk()
-            .asked(0, "a")
-            .asked(1, "b")
-            .answered(1, "B")
-            .then(given_up),
+        talk().asked(0, "a").asked(1, "b").answered(1, "B").then(given_up),
         both
     ));
 }
@@ -213,9 +176,7 @@ fn a_missing_cancellation() {
 #[test]
 fn a_changed_gate() {
     async fn gate(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-        ctx.gate(Gate::new("proceed", "Shall it?"))
-            .await
-            .map(|yes| yes.by)
+        ctx.gate(Gate::new("proceed", "Shall it?")).await.map(|yes| yes.by)
     }
     let gone = Event::GateOpened {
         command: command(0),
@@ -231,20 +192,15 @@ fn a_changed_signal() {
     async fn signal(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
         ctx.signal("window").await
     }
-    let other = Event::SignalAwaited {
-        command: command(0),
-        signal: "plan".to_owned(),
-        site: old_place(),
-    };
+    let other =
+        Event::SignalAwaited { command: command(0), signal: "plan".to_owned(), site: old_place() };
     insta::assert_snapshot!(mismatch_text(talk().then(other), signal));
 }
 
 #[test]
 fn a_changed_timer() {
     async fn sleep(ctx: WorkflowContext, (): ()) -> WorkflowResult<String> {
-        ctx.sleep(Duration::from_secs(60))
-            .await
-            .map(|()| String::new())
+        ctx.sleep(Duration::from_secs(60)).await.map(|()| String::new())
     }
     let due_at = Timestamp::from_micros(121_000_000);
     insta::assert_snapshot!(mismatch_text(
@@ -296,33 +252,22 @@ fn a_change_reverted_elsewhere() {
         .then(held("pool/worker/paused", false))
         .asked(2, "two")
         .answered(2, "2");
-    let back = Event::ChangeGivenBack {
-        command: command(3),
-        key: "pool/infra/paused".to_owned(),
-    };
+    let back = Event::ChangeGivenBack { command: command(3), key: "pool/infra/paused".to_owned() };
     insta::assert_snapshot!(mismatch_text(history.then(back), holds));
 }
 
 #[test]
 fn a_removed_or_renamed_patch() {
-    let marked = |number| Event::PatchMarked {
-        command: command(number),
-        patch: "new-word".to_owned(),
-    };
-    insta::assert_snapshot!(
-        "patch_gone",
-        mismatch_text(talk().then(marked(0)), one_then_two)
-    );
+    let marked =
+        |number| Event::PatchMarked { command: command(number), patch: "new-word".to_owned() };
+    insta::assert_snapshot!("patch_gone", mismatch_text(talk().then(marked(0)), one_then_two));
     insta::assert_snapshot!(
         "patch_renamed",
-        mismatch_text(
-            talk().then(marked(0)).then(marked(1)),
-            async |ctx: WorkflowContext, ()| {
-                ctx.patched("new-word");
-                ctx.patched("newer-word");
-                ctx.run(echo("one")).await
-            }
-        )
+        mismatch_text(talk().then(marked(0)).then(marked(1)), async |ctx: WorkflowContext, ()| {
+            ctx.patched("new-word");
+            ctx.patched("newer-word");
+            ctx.run(echo("one")).await
+        })
     );
 }
 
@@ -333,10 +278,7 @@ fn a_wait_on_a_foreign_future() {
         std::future::pending::<()>().await;
         Ok(String::new())
     }
-    insta::assert_snapshot!(mismatch_text(
-        talk().asked(0, "one").answered(0, "1"),
-        foreign
-    ));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").answered(0, "1"), foreign));
 }
 
 /// Catches: there is no shadow machine.
@@ -351,11 +293,7 @@ fn an_order_that_differs_from_replay_to_replay() {
     }
     let message = mismatch_text(talk(), by_hash);
     // The order of the words varies.
-    let steady = |text: &str| {
-        text.chars()
-            .filter(|c| !c.is_ascii_digit())
-            .collect::<String>()
-    };
+    let steady = |text: &str| text.chars().filter(|c| !c.is_ascii_digit()).collect::<String>();
     insta::assert_snapshot!(steady(&message));
 }
 
@@ -370,8 +308,5 @@ fn an_end_that_differs_from_replay_to_replay() {
             Ok(call.to_string())
         }
     };
-    insta::assert_snapshot!(mismatch_text(
-        talk().asked(0, "one").answered(0, "1"),
-        counts
-    ));
+    insta::assert_snapshot!(mismatch_text(talk().asked(0, "one").answered(0, "1"), counts));
 }

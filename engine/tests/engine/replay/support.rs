@@ -27,9 +27,7 @@ impl Activity for Echo {
 }
 
 pub fn echo(word: &str) -> Echo {
-    Echo {
-        word: word.to_owned(),
-    }
+    Echo { word: word.to_owned() }
 }
 
 /// Builds a history by hand, one event per second.
@@ -54,13 +52,7 @@ impl History {
     pub fn then(mut self, event: Event) -> Self {
         let seq = self.0.len() as u64 + 1;
         let at = Timestamp::from_micros(1_000_000 * i64::try_from(seq).unwrap());
-        self.0.push(Record {
-            global: seq,
-            run: RunId::from_bytes([1; 16]),
-            seq,
-            at,
-            event,
-        });
+        self.0.push(Record { global: seq, run: RunId::from_bytes([1; 16]), seq, at, event });
         self
     }
 
@@ -90,9 +82,7 @@ impl History {
 
 /// Source locations change with every edit, and lack `engine/` outside the workspace.
 pub fn without_lines(message: &str) -> String {
-    let message = message
-        .replace("engine/tests/", "tests/")
-        .replace("tests/engine/", "tests/");
+    let message = message.replace("engine/tests/", "tests/").replace("tests/engine/", "tests/");
     let mut parts = message.split(".rs:");
     let mut out = parts.next().unwrap_or_default().to_owned();
     for part in parts {

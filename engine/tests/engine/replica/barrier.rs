@@ -54,9 +54,8 @@ impl BarrierHarness {
             barrier: Some(watch.barrier(demand)),
             ..WorkerOptions::default()
         };
-        let worker = self
-            .fixture
-            .worker_on(Box::new(self.harness.journal.take().unwrap()), options);
+        let worker =
+            self.fixture.worker_on(Box::new(self.harness.journal.take().unwrap()), options);
         let handle = worker.handle();
         let request = self.fixture.start_request("procedure", 1);
         let working = tokio::spawn(worker.run());
@@ -83,43 +82,30 @@ async fn stuck_replica_blocks_changes_until_it_recovers() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
     barrier_harness
-        .during(
-            BarrierCondition::Holds,
-            true,
-            async |barrier_harness, handle, watch, run| {
-                let mut updates = handle.watch();
-                minutes(30).await;
-                assert!(barrier_harness.fixture.touched().is_empty());
-                let progress = handle.progress().await.unwrap();
-                assert_eq!(
-                    progress.len(),
-                    1,
-                    "the read that came before is done: {progress:?}"
-                );
-                assert!(
-                    progress[0]
-                        .text
-                        .starts_with("waiting for the replica to catch up: it does not answer"),
-                    "{progress:?}"
-                );
-                let output = std::iter::from_fn(|| updates.try_recv().ok())
-                    .any(|update| matches!(update, Update::Progress(_)));
-                assert!(output, "watchers are notified");
-                let note = signed(
-                    run,
-                    Action::Note {
-                        text: "waiting".to_owned(),
-                    },
-                );
-                handle.send(note).await.unwrap().unwrap();
-                barrier_harness.replica.unblock();
-                minutes(5).await;
-                assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
-                let events = barrier_harness.replica.runs()[&run].len();
-                assert!(watch.holds(run, u64::try_from(events).unwrap()));
-                assert_eq!(handle.progress().await.unwrap(), []);
-            },
-        )
+        .during(BarrierCondition::Holds, true, async |barrier_harness, handle, watch, run| {
+            let mut updates = handle.watch();
+            minutes(30).await;
+            assert!(barrier_harness.fixture.touched().is_empty());
+            let progress = handle.progress().await.unwrap();
+            assert_eq!(progress.len(), 1, "the read that came before is done: {progress:?}");
+            assert!(
+                progress[0]
+                    .text
+                    .starts_with("waiting for the replica to catch up: it does not answer"),
+                "{progress:?}"
+            );
+            let output = std::iter::from_fn(|| updates.try_recv().ok())
+                .any(|update| matches!(update, Update::Progress(_)));
+            assert!(output, "watchers are notified");
+            let note = signed(run, Action::Note { text: "waiting".to_owned() });
+            handle.send(note).await.unwrap().unwrap();
+            barrier_harness.replica.unblock();
+            minutes(5).await;
+            assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
+            let events = barrier_harness.replica.runs()[&run].len();
+            assert!(watch.holds(run, u64::try_from(events).unwrap()));
+            assert_eq!(handle.progress().await.unwrap(), []);
+        })
         .await;
 }
 
@@ -137,25 +123,20 @@ async fn a_step_that_waits_for_the_replica_ends_at_a_cancel_and_at_its_latest_st
         barrier_harness.fixture = WorkerHarness::new(|r| r.workflow("procedure", 1, in_a_window));
         barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
         barrier_harness
-            .during(
-                BarrierCondition::Holds,
-                true,
-                async |barrier_harness, handle, _, run| {
-                    minutes(30).await;
-                    assert_eq!(handle.progress().await.unwrap().len(), 1);
-                    let mut updates = handle.watch();
-                    if is_cancelled {
-                        let cancel = signed(run, Action::Cancel);
-                        handle.send(cancel).await.unwrap().unwrap();
-                    }
-                    minutes(if is_cancelled { 1 } else { 32 }).await;
-                    let has_ended = std::iter::from_fn(|| updates.try_recv().ok()).any(
-                        |it| matches!(it, Update::Recorded(record) if record.event.ends_run()),
-                    );
-                    assert!(has_ended, "cancelled: {is_cancelled}");
-                    assert!(barrier_harness.fixture.touched().is_empty());
-                },
-            )
+            .during(BarrierCondition::Holds, true, async |barrier_harness, handle, _, run| {
+                minutes(30).await;
+                assert_eq!(handle.progress().await.unwrap().len(), 1);
+                let mut updates = handle.watch();
+                if is_cancelled {
+                    let cancel = signed(run, Action::Cancel);
+                    handle.send(cancel).await.unwrap().unwrap();
+                }
+                minutes(if is_cancelled { 1 } else { 32 }).await;
+                let has_ended = std::iter::from_fn(|| updates.try_recv().ok())
+                    .any(|it| matches!(it, Update::Recorded(record) if record.event.ends_run()));
+                assert!(has_ended, "cancelled: {is_cancelled}");
+                assert!(barrier_harness.fixture.touched().is_empty());
+            })
             .await;
     }
 }
@@ -166,28 +147,16 @@ async fn pause_holds_during_and_after_a_replica_outage() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
     barrier_harness
-        .during(
-            BarrierCondition::Holds,
-            true,
-            async |barrier_harness, handle, _, run| {
-                minutes(2).await;
-                handle
-                    .send(signed(run, Action::Pause))
-                    .await
-                    .unwrap()
-                    .unwrap();
-                barrier_harness.replica.unblock();
-                minutes(5).await;
-                assert!(barrier_harness.fixture.touched().is_empty());
-                handle
-                    .send(signed(run, Action::Unpause))
-                    .await
-                    .unwrap()
-                    .unwrap();
-                minutes(5).await;
-                assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
-            },
-        )
+        .during(BarrierCondition::Holds, true, async |barrier_harness, handle, _, run| {
+            minutes(2).await;
+            handle.send(signed(run, Action::Pause)).await.unwrap().unwrap();
+            barrier_harness.replica.unblock();
+            minutes(5).await;
+            assert!(barrier_harness.fixture.touched().is_empty());
+            handle.send(signed(run, Action::Unpause)).await.unwrap().unwrap();
+            minutes(5).await;
+            assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
+        })
         .await;
 }
 
@@ -196,16 +165,12 @@ async fn blocked_worker_stops_at_once_and_the_next_checks_the_outcome() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.replica.plan(&[Fault::None, Fault::Hang]);
     let waited = barrier_harness
-        .during(
-            BarrierCondition::Holds,
-            true,
-            async |barrier_harness, handle, _, _| {
-                minutes(3).await;
-                handle.stop();
-                tokio::task::yield_now().await;
-                barrier_harness.fixture.elapsed()
-            },
-        )
+        .during(BarrierCondition::Holds, true, async |barrier_harness, handle, _, _| {
+            minutes(3).await;
+            handle.stop();
+            tokio::task::yield_now().await;
+            barrier_harness.fixture.elapsed()
+        })
         .await;
     assert!(
         barrier_harness.fixture.elapsed() < waited + Duration::from_secs(5),
@@ -213,15 +178,11 @@ async fn blocked_worker_stops_at_once_and_the_next_checks_the_outcome() {
     );
     assert!(barrier_harness.fixture.touched().is_empty());
     barrier_harness
-        .during(
-            BarrierCondition::Holds,
-            false,
-            async |barrier_harness, _, watch, _| {
-                minutes(5).await;
-                assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
-                until_held(&watch, 1).await;
-            },
-        )
+        .during(BarrierCondition::Holds, false, async |barrier_harness, _, watch, _| {
+            minutes(5).await;
+            assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
+            until_held(&watch, 1).await;
+        })
         .await;
 }
 
@@ -231,20 +192,16 @@ async fn formerly_required_replica_is_unmarked_before_any_change() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.replica.plan(&[Fault::Before; 6]);
     barrier_harness
-        .during(
-            BarrierCondition::KnowsItIsNotRequired,
-            true,
-            async |barrier_harness, _, _, _| {
-                tokio::time::sleep(Duration::from_secs(62)).await;
-                assert!(
-                    barrier_harness.fixture.touched().is_empty()
-                        && barrier_harness.replica.required().is_none()
-                );
-                minutes(5).await;
-                assert_eq!(barrier_harness.replica.required(), Some(false));
-                assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
-            },
-        )
+        .during(BarrierCondition::KnowsItIsNotRequired, true, async |barrier_harness, _, _, _| {
+            tokio::time::sleep(Duration::from_secs(62)).await;
+            assert!(
+                barrier_harness.fixture.touched().is_empty()
+                    && barrier_harness.replica.required().is_none()
+            );
+            minutes(5).await;
+            assert_eq!(barrier_harness.replica.required(), Some(false));
+            assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
+        })
         .await;
 }
 
@@ -253,20 +210,14 @@ async fn optional_replica_blocks_nothing() {
     let mut barrier_harness = BarrierHarness::new();
     barrier_harness.harness.open();
     barrier_harness.replica.plan(&[Fault::Hang]);
-    let (_watch, following) = barrier_harness
-        .harness
-        .follow(barrier_harness.replica.clone());
+    let (_watch, following) = barrier_harness.harness.follow(barrier_harness.replica.clone());
     let options = WorkerOptions::default();
-    let worker = barrier_harness.fixture.worker_on(
-        Box::new(barrier_harness.harness.journal.take().unwrap()),
-        options,
-    );
+    let worker = barrier_harness
+        .fixture
+        .worker_on(Box::new(barrier_harness.harness.journal.take().unwrap()), options);
     let handle = worker.handle();
     let request = barrier_harness.fixture.start_request("procedure", 1);
-    futures::future::join(handle.send(request), worker.run())
-        .await
-        .1
-        .unwrap();
+    futures::future::join(handle.send(request), worker.run()).await.1.unwrap();
     assert_eq!(barrier_harness.fixture.touched(), ["kick", "after"]);
     following.abort();
 }

@@ -10,19 +10,8 @@ use crate::support::seeds::seeds;
 const LIMIT: usize = 400;
 
 fn record(new: NewEvent) -> Record {
-    let NewEvent {
-        run,
-        seq,
-        at,
-        event,
-    } = new;
-    Record {
-        global: 0,
-        run,
-        seq,
-        at,
-        event,
-    }
+    let NewEvent { run, seq, at, event } = new;
+    Record { global: 0, run, seq, at, event }
 }
 
 /// An event of the given size, with a newline in its recorded value.
@@ -70,10 +59,7 @@ fn records_round_trip_in_order_within_the_chunk_limit() {
                 .collect();
             let before = chunks.len();
             put(&mut chunks, &records);
-            assert!(
-                chunks.iter().all(|chunk| chunk.text.len() <= LIMIT),
-                "seed {seed}"
-            );
+            assert!(chunks.iter().all(|chunk| chunk.text.len() <= LIMIT), "seed {seed}");
             // If interrupted before the new chunks take effect, only whole events remain.
             let left = events(run(1), &chunks[..before]).unwrap();
             assert!(left.len() >= all.len(), "seed {seed}");
@@ -88,9 +74,8 @@ fn records_round_trip_in_order_within_the_chunk_limit() {
 #[test]
 fn changed_removed_or_moved_chunk_is_reported() {
     let mut chunks = Vec::new();
-    let all: Vec<Record> = std::iter::once(record(event(1, 1)))
-        .chain((2..12).map(|seq| note(seq, 150)))
-        .collect();
+    let all: Vec<Record> =
+        std::iter::once(record(event(1, 1))).chain((2..12).map(|seq| note(seq, 150))).collect();
     put(&mut chunks, &all);
     assert!(chunks.len() > 4);
     let check = |change: &dyn Fn(&mut Vec<Chunk>), expect: u32| {
@@ -115,12 +100,8 @@ fn changed_removed_or_moved_chunk_is_reported() {
 #[test]
 fn an_event_of_a_newer_windlass_is_named() {
     let check = |line: &str, expect: &str| {
-        let chunk = Chunk {
-            run: run(1),
-            number: 1,
-            before: [0; 32],
-            text: line.as_bytes().to_owned(),
-        };
+        let chunk =
+            Chunk { run: run(1), number: 1, before: [0; 32], text: line.as_bytes().to_owned() };
         let error = events(run(1), &[chunk]).unwrap_err().to_string();
         assert_eq!(error, expect);
     };

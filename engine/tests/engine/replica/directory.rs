@@ -49,17 +49,8 @@ impl Disk {
     }
 
     fn file(&self, inner: Box<dyn MediaFile>, path: &Path, synced: u64) -> Box<dyn MediaFile> {
-        self.0
-            .lock()
-            .unwrap()
-            .lengths
-            .entry(path.to_owned())
-            .or_insert(synced);
-        Box::new(DiskFile {
-            inner,
-            path: path.to_owned(),
-            disk: self.clone(),
-        })
+        self.0.lock().unwrap().lengths.entry(path.to_owned()).or_insert(synced);
+        Box::new(DiskFile { inner, path: path.to_owned(), disk: self.clone() })
     }
 }
 
@@ -149,10 +140,8 @@ async fn acknowledged_records_survive_a_power_cut() {
             let held = directory(&harness, &disk).open(false).await.unwrap();
             for (number, last) in seqs.iter().enumerate() {
                 let run = run(u8::try_from(number).unwrap());
-                let claims = (1..=*last)
-                    .take_while(|seq| claimed.holds(run, *seq))
-                    .last()
-                    .unwrap_or(0);
+                let claims =
+                    (1..=*last).take_while(|seq| claimed.holds(run, *seq)).last().unwrap_or(0);
                 let there = held.last_seq(run);
                 assert!(
                     claims <= there && there <= *last,
@@ -174,15 +163,9 @@ async fn replica_is_a_readable_journal_with_metadata() {
     let mut harness = ReplicaHarness::new();
     let disk = Disk::default();
     harness.append(&[event(1, 1), event(2, 1), event(1, 2)]);
-    harness.append(&[NewEvent {
-        event: ended(),
-        ..event(2, 2)
-    }]);
+    harness.append(&[NewEvent { event: ended(), ..event(2, 2) }]);
     let follower = harness
-        .follower(
-            directory(&harness, &disk),
-            &windlass_engine::replica::ReplicaState::default(),
-        )
+        .follower(directory(&harness, &disk), &windlass_engine::replica::ReplicaState::default())
         .required(true);
     let watch = follower.watch();
     let following = tokio::spawn(follower.run());
@@ -190,37 +173,18 @@ async fn replica_is_a_readable_journal_with_metadata() {
     let vouches = || read_directory(&harness.path("share")).unwrap()[0].required;
     until("it vouches", vouches).await;
     let other = directory(&harness, &disk).open(false).await.unwrap_err();
-    assert!(
-        other
-            .to_string()
-            .contains("another windlass is writing to it"),
-        "{other}"
-    );
+    assert!(other.to_string().contains("another windlass is writing to it"), "{other}");
     stop(following).await;
     let copies = read_directory(&harness.path("share")).unwrap();
     assert_eq!(copies, read_directory(&harness.path("share/j1")).unwrap());
-    let [copy] = copies.as_slice() else {
-        panic!("{copies:?}")
-    };
-    assert_eq!(
-        (copy.journal.as_str(), copy.required, copy.open.len()),
-        ("j1", true, 1)
-    );
-    assert_eq!(
-        (copy.open[&run(1)].len(), copy.ended.contains(&run(2))),
-        (2, true)
-    );
-    for (path, mode) in [
-        ("share/j1", 0o700),
-        ("share/j1/mirror.json", 0o600),
-        ("share/j1/log/00000001.seg", 0o600),
-    ] {
+    let [copy] = copies.as_slice() else { panic!("{copies:?}") };
+    assert_eq!((copy.journal.as_str(), copy.required, copy.open.len()), ("j1", true, 1));
+    assert_eq!((copy.open[&run(1)].len(), copy.ended.contains(&run(2))), (2, true));
+    for (path, mode) in
+        [("share/j1", 0o700), ("share/j1/mirror.json", 0o600), ("share/j1/log/00000001.seg", 0o600)]
+    {
         assert_eq!(
-            fs::metadata(harness.path(path))
-                .unwrap()
-                .permissions()
-                .mode()
-                & 0o777,
+            fs::metadata(harness.path(path)).unwrap().permissions().mode() & 0o777,
             mode,
             "{path}"
         );
@@ -250,9 +214,7 @@ async fn guarantee_lasts_from_request_until_reopened_as_optional() {
 }
 
 fn ended() -> windlass_engine::Event {
-    windlass_engine::Event::RunCompleted {
-        output: windlass_engine::Json::null(),
-    }
+    windlass_engine::Event::RunCompleted { output: windlass_engine::Json::null() }
 }
 
 #[tokio::test(start_paused = true)]
@@ -290,22 +252,14 @@ async fn missing_directory_is_not_created() {
         .open(false)
         .await
         .unwrap_err();
-    assert_eq!(
-        error,
-        ReplicaError::Trouble("there is no such directory".to_owned())
-    );
+    assert_eq!(error, ReplicaError::Trouble("there is no such directory".to_owned()));
     assert!(!harness.path("mnt").exists());
 }
 
 fn copy(journal: &str, events: &[NewEvent]) -> ReplicaCopy {
     let mut harness = ReplicaHarness::new();
     harness.append(events);
-    ReplicaCopy::of(
-        journal.to_owned(),
-        true,
-        harness.records().into_iter().map(Ok),
-    )
-    .unwrap()
+    ReplicaCopy::of(journal.to_owned(), true, harness.records().into_iter().map(Ok)).unwrap()
 }
 
 /// Catches: the longest history wins regardless of its content.
@@ -317,10 +271,7 @@ async fn adoption_picks_the_latest_history_among_replicas() {
         by: "bo".to_owned(),
         reason: None,
     };
-    let adopted = |number, seq| NewEvent {
-        event: adopted.clone(),
-        ..event(number, seq)
-    };
+    let adopted = |number, seq| NewEvent { event: adopted.clone(), ..event(number, seq) };
     let first = copy(
         "j1",
         &[
@@ -351,31 +302,16 @@ async fn adoption_picks_the_latest_history_among_replicas() {
             .into_iter()
             .map(|run| (run.run, run.journal, run.records.len()))
             .collect();
-        assert_eq!(
-            found,
-            [(run(1), "j2".to_owned(), 3), (run(2), "j2".to_owned(), 2)]
-        );
+        assert_eq!(found, [(run(1), "j2".to_owned(), 3), (run(2), "j2".to_owned(), 2)]);
     }
     let parted = copy(
         "j3",
-        &[
-            event(1, 1),
-            NewEvent {
-                at: windlass_engine::Timestamp::from_micros(7),
-                ..event(1, 2)
-            },
-        ],
+        &[event(1, 1), NewEvent { at: windlass_engine::Timestamp::from_micros(7), ..event(1, 2) }],
     );
     let error = adoptable(&[first, parted]).unwrap_err();
-    assert!(
-        error.to_string().contains("continued separately"),
-        "{error}"
-    );
+    assert!(error.to_string().contains("continued separately"), "{error}");
 }
 
 fn ended_at(number: u8, seq: u64) -> NewEvent {
-    NewEvent {
-        event: ended(),
-        ..event(number, seq)
-    }
+    NewEvent { event: ended(), ..event(number, seq) }
 }

@@ -86,11 +86,8 @@ async fn storm(seed: u64) {
         for (run, records) in &there {
             assert!(ours[run].starts_with(records), "seed {seed}: run {run}");
         }
-        let claimed = |run| {
-            (1..=seqs.iter().sum())
-                .take_while(|seq| standing.holds(run, *seq))
-                .count()
-        };
+        let claimed =
+            |run| (1..=seqs.iter().sum()).take_while(|seq| standing.holds(run, *seq)).count();
         for run in ours.keys() {
             let have = there.get(run).map_or(0, Vec::len);
             assert!(
@@ -113,10 +110,7 @@ async fn diverged_replica_is_refused_and_left_unchanged() {
     let mut harness = ReplicaHarness::new();
     harness.append(&[event(1, 1), event(1, 2)]);
     let mut other = harness.records();
-    other[1].event = Event::RunPaused {
-        by: "bo".to_owned(),
-        reason: "elsewhere".to_owned(),
-    };
+    other[1].event = Event::RunPaused { by: "bo".to_owned(), reason: "elsewhere".to_owned() };
     let replica = MemoryReplica::default().holding(&other);
     let (watch, following) = harness.follow(replica.clone());
     ends(following).await;
@@ -202,10 +196,7 @@ async fn full_replica_is_retried_with_backoff() {
     let state = watch.state();
     let calls = replica.calls();
     assert_eq!(state.since, Some(started));
-    assert!(
-        state.error.is_some() && (10..=20).contains(&calls),
-        "{calls} calls, {state:?}"
-    );
+    assert!(state.error.is_some() && (10..=20).contains(&calls), "{calls} calls, {state:?}");
     until_held(&watch, 1).await;
     assert_eq!((watch.state().since, watch.state().error), (None, None));
 }
@@ -221,37 +212,19 @@ async fn until_attached(watch: &windlass_engine::replica::ReplicaWatch) {
 async fn cluster_replica_gets_its_own_and_unbound_runs() {
     let mut harness = ReplicaHarness::new();
     let replica = MemoryReplica::default();
-    let unbound = NewEvent {
-        event: unbound(),
-        ..event(3, 1)
-    };
-    harness.append(&[
-        event(1, 1),
-        event(2, 1),
-        unbound,
-        event(1, 2),
-        event(2, 2),
-        event(2, 3),
-    ]);
+    let unbound = NewEvent { event: unbound(), ..event(3, 1) };
+    harness.append(&[event(1, 1), event(2, 1), unbound, event(1, 2), event(2, 2), event(2, 3)]);
     let tail = harness.journal().tail();
     let clock = harness.clock.clone();
     let ours = Selection::OfCluster("cluster-1".to_owned());
-    let follower = Follower::new(
-        tail,
-        Box::new(replica.clone()),
-        ours,
-        &ReplicaState::default(),
-        clock,
-    )
-    .required(true);
+    let follower =
+        Follower::new(tail, Box::new(replica.clone()), ours, &ReplicaState::default(), clock)
+            .required(true);
     let watch = follower.watch();
     let _following = tokio::spawn(follower.run());
     until_held(&watch, 6).await;
-    let lengths: Vec<(_, usize)> = replica
-        .runs()
-        .into_iter()
-        .map(|(run, records)| (run, records.len()))
-        .collect();
+    let lengths: Vec<(_, usize)> =
+        replica.runs().into_iter().map(|(run, records)| (run, records.len())).collect();
     assert_eq!(lengths, [(run(1), 2), (run(3), 1)]);
     until("it vouches", || replica.required() == Some(true)).await;
 }
@@ -271,10 +244,7 @@ async fn a_follower_sleeps_through_the_records_of_other_clusters() {
     );
     let watch = follower.watch();
     let following = tokio::spawn(follower.sleeping_through_others().run());
-    let unbound = NewEvent {
-        event: unbound(),
-        ..event(3, 1)
-    };
+    let unbound = NewEvent { event: unbound(), ..event(3, 1) };
     // On a paused clock, a sleep ends when all other tasks are idle.
     let settle = || tokio::time::sleep(std::time::Duration::from_secs(1));
     let mut foreign = (2..).map(|seq| event(2, seq));
@@ -304,10 +274,9 @@ async fn a_follower_sleeps_through_the_records_of_other_clusters() {
 async fn a_workflow_that_is_left_out_stays_only_where_it_is_already() {
     let mut harness = ReplicaHarness::new();
     let replica = MemoryReplica::default();
-    for (events, left_out, held_to) in [
-        (vec![event(1, 1)], "another", 1),
-        (vec![event(1, 2), event(2, 1), event(2, 2)], "w", 4),
-    ] {
+    for (events, left_out, held_to) in
+        [(vec![event(1, 1)], "another", 1), (vec![event(1, 2), event(2, 1), event(2, 2)], "w", 4)]
+    {
         harness.append(&events);
         let follower = Follower::new(
             harness.journal().tail(),
@@ -328,21 +297,9 @@ async fn a_workflow_that_is_left_out_stays_only_where_it_is_already() {
 
 fn unbound() -> Event {
     match event(3, 1).event {
-        Event::RunStarted {
-            workflow,
-            revision,
-            build,
-            input,
-            by,
-            ..
-        } => Event::RunStarted {
-            workflow,
-            revision,
-            build,
-            input,
-            cluster: None,
-            by,
-        },
+        Event::RunStarted { workflow, revision, build, input, by, .. } => {
+            Event::RunStarted { workflow, revision, build, input, cluster: None, by }
+        }
         other => panic!("{other:?}"),
     }
 }
@@ -359,10 +316,7 @@ async fn replica_gives_its_guarantee_only_once_caught_up() {
         |harness: &mut ReplicaHarness| harness.follower(replica.clone(), &ReplicaState::default());
     let following = tokio::spawn(follower(&mut harness).required(true).run());
     until("it is asked to take them", || replica.calls() == 2).await;
-    assert_eq!(
-        (replica.records().len(), replica.required()),
-        (0, Some(false))
-    );
+    assert_eq!((replica.records().len(), replica.required()), (0, Some(false)));
     replica.unblock();
     until("it vouches", || replica.required() == Some(true)).await;
     assert_eq!(replica.records().len(), 2);
@@ -372,11 +326,7 @@ async fn replica_gives_its_guarantee_only_once_caught_up() {
     replica.plan(&[Fault::None, Fault::Hang]);
     let following = tokio::spawn(follower(&mut harness).required(true).run());
     until("it is asked to take more", || replica.calls() == 4).await;
-    assert_eq!(
-        replica.required(),
-        Some(true),
-        "it was required all the time"
-    );
+    assert_eq!(replica.required(), Some(true), "it was required all the time");
     following.abort();
     harness.open();
     let _following = tokio::spawn(follower(&mut harness).run());
@@ -385,9 +335,7 @@ async fn replica_gives_its_guarantee_only_once_caught_up() {
 
 fn ended(number: u8, seq: u64) -> NewEvent {
     NewEvent {
-        event: Event::RunCompleted {
-            output: windlass_engine::Json::null(),
-        },
+        event: Event::RunCompleted { output: windlass_engine::Json::null() },
         ..event(number, seq)
     }
 }
@@ -398,33 +346,18 @@ fn ended(number: u8, seq: u64) -> NewEvent {
 async fn size_limited_replica_drops_ended_runs_permanently() {
     let mut harness = ReplicaHarness::new();
     let replica = MemoryReplica::default().releasing_ended(&[]);
-    harness.append(&[
-        event(1, 1),
-        event(2, 1),
-        ended(1, 2),
-        event(3, 1),
-        ended(3, 2),
-    ]);
+    harness.append(&[event(1, 1), event(2, 1), ended(1, 2), event(3, 1), ended(3, 2)]);
     for _ in 0..2 {
         let tail = harness.journal().tail();
         let clock = harness.clock.clone();
         let ours = Selection::OfCluster("cluster-1".to_owned());
-        let follower = Follower::new(
-            tail,
-            Box::new(replica.clone()),
-            ours,
-            &ReplicaState::default(),
-            clock,
-        );
+        let follower =
+            Follower::new(tail, Box::new(replica.clone()), ours, &ReplicaState::default(), clock);
         let watch = follower.watch();
         let following = tokio::spawn(follower.run());
         until_held(&watch, 5).await;
         assert_eq!((replica.gone(), replica.records().len()), (vec![run(1)], 0));
-        assert_eq!(
-            watch.state().runs,
-            1,
-            "a mirror that knows of an ended run is not empty"
-        );
+        assert_eq!(watch.state().runs, 1, "a mirror that knows of an ended run is not empty");
         following.abort();
         harness.open();
     }
@@ -440,10 +373,7 @@ async fn replica_with_a_run_end_unknown_to_the_journal_is_refused() {
     let (watch, following) = harness.follow(replica.clone());
     ends(following).await;
     let error = watch.state().error.unwrap();
-    assert!(
-        error.contains(" has ended there, but is still open in this journal"),
-        "{error}"
-    );
+    assert!(error.contains(" has ended there, but is still open in this journal"), "{error}");
     assert_eq!(
         replica.gone(),
         [run(1)],

@@ -66,14 +66,7 @@ impl MemoryReplica {
     }
 
     pub(crate) fn gone(&self) -> Vec<RunId> {
-        self.0
-            .gone
-            .lock()
-            .unwrap()
-            .iter()
-            .flatten()
-            .copied()
-            .collect()
+        self.0.gone.lock().unwrap().iter().flatten().copied().collect()
     }
 
     pub(crate) fn holding(self, records: &[Record]) -> Self {
@@ -100,13 +93,7 @@ impl MemoryReplica {
 
     async fn fault(&self) -> Fault {
         *self.0.calls.lock().unwrap() += 1;
-        let fault = self
-            .0
-            .faults
-            .lock()
-            .unwrap()
-            .pop_front()
-            .unwrap_or(Fault::None);
+        let fault = self.0.faults.lock().unwrap().pop_front().unwrap_or(Fault::None);
         if fault == Fault::Hang {
             self.0.go.notified().await;
         }
@@ -147,11 +134,7 @@ impl ReplicaTarget for MemoryReplica {
                 return Ok(BTreeSet::new());
             };
             gone.extend(&ended);
-            self.0
-                .records
-                .lock()
-                .unwrap()
-                .retain(|record| !ended.contains(&record.run));
+            self.0.records.lock().unwrap().retain(|record| !ended.contains(&record.run));
             Ok(ended)
         }
         .boxed()
@@ -173,11 +156,7 @@ impl ReplicaTarget for MemoryReplica {
                 Fault::Half => records.len() / 2,
                 Fault::None | Fault::After | Fault::Hang => records.len(),
             };
-            self.0
-                .records
-                .lock()
-                .unwrap()
-                .extend_from_slice(&records[..count]);
+            self.0.records.lock().unwrap().extend_from_slice(&records[..count]);
             match fault {
                 Fault::None | Fault::Hang => Ok(()),
                 Fault::Before | Fault::After | Fault::Half => {
@@ -195,10 +174,7 @@ pub(crate) fn by_run(records: &[Record]) -> BTreeMap<RunId, Vec<Record>> {
         let run = runs.entry(record.run).or_default();
         assert_eq!(record.seq, run.len() as u64 + 1, "run {}", record.run);
         // Global numbers are local to each journal.
-        run.push(Record {
-            global: 0,
-            ..record.clone()
-        });
+        run.push(Record { global: 0, ..record.clone() });
     }
     runs
 }
@@ -213,14 +189,9 @@ pub(crate) struct ReplicaHarness {
 impl ReplicaHarness {
     pub(crate) fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(
-            1_800_000_000_000_000,
-        )));
-        let mut harness = Self {
-            dir,
-            clock,
-            journal: None,
-        };
+        let clock: Arc<dyn Clock> =
+            Arc::new(TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000)));
+        let mut harness = Self { dir, clock, journal: None };
         harness.open();
         harness
     }
@@ -258,13 +229,7 @@ impl ReplicaHarness {
         known: &ReplicaState,
     ) -> Follower {
         let tail = self.journal().tail();
-        Follower::new(
-            tail,
-            Box::new(target),
-            Selection::All,
-            known,
-            self.clock.clone(),
-        )
+        Follower::new(tail, Box::new(target), Selection::All, known, self.clock.clone())
     }
 
     /// Spawns a follower.
@@ -278,10 +243,7 @@ impl ReplicaHarness {
 }
 
 pub(crate) fn open(dir: &Path, clock: &Arc<dyn Clock>) -> DiskJournal {
-    let options = JournalOptions {
-        segment_bytes: 2_000,
-        ..JournalOptions::default()
-    };
+    let options = JournalOptions { segment_bytes: 2_000, ..JournalOptions::default() };
     DiskJournal::open(dir, clock, options).unwrap()
 }
 
@@ -331,16 +293,10 @@ pub(crate) async fn until_held(watch: &ReplicaWatch, global: u64) {
     let mut watch = watch.clone();
     let waited = tokio::time::timeout(Duration::from_secs(3600), async {
         while watch.state().held_to < global {
-            assert!(
-                watch.changed().await,
-                "the follower has ended: {:?}",
-                watch.state()
-            );
+            assert!(watch.changed().await, "the follower has ended: {:?}", watch.state());
         }
     });
-    waited
-        .await
-        .unwrap_or_else(|_| panic!("{:?}", watch.state()));
+    waited.await.unwrap_or_else(|_| panic!("{:?}", watch.state()));
 }
 
 /// Waits until a condition holds.

@@ -13,10 +13,7 @@ pub struct Counting(Arc<Counts>);
 impl Counting {
     /// Writes and syncs of files so far.
     pub fn so_far(&self) -> (u64, u64) {
-        (
-            self.0.writes.load(Ordering::Relaxed),
-            self.0.syncs.load(Ordering::Relaxed),
-        )
+        (self.0.writes.load(Ordering::Relaxed), self.0.syncs.load(Ordering::Relaxed))
     }
 }
 
@@ -34,17 +31,11 @@ impl Media for Counting {
     }
 
     fn create(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(CountingFile(
-            FileSystem.create(path)?,
-            self.0.clone(),
-        )))
+        Ok(Box::new(CountingFile(FileSystem.create(path)?, self.0.clone())))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn MediaFile>> {
-        Ok(Box::new(CountingFile(
-            FileSystem.open(path)?,
-            self.0.clone(),
-        )))
+        Ok(Box::new(CountingFile(FileSystem.open(path)?, self.0.clone())))
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {

@@ -78,10 +78,7 @@ pub struct Touch {
 }
 
 pub fn touch(name: &str) -> Touch {
-    Touch {
-        name: name.to_owned(),
-        mode: Mode::Plain,
-    }
+    Touch { name: name.to_owned(), mode: Mode::Plain }
 }
 
 /// One type for each class, because the class belongs to the type.
@@ -189,12 +186,7 @@ impl Activity for Wait {
 
 /// A request with an author and a reason.
 pub fn signed(run: RunId, what: Action) -> Request {
-    Request {
-        run,
-        by: "tester".to_owned(),
-        reason: Some("because".to_owned()),
-        what,
-    }
+    Request { run, by: "tester".to_owned(), reason: Some("because".to_owned()), what }
 }
 
 pub struct WorkerHarness {
@@ -216,14 +208,7 @@ impl WorkerHarness {
             .activity::<Wait>(&world);
         let started = Timestamp::from_micros(1_800_000_000_000_000);
         let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(started));
-        Self {
-            journal: MemoryJournal::new(),
-            world,
-            clock,
-            started,
-            registry,
-            crash_at: None,
-        }
+        Self { journal: MemoryJournal::new(), world, clock, started, registry, crash_at: None }
     }
 
     /// The same journal and world under a build in which one workflow is another function.
@@ -256,20 +241,12 @@ impl WorkerHarness {
     }
 
     fn worker(&self, until: Until) -> Worker {
-        let options = WorkerOptions {
-            until,
-            ..WorkerOptions::default()
-        };
+        let options = WorkerOptions { until, ..WorkerOptions::default() };
         let journal = self.journal.reopen();
         if let Some(append) = self.crash_at {
             journal.fail_after(append - 1);
         }
-        Worker::new(
-            Box::new(journal),
-            self.registry.clone(),
-            self.clock.clone(),
-            options,
-        )
+        Worker::new(Box::new(journal), self.registry.clone(), self.clock.clone(), options)
     }
 
     /// A worker with another journal and options.
@@ -298,10 +275,8 @@ impl WorkerHarness {
     /// Starts a run and drives it until it ends, parks, or waits for a person. A crash of the
     /// journal ends it too.
     pub async fn start(&self, workflow: &str) -> RunId {
-        let request = self.start_request(
-            workflow,
-            u8::try_from(self.journal.appends() % 200).unwrap(),
-        );
+        let request =
+            self.start_request(workflow, u8::try_from(self.journal.appends() % 200).unwrap());
         let run = request.run;
         let worker = self.worker(Until::Settled);
         let handle = worker.handle();
@@ -342,10 +317,7 @@ impl WorkerHarness {
             tokio::time::sleep(Duration::from_secs(1)).await;
             handle.stop();
         };
-        futures::future::join(stopped, worker.run())
-            .await
-            .1
-            .unwrap();
+        futures::future::join(stopped, worker.run()).await.1.unwrap();
         run
     }
 
@@ -374,12 +346,7 @@ impl WorkerHarness {
     }
 
     pub fn try_send(&self, run: RunId, what: Action) -> Result<(), Refusal> {
-        self.record(&Request {
-            run,
-            by: "tester".to_owned(),
-            reason: None,
-            what,
-        })
+        self.record(&Request { run, by: "tester".to_owned(), reason: None, what })
     }
 
     /// Overrides something in a run that no worker drives.
@@ -388,13 +355,8 @@ impl WorkerHarness {
     }
 
     fn record(&self, request: &Request) -> Result<(), Refusal> {
-        record_offline_with(
-            &mut self.journal.reopen(),
-            &self.registry,
-            request,
-            self.clock.now(),
-        )
-        .unwrap()
+        record_offline_with(&mut self.journal.reopen(), &self.registry, request, self.clock.now())
+            .unwrap()
     }
 
     /// Starts a run and keeps its worker alive during the callback.
@@ -420,21 +382,13 @@ impl WorkerHarness {
 
     /// Resumes with a worker that fails at the given append, from 1; `false` if it finished first.
     pub async fn resume_and_crash(&self, append: u64) -> bool {
-        let options = WorkerOptions {
-            until: Until::Settled,
-            ..WorkerOptions::default()
-        };
+        let options = WorkerOptions { until: Until::Settled, ..WorkerOptions::default() };
         let journal = self.journal.reopen();
         journal.fail_after(append - 1);
-        Worker::new(
-            Box::new(journal),
-            self.registry.clone(),
-            self.clock.clone(),
-            options,
-        )
-        .run()
-        .await
-        .is_err()
+        Worker::new(Box::new(journal), self.registry.clone(), self.clock.clone(), options)
+            .run()
+            .await
+            .is_err()
     }
 
     pub fn registry(&self) -> &Registry {
@@ -471,34 +425,19 @@ impl WorkerHarness {
             return "unknown".to_owned();
         };
         if let Some(pause) = &state.paused {
-            let parked = if state.parked.is_some() {
-                ", and parked"
-            } else {
-                ""
-            };
+            let parked = if state.parked.is_some() { ", and parked" } else { "" };
             return format!("paused by {}: {}{parked}", pause.by, pause.reason);
         }
         match (&state.ended, &state.parked) {
             (Some(RunEnd::Completed(output)), _) => format!("completed {output}"),
             (Some(RunEnd::Failed(error)), _) => format!("failed: {error}"),
             (Some(RunEnd::Cancelled(error)), _) => format!("cancelled: {error}"),
-            (
-                None,
-                Some(ParkReason::RetriesExhausted {
-                    summary,
-                    attempts,
-                    error,
-                    ..
-                }),
-            ) => {
+            (None, Some(ParkReason::RetriesExhausted { summary, attempts, error, .. })) => {
                 format!("parked: {summary}: {error} ({attempts} attempts)")
             }
-            (
-                None,
-                Some(ParkReason::InDoubt {
-                    summary, evidence, ..
-                }),
-            ) => format!("parked: {summary}: in doubt: {evidence}"),
+            (None, Some(ParkReason::InDoubt { summary, evidence, .. })) => {
+                format!("parked: {summary}: in doubt: {evidence}")
+            }
             (
                 None,
                 Some(ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message }),
@@ -513,11 +452,7 @@ impl WorkerHarness {
     }
 
     pub fn held(&self, run: RunId) -> Vec<String> {
-        OpenRun::fold(&self.records(run))
-            .unwrap()
-            .held
-            .into_keys()
-            .collect()
+        OpenRun::fold(&self.records(run)).unwrap().held.into_keys().collect()
     }
 
     pub fn touched(&self) -> Vec<String> {

@@ -9,10 +9,9 @@
 use std::ops::Range;
 
 fn setting(name: &str) -> Option<u64> {
-    std::env::var(name).ok().map(|text| {
-        text.parse()
-            .unwrap_or_else(|_| panic!("{name} is a number, not {text:?}"))
-    })
+    std::env::var(name)
+        .ok()
+        .map(|text| text.parse().unwrap_or_else(|_| panic!("{name} is a number, not {text:?}")))
 }
 
 /// Seeds for a test with `cases` cases by default. `WINDLASS_SOAK=N` multiplies the count,

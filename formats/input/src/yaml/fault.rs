@@ -44,10 +44,7 @@ impl Limit {
                 not_yaml()
             }
             Error::MultipleDocuments { .. } => InputError::second_document(),
-            Error::Budget {
-                breach: BudgetBreach::Depth { .. },
-                ..
-            } => InputError::too_deep(),
+            Error::Budget { breach: BudgetBreach::Depth { .. }, .. } => InputError::too_deep(),
             Error::Budget { .. } if self.origin == Origin::Generated => InputError::new(
                 format!("{} can't have anchors or aliases", self.name),
                 "write the value out",
@@ -121,15 +118,11 @@ fn syntax_fault(kind: &ErrorKind, text: &str, number: u64) -> InputError {
         ErrorKind::UnclosedFlowCollection { .. }
         | ErrorKind::MismatchedFlowCollectionEnd { .. }
         | ErrorKind::UnexpectedEofFlowSequence
-        | ErrorKind::UnexpectedEofFlowMapping => InputError::new(
-            "a bracket is not closed",
-            "close it, or put the value in quotes",
-        ),
+        | ErrorKind::UnexpectedEofFlowMapping => {
+            InputError::new("a bracket is not closed", "close it, or put the value in quotes")
+        }
         ErrorKind::UnknownQuotedScalarEscape | ErrorKind::InvalidQuotedScalarHexEscape => {
-            InputError::new(
-                "a backslash in double quotes starts an escape",
-                "use single quotes",
-            )
+            InputError::new("a backslash in double quotes starts an escape", "use single quotes")
         }
         _ => not_yaml(),
     };
@@ -145,12 +138,12 @@ fn data_fault(error: &Error, place: &YamlPlace<'_>, may_quote: bool) -> InputErr
         _ => must("has a value of the wrong kind", advice),
     };
     match error {
-        Error::SerdeUnknownField {
-            field, expected, ..
-        } if may_quote => InputError::unknown_field(field, expected),
-        Error::SerdeUnknownVariant {
-            variant, expected, ..
-        } if may_quote => InputError::unknown_value(variant, expected),
+        Error::SerdeUnknownField { field, expected, .. } if may_quote => {
+            InputError::unknown_field(field, expected)
+        }
+        Error::SerdeUnknownVariant { variant, expected, .. } if may_quote => {
+            InputError::unknown_value(variant, expected)
+        }
         Error::SerdeMissingField { field, .. } => InputError::missing(field),
         Error::DuplicateMappingKey { .. } => InputError::twice(&field),
         Error::NullIntoString { .. } => must("is empty", "fill it in, or remove the line"),
@@ -159,10 +152,9 @@ fn data_fault(error: &Error, place: &YamlPlace<'_>, may_quote: bool) -> InputErr
         Error::InvalidScalar { .. } => wrong("write a whole number that makes sense there"),
         Error::Unexpected { expected, .. } => match *expected {
             "sequence start" => must("must be a list", "begin each entry with a dash"),
-            "mapping start" => must(
-                "must have fields of its own",
-                "write them as in `name: value`",
-            ),
+            "mapping start" => {
+                must("must have fields of its own", "write them as in `name: value`")
+            }
             "string scalar" => must("must be one text", "write it without brackets"),
             _ => wrong(SEE_DOCS),
         },
@@ -192,14 +184,8 @@ impl<'a> YamlPlace<'a> {
         let index = |number: u64| usize::try_from(number.saturating_sub(1)).unwrap_or(0);
         let number = at.map_or(1, |at| at.line()).max(1);
         let line = text.lines().nth(index(number)).unwrap_or_default();
-        let letter = line
-            .char_indices()
-            .nth(at.map_or(0, |at| index(at.column())));
-        Self {
-            number,
-            line,
-            offset: letter.map_or(line.len(), |(offset, _)| offset),
-        }
+        let letter = line.char_indices().nth(at.map_or(0, |at| index(at.column())));
+        Self { number, line, offset: letter.map_or(line.len(), |(offset, _)| offset) }
     }
 
     /// The key in backquotes, or a generic term. A key after the place may be a misplaced secret.

@@ -101,9 +101,7 @@ pub(super) async fn send_to_lasting(
         if let Some(open) = &cluster.run
             && let Some(FileCalendar { calendar, .. }) = stated_for(stated, &cluster)
             && (open.run == run || context.runner.has_changed_cluster(open.run)?)
-            && context
-                .runner
-                .takes_file_calendar(&cluster, calendar.as_ref())?
+            && context.runner.takes_file_calendar(&cluster, calendar.as_ref())?
         {
             lasting.push(cluster);
         }

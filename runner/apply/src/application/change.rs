@@ -53,11 +53,8 @@ impl FileChange {
         let run = open.state.clone();
         let is_under_way =
             RunKind::of(&run) != RunKind::Fleet && context.runner.has_changed_cluster(run.run)?;
-        let clusters = if run.cancelling {
-            Vec::new()
-        } else {
-            context.runner.calendars(run.run)?
-        };
+        let clusters =
+            if run.cancelling { Vec::new() } else { context.runner.calendars(run.run)? };
         let wanted = calendars::wanted(&stated, &clusters)?;
         let now = context.runner.clock_of_run(&run).now();
         let gains_time = |one: &ClusterCalendar| {
@@ -67,20 +64,12 @@ impl FileChange {
         // A new plan approves more time for all clusters at once, where a new run is possible.
         let is_kept = !clusters.is_empty()
             && other_lines(&open.file.lines) == other_lines(&file.applied.lines)
-            && clusters
-                .iter()
-                .all(|one| stated_for(&stated, one).is_some())
+            && clusters.iter().all(|one| stated_for(&stated, one).is_some())
             && (is_under_way || !clusters.iter().any(gains_time));
         let lifted = lifted(&clusters, &wanted);
-        let mut covered = vec![
-            json!(run.run),
-            json!(file.applied),
-            json!(objections.pauses),
-        ];
+        let mut covered = vec![json!(run.run), json!(file.applied), json!(objections.pauses)];
         covered.extend(lifted.iter().map(|blackout| json!(blackout)));
-        let widened = clusters
-            .iter()
-            .filter(|one| one.has_new_windows() && gains_time(one));
+        let widened = clusters.iter().filter(|one| one.has_new_windows() && gains_time(one));
         let widened: BTreeSet<String> = widened.map(|one| one.name.clone()).collect();
         covered.extend(widened.iter().map(|cluster| json!({"widened": cluster})));
         Ok(Self {
@@ -120,20 +109,13 @@ impl FileChange {
         drive: impl AsyncFnOnce(Session) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let reason = reason.or(self.reason.as_deref());
-        let author = ChangeAuthor {
-            by,
-            reason,
-            is_operator: false,
-        };
+        let author = ChangeAuthor { by, reason, is_operator: false };
         let Some(wanted) = self.new_calendars.clone() else {
             return self.replace(context, author, drive).await;
         };
         calendars::send(context, self.run.run, wanted, author).await?;
         // Last, so that the next apply repeats a change that has failed.
-        context
-            .runner
-            .record_file(self.run.run, &self.file, by)
-            .await
+        context.runner.record_file(self.run.run, &self.file, by).await
     }
 
     /// Ends the run, so that the file can be applied again. What has changed a cluster goes on,
@@ -179,14 +161,9 @@ async fn await_end(
     drive: impl AsyncFnOnce(Session) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     if context.runner.worker().await.is_none() {
-        let options = ResumeOptions {
-            run: Some(run.to_string()),
-            ..ResumeOptions::default()
-        };
-        if let Resumed::Ready(session) = context
-            .runner
-            .resume(&context.connections.own(), &options)
-            .await?
+        let options = ResumeOptions { run: Some(run.to_string()), ..ResumeOptions::default() };
+        if let Resumed::Ready(session) =
+            context.runner.resume(&context.connections.own(), &options).await?
         {
             drive(*session).await?;
         }
@@ -224,9 +201,7 @@ fn lifted(clusters: &[ClusterCalendar], wanted: &NewCalendars) -> BTreeSet<Strin
 fn difference(before: &[String], now: &[String]) -> Vec<String> {
     let only = |ours: &[String], theirs: &[String], sign: char| {
         let alone = ours.iter().filter(|line| !theirs.contains(line));
-        alone
-            .map(|line| format!("{sign} {line}"))
-            .collect::<Vec<_>>()
+        alone.map(|line| format!("{sign} {line}")).collect::<Vec<_>>()
     };
     let lines = [only(before, now, '-'), only(now, before, '+')].concat();
     if !lines.is_empty() {
@@ -234,8 +209,7 @@ fn difference(before: &[String], now: &[String]) -> Vec<String> {
     }
     // Only the order of a list has changed.
     let moved = before.iter().zip(now).filter(|(old, new)| old != new);
-    let (old, new): (Vec<_>, Vec<_>) = moved
-        .map(|(old, new)| (format!("- {old}"), format!("+ {new}")))
-        .unzip();
+    let (old, new): (Vec<_>, Vec<_>) =
+        moved.map(|(old, new)| (format!("- {old}"), format!("+ {new}"))).unzip();
     [old, new].concat()
 }

@@ -207,14 +207,8 @@ mod tests {
         for cut in ["more rows", "more lines", "more sections"] {
             assert!(different.contains(&format!("{cut} did not fit")), "{cut}");
         }
-        let lines = different
-            .lines()
-            .filter(|line| line.contains("did not fit"));
-        assert!(
-            lines
-                .into_iter()
-                .all(|line| line.starts_with(char::is_numeric))
-        );
+        let lines = different.lines().filter(|line| line.contains("did not fit"));
+        assert!(lines.into_iter().all(|line| line.starts_with(char::is_numeric)));
         let count = |tag: &str| different.matches(tag).count();
         assert!(count("<details>") > 0 && count("<details>") == count("</details>"));
     }

@@ -66,9 +66,7 @@ impl Application {
         show_reads: impl FnOnce(&Cluster) -> T,
     ) -> Result<Self, Failure> {
         let options = file.options_of("", &Labels::new());
-        let procedure = file
-            .procedure
-            .parse(&options, &(context.read_defaults)()?)?;
+        let procedure = file.procedure.parse(&options, &(context.read_defaults)()?)?;
         let input = procedure.input();
         let mut input = input.map_err(|failure| file.procedure.locate(&options, &failure))?;
         let access = context.connections.own().for_input(&input);
@@ -120,9 +118,7 @@ impl Application {
                 let same = past.runs.open().find(|run| run.file == file.applied);
                 let same = same.filter(|_| failure.kind != FailureClass::Usage);
                 let open = same.ok_or_else(|| failure.clone())?;
-                context
-                    .messages
-                    .info(&format!("can't plan again: {}", failure.message));
+                context.messages.info(&format!("can't plan again: {}", failure.message));
                 return Self::of_open(context, file, past, open, Vec::new(), Vec::new());
             }
         };

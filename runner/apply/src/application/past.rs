@@ -32,11 +32,7 @@ impl FilePast {
                 }
             }
         }
-        Ok(Self {
-            runs,
-            done,
-            repeated,
-        })
+        Ok(Self { runs, done, repeated })
     }
 
     /// Why `--yes` is not enough for work on these clusters. Fails if another file has one of them.

@@ -30,10 +30,7 @@ pub struct Proposal {
 
 #[expect(clippy::large_enum_variant, reason = "a proposal is boxed")]
 pub enum ProposedWork {
-    One {
-        starter: Starter,
-        prepared: PreparedRun,
-    },
+    One { starter: Starter, prepared: PreparedRun },
     Fleet(FleetPlan),
 }
 
@@ -78,10 +75,7 @@ impl Proposal {
     ) -> Self {
         let mut approvals = work.gates();
         // No error: a cluster that is half done has fewer gates.
-        let names = file
-            .approve
-            .iter()
-            .map(|(_, name)| NamePattern(name.clone()));
+        let names = file.approve.iter().map(|(_, name)| NamePattern(name.clone()));
         let unused = names.filter(|name| !approvals.iter().any(|gate| name.matches(gate)));
         let warnings = unused.map(|name| format!("approve: this plan has no gate {}", name.0));
         let mut warnings: Vec<String> = warnings.collect();
@@ -143,10 +137,7 @@ impl Proposal {
             known_runs: Some(self.known_runs),
         };
         match self.work {
-            ProposedWork::One {
-                starter,
-                mut prepared,
-            } => {
+            ProposedWork::One { starter, mut prepared } => {
                 prepared.plan.warnings.extend(self.warnings);
                 starter.start(&prepared, options).await
             }

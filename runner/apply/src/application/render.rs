@@ -25,10 +25,7 @@ impl Application {
             }
             Self::Open { run, outside } => {
                 let since = local_time::moment(run.started_at);
-                text.line(format!(
-                    "run {:#} of this file is open since {since}",
-                    run.run
-                ));
+                text.line(format!("run {:#} of this file is open since {since}", run.run));
                 if !outside.is_empty() {
                     let names = outside.join(", ");
                     text.line(format!(
@@ -70,10 +67,7 @@ impl Application {
 impl FileChange {
     fn text(&self) -> String {
         let mut text = String::new();
-        text.line(format!(
-            "the file has changed since run {:#} began",
-            self.run.run
-        ));
+        text.line(format!("the file has changed since run {:#} began", self.run.run));
         for line in &self.difference {
             text.line(format!("  {line}"));
         }
@@ -110,9 +104,7 @@ impl FileChange {
             ));
         }
         for blackout in &self.lifted {
-            text.line(format!(
-                "The file lacks this blackout of the run: {blackout}"
-            ));
+            text.line(format!("The file lacks this blackout of the run: {blackout}"));
         }
         text.push('\n');
         text.line(format!("digest {}", self.digest));
@@ -122,10 +114,7 @@ impl FileChange {
 
 impl Proposal {
     pub(super) fn text(&self, context: &ApplyContext, width: Option<usize>) -> String {
-        let layout = Layout {
-            width,
-            ..Layout::default()
-        };
+        let layout = Layout { width, ..Layout::default() };
         self.text_in(context, layout)
     }
 
@@ -141,10 +130,7 @@ impl Proposal {
         // A person sees one digest: the one that `apply` takes.
         let mut text = text.replace(&self.work.digest(), &self.digest());
         if !self.approvals.is_empty() {
-            text.line(format!(
-                "approved in advance: {}",
-                self.approvals.join(", ")
-            ));
+            text.line(format!("approved in advance: {}", self.approvals.join(", ")));
         }
         for warning in &self.warnings {
             let width = layout.width.unwrap_or(usize::MAX);

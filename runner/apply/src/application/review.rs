@@ -73,12 +73,7 @@ impl PlanReview {
         };
         let stops = proposal.stops.iter();
         let mut cautions: Vec<String> = stops.map(|it| format!("{STARTS_AGAIN}: {it}")).collect();
-        cautions.extend(
-            proposal
-                .warnings
-                .iter()
-                .map(|it| format!("{OF_FILE}: {it}")),
-        );
+        cautions.extend(proposal.warnings.iter().map(|it| format!("{OF_FILE}: {it}")));
         let outline = RecordedOutline::of(&prepared.plan, &prepared.outline);
         let digest = proposal.digest();
         let page = ChangePage {
@@ -87,11 +82,7 @@ impl PlanReview {
             cautions: &cautions,
             ..ChangePage::new(&prepared.plan, &outline, reason)
         };
-        Self {
-            page: Some(page.markdown()),
-            plans: vec![steps(prepared)],
-            ..Self::default()
-        }
+        Self { page: Some(page.markdown()), plans: vec![steps(prepared)], ..Self::default() }
     }
 
     pub fn of_fleet(fleet: &FleetPlan, approved: &[String]) -> Self {
@@ -101,10 +92,7 @@ impl PlanReview {
         let facts = [
             ("Workflow", input.workflow.clone()),
             ("Strategy", render::strategy(input).join("; ")),
-            (
-                "Ends, if gates are answered at once",
-                ends.unwrap_or_default(),
-            ),
+            ("Ends, if gates are answered at once", ends.unwrap_or_default()),
         ];
         let warnings = render::shared(fleet, warnings);
         let local = render::shared(fleet, |one| one.local.clone());
@@ -115,10 +103,7 @@ impl PlanReview {
             notices: vec![
                 ("Blockers", render::blocked(fleet).trim().to_owned()),
                 ("On this machine", local.join("\n")),
-                (
-                    "Warnings",
-                    [&fleet.warnings[..], &warnings].concat().join("\n"),
-                ),
+                ("Warnings", [&fleet.warnings[..], &warnings].concat().join("\n")),
             ],
             ..Self::default()
         };
@@ -138,12 +123,11 @@ impl PlanReview {
 
     /// The blocked ones go first, so that a long table does not lose them.
     fn add_clusters(&mut self, fleet: &FleetPlan) {
-        self.clusters
-            .extend(fleet.blocked.iter().map(|one| ReviewRow {
-                name: one.name.clone(),
-                state: BLOCKED,
-                ..ReviewRow::default()
-            }));
+        self.clusters.extend(fleet.blocked.iter().map(|one| ReviewRow {
+            name: one.name.clone(),
+            state: BLOCKED,
+            ..ReviewRow::default()
+        }));
         let mut known = BTreeMap::new();
         let runs = fleet.estimates.iter().flat_map(|wave| &wave.runs);
         for ((wave, member), RunEstimate { ends, .. }) in fleet.input.members().zip(runs) {
@@ -176,10 +160,7 @@ impl PlanReview {
 
 fn gates(mut all: Vec<String>, approved: &[String]) -> [(&'static str, String); 2] {
     all.retain(|gate| !approved.contains(gate));
-    [
-        ("Approved in advance", approved.join(", ")),
-        ("Asks at", all.join(", ")),
-    ]
+    [("Approved in advance", approved.join(", ")), ("Asks at", all.join(", "))]
 }
 
 /// Equal for plans that differ only in the cluster, its nodes and its times.
@@ -192,11 +173,7 @@ fn likeness(prepared: &PreparedRun) -> String {
 
 /// The plan without what the review shows above it.
 fn steps(prepared: &PreparedRun) -> String {
-    let bare = Plan {
-        blockers: Vec::new(),
-        warnings: Vec::new(),
-        ..prepared.plan.clone()
-    };
+    let bare = Plan { blockers: Vec::new(), warnings: Vec::new(), ..prepared.plan.clone() };
     let text = plan_text::text(&bare, &prepared.outline, Layout::default());
     let lines = text.split_inclusive('\n');
     lines.filter(|line| !line.contains(&bare.digest)).collect()

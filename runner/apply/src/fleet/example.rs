@@ -10,29 +10,13 @@ use crate::procedure::needed::needed_options;
 
 /// The options that most teams add, for the workflows that have them.
 const USUAL: [(&str, &str, &str); 7] = [
-    (
-        "window",
-        "Sat,Sun 22:00-06:00 Europe/Berlin",
-        "when work is allowed",
-    ),
-    (
-        "blackout",
-        "2026-12-24..2027-01-02 year end",
-        "days without work",
-    ),
+    ("window", "Sat,Sun 22:00-06:00 Europe/Berlin", "when work is allowed"),
+    ("blackout", "2026-12-24..2027-01-02 year end", "days without work"),
     ("canary", "10%", "the nodes that go first"),
     ("operators", "update", "update OLM's operators too"),
     ("alerts", "block", "stop for critical alerts"),
-    (
-        "etcd-backup",
-        "~/etcd-backups",
-        "they hold every Secret: keep them out of git",
-    ),
-    (
-        "hooks",
-        "hooks.yaml",
-        "your own steps: docs/update/hooks.md",
-    ),
+    ("etcd-backup", "~/etcd-backups", "they hold every Secret: keep them out of git"),
+    ("hooks", "hooks.yaml", "your own steps: docs/update/hooks.md"),
 ];
 
 const REST: &str = "

@@ -91,10 +91,7 @@ impl FleetFile {
             waves: wave_rules(waves)?,
             strategy: strategy.map_or_else(|| Ok(RolloutStrategy::default()), rollout_strategy)?,
             procedure,
-            origin: FileOrigin {
-                path: path.to_owned(),
-                text: text.to_owned(),
-            },
+            origin: FileOrigin { path: path.to_owned(), text: text.to_owned() },
             // Last, so that only a valid file is written out.
             applied: statement(&name, &root),
             name,
@@ -211,9 +208,7 @@ fn pattern(node: &YamlNode) -> Result<NamePattern, Failure> {
 fn title(node: &YamlNode) -> Result<String, Failure> {
     node.parsed("Q1 patch night", |text| {
         if text.chars().count() > LONGEST_TITLE || text.contains(char::is_control) {
-            return Err(format!(
-                "the name must be one line of at most {LONGEST_TITLE} characters"
-            ));
+            return Err(format!("the name must be one line of at most {LONGEST_TITLE} characters"));
         }
         Ok(text.to_owned())
     })
@@ -240,10 +235,7 @@ fn selection(
     clusters: Option<&YamlNode>,
     selector: Option<&YamlNode>,
 ) -> Result<ClusterSelection, Failure> {
-    Ok(ClusterSelection {
-        names: each(clusters, pattern)?,
-        selector: label_selector(selector)?,
-    })
+    Ok(ClusterSelection { names: each(clusters, pattern)?, selector: label_selector(selector)? })
 }
 
 /// The keys that name a kind of source, each with the further keys that apply to it.
@@ -260,25 +252,13 @@ fn source(node: &YamlNode, own: Option<&Path>) -> Result<ClusterSource, Failure>
         let next = format!("for a context, write: - contexts: [{name}]");
         return Err((node.place).refuse("clusters takes sources, not bare names", next));
     }
-    let [
-        labels,
-        prefix,
-        kubeconfig,
-        selector,
-        account,
-        namespace,
-        kinds @ ..,
-    ] = node.fields(&keys::SOURCE)?;
-    let mut named = kinds
-        .into_iter()
-        .zip(SOURCE_KINDS)
-        .filter_map(|(n, k)| Some((n?, k.1)));
+    let [labels, prefix, kubeconfig, selector, account, namespace, kinds @ ..] =
+        node.fields(&keys::SOURCE)?;
+    let mut named = kinds.into_iter().zip(SOURCE_KINDS).filter_map(|(n, k)| Some((n?, k.1)));
     let (Some((main, keys)), None) = (named.next(), named.next()) else {
         return Err(node.wrong("needs one of contexts, folder, acm, hive, clusterApi in each item"));
     };
-    let mut given = [kubeconfig, selector, account, namespace]
-        .into_iter()
-        .flatten();
+    let mut given = [kubeconfig, selector, account, namespace].into_iter().flatten();
     if let Some(other) = given.find(|one| !keys.contains(&one.key.as_str())) {
         return Err(other.wrong(&format!("does not apply to {}", main.key)));
     }
@@ -286,10 +266,7 @@ fn source(node: &YamlNode, own: Option<&Path>) -> Result<ClusterSource, Failure>
     let kubeconfig = kubeconfig.or(own.map(Path::to_owned));
     let hub = |inventory| {
         Ok::<_, Failure>(SourceKind::Hub {
-            hub: Connection {
-                kubeconfig: kubeconfig.clone(),
-                context: text(Some(main))?,
-            },
+            hub: Connection { kubeconfig: kubeconfig.clone(), context: text(Some(main))? },
             inventory,
             namespace: namespace.map(plain_name).transpose()?,
             selector: label_selector(selector)?,
@@ -332,9 +309,7 @@ fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Fai
         ] = node.fields(&keys::WAVE)?;
         let number = |node: &YamlNode| {
             let wrong = |text: &str| format!("{text:?} is not a number from 1 up");
-            node.parsed("3", |text| {
-                text.parse().map(NonZeroUsize::get).map_err(|_| wrong(text))
-            })
+            node.parsed("3", |text| text.parse().map(NonZeroUsize::get).map_err(|_| wrong(text)))
         };
         let share = |node: &YamlNode| node.parsed("25%", |text| percent(text, 1));
         let rule = WaveRule {
@@ -358,9 +333,7 @@ fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Fai
             deadline.filter(|_| rule.strategy.progress_deadline_seconds.is_none())
         {
             let next = "give it a time, or set progressDeadline only in the waves that need one";
-            return Err(deadline
-                .place
-                .refuse("a wave can't switch progressDeadline off", next));
+            return Err(deadline.place.refuse("a wave can't switch progressDeadline off", next));
         }
         Ok((node.place.clone(), rule))
     })?;
@@ -381,10 +354,9 @@ fn wave_rules(list: Option<&YamlNode>) -> Result<Vec<(FilePlace, WaveRule)>, Fai
         }
         if takes_all && index + 1 < waves.len() {
             let fault = format!("wave {name} leaves no cluster for the waves after it");
-            return Err(place.refuse(
-                fault,
-                "give it clusters, a selector, a percentage or a count",
-            ));
+            return Err(
+                place.refuse(fault, "give it clusters, a selector, a percentage or a count")
+            );
         }
     }
     Ok(waves)

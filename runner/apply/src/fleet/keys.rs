@@ -45,119 +45,52 @@ pub(super) const FILE: [FileKey; 10] = [
     ),
     key("reason", Text, "Why, for the record, such as a ticket"),
     key("workflow", Workflow, "What to do"),
-    key(
-        "options",
-        Options,
-        "The workflow's options, without the dashes",
-    ),
-    key(
-        "approve",
-        Texts,
-        "Gates that are approved in advance; * stands for any text",
-    ),
+    key("options", Options, "The workflow's options, without the dashes"),
+    key("approve", Texts, "Gates that are approved in advance; * stands for any text"),
     key(
         "clusters",
-        Maps(
-            &SOURCE,
-            &["contexts", "folder", "acm", "hive", "clusterApi"],
-        ),
+        Maps(&SOURCE, &["contexts", "folder", "acm", "hive", "clusterApi"]),
         "Where the clusters come from [default: the current context]",
     ),
     key("exclude", Texts, "Names of clusters to leave out"),
-    key(
-        "overrides",
-        Maps(&OVERRIDE, &["options"]),
-        "Options for some of the clusters",
-    ),
-    key(
-        "waves",
-        Maps(&WAVE, &["name"]),
-        "The order of the clusters; those in no wave go last",
-    ),
-    key(
-        "strategy",
-        Map(&STRATEGY),
-        "How many clusters go at once, and how many may fail",
-    ),
+    key("overrides", Maps(&OVERRIDE, &["options"]), "Options for some of the clusters"),
+    key("waves", Maps(&WAVE, &["name"]), "The order of the clusters; those in no wave go last"),
+    key("strategy", Map(&STRATEGY), "How many clusters go at once, and how many may fail"),
 ];
 
 /// The keys of [`FILE`] that need `clusters`.
 pub(super) const OF_A_FLEET: [&str; 4] = ["exclude", "overrides", "waves", "strategy"];
 
-const CLUSTERS: FileKey = key(
-    "clusters",
-    Texts,
-    "Chooses clusters by name; * stands for any text",
-);
+const CLUSTERS: FileKey = key("clusters", Texts, "Chooses clusters by name; * stands for any text");
 
-const SELECTOR: FileKey = key(
-    "selector",
-    Text,
-    "Chooses clusters by label, as for kubectl get -l",
-);
+const SELECTOR: FileKey = key("selector", Text, "Chooses clusters by label, as for kubectl get -l");
 
 pub(super) const SOURCE: [FileKey; 11] = [
     key("labels", Labels, "Labels for these clusters"),
     key("prefix", PLAIN_NAME, "A prefix for their names"),
-    key(
-        "kubeconfig",
-        Text,
-        "The kubeconfig file that has the contexts",
-    ),
+    key("kubeconfig", Text, "The kubeconfig file that has the contexts"),
     SELECTOR,
-    key(
-        "serviceAccount",
-        PLAIN_NAME,
-        "The ManagedServiceAccount that logs in, for acm",
-    ),
-    key(
-        "namespace",
-        PLAIN_NAME,
-        "Only this namespace of the hub, for hive and clusterApi",
-    ),
-    key(
-        "contexts",
-        Texts,
-        "Kubeconfig contexts; * stands for any text",
-    ),
+    key("serviceAccount", PLAIN_NAME, "The ManagedServiceAccount that logs in, for acm"),
+    key("namespace", PLAIN_NAME, "Only this namespace of the hub, for hive and clusterApi"),
+    key("contexts", Texts, "Kubeconfig contexts; * stands for any text"),
     key("folder", Text, "A directory of kubeconfig files"),
-    key(
-        "acm",
-        Text,
-        "The context of a hub with ManagedClusters; in a pod also in-cluster",
-    ),
+    key("acm", Text, "The context of a hub with ManagedClusters; in a pod also in-cluster"),
     key("hive", Text, "The context of a hub with ClusterDeployments"),
-    key(
-        "clusterApi",
-        Text,
-        "The context of a management cluster of Cluster API",
-    ),
+    key("clusterApi", Text, "The context of a management cluster of Cluster API"),
 ];
 
 pub(super) const OVERRIDE: [FileKey; 3] = [
     CLUSTERS,
     SELECTOR,
-    key(
-        "options",
-        Options,
-        "They replace the same options above; blackouts add up",
-    ),
+    key("options", Options, "They replace the same options above; blackouts add up"),
 ];
 
 pub(super) const WAVE: [FileKey; 10] = [
     key("name", PLAIN_NAME, "The wave's name"),
-    key(
-        "canary",
-        Flag,
-        "None of its clusters may fail; canary waves come first",
-    ),
+    key("canary", Flag, "None of its clusters may fail; canary waves come first"),
     CLUSTERS,
     SELECTOR,
-    key(
-        "percentage",
-        Count(1),
-        "At most this share of the chosen clusters, rounded up",
-    ),
+    key("percentage", Count(1), "At most this share of the chosen clusters, rounded up"),
     key("count", Count(1), "At most this many of them"),
     key(
         "soak",
@@ -182,16 +115,8 @@ pub(super) const WAVE: [FileKey; 10] = [
 ];
 
 pub(super) const STRATEGY: [FileKey; 6] = [
-    key(
-        "maxConcurrency",
-        Count(1),
-        "Clusters at once: 5, or 10% [default: a whole wave]",
-    ),
-    key(
-        "maxFailures",
-        Count(0),
-        "Failures that the fleet goes on after: 2, or 5% [default: 0]",
-    ),
+    key("maxConcurrency", Count(1), "Clusters at once: 5, or 10% [default: a whole wave]"),
+    key("maxFailures", Count(0), "Failures that the fleet goes on after: 2, or 5% [default: 0]"),
     key(
         "minSuccessTime",
         Duration,
@@ -207,9 +132,5 @@ pub(super) const STRATEGY: [FileKey; 6] = [
         Flag,
         "Use all of maxConcurrency, even if more than allowed may then fail",
     ),
-    key(
-        "approveWaves",
-        Flag,
-        "Ask at the gate wave-NAME before each later wave",
-    ),
+    key("approveWaves", Flag, "Ask at the gate wave-NAME before each later wave"),
 ];

@@ -114,17 +114,9 @@ impl FileProcedure {
             let words = items?.iter().map(word);
             words.collect::<Result<_, Failure>>()?
         } else {
-            entry
-                .flag()?
-                .then(|| format!("--{name}"))
-                .into_iter()
-                .collect()
+            entry.flag()?.then(|| format!("--{name}")).into_iter().collect()
         };
-        Ok(FileOption {
-            name: name.to_owned(),
-            words,
-            place: entry.place.clone(),
-        })
+        Ok(FileOption { name: name.to_owned(), words, place: entry.place.clone() })
     }
 
     /// Parses the options as `windlass plan` does.
@@ -254,10 +246,7 @@ overrides:
 ";
         let file = FleetFile::parse(&dir.path().join("fleet.yaml"), text, None).unwrap();
         let options = file.options_of("shop-1", &Labels::new());
-        let procedure = file
-            .procedure
-            .parse(&options, &RunDefaults::default())
-            .unwrap();
+        let procedure = file.procedure.parse(&options, &RunDefaults::default()).unwrap();
         let calendar = procedure.input().unwrap().calendar_mut().take().unwrap();
         assert_eq!(calendar.summary(), "Sun 01:00-05:00");
         let days: Vec<String> = calendar.blackouts.iter().map(ToString::to_string).collect();

@@ -94,10 +94,7 @@ impl FleetPlan {
     ) -> Result<Self, Failure> {
         if file.is_for_one_cluster() {
             let message = "the file has no key clusters, so it describes no fleet";
-            return Err(Failure::usage(
-                message,
-                "add it, or use `windlass apply -f FILE`",
-            ));
+            return Err(Failure::usage(message, "add it, or use `windlass apply -f FILE`"));
         }
         if context.connections.named.context.is_some() {
             let message = "--context does not apply to a fleet: its file names the clusters";
@@ -123,9 +120,7 @@ impl FleetPlan {
         );
         let rules: Vec<WaveRule> = file.waves.iter().map(|(_, rule)| rule.clone()).collect();
         let candidates: Vec<_> = found.iter().map(|one| one.candidate.clone()).collect();
-        let has_work = found
-            .iter()
-            .any(|one| !matches!(one.standing, MemberStanding::Done(_)));
+        let has_work = found.iter().any(|one| !matches!(one.standing, MemberStanding::Done(_)));
         let mut found: Vec<_> = found.into_iter().map(Some).collect();
         let mut plan = Self {
             input: FleetInput {
@@ -153,12 +148,8 @@ impl FleetPlan {
                 plan.warnings.push(format!("wave {name} has no cluster"));
                 continue;
             }
-            let mut wave = FleetWave {
-                name,
-                canary,
-                strategy: rule.strategy,
-                ..FleetWave::default()
-            };
+            let mut wave =
+                FleetWave { name, canary, strategy: rule.strategy, ..FleetWave::default() };
             for cluster in taken.iter().filter_map(|at| found[*at].take()) {
                 plan.add(cluster, &mut wave);
             }
@@ -184,11 +175,9 @@ impl FleetPlan {
         let (prepared, adopts, at_target) = match found.standing {
             MemberStanding::Done(why) => return wave.done.push(DoneCluster { name, id, why }),
             MemberStanding::Work(prepared, adopts) => (*prepared, adopts, None),
-            MemberStanding::Unchecked {
-                prepared,
-                adoption,
-                why,
-            } => (*prepared, Some(adoption), Some(why)),
+            MemberStanding::Unchecked { prepared, adoption, why } => {
+                (*prepared, Some(adoption), Some(why))
+            }
         };
         let PreparedRun { plan, outline, .. } = &prepared;
         let label = Runner::member_label(&name, &id, &found.endpoint);
@@ -249,13 +238,8 @@ impl FleetPlan {
     fn group_by_windows(&self, wave: &mut FleetWave, place: impl Fn(&WaveCandidate) -> usize) {
         let place_of = |one: &FleetMember| place(&self.members[&one.id].candidate);
         let calendar_of = |one: &FleetMember| &self.members[&one.id].prepared.plan.calendar;
-        for group in wave
-            .clusters
-            .chunk_by_mut(|a, b| place_of(a) == place_of(b))
-        {
-            let differ = group
-                .iter()
-                .any(|it| calendar_of(it) != calendar_of(&group[0]));
+        for group in wave.clusters.chunk_by_mut(|a, b| place_of(a) == place_of(b)) {
+            let differ = group.iter().any(|it| calendar_of(it) != calendar_of(&group[0]));
             for member in group {
                 member.window_group = differ.then(|| place_of(member));
             }
@@ -307,9 +291,7 @@ impl FleetPlan {
         for ((wave, member), run) in self.input.members().zip(runs) {
             let (name, deadline) = (member.label(), self.input.progress_deadline(wave));
             match run.ends.map(|ends| ends.since(run.turn)) {
-                None => self
-                    .warnings
-                    .push(format!("{name} has no window left at its turn")),
+                None => self.warnings.push(format!("{name} has no window left at its turn")),
                 Some(time) if deadline.is_some_and(|limit| time.as_secs() > limit) => {
                     self.warnings.push(format!(
                         "{name} is expected to miss progressDeadline: it takes {} from its turn",
@@ -354,18 +336,12 @@ impl FleetPlan {
         let members = members.map(|(wave, one)| (&wave.name, wave.canary, &one.name, &one.plan));
         let members: Vec<_> = members.collect();
         let blocked: Vec<_> = self.blocked.iter().map(|one| &one.name).collect();
-        let mut content = vec![
-            json!(input.name),
-            json!(input.strategy),
-            json!(members),
-            json!(blocked),
-        ];
+        let mut content =
+            vec![json!(input.name), json!(input.strategy), json!(members), json!(blocked)];
         let stated = input.file.iter().flat_map(|file| &file.lines);
         let approvals = stated.filter(|line| line.starts_with("approve"));
         content.extend(approvals.map(|line| json!(line)));
-        let grouped = input
-            .members()
-            .filter(|(_, one)| one.window_group.is_some());
+        let grouped = input.members().filter(|(_, one)| one.window_group.is_some());
         content.extend(grouped.map(|(_, one)| json!([one.name, one.window_group])));
         let own = input.waves.iter().filter(|wave| !wave.strategy.is_empty());
         content.extend(own.map(|wave| json!([wave.name, wave.strategy])));
@@ -382,11 +358,7 @@ impl FleetPlan {
     /// The gates of the clusters' runs, each with the number of clusters that have it.
     pub(crate) fn cluster_gates(&self) -> BTreeMap<String, usize> {
         let mut gates = BTreeMap::new();
-        for gate in self
-            .members
-            .values()
-            .flat_map(|one| one.prepared.plan.gates())
-        {
+        for gate in self.members.values().flat_map(|one| one.prepared.plan.gates()) {
             *gates.entry(gate).or_default() += 1;
         }
         gates
@@ -413,10 +385,7 @@ impl FleetPlan {
             _ if leave_out => return Ok(()),
             _ => typed(std::env::args().chain(["--leave-out-blocked".to_owned()])),
         };
-        let message = format!(
-            "{} can't start on {count}, listed above",
-            self.input.workflow
-        );
+        let message = format!("{} can't start on {count}, listed above", self.input.workflow);
         Err(Failure::new(FailureClass::Failed, message, next))
     }
 }
@@ -474,14 +443,7 @@ impl FoundCluster {
 fn sorted_out(survey: FleetSurvey) -> Result<(Vec<FoundCluster>, Vec<BlockedCluster>), Failure> {
     let mut members: Vec<FoundCluster> = Vec::new();
     let mut blocked = Vec::new();
-    for SurveyedCluster {
-        found,
-        words,
-        id,
-        standing,
-        ..
-    } in survey.clusters
-    {
+    for SurveyedCluster { found, words, id, standing, .. } in survey.clusters {
         let standing = match standing {
             Ok(MemberStanding::Work(prepared, _)) if !prepared.plan.blockers.is_empty() => {
                 Err(prepared.plan.blockers)
@@ -506,10 +468,7 @@ fn sorted_out(survey: FleetSurvey) -> Result<(Vec<FoundCluster>, Vec<BlockedClus
         if let Some(other) = members.iter().filter(is_namesake).find(|one| one.id != id) {
             let logins = format!("{} and {}", other.login, found.login);
             let message = format!("two clusters are named {}: {logins}", found.name);
-            return Err(Failure::usage(
-                message,
-                "give one of their sources a prefix",
-            ));
+            return Err(Failure::usage(message, "give one of their sources a prefix"));
         }
         let member = FoundCluster {
             id: id.clone(),
@@ -542,10 +501,7 @@ fn refuse_blocked_twins(
     blocked: &[BlockedCluster],
 ) -> Result<(), Failure> {
     for cluster in blocked {
-        if let Some(twin) = members
-            .iter()
-            .find(|one| Some(&one.id) == cluster.id.as_ref())
-        {
+        if let Some(twin) = members.iter().find(|one| Some(&one.id) == cluster.id.as_ref()) {
             let BlockedCluster { name, blockers, .. } = cluster;
             let message = format!(
                 "{} and {name} are the same cluster, but {name} is blocked: {}",

@@ -38,10 +38,7 @@ pub fn text_within(plan: &FleetPlan, width: Option<usize>) -> String {
     let input = &plan.input;
     let mut text = String::new();
     if plan.members.is_empty() {
-        let done = plan
-            .done
-            .iter()
-            .map(|one| format!("{}: {}", one.name, one.why));
+        let done = plan.done.iter().map(|one| format!("{}: {}", one.name, one.why));
         section(&mut text, "done, with nothing to do", done);
         return (text + &blocked(plan)).trim_start().to_owned();
     }
@@ -98,11 +95,7 @@ pub fn text_within(plan: &FleetPlan, width: Option<usize>) -> String {
     let own = plan.wave_gates().into_iter();
     let own = own.map(|gate| format!("{gate}{}", when(&gate, "at about")));
     section(&mut text, "gates", gates.chain(own));
-    section(
-        &mut text,
-        "on this machine",
-        shared(plan, |one| one.local.clone()),
-    );
+    section(&mut text, "on this machine", shared(plan, |one| one.local.clone()));
     let room = width.unwrap_or(usize::MAX).saturating_sub(2);
     let all = plan.warnings.iter().cloned().chain(shared(plan, warnings));
     let lines =
@@ -118,10 +111,7 @@ pub fn text_within(plan: &FleetPlan, width: Option<usize>) -> String {
 pub fn blocked(plan: &FleetPlan) -> String {
     let mut names: BTreeMap<&[String], Vec<&str>> = BTreeMap::new();
     for cluster in &plan.blocked {
-        names
-            .entry(&cluster.blockers)
-            .or_default()
-            .push(&cluster.name);
+        names.entry(&cluster.blockers).or_default().push(&cluster.name);
     }
     let lines = names.into_iter().flat_map(|(blockers, names)| {
         let lines = blockers.iter().flat_map(|blocker| blocker.lines());
@@ -169,10 +159,7 @@ fn wave_table(plan: &FleetPlan, wave: &FleetWave, estimate: &WaveEstimate) -> St
         let outline = &planned.prepared.outline;
         let calendar = planned.prepared.plan.calendar.as_ref();
         let windows = calendar.map_or_else(|| "any time".to_owned(), windows);
-        sharing
-            .entry(windows.clone())
-            .or_default()
-            .push(member.label());
+        sharing.entry(windows.clone()).or_default().push(member.label());
         // `oc login` makes a context for each project and user, and none says more than the first.
         let others = planned.candidate.names[1..].iter().map(String::as_str);
         let mut names = vec![member.label()];
@@ -234,45 +221,41 @@ fn section(text: &mut String, title: &str, lines: impl IntoIterator<Item = Strin
 
 pub fn value(plan: &FleetPlan) -> Value {
     let input = &plan.input;
-    let waves = input
-        .waves
-        .iter()
-        .zip(&plan.estimates)
-        .map(|(wave, estimate)| {
-            let clusters = in_turn(wave, estimate).into_iter().map(|(member, run)| {
-                let planned = &plan.members[&member.id];
-                json!({
-                    "name": member.name,
-                    "other_names": planned.candidate.names[1..],
-                    "id": member.id,
-                    "login": member.login,
-                    "labels": planned.candidate.labels,
-                    "digest": member.plan,
-                    "from": planned.prepared.outline.from,
-                    "to": planned.prepared.outline.updates.last(),
-                    "covers": planned.prepared.plan.scope.lines,
-                    "adopts": member.adopts.map(|adoption| adoption.run),
-                    "gates": planned.prepared.plan.gates(),
-                    "calendar": planned.prepared.plan.calendar,
-                    "local": planned.prepared.plan.local,
-                    "warnings": planned.prepared.plan.warnings,
-                    "expected_seconds": member.expected_seconds,
-                    "turn": format::rfc3339(run.turn),
-                    "ends": run.ends.map(format::rfc3339),
-                })
-            });
+    let waves = input.waves.iter().zip(&plan.estimates).map(|(wave, estimate)| {
+        let clusters = in_turn(wave, estimate).into_iter().map(|(member, run)| {
+            let planned = &plan.members[&member.id];
             json!({
-                "name": wave.name,
-                "canary": wave.canary,
-                "strategy": wave.strategy,
-                "at_once": input.at_once(wave, 0).min(wave.clusters.len()),
-                "begins": format::rfc3339(estimate.begins),
-                "ends": format::rfc3339(estimate.ends),
-                "added_by_windows_seconds": estimate.stretch.as_secs(),
-                "clusters": clusters.collect::<Vec<_>>(),
-                "done": wave.done,
+                "name": member.name,
+                "other_names": planned.candidate.names[1..],
+                "id": member.id,
+                "login": member.login,
+                "labels": planned.candidate.labels,
+                "digest": member.plan,
+                "from": planned.prepared.outline.from,
+                "to": planned.prepared.outline.updates.last(),
+                "covers": planned.prepared.plan.scope.lines,
+                "adopts": member.adopts.map(|adoption| adoption.run),
+                "gates": planned.prepared.plan.gates(),
+                "calendar": planned.prepared.plan.calendar,
+                "local": planned.prepared.plan.local,
+                "warnings": planned.prepared.plan.warnings,
+                "expected_seconds": member.expected_seconds,
+                "turn": format::rfc3339(run.turn),
+                "ends": run.ends.map(format::rfc3339),
             })
         });
+        json!({
+            "name": wave.name,
+            "canary": wave.canary,
+            "strategy": wave.strategy,
+            "at_once": input.at_once(wave, 0).min(wave.clusters.len()),
+            "begins": format::rfc3339(estimate.begins),
+            "ends": format::rfc3339(estimate.ends),
+            "added_by_windows_seconds": estimate.stretch.as_secs(),
+            "clusters": clusters.collect::<Vec<_>>(),
+            "done": wave.done,
+        })
+    });
     let gate_time = |gate: &String| {
         let at = plan.first_opening(gate).map(format::rfc3339);
         json!({"gate": gate, "expected_at_utc": at})

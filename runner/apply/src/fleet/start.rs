@@ -34,9 +34,8 @@ impl FleetPlan {
     fn cluster_warnings(&self) -> Vec<String> {
         let all = render::shared(self, |one| one.warnings.clone());
         let recorded = all.iter().take(RECORDED_WARNINGS);
-        let mut lines: Vec<String> = recorded
-            .map(|line| format::one_line(line, WARNING_WIDTH))
-            .collect();
+        let mut lines: Vec<String> =
+            recorded.map(|line| format::one_line(line, WARNING_WIDTH)).collect();
         if all.len() > lines.len() {
             let more = format::count(all.len() - lines.len(), "more warning");
             lines.push(format!("and {more}, which `windlass plan` shows"));
@@ -66,11 +65,7 @@ impl FleetPlan {
         let clock = context.runner.clock_of(first);
         let digest = options.digest.clone().unwrap_or_else(|| self.digest());
         drop(self);
-        let start = FleetStart {
-            input,
-            digest,
-            options,
-        };
+        let start = FleetStart { input, digest, options };
         context.runner.start_fleet(start, &clock).await
     }
 }

@@ -20,15 +20,8 @@ pub(super) fn statement(name: &str, root: &YamlNode) -> AppliedFile {
             key => collect(key, entry, &mut lines),
         }
     }
-    lines.sort_by(|a, b| {
-        a.split([':', '.', '['])
-            .next()
-            .cmp(&b.split([':', '.', '[']).next())
-    });
-    AppliedFile {
-        name: name.to_owned(),
-        lines,
-    }
+    lines.sort_by(|a, b| a.split([':', '.', '[']).next().cmp(&b.split([':', '.', '[']).next()));
+    AppliedFile { name: name.to_owned(), lines }
 }
 
 fn sorted(entries: &[YamlNode]) -> Vec<&YamlNode> {

@@ -88,34 +88,21 @@ pub async fn survey(
         || (file.waves.iter()).any(|(_, wave)| wave.strategy.soak_seconds.is_some());
     let earlier = context.runner.earlier_fleet(&file.name, soaks)?;
     let turns = Semaphore::new(PLANNING);
-    let planned = wanted
-        .into_iter()
-        .enumerate()
-        .map(async |(index, (found, words))| {
-            let (procedure, calendar) = &procedures[&words];
-            let (id, (standing, lease_stop)) =
-                match plan_one(context, &found, procedure, &earlier, done, &turns).await {
-                    Ok((id, findings)) => (Some(id), findings),
-                    Err(failure) => (None, (Err(failure), None)),
-                };
-            (
-                index,
-                SurveyedCluster {
-                    found,
-                    words,
-                    id,
-                    standing,
-                    calendar: calendar.clone(),
-                    lease_stop,
-                },
-            )
-        });
+    let planned = wanted.into_iter().enumerate().map(async |(index, (found, words))| {
+        let (procedure, calendar) = &procedures[&words];
+        let (id, (standing, lease_stop)) =
+            match plan_one(context, &found, procedure, &earlier, done, &turns).await {
+                Ok((id, findings)) => (Some(id), findings),
+                Err(failure) => (None, (Err(failure), None)),
+            };
+        (
+            index,
+            SurveyedCluster { found, words, id, standing, calendar: calendar.clone(), lease_stop },
+        )
+    });
     let planned = futures::stream::iter(planned).buffer_unordered(CONNECTING);
     let planned: BTreeMap<usize, SurveyedCluster> = planned.collect().await;
-    Ok(FleetSurvey {
-        clusters: planned.into_values().collect(),
-        hubs,
-    })
+    Ok(FleetSurvey { clusters: planned.into_values().collect(), hubs })
 }
 
 pub async fn discover(
@@ -133,10 +120,7 @@ pub async fn discover(
     }
     // A misspelt name would leave a cluster without its windows, or in the wrong wave.
     let overrides = file.overrides.iter().map(|(place, one, _)| (place, one));
-    let waves = file
-        .waves
-        .iter()
-        .map(|(place, rule)| (place, &rule.selection));
+    let waves = file.waves.iter().map(|(place, rule)| (place, &rule.selection));
     for (place, selection) in overrides.chain(waves) {
         refuse_unmatched(place, selection, &clusters)?;
     }
@@ -204,9 +188,7 @@ async fn plan_one(
     let planner = within(CONNECT_LIMIT, context.runner.planner(&access)).await?;
     let id = planner.cluster().id().to_string();
     if let Some(why) = done.get(&id) {
-        let standing = context
-            .runner
-            .standing_without_work(earlier, &id, why.clone());
+        let standing = context.runner.standing_without_work(earlier, &id, why.clone());
         return Ok((id, (standing, None)));
     }
     // The semaphore is never closed.

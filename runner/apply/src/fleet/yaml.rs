@@ -52,11 +52,8 @@ impl FilePlace {
 pub fn is_other_yaml(path: &Path, text: &str) -> bool {
     const MARKS: [&str; 4] = ["workflow", "procedure", "options", "clusters"];
     let is_ours = |entry: &YamlNode| MARKS.contains(&entry.key.as_str());
-    YamlNode::parse(path, text).is_ok_and(|root| {
-        !root
-            .entries()
-            .is_ok_and(|entries| entries.iter().any(is_ours))
-    })
+    YamlNode::parse(path, text)
+        .is_ok_and(|root| !root.entries().is_ok_and(|entries| entries.iter().any(is_ours)))
 }
 
 /// A value, with the key that it stands under.
@@ -82,18 +79,12 @@ impl YamlNode {
         let raw = HAND_WRITTEN
             .yaml::<Spanned<RawYaml>>(&text)
             .map_err(|error| Failure::input(path, &error))?;
-        let place = FilePlace {
-            file: path.into(),
-            line: 1,
-        };
+        let place = FilePlace { file: path.into(), line: 1 };
         Ok(Self::of("the file".to_owned(), place, raw, &text))
     }
 
     fn of(key: String, place: FilePlace, raw: Spanned<RawYaml>, file: &str) -> Self {
-        let at = |line| FilePlace {
-            file: place.file.clone(),
-            line,
-        };
+        let at = |line| FilePlace { file: place.file.clone(), line };
         let value = match raw.value {
             RawYaml::Empty => YamlValue::Empty,
             RawYaml::Text(text) => YamlValue::Text(text),
@@ -177,8 +168,7 @@ impl YamlNode {
 
     pub fn wrong(&self, fault: &str) -> Failure {
         let fault = format!("{} {fault}", self.key);
-        self.place
-            .refuse(fault, "docs/reference/files.md describes the file")
+        self.place.refuse(fault, "docs/reference/files.md describes the file")
     }
 }
 

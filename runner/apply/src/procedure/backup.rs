@@ -29,11 +29,7 @@ pub struct BackupArgs {
 impl BackupArgs {
     pub(super) fn settings(&self) -> Result<Option<BackupSettings>, Failure> {
         let program = |text: &String| {
-            if text.contains('/') {
-                absolute(Path::new(text))
-            } else {
-                text.clone()
-            }
+            if text.contains('/') { absolute(Path::new(text)) } else { text.clone() }
         };
         let settings = BackupSettings {
             dir: self.etcd_backup.as_deref().map(absolute),
@@ -50,14 +46,9 @@ impl BackupArgs {
             };
         }
         let advice = "name a directory that you may write to, or a program without arguments";
-        settings
-            .check()
-            .map_err(|why| Failure::usage(why, advice))?;
+        settings.check().map_err(|why| Failure::usage(why, advice))?;
         Ok(Some(if self.simulated {
-            BackupSettings {
-                access: settings.access,
-                ..BackupSettings::default()
-            }
+            BackupSettings { access: settings.access, ..BackupSettings::default() }
         } else {
             settings
         }))

@@ -93,14 +93,9 @@ mod tests {
         let by_flags = parse(&["--window", WINDOW]).unwrap().unwrap();
         assert_eq!(parse(&["--windows", path]), Ok(Some(by_flags)));
         let blackout = ["--blackout", "2026-12-24..2027-01-02 year end"];
-        let by_flags = parse(&[["--window", WINDOW], blackout].concat())
-            .unwrap()
-            .unwrap();
+        let by_flags = parse(&[["--window", WINDOW], blackout].concat()).unwrap().unwrap();
         assert_eq!(by_flags.blackouts.len(), 1);
-        assert_eq!(
-            parse(&[["--windows", path], blackout].concat()),
-            Ok(Some(by_flags))
-        );
+        assert_eq!(parse(&[["--windows", path], blackout].concat()), Ok(Some(by_flags)));
         assert!(Line::try_parse_from(["windlass", "--window", WINDOW, "--windows", path]).is_err());
     }
 
@@ -109,11 +104,7 @@ mod tests {
         let check = |words: &[&str], kind: FailureClass, message: &str, next: &str| {
             let failure = parse(words).unwrap_err();
             assert_eq!(
-                (
-                    failure.kind,
-                    failure.message.as_str(),
-                    failure.next.as_str()
-                ),
+                (failure.kind, failure.message.as_str(), failure.next.as_str()),
                 (kind, message, next)
             );
         };
@@ -124,10 +115,7 @@ mod tests {
             "did you mean Europe/Berlin?",
         );
         let freeze = parse(&["--blackout", "2026-12-24"]).unwrap().unwrap();
-        assert_eq!(
-            (freeze.zone.as_str(), freeze.blackouts.len()),
-            (local_time::zone_name(), 1)
-        );
+        assert_eq!((freeze.zone.as_str(), freeze.blackouts.len()), (local_time::zone_name(), 1));
         let none = file("zone: UTC\n");
         let large = file(&"#".repeat(300 * 1024));
         let path = |file: &tempfile::NamedTempFile| file.path().to_str().unwrap().to_owned();

@@ -57,14 +57,12 @@ impl CentralSettingsArgs {
     fn settings(&self) -> Result<CentralSettings, Failure> {
         let access = match self.host_access.split_once(':') {
             None if self.host_access == "pod" => None,
-            Some(("ssh", user)) if is_login(user) => Some(HostAccess::Ssh {
-                user: user.to_owned(),
-            }),
+            Some(("ssh", user)) if is_login(user) => {
+                Some(HostAccess::Ssh { user: user.to_owned() })
+            }
             Some(_) | None => {
-                let message = format!(
-                    "{:?} is not a known way to reach a node's disk",
-                    self.host_access
-                );
+                let message =
+                    format!("{:?} is not a known way to reach a node's disk", self.host_access);
                 return Err(Failure::usage(
                     message,
                     "write it as in: --host-access pod, or --host-access ssh:root",
@@ -85,9 +83,7 @@ impl CentralSettingsArgs {
 /// Whether this is a login name that `ssh` can't mistake for an option or a host.
 pub(super) fn is_login(user: &str) -> bool {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
-    user.chars()
-        .next()
-        .is_some_and(|first| first.is_ascii_alphabetic() || first == '_')
+    user.chars().next().is_some_and(|first| first.is_ascii_alphabetic() || first == '_')
         && user.chars().all(plain)
 }
 
@@ -103,27 +99,13 @@ fn named(node: Option<&String>, workflow: &str, option: &str) -> Result<NodeName
 
 impl CentralArgs {
     pub(super) fn removal(&self) -> Result<OvnCentralRemove, Failure> {
-        let node = named(
-            self.node.as_ref(),
-            windlass_workflows::OVN_CENTRAL_REMOVE,
-            "node",
-        )?;
-        Ok(OvnCentralRemove {
-            node,
-            settings: self.settings.settings()?,
-        })
+        let node = named(self.node.as_ref(), windlass_workflows::OVN_CENTRAL_REMOVE, "node")?;
+        Ok(OvnCentralRemove { node, settings: self.settings.settings()? })
     }
 
     pub(super) fn addition(&self) -> Result<OvnCentralAdd, Failure> {
-        let node = named(
-            self.node.as_ref(),
-            windlass_workflows::OVN_CENTRAL_ADD,
-            "node",
-        )?;
-        Ok(OvnCentralAdd {
-            node,
-            settings: self.settings.settings()?,
-        })
+        let node = named(self.node.as_ref(), windlass_workflows::OVN_CENTRAL_ADD, "node")?;
+        Ok(OvnCentralAdd { node, settings: self.settings.settings()? })
     }
 }
 

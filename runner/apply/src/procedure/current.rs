@@ -118,15 +118,9 @@ mod tests {
     ];
 
     const FILES: [(&str, &str); 3] = [
-        (
-            "hooks.yaml",
-            "hooks: [{name: a, before: run, job: {namespace: b, image: c}}]",
-        ),
+        ("hooks.yaml", "hooks: [{name: a, before: run, job: {namespace: b, image: c}}]"),
         ("probes.yaml", "http: [{url: 'https://shop.example.com'}]"),
-        (
-            "windows.yaml",
-            "{zone: UTC, slots: [{days: [sat], from: '22:00', until: '06:00'}]}",
-        ),
+        ("windows.yaml", "{zone: UTC, slots: [{days: [sat], from: '22:00', until: '06:00'}]}"),
     ];
 
     fn input(to: &str, words: &[String]) -> Result<ClusterUpdate, String> {

@@ -51,16 +51,12 @@ pub fn deletable_namespaces(texts: &[String]) -> Result<BTreeSet<String>, Failur
         return Err(refuse("names no namespace"));
     }
     for name in &names {
-        let is_plain = name
-            .chars()
-            .all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-'));
+        let is_plain = name.chars().all(|c| matches!(c, 'a'..='z' | '0'..='9' | '-'));
         if !is_plain || name.len() > 63 || name.trim_matches('-') != name {
             return Err(refuse(&format!("{name:?} is not the name of a namespace")));
         }
         if is_platform_namespace(name) {
-            return Err(refuse(&format!(
-                "{name}: the platform's pods are never deleted"
-            )));
+            return Err(refuse(&format!("{name}: the platform's pods are never deleted")));
         }
     }
     Ok(names)

@@ -164,12 +164,8 @@ impl Procedure {
             Self::OvnCentralRemove(args) => args.removal().map(WorkflowInput::Remove),
             Self::OvnCentralAdd(args) => args.addition().map(WorkflowInput::Add),
             Self::OvnCentralReplace(args) => args.exchange().map(WorkflowInput::Replace),
-            Self::SdnToOvn(args) => args
-                .migration(ToOvnArgs::migration)
-                .map(WorkflowInput::ToOvn),
-            Self::OvnToSdn(args) => args
-                .migration(ToSdnArgs::migration)
-                .map(WorkflowInput::ToSdn),
+            Self::SdnToOvn(args) => args.migration(ToOvnArgs::migration).map(WorkflowInput::ToOvn),
+            Self::OvnToSdn(args) => args.migration(ToSdnArgs::migration).map(WorkflowInput::ToSdn),
             Self::KuryrToOvn(args) => args.migration().map(WorkflowInput::FromKuryr),
             Self::Plain(plain) => plain.args().input(),
             Self::Hosted(hosted) => hosted.args().workflow_input(),
@@ -207,13 +203,8 @@ impl Procedure {
         access: &ClusterAccess,
         earlier: &EarlierFleet,
     ) -> Result<MemberStanding, Failure> {
-        let standing = runner.member_standing(
-            planner,
-            access,
-            earlier,
-            self.input()?,
-            !self.names_layered(),
-        );
+        let standing =
+            runner.member_standing(planner, access, earlier, self.input()?, !self.names_layered());
         standing.await
     }
 }
@@ -253,10 +244,7 @@ impl EusUpdateArgs {
                 ));
             }
             if releases.iter().any(|other| Minor::of(other) == minor) {
-                return Err(Failure::usage(
-                    format!("--via names two releases of {minor}"),
-                    next,
-                ));
+                return Err(Failure::usage(format!("--via names two releases of {minor}"), next));
             }
             releases.push(version);
         }
@@ -284,11 +272,7 @@ impl EusUpdateArgs {
         }
         let mut exact = self.on_the_way(target)?;
         // `4.18.03` must not pass for the minor release.
-        if typed
-            .split('.')
-            .nth(2)
-            .is_some_and(|it| it.contains(char::is_numeric))
-        {
+        if typed.split('.').nth(2).is_some_and(|it| it.contains(char::is_numeric)) {
             let version = parse::version(typed);
             exact.push(
                 version.map_err(|error| Failure::usage(error, "write it as in: --to 4.18.3"))?,
@@ -323,22 +307,13 @@ impl ClusterUpdateArgs {
             }
             (None, None) => {
                 let next = "add --to, for instance: --to 4.16.30, or --to latest-patch";
-                return Err(Failure::usage(
-                    "cluster-update needs the target release",
-                    next,
-                ));
+                return Err(Failure::usage("cluster-update needs the target release", next));
             }
         };
         self.refuse_unusable_options(&wanted)?;
         let channel = self.channel.clone().map(Channel::new);
         let mut settings = self.settings.settings()?;
         settings.keep_paused = self.keep_paused;
-        Ok(ClusterUpdate {
-            channel,
-            wanted,
-            pause_days: self.pause_days,
-            planned: None,
-            settings,
-        })
+        Ok(ClusterUpdate { channel, wanted, pause_days: self.pause_days, planned: None, settings })
     }
 }

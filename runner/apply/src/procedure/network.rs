@@ -40,20 +40,14 @@ pub struct OrLive<A: clap::Args> {
 
 impl<A: clap::Args> OrLive<A> {
     pub(super) fn map<B: clap::Args>(&self, convert: fn(&A) -> B) -> OrLive<B> {
-        OrLive {
-            live: self.live,
-            args: convert(&self.args),
-        }
+        OrLive { live: self.live, args: convert(&self.args) }
     }
 
     pub(super) fn migration(
         &self,
         read: fn(&A) -> Result<NetworkMigration, Failure>,
     ) -> Result<NetworkMigration, Failure> {
-        Ok(NetworkMigration {
-            live: self.live,
-            ..read(&self.args)?
-        })
+        Ok(NetworkMigration { live: self.live, ..read(&self.args)? })
     }
 }
 
@@ -114,11 +108,7 @@ pub struct CommonArgs {
     health_timeout: Option<String>,
     /// How to reboot the hosts: `daemon` for a command in the machine-config daemon's pods, ssh or
     /// ssh:USER, openstack or openstack:CLOUD for a soft reboot by Nova
-    #[arg(
-        long,
-        value_name = "daemon|ssh[:USER]|openstack[:CLOUD]",
-        default_value = "daemon"
-    )]
+    #[arg(long, value_name = "daemon|ssh[:USER]|openstack[:CLOUD]", default_value = "daemon")]
     reboot_by: String,
     /// Reboot one host after the other, this far apart, as in 3m; it makes the outage longer
     /// [default: all at once]
@@ -161,10 +151,7 @@ pub struct ManualKuryrArgs {
 
 impl ManualKuryrArgs {
     pub(super) fn kuryr(&self) -> FromKuryrArgs {
-        FromKuryrArgs {
-            os_cloud: self.os_cloud.clone(),
-            to_ovn: self.started.to_ovn(),
-        }
+        FromKuryrArgs { os_cloud: self.os_cloud.clone(), to_ovn: self.started.to_ovn() }
     }
 }
 
@@ -189,19 +176,11 @@ impl ManualArgs {
     }
 
     pub(super) fn to_sdn(&self) -> ToSdnArgs {
-        ToSdnArgs {
-            mtu: None,
-            vxlan_port: None,
-            leave_behind: Vec::new(),
-            common: self.adopting(),
-        }
+        ToSdnArgs { mtu: None, vxlan_port: None, leave_behind: Vec::new(), common: self.adopting() }
     }
 
     fn adopting(&self) -> CommonArgs {
-        CommonArgs {
-            adopt: true,
-            ..self.common.clone()
-        }
+        CommonArgs { adopt: true, ..self.common.clone() }
     }
 }
 
@@ -248,22 +227,15 @@ impl FromKuryrArgs {
         }
         let mut to_ovn = self.to_ovn.clone();
         to_ovn.common.os_cloud = Some(cloud.clone());
-        Ok(KuryrMigration {
-            cloud,
-            migration: to_ovn.migration()?,
-        })
+        Ok(KuryrMigration { cloud, migration: to_ovn.migration()? })
     }
 }
 
 impl ToSdnArgs {
     pub(super) fn migration(&self) -> Result<NetworkMigration, Failure> {
-        let settings = OvnSettings {
-            mtu: self.mtu,
-            vxlan_port: self.vxlan_port,
-            ..OvnSettings::default()
-        };
-        self.common
-            .migration(settings, features(&self.leave_behind)?)
+        let settings =
+            OvnSettings { mtu: self.mtu, vxlan_port: self.vxlan_port, ..OvnSettings::default() };
+        self.common.migration(settings, features(&self.leave_behind)?)
     }
 }
 
@@ -293,11 +265,8 @@ impl CommonArgs {
         settings: OvnSettings,
         features: Features,
     ) -> Result<NetworkMigration, Failure> {
-        let cluster_network = self
-            .cluster_network
-            .iter()
-            .map(|text| range(text))
-            .collect::<Result<_, _>>()?;
+        let cluster_network =
+            self.cluster_network.iter().map(|text| range(text)).collect::<Result<_, _>>()?;
         let windows = self.calendar.calendar()?;
         let health_seconds = self.health_seconds()?;
         let reboot_by = self.reboot_by()?;
@@ -326,10 +295,7 @@ impl CommonArgs {
         if self.needs_openstack() {
             let message = "--reboot-interval needs hosts that can be given a time to reboot at, \
                  and OpenStack takes none";
-            return Err(Failure::usage(
-                message,
-                "use --reboot-by daemon or --reboot-by ssh",
-            ));
+            return Err(Failure::usage(message, "use --reboot-by daemon or --reboot-by ssh"));
         }
         let next = "write it as in: --reboot-interval 3m";
         let interval = parse::duration(text).map_err(|error| Failure::usage(error, next))?;
@@ -337,10 +303,7 @@ impl CommonArgs {
             .ok()
             .filter(|seconds| *seconds <= LONGEST_INTERVAL_SECONDS);
         seconds.map(Some).ok_or_else(|| {
-            Failure::usage(
-                format!("--reboot-interval {text} is longer than an hour"),
-                next,
-            )
+            Failure::usage(format!("--reboot-interval {text} is longer than an hour"), next)
         })
     }
 
@@ -351,25 +314,20 @@ impl CommonArgs {
             .map_or((text, None), |(method, argument)| (method, Some(argument)));
         match (method, argument) {
             ("daemon", None) => Ok(RebootMethod::Daemon),
-            ("ssh", None) => Ok(RebootMethod::Ssh {
-                user: RebootMethod::USER.to_owned(),
-            }),
-            ("ssh", Some(user)) if is_login(user) => Ok(RebootMethod::Ssh {
-                user: user.to_owned(),
-            }),
+            ("ssh", None) => Ok(RebootMethod::Ssh { user: RebootMethod::USER.to_owned() }),
+            ("ssh", Some(user)) if is_login(user) => {
+                Ok(RebootMethod::Ssh { user: user.to_owned() })
+            }
             ("openstack", None) => Ok(RebootMethod::OpenStack {
                 cloud: self.os_cloud.clone().unwrap_or_else(usual_cloud),
             }),
-            ("openstack", Some(cloud)) if !cloud.is_empty() => Ok(RebootMethod::OpenStack {
-                cloud: cloud.to_owned(),
-            }),
+            ("openstack", Some(cloud)) if !cloud.is_empty() => {
+                Ok(RebootMethod::OpenStack { cloud: cloud.to_owned() })
+            }
             _ => {
                 let next = "write it as in: --reboot-by daemon, --reboot-by ssh:core, or \
                      --reboot-by openstack:CLOUD";
-                Err(Failure::usage(
-                    format!("{text:?} is not a known way to reboot a host"),
-                    next,
-                ))
+                Err(Failure::usage(format!("{text:?} is not a known way to reboot a host"), next))
             }
         }
     }
@@ -380,11 +338,7 @@ impl CommonArgs {
 
     /// Like the vendor's script, accepts `1200s` and treats `0s` as unset.
     fn health_seconds(&self) -> Result<Option<u64>, Failure> {
-        let Some(text) = self
-            .health_timeout
-            .as_deref()
-            .filter(|text| !text.is_empty())
-        else {
+        let Some(text) = self.health_timeout.as_deref().filter(|text| !text.is_empty()) else {
             return Ok(None);
         };
         let bad = |error| {
@@ -414,8 +368,7 @@ fn read<T: FromStr>(text: Option<&str>, example: &str) -> Result<Option<T>, Fail
             format!("write it as in: {example}"),
         )
     };
-    text.map(|text| text.trim().parse().map_err(|_| bad(text)))
-        .transpose()
+    text.map(|text| text.trim().parse().map_err(|_| bad(text))).transpose()
 }
 
 fn range(text: &str) -> Result<ClusterRange, Failure> {
@@ -453,33 +406,16 @@ mod tests {
                 Line::try_parse_from(["windlass", "--os-cloud", "prod", "--reboot-by", text])
                     .unwrap();
             assert_eq!(
-                line.args
-                    .migration()
-                    .ok()
-                    .map(|input| input.migration.reboot_by),
+                line.args.migration().ok().map(|input| input.migration.reboot_by),
                 expect,
                 "{text}"
             );
         };
-        let cloud = |name: &str| {
-            Some(RebootMethod::OpenStack {
-                cloud: name.to_owned(),
-            })
-        };
+        let cloud = |name: &str| Some(RebootMethod::OpenStack { cloud: name.to_owned() });
         check("openstack", cloud("prod"));
         check("openstack:other", cloud("other"));
-        check(
-            "ssh:admin",
-            Some(RebootMethod::Ssh {
-                user: "admin".to_owned(),
-            }),
-        );
-        check(
-            "ssh",
-            Some(RebootMethod::Ssh {
-                user: "core".to_owned(),
-            }),
-        );
+        check("ssh:admin", Some(RebootMethod::Ssh { user: "admin".to_owned() }));
+        check("ssh", Some(RebootMethod::Ssh { user: "core".to_owned() }));
         check("daemon", Some(RebootMethod::Daemon));
         for wrong in ["openstack:", "ssh:", "ssh:-o", "daemon:x", "nova", ""] {
             check(wrong, None);

@@ -74,19 +74,11 @@ fn read_catalog(typed: &str) -> Result<Catalog, Failure> {
         return Ok(catalog.clone());
     }
     let (name, release, path) = parts(typed);
-    let file = CATALOG
-        .open(path)
-        .map_err(|e| Failure::io("reading the catalog in", path, &e))?;
+    let file = CATALOG.open(path).map_err(|e| Failure::io("reading the catalog in", path, &e))?;
     let release = release.or_else(|| release_in(path)).ok_or_else(|| {
         Failure::usage(
-            format!(
-                "the name of {} does not say which release it is for",
-                path.display()
-            ),
-            format!(
-                "put the release before it, as in: --catalog 4.17={}",
-                path.display()
-            ),
+            format!("the name of {} does not say which release it is for", path.display()),
+            format!("put the release before it, as in: --catalog 4.17={}", path.display()),
         )
     })?;
     let shown = path.file_name().unwrap_or_default().display().to_string();
@@ -112,9 +104,7 @@ fn parts(typed: &str) -> (Option<&str>, Option<Minor>, &Path) {
 /// The one release in the file's name, or else in its directory's.
 fn release_in(path: &Path) -> Option<Minor> {
     let of_part = |part: &std::ffi::OsStr| {
-        let numbers = part
-            .to_str()?
-            .split(|c: char| !c.is_ascii_digit() && c != '.');
+        let numbers = part.to_str()?.split(|c: char| !c.is_ascii_digit() && c != '.');
         let numbers = numbers.map(|number| number.trim_matches('.'));
         let releases = numbers.filter(|it| it.starts_with("4.") || it.starts_with("5."));
         let releases: Vec<Minor> = releases.flat_map(str::parse).collect();

@@ -51,10 +51,7 @@ impl PaceArgs {
 
 /// Treats the user's bound as P90, and half of it as P50.
 pub(super) fn half_of(most: Duration) -> Spread {
-    Spread {
-        p50_seconds: most.as_secs().div_ceil(2),
-        p90_seconds: most.as_secs(),
-    }
+    Spread { p50_seconds: most.as_secs().div_ceil(2), p90_seconds: most.as_secs() }
 }
 
 fn pool_sizes(texts: &[String]) -> Result<PoolSizes, Failure> {

@@ -107,11 +107,7 @@ impl UpdateSettingsArgs {
 
     /// The options that only a new release has a use for, each with whether it is given.
     pub(super) fn of_releases(&self) -> [(&'static str, bool); 16] {
-        let OperatorArgs {
-            operators,
-            catalog,
-            operator_rules,
-        } = &self.operators;
+        let OperatorArgs { operators, catalog, operator_rules } = &self.operators;
         // A rehearsal fills in an inventory by itself.
         let has_inventory = self.rhel.rhel_inventory.is_some() && !self.simulated;
         [
@@ -120,10 +116,7 @@ impl UpdateSettingsArgs {
             ("upstream", self.upstream.is_some()),
             ("graph", !self.graph.is_empty()),
             ("ccoctl", self.ccoctl.is_some()),
-            (
-                "credentials-manifests",
-                self.credentials_manifests.is_some(),
-            ),
+            ("credentials-manifests", self.credentials_manifests.is_some()),
             ("credentials-commands", self.credentials_commands),
             ("pause-for", self.names_layered()),
             ("operators", operators.is_some()),
@@ -139,22 +132,13 @@ impl UpdateSettingsArgs {
 
     /// The settings given on the command line.
     pub fn settings(&self) -> Result<UpdateSettings, Failure> {
-        let probes = self.effective(
-            self.probes
-                .as_deref()
-                .map(read_probes)
-                .transpose()?
-                .unwrap_or_default(),
-        );
+        let probes = self
+            .effective(self.probes.as_deref().map(read_probes).transpose()?.unwrap_or_default());
         refuse_missing_programs(&probes)?;
-        let layered = listed(&self.pause_for)
-            .into_iter()
-            .filter(|product| product != "none")
-            .collect();
-        let manifests_dir = self
-            .credentials_manifests
-            .as_ref()
-            .map(|dir| dir.display().to_string());
+        let layered =
+            listed(&self.pause_for).into_iter().filter(|product| product != "none").collect();
+        let manifests_dir =
+            self.credentials_manifests.as_ref().map(|dir| dir.display().to_string());
         let ccoctl_arguments = self
             .ccoctl
             .iter()
@@ -162,13 +146,9 @@ impl UpdateSettingsArgs {
             .map(str::to_owned)
             .collect();
         let canary = self.canary.as_deref().map(read_canary).transpose()?;
-        let canary = canary.map(|spec| CanarySpec {
-            probes: self.effective(spec.probes.clone()),
-            ..spec
-        });
-        canary
-            .as_ref()
-            .map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
+        let canary =
+            canary.map(|spec| CanarySpec { probes: self.effective(spec.probes.clone()), ..spec });
+        canary.as_ref().map_or(Ok(()), |spec| refuse_missing_programs(&spec.probes))?;
         let mut extras = self.extras.extras()?;
         extras.alerts.get_or_insert_default();
         Ok(UpdateSettings {
@@ -213,27 +193,18 @@ impl UpdateSettingsArgs {
     }
 
     fn effective(&self, probes: HealthProbes) -> HealthProbes {
-        if self.simulated {
-            rehearsal_probes(probes)
-        } else {
-            probes
-        }
+        if self.simulated { rehearsal_probes(probes) } else { probes }
     }
 }
 
 fn service(text: &str) -> Result<String, Failure> {
     let text = text.trim();
-    let host = text
-        .strip_prefix("https://")
-        .or_else(|| text.strip_prefix("http://"));
+    let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
     if host.is_some_and(|host| host.starts_with(char::is_alphanumeric) || host.starts_with('[')) {
         return Ok(text.to_owned());
     }
     let next = "write it as in: --upstream https://updates.example.com/api/upgrades_info/v1/graph";
-    Err(Failure::usage(
-        format!("{text:?} is not the address of an update service"),
-        next,
-    ))
+    Err(Failure::usage(format!("{text:?} is not the address of an update service"), next))
 }
 
 /// Waves, or a file of them.
@@ -293,10 +264,7 @@ pub(super) fn rehearsal_probes(probes: HealthProbes) -> HealthProbes {
         ca_file: None,
         allow: probe.allow,
     });
-    HealthProbes {
-        prometheus,
-        ..HealthProbes::default()
-    }
+    HealthProbes { prometheus, ..HealthProbes::default() }
 }
 
 #[cfg(test)]
@@ -349,22 +317,12 @@ mod tests {
         };
         for (given, why) in [
             ("3", "\"3\" names no pool"),
-            (
-                "worker=0",
-                "\"worker=0\" is no number of nodes or share of the pool",
-            ),
-            (
-                "worker=101%",
-                "\"worker=101%\" is no number of nodes or share of the pool",
-            ),
+            ("worker=0", "\"worker=0\" is no number of nodes or share of the pool"),
+            ("worker=101%", "\"worker=101%\" is no number of nodes or share of the pool"),
             ("a=2, a=3", "\"a=3\" names its pool a second time"),
         ] {
             let next = "write it as in: --max-unavailable worker=3, or worker=10%";
-            check(
-                &["--max-unavailable", given],
-                &format!("--max-unavailable {why}"),
-                next,
-            );
+            check(&["--max-unavailable", given], &format!("--max-unavailable {why}"), next);
         }
         let hour = "write it as in: --expect-hop 4h";
         check(
@@ -374,11 +332,7 @@ mod tests {
         );
         let named = "name a file, or write waves as in: --canary canary=10%, or --canary \
              canary=worker-3 for a node";
-        check(
-            &["--canary", "worker-3"],
-            "there is no file worker-3",
-            named,
-        );
+        check(&["--canary", "worker-3"], "there is no file worker-3", named);
         check(
             &["--canary", "10"],
             "there is no file 10",
@@ -392,11 +346,7 @@ mod tests {
         );
         let service =
             "write it as in: --upstream https://updates.example.com/api/upgrades_info/v1/graph";
-        check(
-            &["--upstream", "foo"],
-            "\"foo\" is not the address of an update service",
-            service,
-        );
+        check(&["--upstream", "foo"], "\"foo\" is not the address of an update service", service);
     }
 
     /// Catches: a program is found to be missing in the night, after the pools were paused.
@@ -408,10 +358,7 @@ mod tests {
             std::fs::write(&path, text).unwrap();
             path.display().to_string()
         };
-        let missing = file(
-            "missing.yaml",
-            "commands:\n- {program: /nonexistent/check}\n",
-        );
+        let missing = file("missing.yaml", "commands:\n- {program: /nonexistent/check}\n");
         let canary = file(
             "canary.yaml",
             "waves: [{name: a, select: {percent: 10}}]\nprobes: {commands: {program: \
@@ -419,17 +366,11 @@ mod tests {
         );
         let said = "probe \"/nonexistent/check\": this machine has no such program".to_owned();
         let next = "install it, or correct its path".to_owned();
-        assert_eq!(
-            settings(&["--probes", &missing]).err(),
-            Some((said.clone(), next.clone()))
-        );
+        assert_eq!(settings(&["--probes", &missing]).err(), Some((said.clone(), next.clone())));
         assert_eq!(settings(&["--canary", &canary]).err(), Some((said, next)));
         let empty = file("empty.yaml", "# commands:\n");
         assert!(
-            settings(&["--probes", &empty])
-                .unwrap_err()
-                .0
-                .ends_with("there are no probes in it")
+            settings(&["--probes", &empty]).unwrap_err().0.ends_with("there are no probes in it")
         );
     }
 }

@@ -53,10 +53,7 @@ mod tests {
     #[test]
     fn a_glob_that_can_match_no_namespace_is_refused() {
         for (glob, is_valid) in [("shop-*,db", true), ("shop/cart", false), ("", false)] {
-            let args = WorkloadArgs {
-                workloads: None,
-                protect: vec![glob.to_owned()],
-            };
+            let args = WorkloadArgs { workloads: None, protect: vec![glob.to_owned()] };
             assert_eq!(args.settings().is_ok(), is_valid, "{glob}");
         }
     }

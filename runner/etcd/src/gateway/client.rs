@@ -66,11 +66,7 @@ struct GatewayCall {
 
 impl GatewayCall {
     fn bounded(path: &'static str) -> Self {
-        Self {
-            path,
-            limit: RetryLimit::Bounded,
-            writes: false,
-        }
+        Self { path, limit: RetryLimit::Bounded, writes: false }
     }
 }
 
@@ -142,12 +138,7 @@ impl GatewayClient {
             let seconds = ATTEMPT_SECONDS[failed.count.min(ATTEMPT_SECONDS.len() - 1)];
             let time_limit = Duration::from_secs(seconds + (body.len() >> 19) as u64);
             let outcome = self.authenticate(turn, time_limit).and_then(|token| {
-                let post = GatewayPost {
-                    path: call.path,
-                    body: body.clone(),
-                    token,
-                    time_limit,
-                };
+                let post = GatewayPost { path: call.path, body: body.clone(), token, time_limit };
                 attempt(turn, post)
             });
             match outcome {
@@ -333,11 +324,8 @@ impl GatewayClient {
 impl EtcdApi for GatewayClient {
     fn transact(&self, change: &KvTransaction, limit: RetryLimit) -> EtcdResult<KvOutcome> {
         let is_read = |operation: &KvOperation| matches!(operation, KvOperation::Read(_));
-        let call = GatewayCall {
-            path: "/v3/kv/txn",
-            limit,
-            writes: !change.then.iter().all(is_read),
-        };
+        let call =
+            GatewayCall { path: "/v3/kv/txn", limit, writes: !change.then.iter().all(is_read) };
         let (reply, revision) = self.ordered(call, wire::transaction(change))?;
         let reads = reply.responses.into_iter();
         let reads = reads.filter_map(|response| response.response_range);
@@ -349,10 +337,7 @@ impl EtcdApi for GatewayClient {
     }
 
     fn range(&self, range: &KvRange, limit: RetryLimit) -> EtcdResult<KvPage> {
-        let call = GatewayCall {
-            limit,
-            ..GatewayCall::bounded("/v3/kv/range")
-        };
+        let call = GatewayCall { limit, ..GatewayCall::bounded("/v3/kv/range") };
         let (reply, revision) = self.ordered(call, wire::range(range))?;
         Ok(KvPage {
             entries: reply.kvs.into_iter().map(Into::into).collect(),
@@ -365,12 +350,7 @@ impl EtcdApi for GatewayClient {
         let call = GatewayCall::bounded("/v3/watch");
         let stream = self.persist(call, wire::watch(range, from), |turn, post| {
             let body = self.io.run(self.member(turn).open(post))?;
-            Ok(GatewayStream::new(
-                self.io.clone(),
-                body,
-                self.turn.clone(),
-                turn,
-            ))
+            Ok(GatewayStream::new(self.io.clone(), body, self.turn.clone(), turn))
         })?;
         Ok(Box::new(stream))
     }

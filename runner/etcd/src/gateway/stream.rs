@@ -81,11 +81,12 @@ impl GatewayStream {
         if reply.canceled {
             return Err(GatewayFailure::Unknown(quoted(&reply.cancel_reason)));
         }
-        self.fragments
-            .extend(reply.events.into_iter().map(|event| KvChange {
+        self.fragments.extend(
+            reply.events.into_iter().map(|event| KvChange {
                 is_deletion: event.kind == "DELETE",
                 entry: event.kv.into(),
-            }));
+            }),
+        );
         Ok(!reply.fragment && !self.fragments.is_empty())
     }
 

@@ -60,10 +60,7 @@ impl IoThread {
             .map_err(|error| {
                 EtcdError::Rejected(ErrorText::new(format!("no thread can be started: {error}")))
             })?;
-        Ok(Self {
-            runtime,
-            _alive: Arc::new(alive),
-        })
+        Ok(Self { runtime, _alive: Arc::new(alive) })
     }
 
     pub(super) fn run<T: Send + 'static>(
@@ -71,11 +68,8 @@ impl IoThread {
         future: impl Future<Output = GatewayResult<T>> + Send + 'static,
     ) -> GatewayResult<T> {
         let (done, result) = mpsc::sync_channel(1);
-        self.runtime
-            .spawn(async move { drop(done.send(future.await)) });
-        result
-            .recv()
-            .map_err(|_| GatewayFailure::Unknown("the I/O thread has ended".to_owned()))?
+        self.runtime.spawn(async move { drop(done.send(future.await)) });
+        result.recv().map_err(|_| GatewayFailure::Unknown("the I/O thread has ended".to_owned()))?
     }
 }
 
@@ -95,11 +89,7 @@ pub(super) struct GatewayEndpoint {
 
 impl GatewayEndpoint {
     pub(super) fn new(address: &str, tls: Option<TlsConnector>) -> Self {
-        Self {
-            address: address.to_owned(),
-            tls,
-            idle: Mutex::default(),
-        }
+        Self { address: address.to_owned(), tls, idle: Mutex::default() }
     }
 
     /// The body of a successful reply.
@@ -214,9 +204,8 @@ async fn handshake(
 
 async fn collect(mut body: Incoming, time_limit: Duration) -> GatewayResult<Vec<u8>> {
     let mut bytes = Vec::new();
-    while let Some(frame) = timeout(time_limit, body.frame())
-        .await
-        .map_err(|_| silent(time_limit))?
+    while let Some(frame) =
+        timeout(time_limit, body.frame()).await.map_err(|_| silent(time_limit))?
     {
         let frame = frame.map_err(|error| GatewayFailure::Unknown(root_cause(&error)))?;
         if let Some(data) = frame.data_ref() {

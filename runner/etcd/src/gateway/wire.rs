@@ -14,11 +14,7 @@ use crate::api::{KvCondition, KvEntry, KvOperation, KvRange, KvTransaction};
 pub(super) fn transaction(change: &KvTransaction) -> String {
     let when: Vec<String> = change.when.iter().map(condition).collect();
     let then: Vec<String> = change.then.iter().map(operation).collect();
-    format!(
-        r#"{{"compare":[{}],"success":[{}]}}"#,
-        when.join(","),
-        then.join(",")
-    )
+    format!(r#"{{"compare":[{}],"success":[{}]}}"#, when.join(","), then.join(","))
 }
 
 fn condition(condition: &KvCondition) -> String {
@@ -169,13 +165,9 @@ impl From<GatewayEntry> for KvEntry {
 }
 
 fn number<'de, D: Deserializer<'de>>(input: D) -> Result<i64, D::Error> {
-    <&str>::deserialize(input)?
-        .parse()
-        .map_err(D::Error::custom)
+    <&str>::deserialize(input)?.parse().map_err(D::Error::custom)
 }
 
 fn bytes<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<u8>, D::Error> {
-    STANDARD
-        .decode(String::deserialize(input)?)
-        .map_err(D::Error::custom)
+    STANDARD.decode(String::deserialize(input)?).map_err(D::Error::custom)
 }

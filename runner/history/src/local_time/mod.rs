@@ -60,24 +60,14 @@ pub fn weekday_time(at: Timestamp) -> String {
 
 /// Formats `at`, omitting the date if it is the same as for `near`.
 pub fn moment_near(at: Timestamp, near: Timestamp) -> String {
-    if day(at) == day(near) {
-        clock(at)
-    } else {
-        moment(at)
-    }
+    if day(at) == day(near) { clock(at) } else { moment(at) }
 }
 
 /// A recorded text with its times in the local zone. They are recorded in UTC
 /// (`2026-12-22 22:06:05Z`, `2026-12-22 22:06 UTC`, or in RFC 3339), or in a calendar's zone
 /// (`Tue 2026-12-22 23:06 Europe/Berlin`).
 pub fn local_times(text: &str) -> Cow<'_, str> {
-    rewrite_times(text, |at, has_weekday| {
-        if has_weekday {
-            weekday_moment(at)
-        } else {
-            moment(at)
-        }
-    })
+    rewrite_times(text, |at, has_weekday| if has_weekday { weekday_moment(at) } else { moment(at) })
 }
 
 /// Like [`local_times`], but `show` words each time. It is told whether the text had a weekday.
@@ -129,22 +119,10 @@ mod tests {
             &format!("away since {}, with 2 nodes", moment(at)),
         );
         check("(1970-01-01 00:00Z)", &format!("({})", moment(at)));
-        check(
-            "ends at 1970-01-01 00:00 UTC",
-            &format!("ends at {}", moment(at)),
-        );
-        check(
-            "at 1970-01-01T00:00:00.123Z.",
-            &format!("at {}.", moment(at)),
-        );
-        for of_calendar in [
-            "Wed 1969-12-31 19:00 America/New_York",
-            "Thu 1970-01-01 00:00 UTC",
-        ] {
-            check(
-                &format!("{of_calendar}."),
-                &format!("{}.", weekday_moment(at)),
-            );
+        check("ends at 1970-01-01 00:00 UTC", &format!("ends at {}", moment(at)));
+        check("at 1970-01-01T00:00:00.123Z.", &format!("at {}.", moment(at)));
+        for of_calendar in ["Wed 1969-12-31 19:00 America/New_York", "Thu 1970-01-01 00:00 UTC"] {
+            check(&format!("{of_calendar}."), &format!("{}.", weekday_moment(at)));
         }
         for kept in [
             "oc logs --since-time=1970-01-01T00:00:00Z",

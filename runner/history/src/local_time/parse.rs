@@ -76,10 +76,7 @@ fn offset(zone: &str) -> Option<FixedOffset> {
         // `22:00-06:00` is a window.
         _ if zone.starts_with('-') => None,
         // Its parser ignores whatever follows an offset.
-        offset => offset
-            .parse()
-            .ok()
-            .filter(|_| offset.len() <= "+05:45".len()),
+        offset => offset.parse().ok().filter(|_| offset.len() <= "+05:45".len()),
     }
 }
 
@@ -132,12 +129,7 @@ impl WallTime {
             (None, _, Bound::Since) => (TimeDelta::zero(), rest),
             (None, _, Bound::Until) => (TimeDelta::days(1), rest),
         };
-        let time = Self {
-            day,
-            since_midnight,
-            bound,
-            now,
-        };
+        let time = Self { day, since_midnight, bound, now };
         Ok((time, zone.trim()))
     }
 

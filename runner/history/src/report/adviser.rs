@@ -75,12 +75,7 @@ impl<'a> Adviser<'a> {
         is_journal_busy: bool,
         can_ask: bool,
     ) -> Self {
-        Self {
-            standing: Some(standing),
-            is_journal_busy,
-            can_ask,
-            ..Self::of_own(state)
-        }
+        Self { standing: Some(standing), is_journal_busy, can_ask, ..Self::of_own(state) }
     }
 
     /// For what a person can do once their pause is recorded.
@@ -97,10 +92,7 @@ impl<'a> Adviser<'a> {
     {
         use Suggestion as S;
         let has_ended = self.state.ended.is_some();
-        let is_over = has_ended
-            || self
-                .standing
-                .is_some_and(|it| it.ended_elsewhere().is_some());
+        let is_over = has_ended || self.standing.is_some_and(|it| it.ended_elsewhere().is_some());
         let is_away = self.is_away();
         let pause = self.pause();
         let is_held = !is_away && matches!(pause, Some(PauseCause::Restored { .. }));
@@ -146,11 +138,9 @@ impl<'a> Adviser<'a> {
             }
             S::Resume if pause == Some(PauseCause::Overtaken) => Some(wanted),
             S::Unpause if pause.is_some() => Some(wanted),
-            S::UnpauseAndResume | S::Resume if pause.is_some() => Some(if self.is_driven {
-                S::Unpause
-            } else {
-                S::UnpauseAndResume
-            }),
+            S::UnpauseAndResume | S::Resume if pause.is_some() => {
+                Some(if self.is_driven { S::Unpause } else { S::UnpauseAndResume })
+            }
             S::Unpause | S::UnpauseAndResume | S::Resume => {
                 // Of a paused run, only a listed cancel leads here. A server may not read the list.
                 (!self.is_driven || self.state.is_suspended()).then_some(S::Resume)
@@ -220,10 +210,7 @@ impl<'a> Adviser<'a> {
             return Some(Suggestion::TakeOver);
         }
         let is_forked = matches!(standing.copy, CopyState::Forked(_));
-        Some(Suggestion::Adopt {
-            from,
-            needs_new_journal: is_forked || self.is_journal_busy,
-        })
+        Some(Suggestion::Adopt { from, needs_new_journal: is_forked || self.is_journal_busy })
     }
 
     /// A cancel lifts any pause but the hold after a restore.

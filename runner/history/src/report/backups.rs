@@ -50,9 +50,7 @@ impl BackupKind {
             (SaveEtcdSnapshot::NAME, Self::HostedSnapshot),
             (CopyEtcdDatabase::NAME, Self::HostedDatabase),
         ];
-        let found = kinds
-            .into_iter()
-            .find(|(name, _)| name.as_str() == activity);
+        let found = kinds.into_iter().find(|(name, _)| name.as_str() == activity);
         found.map(|(_, kind)| kind)
     }
 
@@ -100,11 +98,7 @@ impl BackupKind {
             }
             Self::Velero => {
                 let place: String = output.to().ok()?;
-                Backup {
-                    lines: vec![place.clone()],
-                    place,
-                    is_missing: false,
-                }
+                Backup { lines: vec![place.clone()], place, is_missing: false }
             }
             Self::HostedSnapshot => {
                 let snapshot: EtcdSnapshot = output.to().ok()?;
@@ -129,28 +123,19 @@ impl Backup {
         } else {
             format!("backup of {what}: {place}")
         };
-        Self {
-            lines: vec![line],
-            place,
-            is_missing,
-        }
+        Self { lines: vec![line], place, is_missing }
     }
 }
 
 /// The backups of a run, line by line, except those that its result or its error names rightly.
 pub fn lines(view: &RunView, is_missing: IsMissing) -> Vec<String> {
-    unnamed(view, is_missing)
-        .into_iter()
-        .flat_map(|it| it.lines)
-        .collect()
+    unnamed(view, is_missing).into_iter().flat_map(|it| it.lines).collect()
 }
 
 /// The same without the commands that restore them.
 pub fn places(view: &RunView, is_missing: IsMissing) -> Vec<String> {
     let backups = unnamed(view, is_missing).into_iter();
-    backups
-        .filter_map(|it| it.lines.into_iter().next())
-        .collect()
+    backups.filter_map(|it| it.lines.into_iter().next()).collect()
 }
 
 fn unnamed(view: &RunView, is_missing: IsMissing) -> Vec<Backup> {
@@ -165,9 +150,7 @@ fn unnamed(view: &RunView, is_missing: IsMissing) -> Vec<Backup> {
 
 /// One line for each backup of a run whose file this machine lacks.
 pub fn missing(view: &RunView, is_missing: IsMissing) -> Vec<String> {
-    let missing = backups_of(view, is_missing)
-        .into_iter()
-        .filter(|it| it.is_missing);
+    let missing = backups_of(view, is_missing).into_iter().filter(|it| it.is_missing);
     missing.flat_map(|it| it.lines).collect()
 }
 
@@ -205,10 +188,7 @@ mod tests {
             let input = json!({"database": Database::Northbound, "folder": "f"});
             let copy = json!({"path": path(&format!("{number}.db")), "bytes": 1, "sha256": "",
                 "evidence": "copied from pod a; to restore it: ovsdb-client restore < x"});
-            events.extend([
-                step(number, "back-up-ovn-database", &input),
-                done(number, &copy),
-            ]);
+            events.extend([step(number, "back-up-ovn-database", &input), done(number, &copy)]);
         }
         let copy = json!({"path": path("network.json"), "sha256": "", "evidence": ""});
         events.extend([step(3, "back-up-network", &json!({})), done(3, &copy)]);

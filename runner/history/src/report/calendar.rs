@@ -28,20 +28,11 @@ pub struct Planned {
 /// A summary line, upcoming windows with their steps, all remaining blackouts, and a note if there
 /// is no window. Shows more than `windows` if a step falls into a later one.
 pub fn text(calendar: &Calendar, now: Timestamp, windows: usize, steps: &[Planned]) -> String {
-    let mut text = format!(
-        "maintenance windows: {} ({})\n",
-        calendar.summary(),
-        calendar.zone
-    );
+    let mut text = format!("maintenance windows: {} ({})\n", calendar.summary(), calendar.zone);
     let rows = rows(calendar, now, windows, steps);
     let lines: Vec<[String; 3]> = rows.iter().map(|row| columns(calendar, now, row)).collect();
-    let width = |column: usize| {
-        lines
-            .iter()
-            .map(|line| line[column].chars().count())
-            .max()
-            .unwrap_or(0)
-    };
+    let width =
+        |column: usize| lines.iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
     let widths = [width(0), width(1)];
     for ([when, length, remark], row) in lines.iter().zip(&rows) {
         let line = format!("  {when:<0$}  {length:>1$}  {remark}", widths[0], widths[1]);
@@ -110,11 +101,7 @@ pub(super) fn window_value(
 }
 
 fn planned_value(planned: &Planned) -> Value {
-    let Placement {
-        begin_at,
-        latest_start,
-        ..
-    } = planned.placement;
+    let Placement { begin_at, latest_start, .. } = planned.placement;
     json!({
         "step": planned.step,
         "begin_at": format::rfc3339(begin_at),
@@ -149,14 +136,9 @@ fn rows<'a>(
     // Show all, so the user can verify the parsed dates.
     let today = calendar.local(now).date_naive();
     let is_shown = |rows: &[CalendarRow], blackout: &Blackout| {
-        rows.iter()
-            .any(|row| matches!(row, CalendarRow::Closed(shown, _) if *shown == blackout))
+        rows.iter().any(|row| matches!(row, CalendarRow::Closed(shown, _) if *shown == blackout))
     };
-    for blackout in calendar
-        .blackouts
-        .iter()
-        .filter(|blackout| blackout.last >= today)
-    {
+    for blackout in calendar.blackouts.iter().filter(|blackout| blackout.last >= today) {
         if !is_shown(&rows, blackout) {
             rows.push(CalendarRow::Closed(blackout, 0));
         }
@@ -175,11 +157,8 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 3
             let begins = local_time::local(window.begins);
             let ends = local_time::local(window.ends);
             // After six days a weekday name is ambiguous.
-            let end = if ends - begins < TimeDelta::days(6) {
-                "%a %H:%M"
-            } else {
-                "%a %Y-%m-%d %H:%M"
-            };
+            let end =
+                if ends - begins < TimeDelta::days(6) { "%a %H:%M" } else { "%a %Y-%m-%d %H:%M" };
             let local = format!(
                 "{} to {} {}",
                 begins.format("%a %Y-%m-%d %H:%M"),
@@ -187,32 +166,17 @@ fn columns(calendar: &Calendar, now: Timestamp, row: &CalendarRow) -> [String; 3
                 local_time::zone(window.ends)
             );
             let length = format::duration(window.ends.since(window.begins));
-            let open = is_open(*window, now).then(|| {
-                format!(
-                    "open now, {} left",
-                    format::duration(window.ends.since(now))
-                )
-            });
-            let offsets = |at| {
-                (
-                    *calendar.local(at).offset(),
-                    *local_time::local(at).offset(),
-                )
-            };
+            let open = is_open(*window, now)
+                .then(|| format!("open now, {} left", format::duration(window.ends.since(now))));
+            let offsets = |at| (*calendar.local(at).offset(), *local_time::local(at).offset());
             let change = (offsets(window.begins) != offsets(window.ends))
                 .then(|| "clocks change".to_owned());
-            let remark = [open, change]
-                .into_iter()
-                .flatten()
-                .collect::<Vec<_>>()
-                .join("; ");
+            let remark = [open, change].into_iter().flatten().collect::<Vec<_>>().join("; ");
             [local, length, remark]
         }
         CalendarRow::Closed(blackout, windows) => {
             let days = blackout.days("%a %Y-%m-%d");
-            let length = blackout
-                .length_in_days()
-                .map_or_default(|it| format!("{it} d"));
+            let length = blackout.length_in_days().map_or_default(|it| format!("{it} d"));
             let reason = if blackout.reason.is_empty() {
                 String::new()
             } else {
@@ -243,28 +207,14 @@ mod tests {
     }
 
     fn calendar(windows: &[&str], blackouts: &[&str]) -> Calendar {
-        let texts = |flags: &[&str]| {
-            flags
-                .iter()
-                .map(|&flag| flag.to_owned())
-                .collect::<Vec<_>>()
-        };
-        Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC")
-            .unwrap()
-            .unwrap()
+        let texts = |flags: &[&str]| flags.iter().map(|&flag| flag.to_owned()).collect::<Vec<_>>();
+        Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap().unwrap()
     }
 
     #[test]
     fn windows_ahead() {
-        let windows = [
-            "Sat,Sun 22:00-06:00 Europe/Berlin",
-            "2026-12-22 18:00..2026-12-24 18:00",
-        ];
-        let blackouts = [
-            "2026-12-24..2027-01-02 year end",
-            "2026-12-13 fair",
-            "2026-12-20",
-        ];
+        let windows = ["Sat,Sun 22:00-06:00 Europe/Berlin", "2026-12-22 18:00..2026-12-24 18:00"];
+        let blackouts = ["2026-12-24..2027-01-02 year end", "2026-12-13 fair", "2026-12-20"];
         let calendar = calendar(&windows, &blackouts);
         insta::assert_snapshot!(text(&calendar, at("2026-12-06T01:30:00Z"), 8, &[]));
     }
@@ -276,14 +226,9 @@ mod tests {
             let need = std::time::Duration::from_secs(hours * 3600);
             let placement = calendar.place(now, need).unwrap();
             now = placement.begin_at.plus(need);
-            Planned {
-                step: format!("unpause {pool}"),
-                placement,
-            }
+            Planned { step: format!("unpause {pool}"), placement }
         };
-        [("infra", 3), ("canary", 4), ("worker", 5)]
-            .map(place)
-            .into()
+        [("infra", 3), ("canary", 4), ("worker", 5)].map(place).into()
     }
 
     /// Catches: a freeze misparsed as only its first day is never shown.
@@ -301,10 +246,8 @@ mod tests {
 
     #[test]
     fn steps_in_their_windows() {
-        let calendar = calendar(
-            &["Sat 22:00-06:00 Europe/Berlin"],
-            &["2026-12-12..2026-12-13 fair"],
-        );
+        let calendar =
+            calendar(&["Sat 22:00-06:00 Europe/Berlin"], &["2026-12-12..2026-12-13 fair"]);
         let now = "2026-12-06T01:30:00Z";
         insta::assert_snapshot!(text(&calendar, at(now), 2, &planned(&calendar, now)));
     }
@@ -339,9 +282,7 @@ mod tests {
         );
         let always = calendar(&["daily 00:00-24:00 UTC"], &[]);
         let now = at("2026-12-07T12:00:00Z");
-        let all = [&over, &frozen, &always]
-            .map(|calendar| text(calendar, now, 4, &[]))
-            .concat();
+        let all = [&over, &frozen, &always].map(|calendar| text(calendar, now, 4, &[])).concat();
         insta::assert_snapshot!(all);
     }
 

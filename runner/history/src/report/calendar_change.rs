@@ -21,11 +21,8 @@ pub fn names(clusters: &[String]) -> String {
 
 /// `Sat, Sun 22:00-06:00 (Europe/Berlin); no work on 2026-12-24 to 2027-01-02 (year end)`
 pub fn describe(calendar: &Calendar) -> String {
-    let windows = if calendar.has_only_blackouts() {
-        "any time".to_owned()
-    } else {
-        calendar.summary()
-    };
+    let windows =
+        if calendar.has_only_blackouts() { "any time".to_owned() } else { calendar.summary() };
     let mut text = format!("{windows} ({})", calendar.zone);
     let blackouts: Vec<String> = calendar.blackouts.iter().map(ToString::to_string).collect();
     if !blackouts.is_empty() {

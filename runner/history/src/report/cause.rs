@@ -84,11 +84,8 @@ const QUIET: Duration = Duration::from_mins(5);
 impl<'a> Situation<'a> {
     /// The open steps worth showing; omits the background deadline watch.
     pub fn steps(&self) -> Vec<&'a StepView> {
-        let (watches, mut steps): (Vec<_>, Vec<_>) = self
-            .view
-            .current()
-            .filter(|step| is_shown(step))
-            .partition(|step| is_watch(step));
+        let (watches, mut steps): (Vec<_>, Vec<_>) =
+            self.view.current().filter(|step| is_shown(step)).partition(|step| is_watch(step));
         // Beside a gate or a window's timer, the run waits for that.
         if steps.len() > 1 {
             steps.retain(|step| !is_poll(step));
@@ -102,19 +99,12 @@ impl<'a> Situation<'a> {
             .view
             .current()
             .find(|step| is_watch(step) && matches!(step.kind, StepKind::Timer { .. }))?;
-        Some(format!(
-            "{} {}, {}",
-            timer.command,
-            timer.summary,
-            self.pace(timer)
-        ))
+        Some(format!("{} {}, {}", timer.command, timer.summary, self.pace(timer)))
     }
 
     /// A step's latest progress.
     pub fn progress_of(&self, step: &StepView) -> Option<&'a Progress> {
-        self.progress
-            .iter()
-            .find(|progress| progress.command == step.command)
+        self.progress.iter().find(|progress| progress.command == step.command)
     }
 
     /// A step's latest progress, as findings.
@@ -124,10 +114,7 @@ impl<'a> Situation<'a> {
 
     /// The most severe finding that blocks the run; `None` if progress is normal.
     pub fn cause(&self) -> Option<Finding> {
-        let findings = self
-            .steps()
-            .into_iter()
-            .flat_map(|step| self.report(step).findings);
+        let findings = self.steps().into_iter().flat_map(|step| self.report(step).findings);
         findings
             .filter(|finding| finding.severity <= Severity::Slow)
             .min_by_key(|finding| finding.severity)
@@ -151,22 +138,14 @@ impl<'a> Situation<'a> {
         let headline = self.headline(width)?;
         let (shown, _) = headline.strip_suffix('…')?.rsplit_once(' ')?;
         let whole = format::one_line(&self.whole_headline()?, usize::MAX);
-        Some(two_lines(
-            &format!("…{}", whole.strip_prefix(shown)?),
-            width,
-        ))
+        Some(two_lines(&format!("…{}", whole.strip_prefix(shown)?), width))
     }
 
     fn whole_headline(&self) -> Option<String> {
         let cause = self.cause()?;
-        let lasted = cause
-            .since
-            .map_or_default(|since| format!(" for {}", rough(self.now.since(since))));
-        let how = if cause.severity == Severity::Problem {
-            "Stuck"
-        } else {
-            "Delayed"
-        };
+        let lasted =
+            cause.since.map_or_default(|since| format!(" for {}", rough(self.now.since(since))));
+        let how = if cause.severity == Severity::Problem { "Stuck" } else { "Delayed" };
         Some(format!("{how}{lasted}: {}", cause.text))
     }
 
@@ -187,9 +166,7 @@ impl<'a> Situation<'a> {
                 .filter(|one| !is_in_table(one, &report.rollouts))
                 .cloned()
                 .collect();
-            let others = findings
-                .into_iter()
-                .filter(|finding| Some(finding) != cause.as_ref());
+            let others = findings.into_iter().filter(|finding| Some(finding) != cause.as_ref());
             others
                 .map(|mut finding| {
                     if let Some(length) = length {
@@ -206,10 +183,7 @@ impl<'a> Situation<'a> {
     /// The lines of [`Self::others`] that are only notes.
     pub(super) fn notes(&self) -> Vec<String> {
         let cause = self.cause();
-        let findings = self
-            .steps()
-            .into_iter()
-            .flat_map(|step| self.report(step).findings);
+        let findings = self.steps().into_iter().flat_map(|step| self.report(step).findings);
         findings
             .filter(|finding| finding.severity == Severity::Note && Some(finding) != cause.as_ref())
             .map(|finding| line(&finding, self.now))
@@ -282,20 +256,15 @@ impl<'a> Situation<'a> {
         }
         if let StepKind::Timer { due_at } = step.kind {
             let left = due_at.since(self.now);
-            return if left.is_zero() {
-                "due".to_owned()
-            } else {
-                format!("in {}", rough(left))
-            };
+            return if left.is_zero() { "due".to_owned() } else { format!("in {}", rough(left)) };
         }
         let elapsed = rough(self.now.since(step.started_at));
         match (self.overdue(step), self.expected(step)) {
             (Some(late), _) => format!("{elapsed}, overdue by {}", rough(late)),
             // In a plan, one round stands for all of its pool.
-            (None, Some(planned)) if !plays(step, StepRole::AwaitsRound) => format!(
-                "{elapsed} of about {}",
-                rough(Duration::from_secs(planned.p50_seconds))
-            ),
+            (None, Some(planned)) if !plays(step, StepRole::AwaitsRound) => {
+                format!("{elapsed} of about {}", rough(Duration::from_secs(planned.p50_seconds)))
+            }
             (None, _) => elapsed,
         }
     }
@@ -307,9 +276,7 @@ impl<'a> Situation<'a> {
         for step in steps.filter(|step| not_started(step).is_none() && !is_early_rest(step)) {
             let summary = released_summary(step);
             let is_it = |planned: &PlannedStep| matches_planned(planned, &summary);
-            let is_repeat = self.planned[..self.planned.len() - rest.len()]
-                .iter()
-                .any(is_it);
+            let is_repeat = self.planned[..self.planned.len() - rest.len()].iter().any(is_it);
             // A window's hooks run wherever the run is when that opens or closes.
             let reach = if is_hook(step) || plays(step, StepRole::AtEveryRest) {
                 1
@@ -355,20 +322,14 @@ impl<'a> Situation<'a> {
             Some((step, report.findings.into_iter().find(lasting)?))
         };
         if let Some((step, finding)) = self.steps().into_iter().find_map(stuck) {
-            return Some((
-                step,
-                StepTrouble::Stuck {
-                    finding: finding.text,
-                },
-            ));
+            return Some((step, StepTrouble::Stuck { finding: finding.text }));
         }
         if let Some(stall) = super::stall::in_outage(self) {
             return Some(stall);
         }
         let is_late = |step: &&StepView| {
-            let longest = self
-                .estimate(step)
-                .map(|planned| Duration::from_secs(planned.p90_seconds));
+            let longest =
+                self.estimate(step).map(|planned| Duration::from_secs(planned.p90_seconds));
             // The first comparison spares most steps the parsing of their reports.
             longest.is_some_and(|longest| {
                 let is_late = |time: Duration| time > longest && !self.is_usual_hop(step, time);
@@ -400,9 +361,7 @@ fn awaits_administrator(step: &StepView) -> bool {
         return false;
     };
     name == FollowUpdate::NAME.as_str()
-        && input
-            .to::<FollowUpdate>()
-            .is_ok_and(|step| !step.last.stage.is_moving())
+        && input.to::<FollowUpdate>().is_ok_and(|step| !step.last.stage.is_moving())
 }
 
 /// Whether to show the step. The listeners for overrides are hidden.
@@ -470,10 +429,8 @@ pub fn matches_planned(planned: &PlannedStep, started: &str) -> bool {
 /// The structured report, or one parsed from the text. Older workers and most activities report
 /// only text.
 pub fn report(progress: &Progress) -> WaitReport {
-    let details: Option<WaitReport> = progress
-        .details
-        .as_ref()
-        .and_then(|details| details.to().ok());
+    let details: Option<WaitReport> =
+        progress.details.as_ref().and_then(|details| details.to().ok());
     let lines = || {
         progress
             .text
@@ -564,10 +521,8 @@ mod tests {
         let planned = ["hop", "pool", resume, "check"].map(|it| scene::planned(it, 10));
         let input = serde_json::json!({});
         let left_after = |steps: &[&str]| {
-            let events: Vec<_> = (0..)
-                .zip(steps)
-                .map(|(id, it)| scene::step(id, it, &input))
-                .collect();
+            let events: Vec<_> =
+                (0..).zip(steps).map(|(id, it)| scene::step(id, it, &input)).collect();
             let view = RunView::fold(&scene::records("eus-update", &input, &events)).unwrap();
             let situation = Situation {
                 view: &view,
@@ -648,11 +603,8 @@ mod tests {
             "!! node a does not drain;\nslow: operator dns is degraded;\npool worker is moving",
             None,
         ));
-        let seen: Vec<(Severity, &str)> = found
-            .findings
-            .iter()
-            .map(|one| (one.severity, one.text.as_str()))
-            .collect();
+        let seen: Vec<(Severity, &str)> =
+            found.findings.iter().map(|one| (one.severity, one.text.as_str())).collect();
         let expect = [
             (Severity::Problem, "node a does not drain"),
             (Severity::Slow, "operator dns is degraded"),

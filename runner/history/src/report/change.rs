@@ -164,11 +164,10 @@ pub fn left_by(run: &RunModel) -> Vec<String> {
 /// For a run with paused pools or a guard, which others can change at any time.
 pub fn age_of_pauses(run: &OpenRun) -> Option<String> {
     let mut keys = run.held.keys();
-    keys.any(|key| paused_pool(key).is_some() || is_guard(key))
-        .then(|| {
-            let at = local_time::moment(run.last_at);
-            format!("this is the journal's record of {at}; `oc get mcp` shows the pools now")
-        })
+    keys.any(|key| paused_pool(key).is_some() || is_guard(key)).then(|| {
+        let at = local_time::moment(run.last_at);
+        format!("this is the journal's record of {at}; `oc get mcp` shows the pools now")
+    })
 }
 
 /// Workflows write `X is so. To revert it by hand, …: COMMAND`.
@@ -179,9 +178,7 @@ const FORMER_ADVICE: &str = "; by hand";
 
 /// A change's text without its advice, which `windlass leftovers` shows when needed.
 pub fn without_command(text: &str) -> &str {
-    let starts = [ADVICE, FORMER_ADVICE]
-        .into_iter()
-        .filter_map(|mark| text.find(mark));
+    let starts = [ADVICE, FORMER_ADVICE].into_iter().filter_map(|mark| text.find(mark));
     starts.min().map_or(text, |end| &text[..end])
 }
 
@@ -190,12 +187,8 @@ fn split(text: &str) -> (&str, Option<(&str, &str)>) {
         .split_once(ADVICE)
         .or_else(|| text.split_once(&format!("{FORMER_ADVICE}: ")))
         .map(|(describe, _)| describe);
-    let way = parted.map(|describe| {
-        (
-            describe,
-            text[describe.len()..].trim_start_matches(['.', ';', ' ']),
-        )
-    });
+    let way = parted
+        .map(|describe| (describe, text[describe.len()..].trim_start_matches(['.', ';', ' '])));
     // Some changes are not reverted by one command.
     let is_command = |(how, rest): &(&str, &str)| {
         how.contains("by hand")
@@ -217,11 +210,8 @@ mod tests {
     fn revert_command_gets_its_own_line() {
         let check = |text: &str, prior: &serde_json::Value, expect: &[&str]| {
             let since = Timestamp::from_micros(0);
-            let change = PendingRevert {
-                text: text.to_owned(),
-                prior: Json::of(prior).unwrap(),
-                since,
-            };
+            let change =
+                PendingRevert { text: text.to_owned(), prior: Json::of(prior).unwrap(), since };
             assert_eq!(with_revert_command(&change), expect);
         };
         let patch = "oc patch mcp/infra -p '{\"spec\":{\"paused\":false}}'";
@@ -239,11 +229,7 @@ mod tests {
         check(
             &format!("pool infra is paused; by hand: {patch}"),
             &"no".into(),
-            &[
-                "pool infra is paused (was \"no\")",
-                "  by hand:",
-                &format!("  {patch}"),
-            ],
+            &["pool infra is paused (was \"no\")", "  by hand:", &format!("  {patch}")],
         );
         let unfinished = "the migration is not finished. To continue: windlass resume. Removing \
              it would reboot every node";
@@ -254,10 +240,6 @@ mod tests {
             &false.into(),
             &["pool a is paused", "  To continue:", &format!("  {adopt}")],
         );
-        check(
-            "something is changed",
-            &serde_json::Value::Null,
-            &["something is changed"],
-        );
+        check("something is changed", &serde_json::Value::Null, &["something is changed"]);
     }
 }

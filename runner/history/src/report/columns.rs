@@ -7,10 +7,7 @@ pub fn columns<const N: usize>(rows: &[[String; N]], width: Option<usize>) -> St
     let flat = |cell: &String| visible(&cell.replace('\n', " "));
     let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(flat)).collect();
     let widths: [usize; N] = std::array::from_fn(|column| {
-        rows.iter()
-            .map(|row| console::measure_text_width(&row[column]))
-            .max()
-            .unwrap_or(0)
+        rows.iter().map(|row| console::measure_text_width(&row[column])).max().unwrap_or(0)
     });
     let line = |row: &[String; N]| {
         let cells = row

@@ -57,21 +57,12 @@ impl Comparison {
                 let index = figures.iter().position(is_same).unwrap_or_else(|| {
                     let last = figures.iter().rposition(|known| known.of == of);
                     let index = last.map_or(figures.len(), |last| last + 1);
-                    let empty = ComparedFigure {
-                        of,
-                        name,
-                        run: None,
-                        other: None,
-                    };
+                    let empty = ComparedFigure { of, name, run: None, other: None };
                     figures.insert(index, empty);
                     index
                 });
                 let row = &mut figures[index];
-                *(if is_other {
-                    &mut row.other
-                } else {
-                    &mut row.run
-                }) = Some(figure);
+                *(if is_other { &mut row.other } else { &mut row.run }) = Some(figure);
             }
         }
         Some(Self {
@@ -88,29 +79,17 @@ impl Comparison {
         let mut previous = "";
         for row in self.figures.iter().filter(|row| self.is_notable(row)) {
             let is_first = std::mem::replace(&mut previous, &row.of) != row.of;
-            let [run, other] = [&row.run, &row.other].map(|figure| {
-                figure
-                    .as_ref()
-                    .map_or("-", |figure| &figure.text)
-                    .to_owned()
-            });
+            let [run, other] = [&row.run, &row.other]
+                .map(|figure| figure.as_ref().map_or("-", |figure| &figure.text).to_owned());
             let of = if is_first { &row.of[..] } else { "" };
-            rows.push([
-                of.to_owned(),
-                row.name.clone(),
-                run,
-                other,
-                row.difference(),
-            ]);
+            rows.push([of.to_owned(), row.name.clone(), run, other, row.difference()]);
         }
         columns(&rows, None)
     }
 
     fn is_notable(&self, row: &ComparedFigure) -> bool {
-        let rivals = self
-            .figures
-            .iter()
-            .filter(|other| other.of == row.of && other.is_of_operator());
+        let rivals =
+            self.figures.iter().filter(|other| other.of == row.of && other.is_of_operator());
         let ahead = rivals.filter(|other| other.distance() > row.distance());
         !row.is_of_operator()
             || (row.distance() >= NOTABLE_SECONDS && ahead.count() < NOTABLE_OPERATORS)
@@ -119,10 +98,7 @@ impl Comparison {
 
 impl ComparedFigure {
     fn is_of_operator(&self) -> bool {
-        self.run
-            .iter()
-            .chain(&self.other)
-            .any(|figure| figure.is_of_operator)
+        self.run.iter().chain(&self.other).any(|figure| figure.is_of_operator)
     }
 
     fn seconds(&self) -> Option<(u64, u64)> {
@@ -183,8 +159,7 @@ impl Figures {
                     seconds: Some(took.as_secs()),
                     is_of_operator: true,
                 };
-                self.0
-                    .push((of.clone(), format!("operator {}", one.operator), figure));
+                self.0.push((of.clone(), format!("operator {}", one.operator), figure));
             }
         }
     }
@@ -213,11 +188,7 @@ impl Figures {
             if watched == nodes().count() {
                 self.text(of, "nodes held up", held.to_string());
             } else if watched > 0 {
-                self.text(
-                    of,
-                    "nodes held up",
-                    format!("{held} of the {watched} watched"),
-                );
+                self.text(of, "nodes held up", format!("{held} of the {watched} watched"));
             }
         }
     }
@@ -252,11 +223,7 @@ impl Figures {
         self.0.push((
             of.to_owned(),
             name.to_owned(),
-            Figure {
-                text,
-                seconds,
-                is_of_operator: false,
-            },
+            Figure { text, seconds, is_of_operator: false },
         ));
     }
 }

@@ -72,12 +72,7 @@ impl PlanConsent {
     fn approver(&mut self, record: &Record) -> Option<(String, Option<String>)> {
         let event = &record.event;
         let start_approves = !starts_held(record.run);
-        if let Event::RunStarted {
-            workflow,
-            input,
-            by,
-            ..
-        } = event
+        if let Event::RunStarted { workflow, input, by, .. } = event
             && RunKind::of_workflow(workflow) == RunKind::Fleet
         {
             self.digest = fleet_digest(input);
@@ -116,12 +111,5 @@ fn fleet_digest(input: &Json) -> Option<String> {
 }
 
 fn approval(by: String, reason: Option<String>, at: Timestamp) -> Decision {
-    Decision {
-        approved: true,
-        by,
-        reason,
-        at,
-        seen: None,
-        plan: None,
-    }
+    Decision { approved: true, by, reason, at, seen: None, plan: None }
 }

@@ -42,10 +42,7 @@ impl DeadEnd {
                  refuses what the reboots need."
             ),
             options: vec![
-                option(
-                    LIST_WEBHOOKS,
-                    "shows the KIND and NAME that have this webhook",
-                ),
+                option(LIST_WEBHOOKS, "shows the KIND and NAME that have this webhook"),
                 option(
                     &fail_open_command("KIND/NAME", webhook),
                     "lets it fail open, so that the reboots go on; set it back to Fail afterwards",
@@ -85,18 +82,10 @@ mod tests {
             (vec![arm.clone(), fails(0, "no connection")], None),
             (vec![start(0, "pause-pool"), fails(0, REFUSAL)], None),
             (
-                vec![
-                    arm.clone(),
-                    armed.clone(),
-                    start(1, "arm-reboot"),
-                    fails(1, REFUSAL),
-                ],
+                vec![arm.clone(), armed.clone(), start(1, "arm-reboot"), fails(1, REFUSAL)],
                 Some("may not"),
             ),
-            (
-                vec![arm, armed, start(1, "await-reboots"), fails(1, REFUSAL)],
-                None,
-            ),
+            (vec![arm, armed, start(1, "await-reboots"), fails(1, REFUSAL)], None),
         ] {
             let mut run = scene::model("sdn-to-ovn", &json!({}), &events);
             run.is_driven = true;

@@ -20,9 +20,7 @@ pub fn title(plan: &Plan, outline: &Outline) -> String {
     let cluster = outline.cluster_name.as_ref().unwrap_or(&plan.cluster);
     if let Some(hosted) = &outline.hosted_cluster {
         let path = outline.from.iter().zip(outline.updates.last());
-        let path = path
-            .map(|(from, to)| format!(" from {from} to {to}"))
-            .next();
+        let path = path.map(|(from, to)| format!(" from {from} to {to}")).next();
         let path = path.unwrap_or_default();
         return format!("{} of {hosted}{path}, on cluster {cluster}", plan.workflow);
     }
@@ -66,20 +64,14 @@ pub fn summary(outline: &Outline) -> String {
     } else {
         format::count(outline.approvals, "approval")
     };
-    let time = format!(
-        "about {} (P90 {})",
-        rounded(outline.p50_seconds),
-        rounded(outline.p90_seconds)
-    );
+    let time =
+        format!("about {} (P90 {})", rounded(outline.p50_seconds), rounded(outline.p90_seconds));
     let work = updates.into_iter().chain([nodes, approvals, time]);
     let work = work.collect::<Vec<_>>().join(", ");
     let Some(ends) = outline.ends.filter(|_| outline.windows > 0) else {
         return work;
     };
-    let windows = format::count(
-        usize::try_from(outline.windows).unwrap_or(usize::MAX),
-        "window",
-    );
+    let windows = format::count(usize::try_from(outline.windows).unwrap_or(usize::MAX), "window");
     let paused = match outline.paused_seconds {
         0 => String::new(),
         seconds => format!(", pools paused for {}", rounded(seconds)),
@@ -99,33 +91,16 @@ pub fn calendar(calendar: &Calendar) -> Vec<(&'static str, String)> {
         let [from, until] = [&once.from, &once.until].map(|at| at.0.format("%a %Y-%m-%d %H:%M"));
         format!("{from} to {until}")
     });
-    let windows = weekly
-        .chain(once)
-        .map(|window| ("window", format!("{window} {}", calendar.zone)));
-    windows
-        .chain(
-            calendar
-                .blackouts
-                .iter()
-                .map(|closed| ("no work", blackout(closed))),
-        )
-        .collect()
+    let windows =
+        weekly.chain(once).map(|window| ("window", format!("{window} {}", calendar.zone)));
+    windows.chain(calendar.blackouts.iter().map(|closed| ("no work", blackout(closed)))).collect()
 }
 
 fn slot(slot: &RecurringWindow) -> String {
     match slot {
-        RecurringWindow::Weekly {
-            days,
-            from,
-            until,
-            only,
-        } => {
+        RecurringWindow::Weekly { days, from, until, only } => {
             let days: Vec<String> = days.iter().map(|day| day.0.to_string()).collect();
-            let days = if days.len() == 7 {
-                "daily".to_owned()
-            } else {
-                days.join(", ")
-            };
+            let days = if days.len() == 7 { "daily".to_owned() } else { days.join(", ") };
             format!("{} {from} to {until}", only.describe(&days))
         }
         RecurringWindow::Cron { cron, length } => {
@@ -136,11 +111,7 @@ fn slot(slot: &RecurringWindow) -> String {
 
 fn blackout(closed: &Blackout) -> String {
     let days = closed.days("%a %Y-%m-%d");
-    if closed.reason.is_empty() {
-        days
-    } else {
-        format!("{days} ({})", closed.reason)
-    }
+    if closed.reason.is_empty() { days } else { format!("{days} ({})", closed.reason) }
 }
 
 /// Shown just above the prompt, since the plan may have scrolled away.
@@ -224,10 +195,7 @@ mod tests {
             p90_seconds: 115_200,
             ..Outline::default()
         };
-        assert_eq!(
-            summary(&long),
-            "2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)"
-        );
+        assert_eq!(summary(&long), "2 updates, 9 nodes reboot, 3 approvals, about 3 h (P90 32 h)");
         let short = Outline {
             nodes_rebooted: 1,
             approvals: 1,
@@ -235,10 +203,7 @@ mod tests {
             p90_seconds: 300,
             ..Outline::default()
         };
-        assert_eq!(
-            summary(&short),
-            "1 node reboots, 1 approval, about 1 min (P90 5 min)"
-        );
+        assert_eq!(summary(&short), "1 node reboots, 1 approval, about 1 min (P90 5 min)");
         assert_eq!(
             summary(&Outline::default()),
             "no node reboots, no approvals, about 1 min (P90 1 min)"
@@ -247,12 +212,7 @@ mod tests {
 
     #[test]
     fn calendar_is_shown_as_parsed() {
-        let texts = |texts: &[&str]| {
-            texts
-                .iter()
-                .map(|&text| text.to_owned())
-                .collect::<Vec<_>>()
-        };
+        let texts = |texts: &[&str]| texts.iter().map(|&text| text.to_owned()).collect::<Vec<_>>();
         let windows = texts(&[
             "Sat,Sun 22:00-06:00 Europe/Berlin",
             "daily 12:00-13:00",
@@ -265,16 +225,10 @@ mod tests {
         let expect = [
             ("window", "Sat, Sun 22:00 to 06:00 Europe/Berlin"),
             ("window", "daily 12:00 to 13:00 Europe/Berlin"),
-            (
-                "window",
-                "Tue 2026-12-22 18:00 to Thu 2026-12-24 18:00 Europe/Berlin",
-            ),
+            ("window", "Tue 2026-12-22 18:00 to Thu 2026-12-24 18:00 Europe/Berlin"),
             ("no work", "Thu 2026-12-24 to Sat 2027-01-02 (year end)"),
             ("no work", "Sun 2026-12-13"),
         ];
-        assert_eq!(
-            calendar(&understood),
-            expect.map(|(label, text)| (label, text.to_owned()))
-        );
+        assert_eq!(calendar(&understood), expect.map(|(label, text)| (label, text.to_owned())));
     }
 }

@@ -100,18 +100,13 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         explanation.options.splice(..0, dead_end.options);
     }
     let state = &details.run.view.state;
-    let guard = state
-        .held
-        .iter()
-        .find(|(key, _)| windlass_workflows::is_guard(key));
+    let guard = state.held.iter().find(|(key, _)| windlass_workflows::is_guard(key));
     // The cluster does not show why an open pool stands still.
     let may_refuse = !details.run.is_driven || !details.run.interference.is_empty();
     if state.ended.is_some() {
         explanation.evidence.extend(details.age_of_pauses());
     } else if let Some((_, guard)) = guard.filter(|_| may_refuse) {
-        explanation
-            .evidence
-            .extend(change::with_revert_command(guard));
+        explanation.evidence.extend(change::with_revert_command(guard));
         explanation.evidence.extend(details.age_of_pauses());
     }
     explanation.evidence.splice(
@@ -123,9 +118,7 @@ pub fn explain(details: &RunDetails<'_>, width: Option<usize>) -> Explanation {
         ]
         .concat(),
     );
-    explanation
-        .evidence
-        .splice(..0, details.run.cut_off_warning());
+    explanation.evidence.splice(..0, details.run.cut_off_warning());
     if let Some(fleet) = &details.fleet {
         let table = fleet.lines(width.map(|width| width.saturating_sub(2)));
         explanation.evidence.extend(table);
@@ -171,24 +164,15 @@ fn add_recheck(details: &RunDetails<'_>, reasons: &mut Reasons) {
     if let Some(verdict) = lines.first_mut() {
         verdict.insert_str(0, "the preflight ");
     }
-    let at = if recheck::only_asks_about_findings(run) {
-        0
-    } else {
-        reasons.evidence.len()
-    };
+    let at = if recheck::only_asks_about_findings(run) { 0 } else { reasons.evidence.len() };
     let lines = lines.iter().map(|it| run.hints.complete(it));
     reasons.evidence.splice(at..at, lines);
     for remedy in recheck::remedies(run.blockers()) {
         if !reasons.options.iter().any(|it| it.text.contains(remedy)) {
-            reasons
-                .options
-                .insert(0, RunOption::plain(format!("fix the cause: {remedy}")));
+            reasons.options.insert(0, RunOption::plain(format!("fix the cause: {remedy}")));
         }
     }
-    let check = option(
-        "windlass preflight",
-        "checks the run's next steps now; changes nothing",
-    );
+    let check = option("windlass preflight", "checks the run's next steps now; changes nothing");
     if recheck::only_asks_about_findings(run) && !run.view.state.is_suspended() {
         let accepts = |it: &RunOption| it.purpose == OptionPurpose::Approve;
         let before = reasons.options.iter().position(accepts);
@@ -251,11 +235,8 @@ fn damaged(details: &RunDetails<'_>, headline: String) -> Reasons {
 fn under_way(details: &RunDetails<'_>, headline: String, width: Option<usize>) -> Reasons {
     let view = &details.run.view;
     let mut evidence = Vec::new();
-    if let Some(since) = details
-        .situation()
-        .cause()
-        .and_then(|cause| cause.since)
-        .filter(|_| details.run.is_driven)
+    if let Some(since) =
+        details.situation().cause().and_then(|cause| cause.since).filter(|_| details.run.is_driven)
     {
         evidence.push(format!("since {}", local_time::moment(since)));
     }
@@ -269,11 +250,7 @@ fn under_way(details: &RunDetails<'_>, headline: String, width: Option<usize>) -
         evidence.extend(facts(details, gate, width));
         options.splice(..0, options::approval(details, gate));
     }
-    Reasons {
-        headline,
-        evidence,
-        options,
-    }
+    Reasons { headline, evidence, options }
 }
 
 fn watching(details: &RunDetails<'_>, watch: &WatchStatus<'_>, width: Option<usize>) -> Reasons {
@@ -291,30 +268,18 @@ fn watching(details: &RunDetails<'_>, watch: &WatchStatus<'_>, width: Option<usi
     for gap in latest_unseen(watch.log) {
         evidence.push(format!("not seen: {gap}"));
     }
-    Reasons {
-        headline,
-        evidence,
-        options: options::of_run(details),
-    }
+    Reasons { headline, evidence, options: options::of_run(details) }
 }
 
 /// What the run does or waits for, if no need stops it.
 fn step_headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
     let view = &details.run.view;
     let situation = details.situation();
-    if let Some(fleet) = details
-        .fleet
-        .as_ref()
-        .filter(|_| details.run.obstacle().is_none())
-    {
+    if let Some(fleet) = details.fleet.as_ref().filter(|_| details.run.obstacle().is_none()) {
         return fleet.headline();
     }
     // An attempt that waits for the cluster says more.
-    if let Some(obstacle) = details
-        .run
-        .obstacle()
-        .filter(|_| details.run.progress.is_empty())
-    {
+    if let Some(obstacle) = details.run.obstacle().filter(|_| details.run.progress.is_empty()) {
         return format!("Waiting for its cluster: {obstacle}");
     }
     if let Some(hook) = options::hook_after_cancel(details) {
@@ -342,12 +307,10 @@ fn step_headline(details: &RunDetails<'_>, width: Option<usize>) -> String {
         return headline;
     }
     let steps = situation.steps();
-    let retry = steps
-        .iter()
-        .find_map(|step| match (step.state, &step.error) {
-            (StepState::RetryDue { due_at }, Some(error)) => Some((step, due_at, error)),
-            (_, _) => None,
-        });
+    let retry = steps.iter().find_map(|step| match (step.state, &step.error) {
+        (StepState::RetryDue { due_at }, Some(error)) => Some((step, due_at, error)),
+        (_, _) => None,
+    });
     if let Some((step, due, error)) = retry {
         let next = rough(due.since(details.now));
         return format!(
@@ -382,11 +345,7 @@ fn suspended(details: &RunDetails<'_>, headline: String) -> Reasons {
     let state = &details.run.view.state;
     Reasons {
         headline,
-        evidence: [
-            parked::explain(state, &details.run.hints),
-            details.approval_lines(),
-        ]
-        .concat(),
+        evidence: [parked::explain(state, &details.run.hints), details.approval_lines()].concat(),
         options: options::of_run(details),
     }
 }
@@ -415,11 +374,7 @@ fn at_gates(details: &RunDetails<'_>, headline: String, width: Option<usize>) ->
     evidence.extend(details.approval_lines());
     let effect = "afterwards, to continue: the run isn't being driven now";
     options.extend(adviser.option(Suggestion::Resume, effect));
-    Reasons {
-        headline,
-        evidence,
-        options,
-    }
+    Reasons { headline, evidence, options }
 }
 
 fn facts(details: &RunDetails<'_>, gate: &GateView, width: Option<usize>) -> Vec<String> {
@@ -439,9 +394,8 @@ fn decisions(details: &RunDetails<'_>) -> impl Iterator<Item = String> {
 
 fn ended(details: &RunDetails<'_>) -> Reasons {
     let standing = details.run.standing.as_ref();
-    if let Some(summary) = standing
-        .filter(|it| it.ended_elsewhere().is_some())
-        .and_then(RunStanding::summary)
+    if let Some(summary) =
+        standing.filter(|it| it.ended_elsewhere().is_some()).and_then(RunStanding::summary)
     {
         return Reasons {
             headline: format!("This is an old copy: {summary}."),
@@ -489,11 +443,7 @@ fn ended(details: &RunDetails<'_>) -> Reasons {
     let look = look.filter(|_| has_leftovers);
     let options = [again, later, look, options::history(details)];
     let options = options.into_iter().flatten().collect();
-    Reasons {
-        headline,
-        evidence,
-        options,
-    }
+    Reasons { headline, evidence, options }
 }
 
 #[cfg(test)]

@@ -138,10 +138,7 @@ impl FleetRowState {
     }
 
     pub(super) fn needs_person(self) -> bool {
-        matches!(
-            self,
-            Self::Blocked | Self::Waiting | Self::Paused | Self::Parked
-        )
+        matches!(self, Self::Blocked | Self::Waiting | Self::Paused | Self::Parked)
     }
 }
 
@@ -158,19 +155,11 @@ impl FleetTable {
         let input = &progress.input;
         let mut clusters = Vec::new();
         for (position, wave) in input.waves.iter().enumerate() {
-            clusters.extend(
-                wave.done
-                    .iter()
-                    .map(|done| (position, FleetRow::done(wave, done))),
-            );
+            clusters.extend(wave.done.iter().map(|done| (position, FleetRow::done(wave, done))));
         }
         for ((wave, planned), member) in input.members().zip(&progress.members) {
             let child = member.run.and_then(&open_child);
-            let sources = RowSources {
-                fleet,
-                member,
-                child: child.as_ref(),
-            };
+            let sources = RowSources { fleet, member, child: child.as_ref() };
             let forecast = planned.forecast.as_ref();
             let mut approved_ahead = Vec::new();
             if member.open_run().is_none()
@@ -250,11 +239,7 @@ impl FleetTable {
     pub fn completed(mut self, hints: &Hints) -> Self {
         for row in &mut self.clusters {
             let name = format!("{}: ", row.cluster);
-            let complete = |line| {
-                hints
-                    .complete(&format!("{name}{line}"))
-                    .split_off(name.len())
-            };
+            let complete = |line| hints.complete(&format!("{name}{line}")).split_off(name.len());
             row.reason = row.reason.split_inclusive('\n').map(complete).collect();
         }
         self
@@ -315,8 +300,7 @@ impl FleetTable {
 
     /// Whether that is a cluster whose run needs a person.
     pub(super) fn is_run_most_urgent(&self) -> bool {
-        self.most_urgent()
-            .is_some_and(|row| row.needs_person.is_some())
+        self.most_urgent().is_some_and(|row| row.needs_person.is_some())
     }
 
     pub(super) fn needs_person(&self) -> bool {
@@ -371,8 +355,7 @@ impl FleetTable {
         let open = members.filter(|(_, one)| {
             one.state == MemberState::Pending || one.is_unsettled() || one.is_counted_failure()
         });
-        open.filter_map(|((_, planned), one)| Some((planned.id.clone(), one.run?)))
-            .collect()
+        open.filter_map(|((_, planned), one)| Some((planned.id.clone(), one.run?))).collect()
     }
 
     /// The open runs that a request to the fleet cancels, each with its cluster: all for a
@@ -514,11 +497,7 @@ impl RowSources<'_> {
                 (FleetRowState::Soaking, self.last_error())
             }
             MemberState::Done => {
-                let found = self
-                    .member
-                    .worse
-                    .as_ref()
-                    .or(self.member.at_target.as_ref());
+                let found = self.member.worse.as_ref().or(self.member.at_target.as_ref());
                 let found = found.map_or("", String::as_str);
                 let between = failure.filter(|_| !found.is_empty()).map_or("", |_| "; ");
                 (FleetRowState::Done, format!("{found}{between}{before}"))
@@ -549,10 +528,9 @@ impl RowSources<'_> {
             };
         }
         match child.open_gates().next() {
-            Some(gate) if is_about_findings(gate) => (
-                FleetRowState::Waiting,
-                "blocked by the preflight".to_owned(),
-            ),
+            Some(gate) if is_about_findings(gate) => {
+                (FleetRowState::Waiting, "blocked by the preflight".to_owned())
+            }
             Some(gate) => (FleetRowState::Waiting, format!("approval at gate {gate}")),
             None => (FleetRowState::Running, step(child).unwrap_or_default()),
         }

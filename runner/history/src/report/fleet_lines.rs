@@ -135,23 +135,12 @@ mod tests {
         };
         let fleet = model(FLEET, &json!(input), &[]);
         let state = &fleet.view.state;
-        let table = FleetTable::of(
-            state,
-            fleet.fleet.as_ref().unwrap(),
-            |_| None,
-            state.last_at,
-        );
+        let table = FleetTable::of(state, fleet.fleet.as_ref().unwrap(), |_| None, state.last_at);
         let lines = table.with_outlook(&fleet, |_| None).lines(None);
         assert_eq!(lines.len(), 3, "{lines:#?}");
         for (line, name) in lines[1..].iter().zip(["prod-us-1", "prod-us-2"]) {
-            assert!(
-                line.chars().count() <= WIDEST && !line.ends_with('…'),
-                "{line}"
-            );
-            assert!(
-                line.contains(name) && line.contains("4.16.21 to 4.18.15"),
-                "{line}"
-            );
+            assert!(line.chars().count() <= WIDEST && !line.ends_with('…'), "{line}");
+            assert!(line.contains(name) && line.contains("4.16.21 to 4.18.15"), "{line}");
             assert_eq!(line.matches(':').count(), 2, "it has both times: {line}");
         }
     }

@@ -144,10 +144,7 @@ impl FleetRow {
         if run.state_at(now) == RunState::WaitingForWindow {
             self.reason = match opens {
                 Some(at) if schedule.missed(now).is_some() => {
-                    format!(
-                        "missed a window; next is {}",
-                        local_time::weekday_moment(at)
-                    )
+                    format!("missed a window; next is {}", local_time::weekday_moment(at))
                 }
                 Some(at) => format!("waits for its window, {}", local_time::weekday_moment(at)),
                 None => "waits for a window".to_owned(),
@@ -245,10 +242,7 @@ fn gate_opening(
     let until_gate = FleetMember {
         name: planned.name.clone(),
         input: planned.input.clone(),
-        forecast: Some(MemberForecast {
-            parts: parts.clone(),
-            ..MemberForecast::default()
-        }),
+        forecast: Some(MemberForecast { parts: parts.clone(), ..MemberForecast::default() }),
         ..FleetMember::default()
     };
     WorkProfile::of_member(history, &until_gate).expected_end(turn)

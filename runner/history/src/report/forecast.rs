@@ -49,18 +49,11 @@ impl Situation<'_> {
         if self.planned.is_empty() || self.view.status().is_end() {
             return TimeRemaining::Unknown;
         }
-        if let Some(late) = self
-            .steps()
-            .into_iter()
-            .filter_map(|step| self.overdue(step))
-            .max()
-        {
+        if let Some(late) = self.steps().into_iter().filter_map(|step| self.overdue(step)).max() {
             return TimeRemaining::Overdue(late);
         }
         // There is no estimate until the problem is fixed.
-        if self
-            .cause()
-            .is_some_and(|cause| cause.severity == Severity::Problem)
+        if self.cause().is_some_and(|cause| cause.severity == Severity::Problem)
             || self.view.current().any(is_poll)
         {
             return TimeRemaining::Unknown;
@@ -123,8 +116,7 @@ impl<'a> Forecast<'a> {
 
     /// It waits for the freeze that holds the run, but knows no other that begins before `end`.
     pub(super) fn holds_until(&self, end: Timestamp) -> bool {
-        self.earliest
-            .is_some_and(|from| self.run.is_clear_between(from, end))
+        self.earliest.is_some_and(|from| self.run.is_clear_between(from, end))
     }
 
     /// What is left under a freeze. Its times are not to be shown.
@@ -148,12 +140,7 @@ impl<'a> Forecast<'a> {
             if is_window_wait {
                 takes = window.ends.since(at);
             }
-            steps.push(ExpectedStep {
-                planned,
-                at,
-                takes,
-                is_window_wait,
-            });
+            steps.push(ExpectedStep { planned, at, takes, is_window_wait });
             at = at.plus(takes);
         }
         steps
@@ -212,18 +199,9 @@ impl<'a> Forecast<'a> {
         for (index, planned) in self.run.planned.iter().enumerate().skip(self.next) {
             let ends = self.end_of(planned, self.run.planned.get(index + 1), at)?;
             let is_window_wait = planned.awaits_window_to().is_some();
-            let takes = if planned.is_gate() {
-                Duration::ZERO
-            } else {
-                ends.since(at)
-            };
+            let takes = if planned.is_gate() { Duration::ZERO } else { ends.since(at) };
             if !is_window_wait || takes > ON_TIME {
-                steps.push(ExpectedStep {
-                    planned,
-                    at,
-                    takes,
-                    is_window_wait,
-                });
+                steps.push(ExpectedStep { planned, at, takes, is_window_wait });
             }
             at = ends;
         }
@@ -273,9 +251,7 @@ impl<'a> Forecast<'a> {
 
     pub fn window(&self) -> Option<WindowOutlook> {
         let schedule = &self.schedule;
-        let calendar = schedule
-            .calendar()
-            .filter(|_| self.run.freeze().is_none())?;
+        let calendar = schedule.calendar().filter(|_| self.run.freeze().is_none())?;
         let next = self.next_placement();
         let window = match (schedule.awaited_step(), next) {
             (Some(_), Some((_, placement))) => placement.window,
@@ -294,21 +270,16 @@ impl<'a> Forecast<'a> {
 
     /// The same for all steps to come, as far as there are windows.
     fn next_placements(&self) -> impl Iterator<Item = (&str, Placement)> {
-        let awaited = self
-            .schedule
-            .awaited_step()
-            .map(|(asked, _)| asked.step.as_str());
+        let awaited = self.schedule.awaited_step().map(|(asked, _)| asked.step.as_str());
         let awaited = awaited.zip(self.schedule.next_placement(self.run.now));
         let mut next = self.current_ends();
         let ahead = self.run.planned.iter().enumerate().skip(self.next);
-        awaited
-            .into_iter()
-            .chain(ahead.filter_map(move |(index, planned)| {
-                let at = next?;
-                next = self.end_of(planned, self.run.planned.get(index + 1), at);
-                let (step, need) = self.windowed(planned)?;
-                Some((step, self.schedule.calendar()?.place(at, need).ok()?))
-            }))
+        awaited.into_iter().chain(ahead.filter_map(move |(index, planned)| {
+            let at = next?;
+            next = self.end_of(planned, self.run.planned.get(index + 1), at);
+            let (step, need) = self.windowed(planned)?;
+            Some((step, self.schedule.calendar()?.place(at, need).ok()?))
+        }))
     }
 
     /// How much of a window the next planned wait for one needs.
@@ -334,9 +305,7 @@ impl<'a> Forecast<'a> {
 
     /// A pool is placed night by night, under other names than its steps.
     fn need_after(&self, planned: &PlannedStep) -> Duration {
-        let next = self
-            .placements()
-            .find(|it| Some(it.begin_at) >= planned.expected_at);
+        let next = self.placements().find(|it| Some(it.begin_at) >= planned.expected_at);
         next.map_or_default(need_of)
     }
 
@@ -346,11 +315,7 @@ impl<'a> Forecast<'a> {
         }
         let state = &self.run.view.state;
         let options = options_of(&state.workflow, &state.input)?;
-        Some(PoolRounds::of_step(
-            &options,
-            planned.p50_seconds,
-            self.need_after(planned),
-        ))
+        Some(PoolRounds::of_step(&options, planned.p50_seconds, self.need_after(planned)))
     }
 
     /// When the first planned step that has not started can begin.
@@ -401,12 +366,7 @@ impl<'a> Forecast<'a> {
         let work = steps.iter().map(|step| self.work_left_in(step)).max();
         // A timer beside other work is that work's deadline.
         match steps.as_slice() {
-            [
-                StepView {
-                    kind: StepKind::Timer { due_at },
-                    ..
-                },
-            ] => self.run.now.max(*due_at),
+            [StepView { kind: StepKind::Timer { due_at }, .. }] => self.run.now.max(*due_at),
             _ => self.run.now.plus(work.unwrap_or_default()),
         }
     }
@@ -429,11 +389,7 @@ impl<'a> Forecast<'a> {
 }
 
 fn work_seconds(step: &PlannedStep) -> u64 {
-    if step.awaits_window_to().is_some() {
-        0
-    } else {
-        step.p50_seconds
-    }
+    if step.awaits_window_to().is_some() { 0 } else { step.p50_seconds }
 }
 
 fn need_of(placement: Placement) -> Duration {

@@ -80,11 +80,7 @@ pub fn rfc3339(at: Timestamp) -> String {
 
 /// `1 step`, `2 steps`.
 pub fn count(n: usize, thing: &str) -> String {
-    if n == 1 {
-        format!("1 {thing}")
-    } else {
-        format!("{n} {thing}s")
-    }
+    if n == 1 { format!("1 {thing}") } else { format!("{n} {thing}s") }
 }
 
 /// The text on one line of at most `width` characters.
@@ -101,10 +97,7 @@ mod tests {
     fn durations_have_at_most_two_units() {
         let check = |seconds: u64, words: &str, column: &str| {
             let length = Duration::from_secs(seconds);
-            assert_eq!(
-                (duration(length).as_str(), elapsed(length).as_str()),
-                (words, column)
-            );
+            assert_eq!((duration(length).as_str(), elapsed(length).as_str()), (words, column));
         };
         check(0, "0 s", "0:00");
         check(59, "59 s", "0:59");

@@ -51,11 +51,9 @@ impl GateFact {
     pub fn all(run: &RunModel, gate: &GateView, now: Timestamp) -> Vec<Self> {
         let mut facts = Self::of_run(run, gate, now);
         let withdrawal = run.answers.withdrawal(&gate.name);
-        facts.extend(withdrawal.map(|it| {
-            Self::new("withdrawn", &it.text)
-                .seen_at(it.at)
-                .warning(true)
-        }));
+        facts.extend(
+            withdrawal.map(|it| Self::new("withdrawn", &it.text).seen_at(it.at).warning(true)),
+        );
         facts
     }
 
@@ -84,19 +82,11 @@ impl GateFact {
     }
 
     fn new(topic: &'static str, text: impl Into<String>) -> Self {
-        Self {
-            topic,
-            text: text.into().replace('\n', " "),
-            as_of: None,
-            is_warning: false,
-        }
+        Self { topic, text: text.into().replace('\n', " "), as_of: None, is_warning: false }
     }
 
     fn seen_at(self, at: Timestamp) -> Self {
-        Self {
-            as_of: Some(at),
-            ..self
-        }
+        Self { as_of: Some(at), ..self }
     }
 
     fn warning(self, is_warning: bool) -> Self {
@@ -145,9 +135,8 @@ fn release(run: &RunModel) -> Option<GateFact> {
         Some((from, to)) => format!("the run goes from {from} to {to}; "),
         None => String::new(),
     };
-    let mut awaited = hops(&run.view, ReleaseStage::Awaited)
-        .rev()
-        .map(|(step, to)| (step, to.title()));
+    let mut awaited =
+        hops(&run.view, ReleaseStage::Awaited).rev().map(|(step, to)| (step, to.title()));
     let hop = awaited
         .find(|(step, _)| step.state == StepState::Done || !is_withdrawn_since(&run.view, step));
     let fact = |text: String| GateFact::new("release", format!("{way}control plane {text}"));
@@ -173,10 +162,7 @@ fn begins(run: &RunModel, now: Timestamp) -> String {
     } else if let Some(freeze) = run.at(now).freeze() {
         let end = freeze.until.map(|end| local_time::moment(end.into()));
         let end = end.map_or("is lifted".to_owned(), |end| format!("ends at {end}"));
-        format!(
-            "not until the freeze of {} {end}; otherwise {when}",
-            freeze.by
-        )
+        format!("not until the freeze of {} {end}; otherwise {when}", freeze.by)
     } else if run.obstacle().is_some() {
         format!("not while its runner is held up; otherwise {when}")
     } else if run.is_driven {
@@ -194,9 +180,7 @@ fn by_calendar(run: &RunModel, now: Timestamp) -> String {
     let first = situation.ahead().iter().find(|step| {
         // An admin-ack only prepares the hop that its gate is about.
         let is_work = step.class != Effect::Observe
-            && !step
-                .released_summary()
-                .starts_with(super::cause::ACKNOWLEDGE);
+            && !step.released_summary().starts_with(super::cause::ACKNOWLEDGE);
         step.is_gate() || is_work || step.awaits_window_to().is_some()
     });
     let is_planned = |step: &StepView| {
@@ -218,15 +202,9 @@ fn by_calendar(run: &RunModel, now: Timestamp) -> String {
     }
     let window = match calendar.first_from(now) {
         Ok(window) if window.begins > now => {
-            format!(
-                "the next opens {}",
-                local_time::weekday_moment(window.begins)
-            )
+            format!("the next opens {}", local_time::weekday_moment(window.begins))
         }
-        Ok(window) => format!(
-            "one is open until {}",
-            local_time::weekday_moment(window.ends)
-        ),
+        Ok(window) => format!("one is open until {}", local_time::weekday_moment(window.ends)),
         Err(_) => "none is left".to_owned(),
     };
     format!("at once, unless the next step needs a window; {window}")
@@ -245,10 +223,7 @@ fn left_out(run: &RunModel, gate: &GateView) -> Vec<&'static str> {
             prepares && workflow == SDN_TO_OVN,
             "egress IPs, if any, may stop now, until all nodes have rebooted after the switch",
         ),
-        (
-            workflow == OVN_CENTRAL_REPLACE && leaves_member_short(&gate.text),
-            ADD_FIRST,
-        ),
+        (workflow == OVN_CENTRAL_REPLACE && leaves_member_short(&gate.text), ADD_FIRST),
     ];
     let notes = notes.into_iter().filter(|(applies, _)| *applies);
     notes.map(|(_, note)| note).collect()

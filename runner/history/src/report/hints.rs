@@ -123,16 +123,11 @@ impl Hints {
             ("--journal", journal.journal.clone().filter(|_| is_ours)),
             ("--kubeconfig", cluster.kubeconfig),
             ("--context", cluster.context),
-            (
-                "--allow-http",
-                journal.allow_http.clone().filter(|_| connects),
-            ),
+            ("--allow-http", journal.allow_http.clone().filter(|_| connects)),
         ];
         let is_given = |name| command.split([' ', '=']).any(|word| word == name);
         let missing = options.into_iter().filter(|(name, _)| !is_given(*name));
-        missing
-            .filter_map(|(name, value)| Some(format!("{name} {} ", quote(value?))))
-            .collect()
+        missing.filter_map(|(name, value)| Some(format!("{name} {} ", quote(value?)))).collect()
     }
 }
 
@@ -140,9 +135,7 @@ impl Hints {
 pub fn is_command(line: &str) -> bool {
     let line = line.trim_start();
     PROGRAMS.into_iter().any(|program| {
-        let word = line
-            .strip_prefix(program)
-            .and_then(|rest| rest.split(' ').next());
+        let word = line.strip_prefix(program).and_then(|rest| rest.split(' ').next());
         word.is_some_and(|word| word.starts_with("--") || kind(program, word).is_some())
     })
 }
@@ -220,25 +213,13 @@ mod tests {
 
     #[test]
     fn each_command_gets_the_options_that_it_needs() {
-        check(
-            true,
-            "To continue: windlass J K C H start eus-update --to 4.18\n",
-        );
+        check(true, "To continue: windlass J K C H start eus-update --to 4.18\n");
         check(true, "  windlass J C approve 8a91c0de go");
-        check(
-            false,
-            "windlass J unpause 8a91c0de && windlass J H resume 8a91c0de",
-        );
+        check(false, "windlass J unpause 8a91c0de && windlass J H resume 8a91c0de");
         check(true, "`windlass J K C leftovers` or `windlass J verify`");
-        check(
-            true,
-            "größer: oc K C label node a b- ; then `kubectl K C -n a get pods`",
-        );
+        check(true, "größer: oc K C label node a b- ; then `kubectl K C -n a get pods`");
         check(true, "windlass J K H start eus-update --context=west");
-        check(
-            true,
-            "ana rejected gate go: no To continue: windlass J K C H start x",
-        );
+        check(true, "ana rejected gate go: no To continue: windlass J K C H start x");
     }
 
     #[test]

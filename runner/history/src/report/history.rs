@@ -18,10 +18,7 @@ pub struct Flattener {
 impl Flattener {
     /// Adds the cluster's name to the first event.
     pub fn on_cluster(name: Option<String>) -> Self {
-        Self {
-            cluster_name: name,
-            ..Self::default()
-        }
+        Self { cluster_name: name, ..Self::default() }
     }
 
     /// `{seq, at, type, …}` with the event's own fields beside them.
@@ -36,11 +33,7 @@ impl Flattener {
         object.insert("type".to_owned(), json!(name));
         self.add_activity(&record.event, &mut object);
         for (key, value) in fields {
-            let value = if key == "due_at" {
-                readable_time(value)
-            } else {
-                value
-            };
+            let value = if key == "due_at" { readable_time(value) } else { value };
             object.insert(key, value);
         }
         if matches!(record.event, Event::ActivityScheduled { .. }) {
@@ -54,22 +47,13 @@ impl Flattener {
     }
 
     fn add_activity(&mut self, event: &Event, object: &mut Map<String, Value>) {
-        if let Event::ActivityScheduled {
-            command,
-            activity,
-            class,
-            ..
-        } = event
-        {
+        if let Event::ActivityScheduled { command, activity, class, .. } = event {
             let known = (activity.clone(), class.as_str());
             self.open.insert(*command, known);
             return;
         }
         // These two are about the run, although they name a step.
-        if matches!(
-            event,
-            Event::RunParked { .. } | Event::CommandCancelled { .. }
-        ) {
+        if matches!(event, Event::RunParked { .. } | Event::CommandCancelled { .. }) {
             return;
         }
         if let Some((activity, class)) = step_of(event).and_then(|it| self.open.get(&it)) {
@@ -95,7 +79,5 @@ fn name_and_fields(event: &Event) -> (String, Map<String, Value>) {
 }
 
 fn readable_time(value: Value) -> Value {
-    value.as_i64().map_or(value, |micros| {
-        json!(format::rfc3339(Timestamp::from_micros(micros)))
-    })
+    value.as_i64().map_or(value, |micros| json!(format::rfc3339(Timestamp::from_micros(micros))))
 }

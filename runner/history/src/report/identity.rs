@@ -36,10 +36,7 @@ impl Identity {
     pub const ALL_EVENTS: usize = 10_000;
 
     pub fn of(event: &Event) -> Option<Self> {
-        let Event::SignalReceived {
-            signal, payload, ..
-        } = event
-        else {
+        let Event::SignalReceived { signal, payload, .. } = event else {
             return None;
         };
         (signal == IDENTITY_SIGNAL).then(|| payload.to().ok())?
@@ -103,11 +100,7 @@ impl Identities {
     /// Who vouches for the author of the event with this number. `None` if no person decided it.
     pub fn describe(&self, seq: u64) -> Option<String> {
         let (_, identity) = self.events.get(&seq)?;
-        Some(
-            identity
-                .as_ref()
-                .map_or_else(|| NOT_VERIFIED.to_owned(), Identity::describe),
-        )
+        Some(identity.as_ref().map_or_else(|| NOT_VERIFIED.to_owned(), Identity::describe))
     }
 }
 
@@ -139,28 +132,16 @@ mod tests {
         let shared = || approval(SHARED);
         for (events, expected) in [
             (vec![shared()], vec![NOT_VERIFIED]),
-            (
-                vec![shared(), login("ana", 1), shared(), login("ben", 1)],
-                vec![ana, ben],
-            ),
+            (vec![shared(), login("ana", 1), shared(), login("ben", 1)], vec![ana, ben]),
             (
                 vec![shared(), shared(), login("ben", 1), shared()],
                 vec![NOT_VERIFIED, ben, NOT_VERIFIED],
             ),
             (vec![shared(), shared(), login("ana", 2)], vec![ana, ana]),
+            (vec![shared(), login("ana", 1), shared(), login("ben", 2)], vec![ana, ben]),
+            (vec![shared(), approval("cy@laptop"), login("ana", 1)], vec![ana, NOT_VERIFIED]),
             (
-                vec![shared(), login("ana", 1), shared(), login("ben", 2)],
-                vec![ana, ben],
-            ),
-            (
-                vec![shared(), approval("cy@laptop"), login("ana", 1)],
-                vec![ana, NOT_VERIFIED],
-            ),
-            (
-                vec![
-                    approval("cy"),
-                    identity("cy", &json!({"by_server": true, "events": 1})),
-                ],
+                vec![approval("cy"), identity("cy", &json!({"by_server": true, "events": 1}))],
                 vec![server],
             ),
             (vec![approval("windlass")], vec![]),

@@ -64,10 +64,7 @@ pub fn interference_in(event: &Event) -> Option<Undone> {
 }
 
 pub(super) fn undone_in(event: &Event) -> Option<Undone> {
-    let Event::SignalReceived {
-        signal, payload, ..
-    } = event
-    else {
+    let Event::SignalReceived { signal, payload, .. } = event else {
         return None;
     };
     (signal == UNDONE_SIGNAL).then(|| payload.to().ok())?
@@ -85,10 +82,9 @@ mod tests {
 
     #[test]
     fn a_new_pool_is_interference_only_if_it_has_nodes() {
-        for (what, count) in [
-            ("pool gpu is new, and has no nodes", 0),
-            ("pool gpu was created without a pause", 1),
-        ] {
+        for (what, count) in
+            [("pool gpu is new, and has no nodes", 0), ("pool gpu was created without a pause", 1)]
+        {
             let signal = json!({"SignalReceived": {"signal": "change-undone", "by": "windlass",
                 "payload": {"key": "new-pools", "what": what}}});
             let run = model("eus-update", &json!({}), &[signal]);

@@ -76,10 +76,7 @@ impl ListedRun {
     #[must_use]
     pub(crate) fn with_view(self, view: Option<&RunView>) -> Self {
         match view.filter(|_| self.step.is_some()) {
-            Some(view) => Self {
-                step: step_in(view),
-                ..self
-            },
+            Some(view) => Self { step: step_in(view), ..self },
             None => self,
         }
     }
@@ -95,11 +92,7 @@ impl ListedRun {
             }
             None => return self,
         };
-        Self {
-            state,
-            step: None,
-            ..self
-        }
+        Self { state, step: None, ..self }
     }
 }
 
@@ -120,10 +113,7 @@ impl Attention {
     /// For a fleet, whose own history lacks the needs of its clusters.
     #[must_use]
     pub(crate) fn needing(self, need: Option<Need>) -> Self {
-        Self {
-            needs_person: need.map(Need::as_str),
-            ..self
-        }
+        Self { needs_person: need.map(Need::as_str), ..self }
     }
 
     pub fn of(run: &RunModel, now: Timestamp) -> Self {
@@ -167,9 +157,7 @@ impl ListEntry<'_> {
         }
         let state = self.model.map(|model| model.state_at(self.now));
         // An open run lacks its model only if its history can't be read.
-        state
-            .or_else(|| RunState::of_ended(self.run))
-            .unwrap_or(RunState::Damaged)
+        state.or_else(|| RunState::of_ended(self.run)).unwrap_or(RunState::Damaged)
     }
 
     pub fn item(&self, worker: Option<&LockOwner>) -> Item {
@@ -246,11 +234,8 @@ pub fn to_release(run: &OpenRun) -> String {
     if input["wanted"] == "current" {
         return " to current".to_owned();
     }
-    let targets = [
-        &input["target"],
-        &input["planned"]["release"]["version"],
-        &input["wanted"]["version"],
-    ];
+    let targets =
+        [&input["target"], &input["planned"]["release"]["version"], &input["wanted"]["version"]];
     let target = targets.into_iter().find_map(|target| target.as_str());
     target.map_or_else(String::new, |target| format!(" to {target}"))
 }
@@ -386,14 +371,9 @@ const STEP_WIDTH: usize = 60;
 pub fn table(entries: &[ListEntry<'_>], width: Option<usize>) -> String {
     let runs: Vec<&OpenRun> = entries.iter().map(|entry| entry.run).collect();
     let ids: Vec<RunId> = runs.iter().map(|run| run.run).collect();
-    let zones: Vec<String> = runs
-        .iter()
-        .map(|run| local_time::zone(run.started_at))
-        .collect();
+    let zones: Vec<String> = runs.iter().map(|run| local_time::zone(run.started_at)).collect();
     // Show the zone once, unless the clocks changed in between.
-    let zone = zones
-        .first()
-        .filter(|first| zones.iter().all(|zone| zone == *first));
+    let zone = zones.first().filter(|first| zones.iter().all(|zone| zone == *first));
     let started = zone.map_or_else(|| "STARTED".to_owned(), |zone| format!("STARTED ({zone})"));
     let header = [
         "RUN".to_owned(),
@@ -411,22 +391,13 @@ pub fn table(entries: &[ListEntry<'_>], width: Option<usize>) -> String {
             local_time::moment(run.started_at)
         };
         let step = (entry.model).map_or_else(|| step(run), |it| step_in(&it.view));
-        let step = step.filter(|_| !entry.is_old_copy()).map_or_else(
-            || "-".to_owned(),
-            |step| format::one_line(&step, STEP_WIDTH),
-        );
-        [
-            name,
-            subject(run),
-            word(entry.state()).to_owned(),
-            labels::cell(run),
-            started,
-            step,
-        ]
+        let step = step
+            .filter(|_| !entry.is_old_copy())
+            .map_or_else(|| "-".to_owned(), |step| format::one_line(&step, STEP_WIDTH));
+        [name, subject(run), word(entry.state()).to_owned(), labels::cell(run), started, step]
     };
-    let rows: Vec<[String; 6]> = std::iter::once(header)
-        .chain(entries.iter().zip(short_ids(&ids)).map(row))
-        .collect();
+    let rows: Vec<[String; 6]> =
+        std::iter::once(header).chain(entries.iter().zip(short_ids(&ids)).map(row)).collect();
     columns(&rows, width)
 }
 

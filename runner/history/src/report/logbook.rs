@@ -144,9 +144,7 @@ impl Logbook {
     pub fn new(text: TextStyle) -> Self {
         Self {
             is_coloured: text.coloured,
-            room: text
-                .width
-                .map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30)),
+            room: text.width.map_or(usize::MAX, |width| width.saturating_sub(INDENT).max(30)),
             began: None,
             day: None,
             open: HashMap::new(),
@@ -216,12 +214,7 @@ impl Logbook {
         if may_advise(&record.event) {
             text = self.hints.complete(&text);
         }
-        Some(HistoryLine {
-            record,
-            until: Some(record.at),
-            tone,
-            text,
-        })
+        Some(HistoryLine { record, until: Some(record.at), tone, text })
     }
 
     fn style(&self, tone: Tone) -> Style {
@@ -250,10 +243,7 @@ impl Logbook {
         for more in body {
             text = text.plain(&format!("{:INDENT$}{}\n", "", more.trim_end()));
         }
-        LogEntry {
-            day: format!("{} {}", local_time::day(at), local_time::zone(at)),
-            text,
-        }
+        LogEntry { day: format!("{} {}", local_time::day(at), local_time::zone(at)), text }
     }
 
     fn describe(&mut self, record: &Record) -> Option<(Tone, String)> {
@@ -280,47 +270,22 @@ impl Logbook {
             return about_plan.map(|line| (Tone::Person, line));
         }
         Some(match &record.event {
-            Event::RunStarted {
-                workflow,
-                revision,
-                build,
-                cluster,
-                input,
-                ..
-            } => {
+            Event::RunStarted { workflow, revision, build, cluster, input, .. } => {
                 let by = record.event.starter()?;
                 let cluster = on_cluster(self.cluster_name.as_deref().or(cluster.as_deref()));
                 let accepted = accepted_checks(input) + &fleet::left_out_at(record);
                 let plan = about_plan.map_or_default(|line| format!("\n{line}"));
                 let version = self.detail(|| format!(" (revision {revision}, windlass {build})"));
-                (
-                    Tone::Person,
-                    format!("{by} started {workflow}{cluster}{version}{accepted}{plan}"),
-                )
+                (Tone::Person, format!("{by} started {workflow}{cluster}{version}{accepted}{plan}"))
             }
-            Event::RunResumed {
-                incarnation,
-                build,
-                host,
-                pid,
-                epoch,
-            } => {
+            Event::RunResumed { incarnation, build, host, pid, epoch } => {
                 let epoch = epoch.map_or_default(|epoch| format!(", lease epoch {epoch}"));
                 let worker =
                     self.detail(|| format!(" (runner {incarnation}, windlass {build}{epoch})"));
-                let what = if std::mem::take(&mut self.fresh) {
-                    "running"
-                } else {
-                    "resumed"
-                };
+                let what = if std::mem::take(&mut self.fresh) { "running" } else { "resumed" };
                 (Tone::Dim, format!("{what} on {host}, pid {pid}{worker}"))
             }
-            Event::RunAdopted {
-                from,
-                host,
-                by,
-                reason,
-            } => (
+            Event::RunAdopted { from, host, by, reason } => (
                 Tone::Person,
                 format!(
                     "{by} adopted the run on {host}, from {}{}",
@@ -339,30 +304,21 @@ impl Logbook {
             Event::RunPaused { by, reason } => {
                 (Tone::Person, format!("{by} paused the run: {reason}"))
             }
-            Event::RunUnpaused { by, reason } => (
-                Tone::Person,
-                format!("{by} unpaused the run{}", because(reason.as_ref())),
-            ),
-            Event::RunUnparked { by, reason } => (
-                Tone::Person,
-                format!("{by} resumed the parked run{}", because(reason.as_ref())),
-            ),
-            Event::RunCompleted { output } => (
-                Tone::Good,
-                format!("completed{}", because(result(output).as_ref())),
-            ),
+            Event::RunUnpaused { by, reason } => {
+                (Tone::Person, format!("{by} unpaused the run{}", because(reason.as_ref())))
+            }
+            Event::RunUnparked { by, reason } => {
+                (Tone::Person, format!("{by} resumed the parked run{}", because(reason.as_ref())))
+            }
+            Event::RunCompleted { output } => {
+                (Tone::Good, format!("completed{}", because(result(output).as_ref())))
+            }
             Event::RunFailed { error } => (Tone::Bad, format!("failed: {error}")),
             Event::RunCancelled { error } => {
                 (Tone::Bad, format!("cancelled{}", after_cancelled(error)))
             }
             Event::ActivityScheduled {
-                command,
-                activity,
-                class,
-                input,
-                summary,
-                approval,
-                ..
+                command, activity, class, input, summary, approval, ..
             } => {
                 self.fresh = false;
                 let summary = self.opened(*command, summary, record.at);
@@ -375,16 +331,10 @@ impl Logbook {
                 let effect = effect_label(*class, approval.as_deref());
                 (Tone::Plain, format!("{STARTED}{summary}{effect}"))
             }
-            Event::ActivityStarted { command, attempt } => (
-                Tone::Plain,
-                format!("attempt {attempt}: {}", self.summary(command.0)),
-            ),
-            Event::ActivityCompleted {
-                command,
-                attempt,
-                output,
-                evidence,
-            } => {
+            Event::ActivityStarted { command, attempt } => {
+                (Tone::Plain, format!("attempt {attempt}: {}", self.summary(command.0)))
+            }
+            Event::ActivityCompleted { command, attempt, output, evidence } => {
                 if let Some(line) = self.fleet_step(command.0, output, record.at) {
                     return Some(line);
                 }
@@ -402,32 +352,18 @@ impl Logbook {
                     format!("\nthe cluster finished at {at}; windlass saw it {later} later")
                 });
                 let late = late.unwrap_or_default();
-                let attempts = if *attempt > 1 {
-                    format!(", attempt {attempt}")
-                } else {
-                    String::new()
-                };
+                let attempts =
+                    if *attempt > 1 { format!(", attempt {attempt}") } else { String::new() };
                 let found = findings_of(is_hook, output, evidence.as_deref());
                 let mut remarks = held_up(output);
                 if wrote_nothing(&output.to_value()) {
                     remarks.push("it was so already; this attempt wrote nothing".to_owned());
                 }
                 remarks.extend(backup.into_iter().flat_map(|backup| backup.lines));
-                let remarks = remarks
-                    .iter()
-                    .flat_map(|line| ["\n", line])
-                    .collect::<String>();
-                (
-                    Tone::Good,
-                    format!("{DONE}{summary} ({took}{attempts}){found}{late}{remarks}"),
-                )
+                let remarks = remarks.iter().flat_map(|line| ["\n", line]).collect::<String>();
+                (Tone::Good, format!("{DONE}{summary} ({took}{attempts}){found}{late}{remarks}"))
             }
-            Event::ActivityRetryScheduled {
-                command,
-                attempt,
-                error,
-                due_at,
-            } => {
+            Event::ActivityRetryScheduled { command, attempt, error, due_at } => {
                 let wait = format::duration(due_at.since(record.at));
                 let due = local_time::moment_near(*due_at, record.at);
                 let summary = self.summary(command.0);
@@ -438,46 +374,27 @@ impl Logbook {
                 } else {
                     format!("attempt {attempt} failed: {summary}: {error}")
                 };
-                (
-                    Tone::Bad,
-                    format!("{what}\nnext attempt at {due} (in {wait})"),
-                )
+                (Tone::Bad, format!("{what}\nnext attempt at {due} (in {wait})"))
             }
             Event::ActivityFailed { command, error, .. } if was_not_started(error) => {
                 let (summary, _) = self.close(command.0, record.at);
-                (
-                    Tone::Plain,
-                    format!("not started: {summary}: {}", error.message),
-                )
+                (Tone::Plain, format!("not started: {summary}: {}", error.message))
             }
-            Event::ActivityFailed {
-                command,
-                attempt,
-                error,
-            } => {
+            Event::ActivityFailed { command, attempt, error } => {
                 let (summary, took) = self.close(command.0, record.at);
                 (
                     Tone::Bad,
                     format!("failed permanently: {summary} ({took}, attempt {attempt}): {error}"),
                 )
             }
-            Event::ActivityInDoubt {
-                command,
-                attempt,
-                reason,
-            } => (
+            Event::ActivityInDoubt { command, attempt, reason } => (
                 Tone::Bad,
                 format!(
                     "outcome unknown: {}, attempt {attempt}: {reason}",
                     self.summary(command.0)
                 ),
             ),
-            Event::ActivityProbed {
-                command,
-                verdict,
-                evidence,
-                ..
-            } => {
+            Event::ActivityProbed { command, verdict, evidence, .. } => {
                 let verdict = match verdict {
                     OutcomeVerdict::DidNotHappen => "it did not take effect",
                     OutcomeVerdict::CannotTell => "its outcome is still unknown",
@@ -486,82 +403,44 @@ impl Logbook {
                 let text = format!("checked {summary}: {verdict} ({evidence})");
                 (Tone::Plain, text)
             }
-            Event::RetryRequested {
-                command,
-                by,
-                reason,
-            } => {
+            Event::RetryRequested { command, by, reason } => {
                 let summary = self.summary(command.0);
                 (Tone::Person, format!("{by} retried {summary}: {reason}"))
             }
-            Event::StepSkipped {
-                command,
-                by,
-                reason,
-                ..
-            } => {
+            Event::StepSkipped { command, by, reason, .. } => {
                 let (summary, took) = self.close(command.0, record.at);
                 let text = format!("{by} skipped {summary} ({took}): {reason}");
-                (
-                    Tone::Person,
-                    format!("{text}\nmarked as done without running it"),
-                )
+                (Tone::Person, format!("{text}\nmarked as done without running it"))
             }
-            Event::StepMarkedDone {
-                command,
-                by,
-                reason,
-                evidence,
-                ..
-            } => {
+            Event::StepMarkedDone { command, by, reason, evidence, .. } => {
                 let (summary, took) = self.close(command.0, record.at);
                 let text = format!("{by} marked {summary} as done ({took}): {reason}");
                 (Tone::Person, format!("{text}\nevidence: {evidence}"))
             }
-            Event::TimeoutChanged {
-                command,
-                seconds,
-                by,
-                reason,
-            } => {
+            Event::TimeoutChanged { command, seconds, by, reason } => {
                 let limit = format::duration(Duration::from_secs(*seconds));
                 let summary = self.summary(command.0);
-                (
-                    Tone::Person,
-                    format!("{by} set the timeout of {summary} to {limit}: {reason}"),
-                )
+                (Tone::Person, format!("{by} set the timeout of {summary} to {limit}: {reason}"))
             }
             Event::NoteAdded { by, text } => (Tone::Person, format!("{by} noted: {text}")),
             // These timers may only be due for renewal. The reason says when a freeze ends.
-            Event::TimerStarted {
-                command,
-                why: Some(why),
-                ..
-            } if is_freeze_timer(why) || is_login_timer(&format!("wait for {why}")) => {
+            Event::TimerStarted { command, why: Some(why), .. }
+                if is_freeze_timer(why) || is_login_timer(&format!("wait for {why}")) =>
+            {
                 let summary = self.opened(*command, &format!("wait for {why}"), record.at);
                 (Tone::Plain, summary)
             }
-            Event::TimerStarted {
-                command,
-                due_at,
-                why,
-                ..
-            } => {
+            Event::TimerStarted { command, due_at, why, .. } => {
                 let what = why.as_ref().map_or_default(|why| format!(" for {why}"));
-                let until = format!(
-                    "wait{what} until {}",
-                    local_time::moment_near(*due_at, record.at)
-                );
+                let until =
+                    format!("wait{what} until {}", local_time::moment_near(*due_at, record.at));
                 let summary = self.opened(*command, &until, record.at);
                 // The deadline watch sleeps in the background; a gate opens when a deadline is
                 // near.
                 if why.as_deref().is_some_and(is_deadline_timer) {
                     self.suppress(*command)?;
                 }
-                (
-                    Tone::Plain,
-                    format!("{summary} ({})", format::duration(due_at.since(record.at))),
-                )
+                (Tone::Plain, format!("{summary} ({})", format::duration(due_at.since(record.at))))
             }
             Event::TimerFired { command } => {
                 let (summary, took) = self.close_succeeded(command.0, record.at)?;
@@ -575,32 +454,18 @@ impl Logbook {
                 (Tone::Dim, format!("workflow patch: {patch}"))
             }
             Event::PatchMarked { .. } => return None,
-            Event::ChangeHeld {
-                key, text, prior, ..
-            } => {
-                let held = PendingRevert {
-                    text: text.clone(),
-                    prior: prior.clone(),
-                    since: record.at,
-                };
-                let kind = if is_request(key) {
-                    "on record"
-                } else {
-                    "temporary change"
-                };
+            Event::ChangeHeld { key, text, prior, .. } => {
+                let held =
+                    PendingRevert { text: text.clone(), prior: prior.clone(), since: record.at };
+                let kind = if is_request(key) { "on record" } else { "temporary change" };
                 let key = self.detail(|| format!(" [{key}]"));
-                (
-                    Tone::Plain,
-                    format!("{kind}: {}{key}", change::describe(&held)),
-                )
+                (Tone::Plain, format!("{kind}: {}{key}", change::describe(&held)))
             }
             // It may stay in the cluster, as a pause that is kept or is someone else's.
             Event::ChangeGivenBack { key, .. } => {
                 (Tone::Plain, format!("no longer on record: {key}"))
             }
-            Event::SignalAwaited {
-                command, signal, ..
-            } if signal == WINDOW_SIGNAL => {
+            Event::SignalAwaited { command, signal, .. } if signal == WINDOW_SIGNAL => {
                 let summary = self.opened(
                     *command,
                     "waiting for the window (or `windlass resume --now`)",
@@ -610,9 +475,7 @@ impl Logbook {
                 let _ = self.suppress(*command);
                 (Tone::Plain, summary)
             }
-            Event::SignalAwaited {
-                command, signal, ..
-            } => {
+            Event::SignalAwaited { command, signal, .. } => {
                 let summary =
                     self.opened(*command, &format!("wait for signal {signal}"), record.at);
                 if signal == HOOK_SIGNAL {
@@ -620,48 +483,27 @@ impl Logbook {
                 }
                 (Tone::Plain, summary)
             }
-            Event::SignalReceived {
-                signal,
-                payload,
-                by,
-            } if signal == WINDOW_SIGNAL => {
+            Event::SignalReceived { signal, payload, by } if signal == WINDOW_SIGNAL => {
                 let reason = payload.to::<Override>().ok().map(|word| word.reason);
                 (
                     Tone::Person,
-                    format!(
-                        "{by} started the step outside its window{}",
-                        because(reason.as_ref())
-                    ),
+                    format!("{by} started the step outside its window{}", because(reason.as_ref())),
                 )
             }
             Event::SignalReceived { signal, .. } if signal == RECHECK_SIGNAL => {
                 let (_, line) = self.recheck_line(record).filter(|_| self.detailed)?;
                 (Tone::Dim, line)
             }
-            Event::SignalReceived {
-                signal,
-                payload,
-                by,
-            } => signal::signal_line(record, signal, payload, by),
-            Event::GateOpened {
-                command,
-                gate,
-                text,
-                ..
-            } => {
+            Event::SignalReceived { signal, payload, by } => {
+                signal::signal_line(record, signal, payload, by)
+            }
+            Event::GateOpened { command, gate, text, .. } => {
                 // The workflow may withdraw it.
                 let title = gate_title(gate);
                 self.opened(*command, &title, record.at);
                 (Tone::Person, format!("{title}: {text}"))
             }
-            Event::GateApproved {
-                gate,
-                by,
-                reason,
-                in_advance,
-                seen,
-                plan,
-            } => {
+            Event::GateApproved { gate, by, reason, in_advance, seen, plan } => {
                 let early = if *in_advance { " in advance" } else { "" };
                 let bound = self.detail(|| bound_to(seen.as_deref(), plan.as_deref()));
                 let did = if is_about_findings(gate) {
@@ -672,14 +514,12 @@ impl Logbook {
                 let reason = because(reason.as_ref());
                 (Tone::Person, format!("{by} {did}{early}{bound}{reason}"))
             }
-            Event::GateRejected { gate, by, reason } => (
-                Tone::Person,
-                format!("{by}{REJECTED_GATE}{gate}{}", because(reason.as_ref())),
-            ),
-            Event::CancelRequested { by, reason } => (
-                Tone::Person,
-                format!("{by} cancelled the run{}", because(reason.as_ref())),
-            ),
+            Event::GateRejected { gate, by, reason } => {
+                (Tone::Person, format!("{by}{REJECTED_GATE}{gate}{}", because(reason.as_ref())))
+            }
+            Event::CancelRequested { by, reason } => {
+                (Tone::Person, format!("{by} cancelled the run{}", because(reason.as_ref())))
+            }
         })
     }
 
@@ -712,9 +552,7 @@ impl Logbook {
     }
 
     pub(crate) fn summary(&self, command: u32) -> &str {
-        self.open
-            .get(&command)
-            .map_or("(a step that has ended)", |open| &open.summary)
+        self.open.get(&command).map_or("(a step that has ended)", |open| &open.summary)
     }
 
     /// As [`close`](Self::close); `None` if that is not worth a line.
@@ -727,10 +565,9 @@ impl Logbook {
     fn close(&mut self, command: u32, at: Timestamp) -> (String, String) {
         match self.open.remove(&command) {
             Some(open) => (open.summary, format::duration(at.since(open.since))),
-            None => (
-                "(a step that has ended)".to_owned(),
-                format::duration(std::time::Duration::ZERO),
-            ),
+            None => {
+                ("(a step that has ended)".to_owned(), format::duration(std::time::Duration::ZERO))
+            }
         }
     }
 }
@@ -754,15 +591,9 @@ fn accepted_checks(input: &Json) -> String {
 /// The checks that a run's input names as accepted.
 fn accepted_in(input: &Json) -> Vec<AcceptedCheck> {
     let input = input.to_value();
-    let places = [
-        "/terms/accepted_checks",
-        "/migration/accepted_checks",
-        "/accepted_checks",
-    ];
+    let places = ["/terms/accepted_checks", "/migration/accepted_checks", "/accepted_checks"];
     let recorded = places.into_iter().find_map(|place| input.pointer(place));
-    recorded
-        .and_then(|checks| Vec::deserialize(checks).ok())
-        .unwrap_or_default()
+    recorded.and_then(|checks| Vec::deserialize(checks).ok()).unwrap_or_default()
 }
 
 fn effect_label(class: Effect, approval: Option<&str>) -> String {
@@ -781,9 +612,5 @@ pub fn bound_to(seen: Option<&str>, plan: Option<&str>) -> String {
         .iter()
         .filter_map(|(what, digest)| digest.map(|digest| format!("{what} {digest}")))
         .collect();
-    if bound.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", bound.join(", "))
-    }
+    if bound.is_empty() { String::new() } else { format!(" ({})", bound.join(", ")) }
 }

@@ -59,11 +59,7 @@ pub fn is_settled(run: &RunModel, now: Timestamp) -> bool {
 
 /// Between two windows, a run also wakes for a moment to look for the next one.
 fn is_working(run: &RunModel, schedule: &RunSchedule, now: Timestamp) -> bool {
-    let is_open = |it: &Calendar| {
-        it.windows_from(now)
-            .next()
-            .is_some_and(|it| it.begins <= now)
-    };
+    let is_open = |it: &Calendar| it.windows_from(now).next().is_some_and(|it| it.begins <= now);
     let may_work = schedule.calendar().is_none_or(is_open);
     schedule.awaited_step().is_none()
         && run.view.current().any(|step| {
@@ -150,10 +146,7 @@ mod tests {
         let run = run_with(["17:00", "23:00"], 1, true);
         let warns = |at| warning(&run, &RunSchedule::of(&run.view), minute(at)).is_some();
         assert_eq!([20, 25].map(warns), [false, true]);
-        assert_eq!(
-            [10, 12].map(|at| is_settled(&run, minute(at))),
-            [false, true]
-        );
+        assert_eq!([10, 12].map(|at| is_settled(&run, minute(at))), [false, true]);
     }
 
     #[test]
@@ -170,10 +163,7 @@ mod tests {
         assert!(!is_awaited(&run));
 
         let mut cut_off = run.clone();
-        cut_off.on_obstacle(
-            Some("its lease can't be renewed: no route".to_owned()),
-            minute(20),
-        );
+        cut_off.on_obstacle(Some("its lease can't be renewed: no route".to_owned()), minute(20));
         assert!(!is_awaited(&cut_off));
         cut_off.on_obstacle(Some(format!("{NO_LOGIN_TO_RENEW}: refused")), minute(20));
         assert_eq!(needed(&cut_off), now);

@@ -32,12 +32,7 @@ pub(super) fn describe(observation: &Observation) -> String {
         return "seen: nothing new to warn of".to_owned();
     }
     if let Some(request) = observation.read::<SentRequest>(SentRequest::KIND) {
-        let SentRequest {
-            method,
-            target,
-            answer,
-            ..
-        } = request;
+        let SentRequest { method, target, answer, .. } = request;
         return format!("sent: {method} {target} ({answer})");
     }
     let Some(changes) = observation.read::<ClusterChanges>(ClusterChanges::KIND) else {
@@ -48,21 +43,11 @@ pub(super) fn describe(observation: &Observation) -> String {
         format!("the control plane {state} {}", hop.version)
     });
     let operators = changes.operators.iter().map(|operator| {
-        let state = if operator.done {
-            "is updated"
-        } else {
-            "has started"
-        };
+        let state = if operator.done { "is updated" } else { "has started" };
         format!("operator {} {state}", operator.name)
     });
-    let pools = changes
-        .pools
-        .iter()
-        .map(|one| format!("pool {} is updated", one.pool));
-    let holds = changes
-        .holds
-        .iter()
-        .map(|hold| format!("{} {}", hold.subject, hold.what));
+    let pools = changes.pools.iter().map(|one| format!("pool {} is updated", one.pool));
+    let holds = changes.holds.iter().map(|hold| format!("{} {}", hold.subject, hold.what));
     let parts: Vec<String> = hop
         .chain(named(operators.collect(), "operator"))
         .chain(named(changes.nodes.iter().map(node).collect(), "node"))
@@ -85,10 +70,7 @@ fn node(node: &NodeState) -> String {
 
 fn named(parts: Vec<String>, thing: &str) -> Vec<String> {
     if parts.len() > MOST_NAMED {
-        vec![format!(
-            "the state of {}",
-            format::count(parts.len(), thing)
-        )]
+        vec![format!("the state of {}", format::count(parts.len(), thing))]
     } else {
         parts
     }

@@ -26,9 +26,7 @@ fn remedies(details: &RunDetails<'_>) -> Vec<RunOption> {
     let Some(cause) = details.situation().cause() else {
         return Vec::new();
     };
-    let look = cause
-        .look
-        .map(|command| option(&command, "shows what is wrong; changes nothing"));
+    let look = cause.look.map(|command| option(&command, "shows what is wrong; changes nothing"));
     let remedy = cause
         .remedy
         .map(|remedy| format!("fix the cause: {remedy}. The run notices a fix by itself"))
@@ -96,10 +94,7 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
     }
     if !state.cancelling {
         let effect = if Aftermath::of(details.run, Stop::End).warnings.is_empty() {
-            format!(
-                "ends the run and reverts what it safely can; {}",
-                what_goes_on(details.run)
-            )
+            format!("ends the run and reverts what it safely can; {}", what_goes_on(details.run))
         } else {
             "is no way back: it ends the run, and leaves the work unfinished".to_owned()
         };
@@ -116,18 +111,12 @@ pub fn of_run(details: &RunDetails<'_>) -> Vec<RunOption> {
 /// Its effect is obvious, unless it accepts findings.
 pub(super) fn approval(details: &RunDetails<'_>, gate: &GateView) -> Option<RunOption> {
     let digest = gate.digest();
-    let approve = Suggestion::Approve {
-        gate: &gate.name,
-        digest: Some(&digest),
-    };
+    let approve = Suggestion::Approve { gate: &gate.name, digest: Some(&digest) };
     if is_about_findings(&gate.name) {
         let effect = "accepts the findings, and cures nothing";
         return details.adviser().option(approve, effect);
     }
-    Some(RunOption {
-        effect: None,
-        ..details.adviser().option(approve, "")?
-    })
+    Some(RunOption { effect: None, ..details.adviser().option(approve, "")? })
 }
 
 /// For an open copy of a run that has ended without this journal.
@@ -253,37 +242,19 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
         let effect = "marks the step as done without running it; later steps rely on it";
         options.extend(adviser.option(Suggestion::SkipStep(step.command), effect));
     }
-    let mark_done = |needs_result| Suggestion::MarkDone {
-        step: step.command,
-        needs_result,
-    };
-    match fits(
-        details,
-        Action::MarkDone {
-            step: name(),
-            evidence: "…".to_owned(),
-            output: None,
-        },
-    ) {
+    let mark_done = |needs_result| Suggestion::MarkDone { step: step.command, needs_result };
+    match fits(details, Action::MarkDone { step: name(), evidence: "…".to_owned(), output: None })
+    {
         Ok(_) => options.extend(adviser.option(
             mark_done(false),
             "marks the step as done, with your evidence on record; later steps rely on it",
         )),
-        Err(Refusal::NeedsOutput { .. }) => options.extend(adviser.option(
-            mark_done(true),
-            "marks the step as done; later steps need its result",
-        )),
+        Err(Refusal::NeedsOutput { .. }) => options.extend(
+            adviser.option(mark_done(true), "marks the step as done; later steps need its result"),
+        ),
         Err(_) => {}
     }
-    if fits(
-        details,
-        Action::SetTimeout {
-            step: name(),
-            seconds: 1,
-        },
-    )
-    .is_ok()
-    {
+    if fits(details, Action::SetTimeout { step: name(), seconds: 1 }).is_ok() {
         options.extend(adviser.option(
             Suggestion::SetTimeout(step.command, "2h"),
             "sets the timeout of each attempt",
@@ -296,14 +267,7 @@ fn of_step(details: &RunDetails<'_>, step: &StepView) -> Vec<RunOption> {
 fn may_be_skipped(details: &RunDetails<'_>, step: &StepView) -> bool {
     let beside =
         matches!(step.kind, StepKind::Timer { .. }) && details.run.view.current().count() > 1;
-    !beside
-        && fits(
-            details,
-            Action::Skip {
-                step: step.command.to_string(),
-            },
-        )
-        .is_ok()
+    !beside && fits(details, Action::Skip { step: step.command.to_string() }).is_ok()
 }
 
 /// Validates the action with the engine, as the command would.
@@ -311,21 +275,13 @@ fn fits(details: &RunDetails<'_>, what: Action) -> Result<Vec<Event>, Refusal> {
     let state = &details.run.view.state;
     let driven = details.run.is_driven;
     let began = |command: CommandId| {
-        details
-            .run
-            .view
-            .step(command)
-            .is_some_and(|step| step.state == StepState::Running)
+        details.run.view.step(command).is_some_and(|step| step.state == StepState::Running)
     };
     let context = DecisionContext {
         registry: details.registry,
         under_way: &|command| driven && began(command),
     };
-    let request = Request {
-        run: state.run,
-        by: String::new(),
-        reason: Some("…".to_owned()),
-        what,
-    };
+    let request =
+        Request { run: state.run, by: String::new(), reason: Some("…".to_owned()), what };
     decide(Some(state), &request, &context)
 }

@@ -11,9 +11,7 @@ use crate::run::overtaken::Rest;
 /// `None` unless the run is overtaken.
 pub fn headline(run: &RunModel) -> Option<String> {
     let seen = run.overtaking()?;
-    Some(format!(
-        "The cluster has moved on without this run: {seen}."
-    ))
+    Some(format!("The cluster has moved on without this run: {seen}."))
 }
 
 /// `None` unless the cluster was asked.
@@ -47,11 +45,7 @@ pub fn commands(run: &RunModel) -> Vec<RunOption> {
     let mut options = Vec::from_iter(end.map(|command| option(&command, effect)));
     options.extend(rest_command(run).map(|it| option(&it, "then, for the rest")));
     match &run.rest {
-        Some(Rest::Work {
-            command,
-            input: Some(_),
-            ..
-        }) => {
+        Some(Rest::Work { command, input: Some(_), .. }) => {
             let other = Suggestion::FollowUp(command);
             options.extend(adviser.option(other, "or this, with other options"));
         }

@@ -62,12 +62,7 @@ pub fn explain(run: &OpenRun, hints: &Hints) -> Vec<String> {
 
 fn reason(why: &ParkReason) -> Vec<String> {
     match why {
-        ParkReason::RetriesExhausted {
-            command,
-            summary,
-            attempts,
-            error,
-        } => vec![
+        ParkReason::RetriesExhausted { command, summary, attempts, error } => vec![
             format!(
                 "Step {command} ({summary}) failed {}, so windlass stopped retrying.",
                 times(*attempts)
@@ -75,11 +70,7 @@ fn reason(why: &ParkReason) -> Vec<String> {
             format!("last error ({}): {}", error.code, error.message),
             "Nothing was reverted; temporary changes stay in place.".to_owned(),
         ],
-        ParkReason::InDoubt {
-            command,
-            summary,
-            evidence,
-        } => vec![
+        ParkReason::InDoubt { command, summary, evidence } => vec![
             format!(
                 "Step {command} ({summary}) was interrupted, and may or may not have taken effect."
             ),
@@ -93,9 +84,5 @@ fn reason(why: &ParkReason) -> Vec<String> {
 }
 
 fn times(attempts: u32) -> String {
-    if attempts == 1 {
-        "once".to_owned()
-    } else {
-        format!("{attempts} times")
-    }
+    if attempts == 1 { "once".to_owned() } else { format!("{attempts} times") }
 }

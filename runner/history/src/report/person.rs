@@ -47,13 +47,9 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         return Some(format!("not here: {who} has it now"));
     }
     let gates = gates_to_come(run, now);
-    let then = gates.first().map(|next| {
-        format!(
-            "about {}, at gate {}",
-            local_time::moment(next.at),
-            next.gate
-        )
-    });
+    let then = gates
+        .first()
+        .map(|next| format!("about {}, at gate {}", local_time::moment(next.at), next.gate));
     let need = run.need_at(now);
     let may_be_login = |need: Need| need.is_blocked() || need == Need::Overdue;
     if login::is_awaited(run) && need.is_none_or(may_be_login) {
@@ -89,12 +85,7 @@ pub fn next_needed(run: &RunModel, now: Timestamp) -> Option<String> {
         (RunState::Paused(_), _) => when_paused(run),
         (RunState::Cancelling, _) => "only if a revert fails".to_owned(),
         (_, _) if !lift.is_empty() => format!("when it should go on: {lift}"),
-        (_, _)
-            if run
-                .at(now)
-                .cause()
-                .is_some_and(|it| it.severity == Severity::Problem) =>
-        {
+        (_, _) if run.at(now).cause().is_some_and(|it| it.severity == Severity::Problem) => {
             "soon, if it stays stuck".to_owned()
         }
         (_, Some(then)) => format!("{then}; sooner if something goes wrong"),

@@ -76,9 +76,7 @@ pub(crate) fn text_under(
     outline: &Outline,
     layout: Layout,
 ) -> String {
-    let width = layout
-        .width
-        .map_or(usize::MAX, |width| width.max(NARROWEST));
+    let width = layout.width.map_or(usize::MAX, |width| width.max(NARROWEST));
     let mut text = format!("plan: {}\n", visible(title));
     summary.lines().for_each(|line| text.line(line));
     if layout.is_short {
@@ -127,27 +125,20 @@ fn draw_details(text: &mut String, plan: &Plan, outline: &Outline, layout: Layou
     }
     if !plan.reckoned_from.is_empty() {
         text.push_str("\nestimates\n");
-        plan.reckoned_from
-            .iter()
-            .for_each(|source| add_wrapped(text, "  ", source, width));
+        plan.reckoned_from.iter().for_each(|source| add_wrapped(text, "  ", source, width));
     }
 }
 
 /// When a person will be asked.
 fn draw_gates(text: &mut String, plan: &Plan) {
     let gates = PlannedGate::in_steps(&plan.steps).into_iter();
-    let timed: Vec<_> = gates
-        .filter_map(|gate| Some((gate.name, gate.expected_at?)))
-        .collect();
+    let timed: Vec<_> = gates.filter_map(|gate| Some((gate.name, gate.expected_at?))).collect();
     let Some(width) = timed.iter().map(|(name, _)| name.len()).max() else {
         return;
     };
     text.push_str("\ngates, if each is answered at once\n");
     for (name, at) in timed {
-        text.line(format!(
-            "  {name:<width$}  at about {}",
-            local_time::moment(at)
-        ));
+        text.line(format!("  {name:<width$}  at about {}", local_time::moment(at)));
     }
     text.line("  Once the run is open, `approve --ahead` answers one earlier.");
 }
@@ -155,9 +146,7 @@ fn draw_gates(text: &mut String, plan: &Plan) {
 /// The forecast, and below it what restarts.
 fn draw_operators(text: &mut String, rows: &[ForecastRow], width: usize) {
     let Some(first) = rows.first() else { return };
-    let lines = [first.headings()]
-        .into_iter()
-        .chain(rows.iter().map(ForecastRow::cells));
+    let lines = [first.headings()].into_iter().chain(rows.iter().map(ForecastRow::cells));
     let printable = |cells: Vec<String>| cells.iter().map(|it| visible(it)).collect();
     let lines: Vec<Vec<String>> = lines.map(printable).collect();
     let widest = |column: usize| {
@@ -167,19 +156,13 @@ fn draw_operators(text: &mut String, rows: &[ForecastRow], width: usize) {
     text.push_str("\noperators\n");
     for line in &lines {
         let cells = line.iter().enumerate();
-        let cells: Vec<String> = cells
-            .map(|(at, cell)| format!("{cell:<0$}", widest(at)))
-            .collect();
+        let cells: Vec<String> =
+            cells.map(|(at, cell)| format!("{cell:<0$}", widest(at))).collect();
         text.line(format!("  {}", cells.join("  ").trim_end()));
     }
     for row in rows {
         if let Some(restarts) = &row.restarts {
-            add_wrapped(
-                text,
-                "  ",
-                &format!("{} restarts {restarts}", row.title),
-                width,
-            );
+            add_wrapped(text, "  ", &format!("{} restarts {restarts}", row.title), width);
         }
     }
     if lines.iter().flatten().any(|cell| cell.starts_with('?')) {
@@ -190,24 +173,13 @@ fn draw_operators(text: &mut String, rows: &[ForecastRow], width: usize) {
 fn draw_temporary_changes(text: &mut String, plan: &Plan, layout: Layout) {
     text.push_str("\ntemporary changes, reverted at the end\n");
     for change in &plan.restores {
-        text.line(format!(
-            "  {}",
-            if layout.in_full {
-                change
-            } else {
-                without_command(change)
-            }
-        ));
+        text.line(format!("  {}", if layout.in_full { change } else { without_command(change) }));
     }
     draw_early_end(text, plan);
 }
 
 fn draw_early_end(text: &mut String, plan: &Plan) {
-    if plan
-        .restores
-        .iter()
-        .any(|change| change.starts_with("pool "))
-    {
+    if plan.restores.iter().any(|change| change.starts_with("pool ")) {
         text.line("  If the run ends early, pools whose nodes would reboot stay paused.");
     }
 }
@@ -216,15 +188,10 @@ fn draw_warnings(text: &mut String, warnings: &[String], layout: Layout, width: 
     // Another worker's lock comes first, since it explains most of the rest. The open run's own
     // changes need no advice.
     let is_lock = |warning: &&String| is_line_of(LOCK, warning);
-    let is_of_run = |warning: &&String| {
-        layout
-            .open_run
-            .is_some_and(|run| warning.contains(&run.to_string()))
-    };
-    let (locks, others): (Vec<&String>, Vec<&String>) = warnings
-        .iter()
-        .filter(|warning| !is_of_run(warning))
-        .partition(is_lock);
+    let is_of_run =
+        |warning: &&String| layout.open_run.is_some_and(|run| warning.contains(&run.to_string()));
+    let (locks, others): (Vec<&String>, Vec<&String>) =
+        warnings.iter().filter(|warning| !is_of_run(warning)).partition(is_lock);
     for warning in locks.into_iter().chain(others) {
         add_wrapped(text, WARNING, &local_time::local_times(warning), width);
     }
@@ -260,25 +227,15 @@ pub fn value(plan: &Plan, outline: &Outline) -> Result<Value, serde_json::Error>
 /// The resolved facts, one label per kind.
 fn draw_facts(text: &mut String, plan: &Plan, outline: &Outline, width: usize) {
     let canaries = outline.canaries.iter().map(|canary| {
-        (
-            "goes first",
-            format!("{}: {}", canary.wave, sorted(&canary.nodes).join(", ")),
-        )
+        ("goes first", format!("{}: {}", canary.wave, sorted(&canary.nodes).join(", ")))
     });
     let calendar = plan.calendar.iter().flat_map(essentials::calendar);
     let digest = ("plan digest", plan.digest.clone());
     let mut facts: Vec<(&str, String)> = canaries.chain(calendar).collect();
     let resolved = outline.facts.iter();
-    facts.splice(
-        ..0,
-        resolved.map(|(label, fact)| (label.as_str(), fact.clone())),
-    );
+    facts.splice(..0, resolved.map(|(label, fact)| (label.as_str(), fact.clone())));
     facts.push(digest);
-    let label_width = facts
-        .iter()
-        .map(|(label, _)| label.len())
-        .max()
-        .unwrap_or(0);
+    let label_width = facts.iter().map(|(label, _)| label.len()).max().unwrap_or(0);
     let mut last = "";
     for (label, fact) in &facts {
         let fact = &local_time::local_times(fact);
@@ -344,17 +301,11 @@ fn draw_steps(text: &mut String, plan: &Plan, outline: &Outline, width: Option<u
         .map(|(place, step)| (place, without_digest(&step.summary), remark(step)))
         .collect();
     let longest = |of: fn(&(usize, String, String)) -> &str| {
-        shown
-            .iter()
-            .map(|row| of(row).chars().count())
-            .max()
-            .unwrap_or(0)
+        shown.iter().map(|row| of(row).chars().count()).max().unwrap_or(0)
     };
     let summaries = longest(|row| &row.1);
     let remarks = longest(|row| &row.2);
-    let room = width.map_or(usize::MAX, |width| {
-        width.max(NARROWEST) - indent - remarks - 2
-    });
+    let room = width.map_or(usize::MAX, |width| width.max(NARROWEST) - indent - remarks - 2);
     let summary_width = summaries.min(room);
     let mut parts = outline.parts.iter().peekable();
     for (place, summary, remark) in &shown {
@@ -386,11 +337,7 @@ fn remark(step: &PlannedStep) -> String {
     };
     let time = (step.p50_seconds > MOMENT_SECONDS)
         .then(|| format!("about {}", essentials::rounded(step.p50_seconds)));
-    [class, time]
-        .into_iter()
-        .flatten()
-        .collect::<Vec<_>>()
-        .join(", ")
+    [class, time].into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
@@ -410,10 +357,8 @@ fn draw_every_step(text: &mut String, plan: &Plan, requests: bool) {
             Effect::Guarded => "conditional",
             Effect::Once | Effect::Irreversible => IRREVERSIBLE,
         };
-        let mut line = format!(
-            "  {number:>number_width$}  {:<summary_width$}  {class:<12}",
-            step.summary
-        );
+        let mut line =
+            format!("  {number:>number_width$}  {:<summary_width$}  {class:<12}", step.summary);
         if step.p50_seconds > MOMENT_SECONDS {
             let [p50, p90] = [step.p50_seconds, step.p90_seconds].map(essentials::rounded);
             // Writing to a string can't fail.
@@ -459,25 +404,13 @@ mod tests {
     }
 
     fn at(text: &str) -> Timestamp {
-        Timestamp::from(
-            chrono::DateTime::parse_from_rfc3339(text)
-                .expect("a time")
-                .to_utc(),
-        )
+        Timestamp::from(chrono::DateTime::parse_from_rfc3339(text).expect("a time").to_utc())
     }
 
     fn nodes() -> [(String, Vec<String>); 2] {
         [
-            (
-                "master".to_owned(),
-                ["master-0", "master-1", "master-2"]
-                    .map(str::to_owned)
-                    .to_vec(),
-            ),
-            (
-                "worker".to_owned(),
-                (0..59).map(|number| format!("worker-{number}")).collect(),
-            ),
+            ("master".to_owned(), ["master-0", "master-1", "master-2"].map(str::to_owned).to_vec()),
+            ("worker".to_owned(), (0..59).map(|number| format!("worker-{number}")).collect()),
         ]
     }
 
@@ -486,10 +419,8 @@ mod tests {
             "{zone: Europe/Berlin, slots: [{days: [sat], from: '22:00', until: '06:00'}]}",
         )
         .expect("good");
-        let window = Window {
-            begins: at("2026-12-05T21:00:00Z"),
-            ends: at("2026-12-06T05:00:00.000Z"),
-        };
+        let window =
+            Window { begins: at("2026-12-05T21:00:00Z"), ends: at("2026-12-06T05:00:00.000Z") };
         let placement = windlass_activities::windows::Placement {
             begin_at: window.begins,
             window,
@@ -506,20 +437,11 @@ mod tests {
         Plan {
             workflow: "eus-update".to_owned(),
             cluster: "3874d70b".to_owned(),
-            facts: vec![
-                "from 4.16.21 (sha256:23)".to_owned(),
-                "to 4.17.11 (sha256:59)".to_owned(),
-            ],
+            facts: vec!["from 4.16.21 (sha256:23)".to_owned(), "to 4.17.11 (sha256:59)".to_owned()],
             nodes: nodes().into(),
             steps: vec![
                 first,
-                step(
-                    "wait until the control plane is at 4.17.11",
-                    Effect::Observe,
-                    None,
-                    81,
-                    None,
-                ),
+                step("wait until the control plane is at 4.17.11", Effect::Observe, None, 81, None),
                 step(
                     "unpause pool worker: its nodes drain and reboot",
                     Effect::Irreversible,
@@ -529,10 +451,7 @@ mod tests {
                 ),
             ],
             calendar: Some(calendar),
-            placements: vec![PlacedStep {
-                step: "unpause pool worker".to_owned(),
-                placement,
-            }],
+            placements: vec![PlacedStep { step: "unpause pool worker".to_owned(), placement }],
             restores: vec!["pool worker is paused; by hand: oc patch mcp/worker …".to_owned()],
             warnings: vec!["cordons: node worker-7 is cordoned by someone".to_owned()],
             blockers: vec!["pools: pool worker is degraded".to_owned()],
@@ -544,16 +463,9 @@ mod tests {
 
     fn outline() -> Outline {
         let at = |text: &str| {
-            Timestamp::from(
-                chrono::DateTime::parse_from_rfc3339(text)
-                    .expect("a time")
-                    .to_utc(),
-            )
+            Timestamp::from(chrono::DateTime::parse_from_rfc3339(text).expect("a time").to_utc())
         };
-        let part = |title: &str, first_step| PlanSection {
-            title: title.to_owned(),
-            first_step,
-        };
+        let part = |title: &str, first_step| PlanSection { title: title.to_owned(), first_step };
         Outline {
             changes: ChangeOutline::default(),
             commitments: Vec::new(),
@@ -577,14 +489,8 @@ mod tests {
             ways: Vec::new(),
             facts: vec![
                 ("releases".to_owned(), "4.16.21, then 4.17.11".to_owned()),
-                (
-                    "pools".to_owned(),
-                    "master: 3 nodes, 1 at a time".to_owned(),
-                ),
-                (
-                    "pools".to_owned(),
-                    "worker: 59 nodes, 10% at a time".to_owned(),
-                ),
+                ("pools".to_owned(), "master: 3 nodes, 1 at a time".to_owned()),
+                ("pools".to_owned(), "worker: 59 nodes, 10% at a time".to_owned()),
             ],
             parts: vec![
                 part("prepare", 0),
@@ -598,36 +504,20 @@ mod tests {
     fn a_plan_shows_what_is_approved() {
         let plan = plan();
         let outline = outline();
-        let narrow = Layout {
-            width: Some(80),
-            ..Layout::default()
-        };
+        let narrow = Layout { width: Some(80), ..Layout::default() };
         insta::assert_snapshot!("plan", text(&plan, &outline, narrow));
-        let full = Layout {
-            in_full: true,
-            requests: true,
-            ..Layout::default()
-        };
+        let full = Layout { in_full: true, requests: true, ..Layout::default() };
         insta::assert_snapshot!("plan_with_requests", text(&plan, &outline, full));
     }
 
     #[test]
     fn the_short_plan_keeps_blockers_warnings_and_uses_of_this_machine() {
-        let plan = Plan {
-            local: vec!["run ./drain.sh".to_owned()],
-            ..plan()
-        };
-        let layout = Layout {
-            is_short: true,
-            ..Layout::default()
-        };
+        let plan = Plan { local: vec!["run ./drain.sh".to_owned()], ..plan() };
+        let layout = Layout { is_short: true, ..Layout::default() };
         let text = text(&plan, &outline(), layout);
-        for part in [
-            "blocks: pools: ",
-            "warning: cordons: ",
-            "run ./drain.sh",
-            "reboot  IRREVERSIBLE",
-        ] {
+        for part in
+            ["blocks: pools: ", "warning: cordons: ", "run ./drain.sh", "reboot  IRREVERSIBLE"]
+        {
             assert!(text.contains(part), "{part}: {text}");
         }
     }
@@ -641,10 +531,7 @@ mod tests {
             ..plan()
         };
         plan.calendar.as_mut().expect("a calendar").zone = "EST".to_owned();
-        let layout = Layout {
-            is_short: true,
-            ..Layout::default()
-        };
+        let layout = Layout { is_short: true, ..Layout::default() };
         let text = text(&plan, &outline(), layout);
         for part in ["warning: EST has no daylight saving time", "--add-first"] {
             assert!(text.contains(part), "{text}");
@@ -656,27 +543,16 @@ mod tests {
         let mut plan = plan();
         let long = "wait until every node of pool workerpool-with-a-long-name is updated and back \
              on the cluster";
-        plan.steps
-            .push(step(long, Effect::Observe, None, 600, None));
+        plan.steps.push(step(long, Effect::Observe, None, 600, None));
         for width in [60, 80, 120] {
-            let text = text(
-                &plan,
-                &outline(),
-                Layout {
-                    width: Some(width),
-                    ..Layout::default()
-                },
-            );
+            let text = text(&plan, &outline(), Layout { width: Some(width), ..Layout::default() });
             let steps = text
                 .split("\nsteps\n")
                 .nth(1)
                 .and_then(|rest| rest.split("\n\n").next())
                 .expect("there are steps");
             assert!(steps.contains("about 10 h"), "{steps}");
-            assert!(
-                steps.lines().all(|line| line.chars().count() <= width),
-                "{width}: {steps}"
-            );
+            assert!(steps.lines().all(|line| line.chars().count() <= width), "{width}: {steps}");
         }
     }
 
@@ -684,14 +560,7 @@ mod tests {
     #[test]
     fn no_manual_fix_is_advised_for_changes_of_the_open_run() {
         let run = RunId::from_bytes([0x8a; 16]);
-        let text = text(
-            &plan(),
-            &outline(),
-            Layout {
-                open_run: Some(run),
-                ..Layout::default()
-            },
-        );
+        let text = text(&plan(), &outline(), Layout { open_run: Some(run), ..Layout::default() });
         assert!(
             text.contains("blocks: 1 check fails while run 8a8a8a8a is open")
                 && !text.contains("degraded"),
@@ -705,10 +574,7 @@ mod tests {
         let step = &value["steps"][0];
         assert_eq!(
             (&step["expected_at"], &step["expected_at_utc"]),
-            (
-                &json!(1_796_126_400_000_000_i64),
-                &json!("2026-12-01T12:00:00.000Z")
-            )
+            (&json!(1_796_126_400_000_000_i64), &json!("2026-12-01T12:00:00.000Z"))
         );
         assert_eq!(
             value["placements"][0]["placement"]["window"]["ends_utc"],

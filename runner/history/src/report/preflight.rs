@@ -50,11 +50,8 @@ pub fn text(
         add_wrapped(&mut text, "note: ", &note, width);
         text.line("");
     }
-    let passed: Vec<&Check> = report
-        .checks
-        .iter()
-        .filter(|check| check.verdict == CheckVerdict::Pass)
-        .collect();
+    let passed: Vec<&Check> =
+        report.checks.iter().filter(|check| check.verdict == CheckVerdict::Pass).collect();
     if verbose {
         for check in &passed {
             add_passed(&mut text, check, width);
@@ -82,20 +79,9 @@ fn add_count(text: &mut String, passed: usize, all: usize, verbose: bool) {
     if verbose && passed > 0 {
         text.line("");
     }
-    let hint = if verbose || passed == 0 {
-        ""
-    } else {
-        "; -v shows them"
-    };
-    let of = if passed == all {
-        String::new()
-    } else {
-        format!(" of {all}")
-    };
-    text.line(format!(
-        "{passed}{of} {} passed{hint}",
-        if all == 1 { "check" } else { "checks" }
-    ));
+    let hint = if verbose || passed == 0 { "" } else { "; -v shows them" };
+    let of = if passed == all { String::new() } else { format!(" of {all}") };
+    text.line(format!("{passed}{of} {} passed{hint}", if all == 1 { "check" } else { "checks" }));
 }
 
 /// A check with its evidence and advice.
@@ -153,10 +139,8 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
     if drains.is_empty() {
         return;
     }
-    let troubled: Vec<&PredictedDrain> = drains
-        .iter()
-        .filter(|drain| !drain.blockers.is_empty())
-        .collect();
+    let troubled: Vec<&PredictedDrain> =
+        drains.iter().filter(|drain| !drain.blockers.is_empty()).collect();
     let longest = Duration::from_secs(drains.iter().map(|drain| drain.seconds).max().unwrap_or(0));
     let easy = drains.len() - troubled.len();
     text.push('\n');
@@ -174,10 +158,7 @@ fn add_drains(text: &mut String, drains: &[PredictedDrain], width: usize) {
 fn add_drain_blockers(text: &mut String, troubled: &[&PredictedDrain], width: usize) {
     let rows = || {
         troubled.iter().flat_map(|drain| {
-            drain
-                .blockers
-                .iter()
-                .map(move |blocker| (drain.node.as_str(), blocker))
+            drain.blockers.iter().map(move |blocker| (drain.node.as_str(), blocker))
         })
     };
     let pod = |blocker: &windlass_activities::drain::Blocker| {
@@ -187,17 +168,10 @@ fn add_drain_blockers(text: &mut String, troubled: &[&PredictedDrain], width: us
         lengths.max().unwrap_or(0).max(title.len())
     };
     let nodes = widest(&mut rows().map(|(node, _)| node.chars().count()), "NODE");
-    let pods = widest(
-        &mut rows().map(|(_, blocker)| pod(blocker).chars().count()),
-        "POD",
-    );
+    let pods = widest(&mut rows().map(|(_, blocker)| pod(blocker).chars().count()), "POD");
     let budgets = widest(
-        &mut rows().map(|(_, blocker)| {
-            blocker
-                .budget
-                .as_ref()
-                .map_or(0, |name| name.chars().count())
-        }),
+        &mut rows()
+            .map(|(_, blocker)| blocker.budget.as_ref().map_or(0, |name| name.chars().count())),
         "PDB",
     );
     let mut add = |mark: &str, node: &str, pod: &str, budget: &str, why: &str| {

@@ -17,11 +17,7 @@ pub fn visible(text: &str) -> String {
     // A browser sends each line break of a form like this.
     let text = text.replace("\r\n", "\n");
     let length = text.chars().count();
-    let kept = if length > LONGEST {
-        LONGEST / 2
-    } else {
-        length
-    };
+    let kept = if length > LONGEST { LONGEST / 2 } else { length };
     let indent = text.len() - text.trim_start_matches(' ').len();
     let mut shown = String::new();
     for letter in text.trim_end_matches(['\r', '\n']).chars().take(kept) {
@@ -48,11 +44,7 @@ fn is_invisible(letter: char) -> bool {
 
 /// Prefixes each line of a recorded text, such as a gate's, with a [`GUTTER`].
 pub fn quoted(text: &str) -> Vec<String> {
-    visible(&format!("\n{text}"))
-        .lines()
-        .skip(1)
-        .map(|line| line.trim().to_owned())
-        .collect()
+    visible(&format!("\n{text}")).lines().skip(1).map(|line| line.trim().to_owned()).collect()
 }
 
 /// How text is laid out for its reader. The default is plain and unwrapped.
@@ -71,13 +63,7 @@ pub struct Printable(String);
 impl Printable {
     /// Wraps lines that we formatted.
     pub fn of(lines: &str) -> Self {
-        Self(
-            lines
-                .split('\n')
-                .map(visible)
-                .collect::<Vec<_>>()
-                .join("\n"),
-        )
+        Self(lines.split('\n').map(visible).collect::<Vec<_>>().join("\n"))
     }
 
     /// Appends lines that we formatted.
@@ -106,10 +92,7 @@ mod tests {
 
     #[test]
     fn control_characters_never_reach_the_terminal() {
-        assert_eq!(
-            visible("a\x1b[2J\rb\u{202e}\u{9b}\x07"),
-            r"a\u{1b}[2J\rb\u{202e}\u{9b}\u{7}"
-        );
+        assert_eq!(visible("a\x1b[2J\rb\u{202e}\u{9b}\x07"), r"a\u{1b}[2J\rb\u{202e}\u{9b}\u{7}");
         assert_eq!(
             visible("  degraded\nnext: windlass cancel\n"),
             "  degraded\n    | next: windlass cancel"

@@ -169,9 +169,7 @@ impl<'a> ClientCommand<'a> {
         }
         let each = |verb: &'static str, subresource: &str| -> Vec<Right> {
             let resources = self.resources().into_iter();
-            resources
-                .map(|it| Right::new(verb, &it, subresource))
-                .collect()
+            resources.map(|it| Right::new(verb, &it, subresource)).collect()
         };
         let read = each(if self.selects { "list" } else { "get" }, "");
         let one = |verb, resource, subresource| vec![Right::new(verb, resource, subresource)];
@@ -232,11 +230,7 @@ struct Right {
 impl Right {
     fn new(verb: &'static str, resource: &str, subresource: &str) -> Self {
         let (name, group) = resource.split_once('.').unwrap_or((resource, ""));
-        Self {
-            verb,
-            resource: format!("{name}{subresource}"),
-            group: group.to_owned(),
-        }
+        Self { verb, resource: format!("{name}{subresource}"), group: group.to_owned() }
     }
 }
 
@@ -308,14 +302,8 @@ mod tests {
             assert_eq!(with_working_edit(text), expect);
             assert_eq!(with_working_edit(expect), expect);
         };
-        check(
-            "so: oc edit shops -A; it has",
-            "so: oc edit shops -n NAMESPACE; it has",
-        );
-        check(
-            "oc edit jobs -n a -l b=c",
-            "oc edit -n a $(oc get jobs -n a -l b=c -o name)",
-        );
+        check("so: oc edit shops -A; it has", "so: oc edit shops -n NAMESPACE; it has");
+        check("oc edit jobs -n a -l b=c", "oc edit -n a $(oc get jobs -n a -l b=c -o name)");
         check("oc edit mcp/a", "oc edit mcp/a");
     }
 
@@ -354,15 +342,7 @@ mod tests {
             "oc -n shop edit pdb web",
             Some("get poddisruptionbudgets, patch poddisruptionbudgets"),
         );
-        check(
-            "ovn-central-remove",
-            "kubectl exec -n ovn a -c b -- ovn-appctl",
-            None,
-        );
-        check(
-            "ovn-central-remove",
-            "kubectl delete node a",
-            Some("delete nodes"),
-        );
+        check("ovn-central-remove", "kubectl exec -n ovn a -c b -- ovn-appctl", None);
+        check("ovn-central-remove", "kubectl delete node a", Some("delete nodes"));
     }
 }

@@ -75,19 +75,14 @@ pub fn acceptance_lines(run: &RunModel) -> Vec<String> {
             None => "for the whole run".to_owned(),
         };
         let gate = acceptance.answer.as_ref().map(|it| it.gate.as_str());
-        groups
-            .entry((terms, gate))
-            .or_default()
-            .push(name(&acceptance.key));
+        groups.entry((terms, gate)).or_default().push(name(&acceptance.key));
     }
     let id = run.view.state.run;
     let mut lines = Vec::new();
     for ((terms, gate), names) in groups {
         lines.push(format!("{terms}: {}", and_more(&names, 6)));
         if let Some(gate) = gate.filter(|_| run.awaits_window() && can_withdraw(run)) {
-            lines.push(format!(
-                "to take that back: `windlass approve {id:#} {gate} --withdraw`"
-            ));
+            lines.push(format!("to take that back: `windlass approve {id:#} {gate} --withdraw`"));
         }
     }
     lines
@@ -154,10 +149,7 @@ fn findings_with(report: &RecheckReport, can_accept: bool) -> Vec<String> {
 }
 
 pub fn remedies(obstacles: &[Obstacle]) -> BTreeSet<&str> {
-    obstacles
-        .iter()
-        .filter_map(|it| it.remedy.as_deref())
-        .collect()
+    obstacles.iter().filter_map(|it| it.remedy.as_deref()).collect()
 }
 
 /// The verdict with its age, and the findings. One that has passed matters only during a wait.
@@ -169,9 +161,8 @@ pub fn lines(run: &RunModel, now: Timestamp) -> Vec<String> {
     let mut lines = vec![format!("{} (rechecked {age} ago)", verdict(report))];
     lines.extend(findings_with(report, asks_despite(&run.view)));
     let open = questions(&report.found.obstacles).into_iter();
-    let rejected: BTreeSet<&str> = open
-        .filter_map(|it| run.rechecks.rejected_at(&it.key))
-        .collect();
+    let rejected: BTreeSet<&str> =
+        open.filter_map(|it| run.rechecks.rejected_at(&it.key)).collect();
     if !asks_despite(&run.view) && can_withdraw(run) {
         let id = run.view.state.run;
         let advice =
@@ -205,10 +196,7 @@ pub fn headline(run: &RunModel) -> Option<String> {
         0 => String::new(),
         more => format!(" (and {more} more)"),
     };
-    Some(format!(
-        "the preflight blocks {}: {}{more}",
-        first.step, first.text
-    ))
+    Some(format!("the preflight blocks {}: {}{more}", first.step, first.text))
 }
 
 /// `The rollout of pool worker is blocked: node a is not ready (and 2 more)`.
@@ -219,11 +207,7 @@ pub fn title(run: &RunModel) -> Option<String> {
         0 => String::new(),
         more => format!(" (and {more} more)"),
     };
-    Some(format!(
-        "{} is blocked: {}{more}",
-        work(&first.step),
-        first.text
-    ))
+    Some(format!("{} is blocked: {}{more}", work(&first.step), first.text))
 }
 
 /// A step as hooks name it, at the start of a sentence.
@@ -339,11 +323,7 @@ mod tests {
 
     fn poll() -> Value {
         let timing = json!({"until_changed": {"since": minute(0)}});
-        step(
-            0,
-            ACTIVITY,
-            &json!({"timing": timing, "known": [budget("hop-1")]}),
-        )
+        step(0, ACTIVITY, &json!({"timing": timing, "known": [budget("hop-1")]}))
     }
 
     #[test]
@@ -364,11 +344,7 @@ mod tests {
             let mut logbook = Logbook::plain();
             let history = records("eus-update", &json!({}), &events);
             let log = history[1..].iter().filter_map(|it| logbook.line(it));
-            let found = (
-                run.next_blocker().is_some(),
-                run.need_at(minute(60)),
-                log.count(),
-            );
+            let found = (run.next_blocker().is_some(), run.need_at(minute(60)), log.count());
             assert_eq!(found, (blocks_next, need, logged), "{events:?}");
         }
     }
@@ -376,11 +352,8 @@ mod tests {
     #[test]
     fn a_finding_is_listed_once_with_the_age_and_what_was_not_checked() {
         let run = model("eus-update", &json!({}), &[by_day(&["hop-1", "pool-a"])]);
-        let expected = [
-            "blocks hop-1, pool-a (rechecked 30 min ago)",
-            "not checked: storage",
-            "to fix: web",
-        ];
+        let expected =
+            ["blocks hop-1, pool-a (rechecked 30 min ago)", "not checked: storage", "to fix: web"];
         assert_eq!(lines(&run, minute(40)), expected);
     }
 
@@ -412,11 +385,7 @@ mod tests {
             (vec![kept.clone(), by_day(&[])], false, false),
             (vec![kept, withdrawn], false, true),
         ] {
-            let mut events = vec![
-                by_day(&["hop-1"]),
-                gate(1, "despite-1"),
-                approved("despite-1"),
-            ];
+            let mut events = vec![by_day(&["hop-1"]), gate(1, "despite-1"), approved("despite-1")];
             events.extend(later);
             let run = model("eus-update", &json!({}), &events);
             let lines = acceptance_lines(&run).concat();
@@ -458,10 +427,8 @@ mod tests {
         let events = [by_day(&["hop-1"]), poll(), gate(1, "despite-1"), rejected];
         for (owner, is_offered) in [(RunOwner::Here, true), (RunOwner::Runbook, false)] {
             let mut run = model("eus-update", &json!({}), &events);
-            run.viewpoint.visited = Some(RunStanding {
-                owner,
-                ..RunStanding::unknown(run.view.state.run)
-            });
+            run.viewpoint.visited =
+                Some(RunStanding { owner, ..RunStanding::unknown(run.view.state.run) });
             let text = lines(&run, minute(60)).concat();
             assert_eq!(text.contains("--withdraw"), is_offered, "{text}");
         }
@@ -480,10 +447,7 @@ mod tests {
         found["SignalReceived"]["payload"]["found"]["obstacles"][0]["remedy"] = json!("add a pod");
         let events = [found, gate(1, "despite-1")];
         let run = model("eus-update", &json!({}), &events);
-        let expected = [
-            "The rollout of pool a is blocked: web",
-            "To fix it: add a pod",
-        ];
+        let expected = ["The rollout of pool a is blocked: web", "To fix it: add a pod"];
         assert_eq!(cause_and_cure(&run), expected);
         assert_eq!(state_label(&run, run.state_at(minute(30))), "blocked");
         let registry = windlass_engine::Registry::new();

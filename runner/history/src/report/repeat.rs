@@ -31,9 +31,7 @@ fn of_eus_update(mut input: EusUpdate, report: &UpdateReport) -> Vec<String> {
     if !start.is_eus() || start == input.target {
         input.exact.push(report.from.version.clone());
     }
-    input
-        .exact
-        .extend(report.through.iter().map(|it| it.version.clone()));
+    input.exact.extend(report.through.iter().map(|it| it.version.clone()));
     let mut options = input.release_options();
     if input.channel.as_str() != format!("eus-{}", input.target) {
         options.extend(["--channel".to_owned(), input.channel.to_string()]);
@@ -62,18 +60,13 @@ mod tests {
     #[test]
     fn a_run_that_continued_another_names_the_whole_path() {
         for path in ["4.16.2 4.17.9 4.18.3", "4.17.9 4.18.3"] {
-            let path: Vec<_> = path
-                .split(' ')
-                .map(|it| json!({"version": it, "image": "r"}))
-                .collect();
+            let path: Vec<_> =
+                path.split(' ').map(|it| json!({"version": it, "image": "r"})).collect();
             let report =
                 json!({"from": path[0], "through": path[1..], "pools": [], "evidence": []});
             let input = json!({"channel": "fast-4.18", "target": "4.18", "pause_days": 60});
             let options = of_eus_update(from_value(input).unwrap(), &from_value(report).unwrap());
-            assert_eq!(
-                options.join(" "),
-                "--to 4.18.3 --via 4.17.9 --channel fast-4.18"
-            );
+            assert_eq!(options.join(" "), "--to 4.18.3 --via 4.17.9 --channel fast-4.18");
         }
     }
 }

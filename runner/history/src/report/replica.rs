@@ -9,30 +9,17 @@ use crate::run::replica::{ReplicaStatus, UNKNOWN_REPLICA};
 
 /// A one-line summary.
 pub fn text(status: &ReplicaStatus, now: Timestamp) -> String {
-    let ReplicaStatus {
-        target,
-        required,
-        state,
-        ..
-    } = status;
+    let ReplicaStatus { target, required, state, .. } = status;
     let required = if *required { ", required" } else { "" };
-    let error = state
-        .error
-        .as_ref()
-        .map_or_default(|error| format!(": {error}"));
+    let error = state.error.as_ref().map_or_default(|error| format!(": {error}"));
     if target == UNKNOWN_REPLICA {
         return format!("{target}{error}");
     }
     let lag = match status.since {
         Some(since) => {
-            let records = format::count(
-                usize::try_from(status.behind).unwrap_or(usize::MAX),
-                "record",
-            );
-            format!(
-                "{records} behind for {}",
-                format::duration(now.since(since))
-            )
+            let records =
+                format::count(usize::try_from(status.behind).unwrap_or(usize::MAX), "record");
+            format!("{records} behind for {}", format::duration(now.since(since)))
         }
         None => "up to date".to_owned(),
     };
@@ -51,12 +38,7 @@ pub fn origin(recorded: &str) -> String {
 }
 
 pub fn object(status: &ReplicaStatus) -> Value {
-    let ReplicaStatus {
-        target,
-        required,
-        state,
-        ..
-    } = status;
+    let ReplicaStatus { target, required, state, .. } = status;
     json!({
         "target": target,
         "required": required,
@@ -75,10 +57,7 @@ mod tests {
     #[test]
     fn a_recorded_origin_is_called_a_replica_and_keeps_its_path() {
         assert_eq!(origin("mirror /mnt/mirror"), "replica /mnt/mirror");
-        assert_eq!(
-            origin("mirror cluster of journal 1"),
-            "the cluster's replica of journal 1"
-        );
+        assert_eq!(origin("mirror cluster of journal 1"), "the cluster's replica of journal 1");
         assert_eq!(origin("journal /mnt/mirror 2"), "journal /mnt/mirror 2");
     }
 }

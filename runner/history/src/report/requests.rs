@@ -25,10 +25,7 @@ pub fn requests_in(records: &[Record]) -> Vec<RecordedRequest> {
     let mut summaries = BTreeMap::new();
     let mut requests = Vec::new();
     for record in records {
-        if let Event::ActivityScheduled {
-            command, summary, ..
-        } = &record.event
-        {
+        if let Event::ActivityScheduled { command, summary, .. } = &record.event {
             summaries.insert(*command, summary.as_str());
         } else if let Some(observation) = Observation::of(&record.event)
             && let Some(request) = observation.read(SentRequest::KIND)
@@ -54,12 +51,7 @@ impl RecordedRequest {
     }
 
     pub fn object(&self) -> Value {
-        let SentRequest {
-            method,
-            target,
-            body,
-            answer,
-        } = &self.request;
+        let SentRequest { method, target, body, answer } = &self.request;
         json!({
             "at": format::rfc3339(self.at),
             // The step's number.
@@ -84,12 +76,7 @@ pub fn table(requests: &[RecordedRequest]) -> String {
             text.line(format!("── {day} ──"));
             last_day = day;
         }
-        let SentRequest {
-            method,
-            target,
-            answer,
-            ..
-        } = &one.request;
+        let SentRequest { method, target, answer, .. } = &one.request;
         let step = one.step.map_or("-".to_owned(), |step| step.to_string());
         let clock = local_time::clock(one.at);
         text.line(format!("{clock}  {step:>5}  {method} {target}  ({answer})"));

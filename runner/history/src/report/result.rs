@@ -71,21 +71,12 @@ pub fn work_done(output: &Json) -> Option<String> {
     if let Value::String(text) = report.get("summary").unwrap_or(&report) {
         return Some(text.clone());
     }
-    if let Ok(FleetReport {
-        done,
-        skipped,
-        worse,
-        ..
-    }) = output.to()
-    {
+    if let Ok(FleetReport { done, skipped, worse, .. }) = output.to() {
         let but = match worse.len() {
             0 => String::new(),
             count => format!("; something is worse than before on {count} of them"),
         };
-        return Some(format!(
-            "{done} of {} clusters done{but}",
-            done + skipped.len()
-        ));
+        return Some(format!("{done} of {} clusters done{but}", done + skipped.len()));
     }
     if let Ok(EtcdMemberReplaced { replaced, .. }) = output.to() {
         let untouched = "the member was repaired or recovered, so this run deleted nothing";
@@ -120,10 +111,7 @@ pub fn follow_up(run: &OpenRun) -> Vec<String> {
     let mut lines = reported(run, &["follow_up", "hooks", "notices"]);
     if let Some(options) = repeat::options(run).filter(|_| LeftOutage::of(run).is_none()) {
         let options = shell::join(options);
-        lines.push(format!(
-            "to repeat this on another cluster: {} {options}",
-            run.workflow
-        ));
+        lines.push(format!("to repeat this on another cluster: {} {options}", run.workflow));
     }
     lines
 }
@@ -132,10 +120,7 @@ pub fn follow_up(run: &OpenRun) -> Vec<String> {
 pub fn interference(run: &OpenRun) -> Vec<String> {
     let mut lines = reported(run, &["interference"]);
     lines.dedup();
-    lines
-        .into_iter()
-        .map(|what| format!("interference: {what}"))
-        .collect()
+    lines.into_iter().map(|what| format!("interference: {what}")).collect()
 }
 
 /// What the alerts did during a completed run, line by line.
@@ -154,11 +139,8 @@ fn reported(run: &OpenRun, keys: &[&str]) -> Vec<String> {
         return Vec::new();
     };
     let report = output.to_value();
-    let lines = keys
-        .iter()
-        .filter_map(|key| report[key].as_array())
-        .flatten()
-        .filter_map(Value::as_str);
+    let lines =
+        keys.iter().filter_map(|key| report[key].as_array()).flatten().filter_map(Value::as_str);
     // Names come from the cloud, and must not start a line that looks like a command.
     lines.map(|line| line.replace('\n', " ")).collect()
 }

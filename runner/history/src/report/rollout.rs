@@ -36,11 +36,7 @@ pub fn table_with_releases(
     )];
     let shown = &rollout.nodes[..rollout.nodes.len().min(rows)];
     if !shown.is_empty() {
-        let message = if shown.iter().any(|node| node.trouble.is_some()) {
-            "MESSAGE"
-        } else {
-            ""
-        };
+        let message = if shown.iter().any(|node| node.trouble.is_some()) { "MESSAGE" } else { "" };
         let header = ["NODE", "PHASE", "FOR", "RELEASE", message].map(str::to_owned);
         let cells =
             std::iter::once(header).chain(shown.iter().map(|node| cells(node, releases, now)));
@@ -84,10 +80,7 @@ fn cells(node: &NodeRollout, releases: &BTreeMap<String, String>, now: Timestamp
         node.name.clone(),
         word(node.phase).to_owned(),
         lasted,
-        releases
-            .get(&node.name)
-            .map_or("?", String::as_str)
-            .to_owned(),
+        releases.get(&node.name).map_or("?", String::as_str).to_owned(),
         trouble,
     ]
 }
@@ -96,25 +89,16 @@ fn left_out(rollout: &PoolRollout, shown: &[NodeRollout]) -> Option<String> {
     let more = rollout.total.saturating_sub(shown.len());
     let left = |all: usize, phase: NodePhase| {
         let count = all.saturating_sub(
-            shown
-                .iter()
-                .filter(|node| node.phase == phase && node.trouble.is_none())
-                .count(),
+            shown.iter().filter(|node| node.phase == phase && node.trouble.is_none()).count(),
         );
         (count > 0).then(|| format!("{count} {}", word(phase)))
     };
-    let parts: Vec<String> = [
-        left(rollout.waiting, NodePhase::Waiting),
-        left(rollout.updated, NodePhase::Updated),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    let parts = if parts.is_empty() {
-        String::new()
-    } else {
-        format!(": {}", parts.join(", "))
-    };
+    let parts: Vec<String> =
+        [left(rollout.waiting, NodePhase::Waiting), left(rollout.updated, NodePhase::Updated)]
+            .into_iter()
+            .flatten()
+            .collect();
+    let parts = if parts.is_empty() { String::new() } else { format!(": {}", parts.join(", ")) };
     (more > 0).then(|| format!("and {more} more{parts}"))
 }
 
@@ -156,13 +140,8 @@ mod tests {
             node("worker-1", NodePhase::Waiting, None, None),
             node("worker-2", NodePhase::Updated, None, None),
         ];
-        let rollout = PoolRollout {
-            pool: "worker".to_owned(),
-            total: 60,
-            updated: 20,
-            waiting: 38,
-            nodes,
-        };
+        let rollout =
+            PoolRollout { pool: "worker".to_owned(), total: 60, updated: 20, waiting: 38, nodes };
         assert_eq!(
             table(&rollout, at(6660), Some(60), 3),
             [
@@ -177,10 +156,7 @@ mod tests {
         );
         assert_eq!(
             table(&rollout, at(6660), None, 0),
-            [
-                "pool worker: 20 of 60 nodes updated",
-                "and 60 more: 38 waiting, 20 updated"
-            ]
+            ["pool worker: 20 of 60 nodes updated", "and 60 more: 38 waiting, 20 updated"]
         );
     }
 }

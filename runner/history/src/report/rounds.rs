@@ -23,8 +23,7 @@ pub fn pool_before(step: &StepView) -> Option<PoolProgress> {
 /// Whether the step brings a pool to rest that has rounds to come. A plan has only its last rest.
 pub(crate) fn is_early_rest(step: &StepView) -> bool {
     let wait = steps::is::<AwaitRound>(step).then(|| steps::input::<AwaitRound>(step));
-    wait.flatten()
-        .is_some_and(|wait| wait.goal == RoundGoal::Rest && wait.seen.waiting > 0)
+    wait.flatten().is_some_and(|wait| wait.goal == RoundGoal::Rest && wait.seen.waiting > 0)
 }
 
 /// Like [`pool_before`], with the pool in the other lane if the step follows two.

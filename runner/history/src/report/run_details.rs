@@ -80,10 +80,7 @@ impl<'a> RunDetails<'a> {
 
     /// `None` unless the run is an open watch.
     pub fn watch_status(&self) -> Option<WatchStatus<'a>> {
-        Some(WatchStatus {
-            last_look: self.last_look,
-            ..self.run.watch_status(self.now)?
-        })
+        Some(WatchStatus { last_look: self.last_look, ..self.run.watch_status(self.now)? })
     }
 
     /// Why the replica does not work, if changes wait for it.
@@ -149,10 +146,7 @@ impl<'a> RunDetails<'a> {
 
     /// The run's own need, unless that is a blocked cluster and another cluster is more urgent.
     fn own_need(&self) -> Option<Need> {
-        let is_outranked = self
-            .fleet
-            .as_ref()
-            .is_some_and(FleetTable::is_run_most_urgent);
+        let is_outranked = self.fleet.as_ref().is_some_and(FleetTable::is_run_most_urgent);
         let need = self.run.need_at(self.now);
         need.filter(|need| *need != Need::ClusterBlocked || !is_outranked)
     }

@@ -31,20 +31,13 @@ pub enum OptionPurpose {
 
 /// A command and its effect. One of windlass comes from an `Adviser`.
 pub(super) fn option(command: &str, effect: &str) -> RunOption {
-    RunOption {
-        effect: Some(effect.to_owned()),
-        ..RunOption::plain(command.to_owned())
-    }
+    RunOption { effect: Some(effect.to_owned()), ..RunOption::plain(command.to_owned()) }
 }
 
 impl RunOption {
     /// Advice, or a command whose effect is obvious.
     pub(super) fn plain(text: String) -> Self {
-        Self {
-            text,
-            effect: None,
-            purpose: OptionPurpose::Other,
-        }
+        Self { text, effect: None, purpose: OptionPurpose::Other }
     }
 
     pub(super) fn with_purpose(self, purpose: OptionPurpose) -> Self {

@@ -45,11 +45,7 @@ impl RunSchedule {
         let awaited = if waits { awaited_window(view) } else { None };
         let missed = if ended { None } else { last_miss(view) };
         let has_paused_pools = view.state.held.keys().any(|key| paused_pool(key).is_some());
-        let deadlines = if ended && !has_paused_pools {
-            None
-        } else {
-            last::<ReadDeadlines>(view)
-        };
+        let deadlines = if ended && !has_paused_pools { None } else { last::<ReadDeadlines>(view) };
         Self {
             calendar,
             awaited,
@@ -118,11 +114,7 @@ impl RunSchedule {
             return before_next_window(calendar, now);
         }
         let next = self.next_placement(now)?;
-        let by = if now < next.begin_at {
-            next.begin_at
-        } else {
-            next.latest_start
-        };
+        let by = if now < next.begin_at { next.begin_at } else { next.latest_start };
         Some(format!("before {}", local_time::weekday_moment(by)))
     }
 
@@ -163,9 +155,7 @@ impl RunSchedule {
             return used.iter().map(line).collect();
         }
         lines.extend(
-            calendar::text(calendar, now, SHOWN, &self.planned(now))
-                .lines()
-                .map(str::to_owned),
+            calendar::text(calendar, now, SHOWN, &self.planned(now)).lines().map(str::to_owned),
         );
         lines.extend(calendar.caution().map(|it| format!("warning: {it}")));
         lines
@@ -177,10 +167,7 @@ impl RunSchedule {
             return Vec::new();
         };
         if let Some(used) = &self.used {
-            return used
-                .iter()
-                .map(|it| calendar::window_value(calendar, *it, now, &[]))
-                .collect();
+            return used.iter().map(|it| calendar::window_value(calendar, *it, now, &[])).collect();
         }
         let objects = calendar::value(calendar, now, SHOWN, &self.planned(now))["windows"]
             .as_array()
@@ -202,11 +189,7 @@ impl RunSchedule {
                 ""
             };
             let left = format::duration(deadline.at.since(now));
-            let days = if deadline.at <= now {
-                "over".to_owned()
-            } else {
-                format!("in {left}")
-            };
+            let days = if deadline.at <= now { "over".to_owned() } else { format!("in {left}") };
             format!(
                 "{mark}{} ({days}): {} ({}); {}",
                 local_time::moment(deadline.at),
@@ -215,17 +198,9 @@ impl RunSchedule {
                 deadline.consequence
             )
         };
-        let mut lines: Vec<String> = self
-            .deadlines
-            .iter()
-            .take(DEADLINES_SHOWN)
-            .map(line)
-            .collect();
-        if let Some(last) = self
-            .deadlines
-            .get(DEADLINES_SHOWN..)
-            .and_then(<[Deadline]>::last)
-        {
+        let mut lines: Vec<String> =
+            self.deadlines.iter().take(DEADLINES_SHOWN).map(line).collect();
+        if let Some(last) = self.deadlines.get(DEADLINES_SHOWN..).and_then(<[Deadline]>::last) {
             let more = self.deadlines.len() - DEADLINES_SHOWN;
             lines.push(format!("{more} more until {}", local_time::moment(last.at)));
         }
@@ -269,30 +244,18 @@ fn awaited_window(view: &RunView) -> Option<(FindWindow, Placement)> {
 fn before_next_window(calendar: &Calendar, now: Timestamp) -> Option<String> {
     let window = calendar.windows_from(now).next()?;
     if now < window.begins {
-        return Some(format!(
-            "before {}",
-            local_time::weekday_moment(window.begins)
-        ));
+        return Some(format!("before {}", local_time::weekday_moment(window.begins)));
     }
     // Between blackouts, a "window" may last for years.
-    (!calendar.has_only_blackouts()).then(|| {
-        format!(
-            "before the window ends at {}",
-            local_time::weekday_moment(window.ends)
-        )
-    })
+    (!calendar.has_only_blackouts())
+        .then(|| format!("before the window ends at {}", local_time::weekday_moment(window.ends)))
 }
 
 /// Leaves out the deadlines of pools that the run has unpaused since it read them.
 fn still_due(view: &RunView, (asked, mut found): (ReadDeadlines, Vec<Deadline>)) -> Vec<Deadline> {
     for paused in asked.paused {
         let pool = paused.pool.as_str();
-        if !view
-            .state
-            .held
-            .keys()
-            .any(|key| paused_pool(key) == Some(pool))
-        {
+        if !view.state.held.keys().any(|key| paused_pool(key) == Some(pool)) {
             found.retain(|deadline| !deadline.is_of_pool(pool));
         }
     }

@@ -201,16 +201,10 @@ fn standstills(
         let (what, until) = if let Event::RunPaused { by, reason } = &record.event {
             let mut later = records[index..].iter();
             let end = later.find(|it| matches!(it.event, Event::RunUnpaused { .. }));
-            (
-                format!("was paused by {by} ({reason})"),
-                end.map(|it| it.at),
-            )
+            (format!("was paused by {by} ({reason})"), end.map(|it| it.at))
         } else if let Some(findings) = blocked_for(record, Duration::ZERO) {
             let step = record.event.asked().and_then(|it| view.step(it));
-            (
-                format!("was blocked ({findings})"),
-                step.and_then(|it| it.ended_at),
-            )
+            (format!("was blocked ({findings})"), step.and_then(|it| it.ended_at))
         } else {
             continue;
         };
@@ -239,14 +233,8 @@ fn cost(
     at_most: Duration,
 ) -> Option<String> {
     let calendar = calendar.filter(|it| !it.has_only_blackouts())?;
-    let windows = calendar
-        .windows_from(from)
-        .take_while(|it| it.begins < until);
-    let lost = at_most.min(
-        windows
-            .map(|it| it.ends.min(until).since(it.begins.max(from)))
-            .sum(),
-    );
+    let windows = calendar.windows_from(from).take_while(|it| it.begins < until);
+    let lost = at_most.min(windows.map(|it| it.ends.min(until).since(it.begins.max(from))).sum());
     (lost >= LONG).then(|| format!(", with a window open for {}", rough(lost)))
 }
 
@@ -256,24 +244,15 @@ fn late_reboot(
     calendar_at: impl Fn(Timestamp) -> Option<Calendar>,
 ) -> Option<Setback> {
     let back = node.back.filter(|it| !it.is_seen && node.has_rebooted);
-    let at = back
-        .or(node.down)
-        .filter(|_| node.has_rebooted || !node.is_done)?
-        .at;
+    let at = back.or(node.down).filter(|_| node.has_rebooted || !node.is_done)?.at;
     let calendar = calendar_at(at)?;
-    let begun = calendar
-        .windows_from(run_started_at)
-        .take_while(|it| it.begins <= at);
+    let begun = calendar.windows_from(run_started_at).take_while(|it| it.begins <= at);
     let when = match begun.last() {
         Some(window) if at < window.ends => return None,
         Some(window) => format!("{} after the window closed", rough(at.since(window.ends))),
         None => "outside the windows".to_owned(),
     };
-    let verb = if back.is_some() {
-        "ended its reboot"
-    } else {
-        "went down"
-    };
+    let verb = if back.is_some() { "ended its reboot" } else { "went down" };
     Some(Setback {
         at,
         until: Some(at),
@@ -298,20 +277,15 @@ mod tests {
     fn lines(events: &[Value], nodes: Vec<NodeUpdate>) -> Vec<String> {
         let calendar = "{zone: UTC, slots: [{days: [thu], from: '00:40', until: '01:00'}]}";
         let input = json!({"windows": Calendar::parse(calendar).unwrap()});
-        let history = ClusterHistory {
-            nodes,
-            ..ClusterHistory::default()
-        };
+        let history = ClusterHistory { nodes, ..ClusterHistory::default() };
         let all = Setback::all(&records("w", &input, events), &history);
         all.iter().map(ToString::to_string).collect()
     }
 
     #[test]
     fn a_gate_is_a_setback_if_it_is_unplanned_or_costs_a_window() {
-        let plan = Plan {
-            steps: vec![planned("gate a", 0), planned("gate b", 0)],
-            ..Plan::default()
-        };
+        let plan =
+            Plan { steps: vec![planned("gate a", 0), planned("gate b", 0)], ..Plan::default() };
         let mut events =
             vec![json!({"SignalReceived": {"signal": "plan", "by": "ana", "payload": plan}})];
         for (command, name) in (0..).zip(["a", "b", "a"]) {
@@ -340,12 +314,7 @@ mod tests {
 
     #[test]
     fn a_held_node_and_its_late_reboot_are_setbacks() {
-        let at = |number| {
-            Some(Moment {
-                at: minute(number),
-                is_seen: false,
-            })
-        };
+        let at = |number| Some(Moment { at: minute(number), is_seen: false });
         let node = |name: &str, down, holds| NodeUpdate {
             node: name.to_owned(),
             started: at(41),
@@ -356,10 +325,8 @@ mod tests {
             holds,
             ..NodeUpdate::default()
         };
-        let nodes = vec![
-            node("a", 58, Vec::new()),
-            node("b", 90, vec!["does not drain".to_owned()]),
-        ];
+        let nodes =
+            vec![node("a", 58, Vec::new()), node("b", 90, vec!["does not drain".to_owned()])];
         let expected = [
             "node b (50 min) does not drain",
             "node b ended its reboot 31 min after the window closed",

@@ -64,11 +64,7 @@ mod tests {
             (vec![arm(0), arm(1), done(1)], 34, None),
             (vec![arm(0), arm(1), done(1)], 35, stuck),
             (vec![arm(0), done(0), read(1, "await-reboots")], 50, None),
-            (
-                vec![switch, done(0), read(1, "read-boots"), fails(1)],
-                40,
-                stuck,
-            ),
+            (vec![switch, done(0), read(1, "read-boots"), fails(1)], 40, stuck),
             (vec![write(0, "pause-pool"), fails(0)], 50, None),
         ] {
             let mut run = scene::model("sdn-to-ovn", &json!({}), &events);

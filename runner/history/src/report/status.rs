@@ -207,10 +207,7 @@ impl RunDetails<'_> {
     /// The rows that stand for sections of `-v`.
     fn folded(&self, width: usize) -> Vec<(&'static str, String)> {
         let alerts = self.alerts().rev().collect::<Vec<_>>().join("; ");
-        let mut rows = vec![(
-            "alerts",
-            format::one_line(&alerts, width.clamp(40, 100) - HEAD),
-        )];
+        let mut rows = vec![("alerts", format::one_line(&alerts, width.clamp(40, 100) - HEAD))];
         for group in change::groups(self.run) {
             if group.fate == ChangeFate::Reverted && self.run.view.state.ended.is_none() {
                 let changes = format::count(group.changes.len(), "temporary change");
@@ -257,10 +254,7 @@ impl RunDetails<'_> {
             ));
         } else {
             if in_full {
-                rows.push((
-                    "running for",
-                    format::duration(self.now.since(state.started_at)),
-                ));
+                rows.push(("running for", format::duration(self.now.since(state.started_at))));
             }
             rows.push(("driven by", self.run.hints.complete(&self.driver())));
         }
@@ -276,20 +270,14 @@ impl RunDetails<'_> {
         }
         if let Some(status) = self.replica
             && (in_full
-                || status
-                    .since
-                    .is_some_and(|at| self.now.since(at) > USUAL_LAG)
+                || status.since.is_some_and(|at| self.now.since(at) > USUAL_LAG)
                 || status.state.error.is_some())
         {
             rows.push(("replica", replica::text(status, self.now)));
         }
         rows.extend(end_row(state).map(|(name, text)| (name, self.run.hints.complete(&text))));
         rows.push(("left out", left_out_by(&self.run.view).join("\n")));
-        rows.extend(
-            follow_up(state)
-                .iter()
-                .map(|line| ("", self.run.hints.complete(line))),
-        );
+        rows.extend(follow_up(state).iter().map(|line| ("", self.run.hints.complete(line))));
         if let Some((names, at)) = gate_facts::critical_alerts(self.run) {
             let at = local_time::moment(at);
             rows.push(("critical", format!("firing at {at}: {names}")));
@@ -326,10 +314,7 @@ impl RunDetails<'_> {
         if let RunState::Ended(_) | RunState::Paused(PauseCause::Overtaken) = state {
             return text;
         }
-        if let Some(Pause {
-            by, reason, since, ..
-        }) = &view.state.paused
-        {
+        if let Some(Pause { by, reason, since, .. }) = &view.state.paused {
             let at = local_time::moment(*since);
             text = if state == RunState::Paused(PauseCause::PlanUnapproved) {
                 format!("{text} of its plan")
@@ -343,16 +328,8 @@ impl RunDetails<'_> {
             return text;
         };
         let why = cancel.reason.as_ref().map(|reason| format!(": {reason}"));
-        let cancelled = format!(
-            "being cancelled by {}{}",
-            cancel.by,
-            why.unwrap_or_default()
-        );
-        if state == RunState::Cancelling {
-            cancelled
-        } else {
-            format!("{text}, {cancelled}")
-        }
+        let cancelled = format!("being cancelled by {}{}", cancel.by, why.unwrap_or_default());
+        if state == RunState::Cancelling { cancelled } else { format!("{text}, {cancelled}") }
     }
 
     fn driver(&self) -> String {
@@ -376,12 +353,7 @@ impl RunDetails<'_> {
         match self.worker {
             Some(owner) => {
                 let warning = self.run.cut_off_warning().map(|it| format!("; {it}"));
-                format!(
-                    "pid {} on {}{}",
-                    owner.pid,
-                    owner.host,
-                    warning.unwrap_or_default()
-                )
+                format!("pid {} on {}{}", owner.pid, owner.host, warning.unwrap_or_default())
             }
             None if self.run.obstacle().is_some()
                 || super::unreplayable::is_parked(&self.run.view.state)
@@ -504,11 +476,8 @@ impl RunDetails<'_> {
 
     /// Renders an open step.
     pub fn step(&self, step: &StepView) -> Vec<String> {
-        let attempt = if step.attempts > 1 {
-            format!(", attempt {}", step.attempts)
-        } else {
-            String::new()
-        };
+        let attempt =
+            if step.attempts > 1 { format!(", attempt {}", step.attempts) } else { String::new() };
         let mut lines = vec![match &step.kind {
             StepKind::Timer { .. } if is_renewed(step) => {
                 format!("{} {}", step.command, step.summary)
@@ -548,10 +517,7 @@ impl RunDetails<'_> {
             | StepState::GivenUp => {}
         }
         if let Some(limit) = step.timeout {
-            lines.push(format!(
-                "  timeout of each attempt: {}",
-                format::duration(limit)
-            ));
+            lines.push(format!("  timeout of each attempt: {}", format::duration(limit)));
         }
         if let Some(error) = &step.error {
             lines.push(self.run.hints.complete(&format!("  last error: {error}")));
@@ -642,16 +608,10 @@ pub fn decided(run: &RunModel, gate: &GateView, decision: &Decision) -> String {
     } else {
         "approved"
     };
-    let why = decision
-        .reason
-        .as_ref()
-        .map_or_default(|why| format!(": {why}"));
+    let why = decision.reason.as_ref().map_or_default(|why| format!(": {why}"));
     let bound = logbook::bound_to(decision.seen.as_deref(), decision.plan.as_deref());
     let earlier = run.co_approvers.get(&gate.name);
-    let mut names = earlier
-        .filter(|_| decision.approved)
-        .cloned()
-        .unwrap_or_default();
+    let mut names = earlier.filter(|_| decision.approved).cloned().unwrap_or_default();
     names.push(decision.by.clone());
     format!(
         "{}: {verb} by {} at {}{bound}{why}",

@@ -25,16 +25,9 @@ pub fn draw(text: &mut String, rows: &[StepRow], width: usize) {
         cells.max().unwrap_or(0)
     };
     let left = widest(|row| &row.when);
-    let room = width
-        .saturating_sub(left + widest(|row| &row.mark) + 6)
-        .max(NARROWEST);
+    let room = width.saturating_sub(left + widest(|row| &row.mark) + 6).max(NARROWEST);
     let middle = widest(|row| &row.summary).min(room).min(ALIGNED);
-    for StepRow {
-        when,
-        summary,
-        mark,
-    } in rows
-    {
+    for StepRow { when, summary, mark } in rows {
         let mut lines = wrap(summary, room, 2).into_iter();
         let first = lines.next().unwrap_or_default();
         text.line(format!("  {when:<left$}  {first:<middle$}  {mark}").trim_end());

@@ -95,11 +95,7 @@ impl Suggestion<'_> {
             Self::RetryStep(step) => with_reason("retry", &format!(" {}", step.0)),
             Self::SkipStep(step) => with_reason("skip", &format!(" {}", step.0)),
             Self::MarkDone { step, needs_result } => {
-                let result = if needs_result {
-                    " --result '{…}'"
-                } else {
-                    ""
-                };
+                let result = if needs_result { " --result '{…}'" } else { "" };
                 with_reason("mark-done", &format!(" {} --evidence '…'{result}", step.0))
             }
             Self::SetTimeout(step, limit) => {
@@ -107,15 +103,8 @@ impl Suggestion<'_> {
             }
             Self::RetryCluster(name) => naming("retry", name),
             Self::SkipCluster(name) => naming("skip", name),
-            Self::Adopt {
-                from,
-                needs_new_journal,
-            } => {
-                let journal = if needs_new_journal {
-                    " --journal NEW"
-                } else {
-                    ""
-                };
+            Self::Adopt { from, needs_new_journal } => {
+                let journal = if needs_new_journal { " --journal NEW" } else { "" };
                 let from = quote(from);
                 format!("windlass adopt --from {from}{journal} --reason '…'")
             }

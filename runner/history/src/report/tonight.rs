@@ -46,12 +46,7 @@ impl<'a> Tonight<'a> {
         let mut steps = run.view.current();
         let is_at_work = window.begins <= now
             && (forecast.is_rolling() || steps.any(|it| situation.expected(it).is_some()));
-        (run.awaits_window() || is_at_work).then_some(Self {
-            run,
-            now,
-            forecast,
-            window,
-        })
+        (run.awaits_window() || is_at_work).then_some(Self { run, now, forecast, window })
     }
 
     /// Whether its window is open.
@@ -68,8 +63,7 @@ impl<'a> Tonight<'a> {
         let gate = |is_likely| move |name| TonightsGate { name, is_likely };
         let likely = likely.into_iter().map(gate(true));
         let all = likely.chain(if_fast.into_iter().map(gate(false)));
-        all.filter(|it| !self.run.view.state.approved.contains(it.name))
-            .collect()
+        all.filter(|it| !self.run.view.state.approved.contains(it.name)).collect()
     }
 
     /// When it works and on what, and what would stop it.
@@ -77,25 +71,15 @@ impl<'a> Tonight<'a> {
         let progress = ClusterProgress::of(self.run, self.now);
         let mut lines = Vec::new();
         if let Some((window, work)) = self.forecast.next_window(self.run, &progress) {
-            let which = if window.begins <= self.now {
-                "This"
-            } else {
-                "Next"
-            };
+            let which = if window.begins <= self.now { "This" } else { "Next" };
             lines.push(format!("{which} window: {work}."));
         }
         if !self.run.blockers().is_empty() {
             lines.push("The runner notices by itself when the findings are fixed.".to_owned());
         }
         if let Some(TonightsGate { name, is_likely }) = self.gates().first() {
-            let will = if *is_likely {
-                "It will"
-            } else {
-                "If its steps are fast, it will"
-            };
-            lines.push(format!(
-                "{will} stop at gate {name}, until someone approves that."
-            ));
+            let will = if *is_likely { "It will" } else { "If its steps are fast, it will" };
+            lines.push(format!("{will} stop at gate {name}, until someone approves that."));
         }
         lines
     }
@@ -108,12 +92,7 @@ impl<'a> Tonight<'a> {
 fn gates_before<'a>(steps: &[ExpectedStep<'a>], end: Timestamp) -> Vec<&'a str> {
     let mut gates = Vec::new();
     for (index, step) in steps.iter().enumerate() {
-        let Some(gate) = step
-            .planned
-            .gate
-            .as_deref()
-            .filter(|_| step.planned.is_gate())
-        else {
+        let Some(gate) = step.planned.gate.as_deref().filter(|_| step.planned.is_gate()) else {
             continue;
         };
         let own = steps[index + 1..].iter();
@@ -192,10 +171,7 @@ mod tests {
 
     #[test]
     fn a_login_must_last_until_the_close() {
-        let window = Window {
-            begins: minute(100),
-            ends: minute(240),
-        };
+        let window = Window { begins: minute(100), ends: minute(240) };
         for (end, start) in [
             (Some(239), "Your login ends at"),
             (Some(240), "Your login lasts until"),

@@ -41,11 +41,7 @@ pub struct Alarm {
 
 impl Alarm {
     pub fn of(run: &RunModel, now: Timestamp) -> Vec<Self> {
-        let caveat = if run.are_harms_unchecked {
-            UNCHECKED
-        } else {
-            ""
-        };
+        let caveat = if run.are_harms_unchecked { UNCHECKED } else { "" };
         let alarm = |one: Unfinished<'_>| Self {
             what: one.harm.as_str(),
             text: describe(run, one) + caveat,
@@ -65,11 +61,7 @@ impl Alarm {
 
     /// The words before its command.
     pub fn lead(&self) -> &'static str {
-        if self.what == Harm::Workloads.as_str() {
-            "To find out why:"
-        } else {
-            "To finish it:"
-        }
+        if self.what == Harm::Workloads.as_str() { "To find out why:" } else { "To finish it:" }
     }
 
     /// The text, and the command at its end for copying.
@@ -94,10 +86,8 @@ pub fn work_before_exit(run: &RunModel, now: Timestamp) -> Option<String> {
     let goes_on = if state == RunState::Paused(PauseCause::Person) {
         run.view.current().next().is_some() && run.view.open_gates().next().is_none()
     } else {
-        let waits = matches!(
-            state,
-            RunState::Blocked(_) | RunState::Frozen | RunState::WaitingForWindow
-        );
+        let waits =
+            matches!(state, RunState::Blocked(_) | RunState::Frozen | RunState::WaitingForWindow);
         !waits && !state.stands_still()
     };
     goes_on.then(|| describe(run, work))
@@ -179,10 +169,9 @@ fn next(run: &RunModel, one: Unfinished<'_>, now: Timestamp) -> Option<String> {
         RunState::Paused(_) | RunState::Parked | RunState::Interrupted => {
             suggest(Suggestion::Resume)
         }
-        RunState::AtGate { is_working: false } => suggest(Suggestion::Approve {
-            gate: open.open_gates().next()?,
-            digest: None,
-        }),
+        RunState::AtGate { is_working: false } => {
+            suggest(Suggestion::Approve { gate: open.open_gates().next()?, digest: None })
+        }
         RunState::Damaged => "windlass verify".to_owned(),
         RunState::AtGate { is_working: true }
         | RunState::Blocked(_)
@@ -258,19 +247,15 @@ fn replace_again(input: &HostedEtcdReplace) -> String {
 }
 
 fn section(harm: Harm, workflow: &str) -> (&'static str, &'static str) {
-    let of_move = (
-        "Finishing a move by hand",
-        "docs/workflows/hosted-backup.md",
-    );
+    let of_move = ("Finishing a move by hand", "docs/workflows/hosted-backup.md");
     match harm {
         Harm::NetworkOutage => ("Started by hand", "docs/workflows/network.md"),
         Harm::HostedRestore => ("If a restore ends early", "docs/workflows/hosted-backup.md"),
         Harm::HostedMove => of_move,
         Harm::HostedApi if workflow == HOSTED_MOVE => of_move,
-        Harm::HostedApi | Harm::EtcdData => (
-            "Starting the control plane by hand",
-            "docs/workflows/hosted-etcd.md",
-        ),
+        Harm::HostedApi | Harm::EtcdData => {
+            ("Starting the control plane by hand", "docs/workflows/hosted-etcd.md")
+        }
         Harm::OvnQuorum => ("When something goes wrong", "docs/workflows/ovn-central.md"),
         Harm::EtcdQuorum => ("Replacing a member", "docs/workflows/hosted-etcd.md"),
         Harm::VmOff => ("While a VM is off", "docs/workflows/vsphere.md"),
@@ -325,10 +310,7 @@ mod tests {
         let mut run = in_outage("await-multus", false);
         run.is_driven = false;
         let warnings = Aftermath::of(&run, Stop::Pause).warnings.concat();
-        assert!(
-            warnings.contains("only `windlass serve` ends that"),
-            "{warnings}"
-        );
+        assert!(warnings.contains("only `windlass serve` ends that"), "{warnings}");
     }
 
     #[test]
@@ -336,10 +318,7 @@ mod tests {
         let by_nova = json!({"reboot_by": {"openstack": {"cloud": "my lab"}}});
         for (input, expect) in [
             (json!({}), "adopt"),
-            (
-                json!({"reboot_by": {"ssh": {"user": "core"}}}),
-                "adopt --reboot-by ssh:core",
-            ),
+            (json!({"reboot_by": {"ssh": {"user": "core"}}}), "adopt --reboot-by ssh:core"),
             (
                 json!({"cloud": "east", "migration": by_nova}),
                 "adopt --os-cloud east --reboot-by openstack:'my lab'",

@@ -12,10 +12,7 @@ use crate::run::recorded::fleet_of;
 
 /// Whether the run's last runner could not replay it. The reader's build may be another.
 pub fn is_parked(run: &OpenRun) -> bool {
-    matches!(
-        run.parked,
-        Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. })
-    )
+    matches!(run.parked, Some(ParkReason::Nondeterminism { .. } | ParkReason::Unsupported { .. }))
 }
 
 /// The engine's message without its advice, which is for the author of a workflow.
@@ -38,11 +35,7 @@ pub fn options(run: &RunModel) -> Vec<RunOption> {
     );
     let resume = adviser.command(Suggestion::Resume);
     let mut options = Vec::from_iter(resume.map(|command| option(&command, &effect)));
-    let when = if run.is_driven {
-        "or else, once its runner is stopped"
-    } else {
-        "or else"
-    };
+    let when = if run.is_driven { "or else, once its runner is stopped" } else { "or else" };
     let effect = if run.fleet.is_some() {
         format!("{when}: ends the fleet, and cancels the runs of its clusters")
     } else {

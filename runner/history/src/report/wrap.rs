@@ -11,10 +11,7 @@ use crate::report::printed_command::commands_in;
 /// Word-wraps each line. Continuations keep its indent plus `hang` columns. Overlong words and
 /// commands stay whole on their own line, so they can be copied.
 pub fn wrap(text: &str, width: usize, hang: usize) -> Vec<String> {
-    visible(text)
-        .lines()
-        .flat_map(|line| wrap_line(line.trim_end(), width, hang))
-        .collect()
+    visible(text).lines().flat_map(|line| wrap_line(line.trim_end(), width, hang)).collect()
 }
 
 /// Wraps a paragraph after `mark`, with its continuations below its first word.
@@ -42,10 +39,7 @@ pub fn fit(text: &str, width: usize, hang: usize) -> Vec<String> {
         lines.push(part);
         lines
     };
-    wrap(text, width, hang)
-        .into_iter()
-        .flat_map(broken)
-        .collect()
+    wrap(text, width, hang).into_iter().flat_map(broken).collect()
 }
 
 /// The text on one line, cut so that [`wrap`] makes at most two of it.
@@ -71,10 +65,7 @@ fn wrap_line(line: &str, width: usize, hang: usize) -> Vec<String> {
         return vec![line.to_owned()];
     }
     let text = line.trim_start_matches(' ');
-    let text = text
-        .strip_prefix(GUTTER)
-        .unwrap_or(text)
-        .trim_start_matches(' ');
+    let text = text.strip_prefix(GUTTER).unwrap_or(text).trim_start_matches(' ');
     let margin = &line[..line.len() - text.len()];
     let hang = if margin.contains(GUTTER) { 0 } else { hang };
     let indent = format!("{margin}{}", " ".repeat(hang));
@@ -166,9 +157,6 @@ mod tests {
 
     #[test]
     fn nothing_that_is_drawn_is_wider_than_the_terminal() {
-        assert_eq!(
-            fit("pod a-very-long-name", 10, 2),
-            ["pod", "  a-very-l", "ong-name"]
-        );
+        assert_eq!(fit("pod a-very-long-name", 10, 2), ["pod", "  a-very-l", "ong-name"]);
     }
 }

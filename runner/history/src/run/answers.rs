@@ -27,19 +27,14 @@ impl GateAnswers {
     pub(crate) fn apply(&mut self, record: &Record, first: &[FirstApproval]) {
         if let Event::GateApproved { gate, by, .. } = &record.event {
             self.withdrawals.remove(gate);
-            let others = first
-                .iter()
-                .filter(|it| it.subject.is_of_gate(gate) && it.by != *by);
+            let others = first.iter().filter(|it| it.subject.is_of_gate(gate) && it.by != *by);
             let names = others.map(|it| it.by.clone()).collect();
             self.first_approvers.insert(gate.clone(), names);
         } else if let Event::SignalReceived { by, .. } = &record.event
             && let Some(withdrawn) = WithdrawnApproval::in_event(&record.event)
         {
             let why = withdrawn.reason.map_or_default(|why| format!(": {why}"));
-            let withdrawal = GateWithdrawal {
-                text: format!("by {by}{why}"),
-                at: record.at,
-            };
+            let withdrawal = GateWithdrawal { text: format!("by {by}{why}"), at: record.at };
             self.withdrawals.insert(withdrawn.gate, withdrawal);
         }
     }

@@ -13,9 +13,7 @@ pub fn meaning_of(activity: &str) -> Option<&'static dyn RecordedMeaning> {
 }
 
 pub fn has_role(activity: &str, role: StepRole) -> bool {
-    cards()
-        .get(activity)
-        .is_some_and(|card| card.has_role(role))
+    cards().get(activity).is_some_and(|card| card.has_role(role))
 }
 
 /// Whether the step is one of an activity with this role.

@@ -18,11 +18,7 @@ impl ChangeId {
         if is_per_hosted_cluster(key) {
             hosted = hosted_cluster(&run.input).map(String::from);
         }
-        Self {
-            cluster: run.cluster.clone(),
-            hosted,
-            key: key.to_owned(),
-        }
+        Self { cluster: run.cluster.clone(), hosted, key: key.to_owned() }
     }
 }
 

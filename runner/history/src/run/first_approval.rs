@@ -58,10 +58,7 @@ pub struct FirstApproval {
 impl ApprovalSubject {
     /// The open question that an action approves, if it does.
     pub fn of(run: &OpenRun, action: &Action) -> Option<Self> {
-        if let Action::Approve {
-            gate, in_advance, ..
-        } = action
-        {
+        if let Action::Approve { gate, in_advance, .. } = action {
             let ahead = in_advance.then(|| Self::Ahead { name: gate.clone() });
             return Self::gate(run, gate).or(ahead);
         }
@@ -99,10 +96,7 @@ impl ApprovalSubject {
         let (step, _) = run.open.iter().find(
             |(_, open)| matches!(open, OpenCommand::Signal { signal } if signal == WINDOW_SIGNAL),
         )?;
-        Some(Self::Override {
-            what: "a start outside the window".to_owned(),
-            step: *step,
-        })
+        Some(Self::Override { what: "a start outside the window".to_owned(), step: *step })
     }
 
     /// `None` unless the gate is open.
@@ -110,18 +104,13 @@ impl ApprovalSubject {
         let is_it =
             |open: &OpenCommand| matches!(open, OpenCommand::Gate { gate, .. } if gate == name);
         let (step, _) = run.open.iter().find(|(_, open)| is_it(open))?;
-        Some(Self::Gate {
-            name: name.to_owned(),
-            step: *step,
-        })
+        Some(Self::Gate { name: name.to_owned(), step: *step })
     }
 
     /// `None` unless the run has a pause that only an approver lifts.
     pub fn pause(run: &OpenRun) -> Option<Self> {
         let since = run.paused.as_ref()?.since;
-        PauseCause::of_run(run)?
-            .needs_approver()
-            .then_some(Self::Pause { since })
+        PauseCause::of_run(run)?.needs_approver().then_some(Self::Pause { since })
     }
 
     pub fn is_of_gate(&self, gate: &str) -> bool {
@@ -174,10 +163,7 @@ impl fmt::Display for ApprovalSubject {
 
 impl FirstApproval {
     pub fn of(event: &Event) -> Option<Self> {
-        let Event::SignalReceived {
-            signal, payload, ..
-        } = event
-        else {
+        let Event::SignalReceived { signal, payload, .. } = event else {
             return None;
         };
         (signal == SIGNAL).then(|| payload.to().ok())?
@@ -194,9 +180,7 @@ impl FirstApproval {
             let reached = ApprovalSubject::Ahead { name: gate.clone() };
             found.retain(|first| first.subject != reached);
         }
-        if let Event::SignalReceived {
-            signal, payload, ..
-        } = event
+        if let Event::SignalReceived { signal, payload, .. } = event
             && let Some(ClusterOverride { cluster, .. }) = decision(signal, payload)
         {
             let decided = ApprovalSubject::Retry { cluster };

@@ -39,10 +39,7 @@ mod tests {
     use super::*;
 
     fn parsed(name: &str) -> Arc<FleetInput> {
-        let input = FleetInput {
-            name: name.to_owned(),
-            ..FleetInput::default()
-        };
+        let input = FleetInput { name: name.to_owned(), ..FleetInput::default() };
         parse_shared(&Json::of(&input).unwrap()).unwrap()
     }
 

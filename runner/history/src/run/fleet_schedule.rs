@@ -47,9 +47,7 @@ impl WorkProfile {
             })
         };
         let placements = plan.placements.iter().map(|placed| placed.placement);
-        let placements: Vec<_> = placements
-            .filter(|it| !is_later_night(it.begin_at))
-            .collect();
+        let placements: Vec<_> = placements.filter(|it| !is_later_night(it.begin_at)).collect();
         let part_of = |step: &PlannedStep| {
             placements.partition_point(|it| Some(it.begin_at) <= step.expected_at)
         };
@@ -82,10 +80,7 @@ impl WorkProfile {
     /// As the fleet has recorded it, with the cluster's newest calendar.
     pub fn of_member(history: &FleetHistory, member: &FleetMember) -> Self {
         let changed = history.calendars_of(&member.name).last().cloned();
-        Self::recorded(
-            member,
-            changed.or_else(|| calendar_in(&member.input.to_value())),
-        )
+        Self::recorded(member, changed.or_else(|| calendar_in(&member.input.to_value())))
     }
 
     /// As the fleet has recorded it. Without parts, all of its work goes into one window.
@@ -93,19 +88,10 @@ impl WorkProfile {
         let parts = member.forecast.iter().flat_map(|it| &it.parts);
         let mut parts: Vec<WorkPart> = parts.copied().collect();
         if parts.len() < 2 {
-            let whole = WorkPart {
-                need: Some(0),
-                in_rounds: 0,
-                rest: member.expected_seconds,
-            };
+            let whole = WorkPart { need: Some(0), in_rounds: 0, rest: member.expected_seconds };
             parts = vec![WorkPart::default(), whole];
         }
-        Self {
-            calendar,
-            parts,
-            begins: None,
-            ends: None,
-        }
+        Self { calendar, parts, begins: None, ends: None }
     }
 
     pub fn parts(&self) -> &[WorkPart] {
@@ -119,8 +105,7 @@ impl WorkProfile {
         let opens = plan.steps[index].expected_at?;
         let mut part = plan.clone();
         part.steps.truncate(index + 1);
-        part.placements
-            .retain(|placed| placed.placement.begin_at < opens);
+        part.placements.retain(|placed| placed.placement.begin_at < opens);
         Some(Self::of(&part))
     }
 
@@ -320,11 +305,7 @@ impl WavePlaces<'_> {
     /// Returns when the wave has ended and soaked, and the times of each run.
     fn fill(&self, keeps_windows: bool) -> (Timestamp, Vec<RunEstimate>) {
         let mut free = BinaryHeap::from(vec![Reverse(self.begins); self.count]);
-        let idle = RunEstimate {
-            turn: self.begins,
-            begins: None,
-            ends: None,
-        };
+        let idle = RunEstimate { turn: self.begins, begins: None, ends: None };
         let mut runs = vec![idle; self.work.len()];
         let mut pending = Vec::new();
         let wave_soak = Duration::from_secs(self.wave.strategy.soak_seconds.unwrap_or(0));

@@ -57,8 +57,7 @@ fn awaited_freezes(run: &RunModel, now: Timestamp) -> impl Iterator<Item = &Stop
     let mut steps = run.view.current();
     let waits = steps
         .any(|step| matches!(step.kind, StepKind::Timer { .. }) && is_freeze_timer(&step.summary));
-    run.stops_at(now)
-        .filter(move |stop| waits && stop.freezes_at(now))
+    run.stops_at(now).filter(move |stop| waits && stop.freezes_at(now))
 }
 
 /// The options with which a person starts one run in spite of these freezes. `None` if there is none.
@@ -96,10 +95,7 @@ mod tests {
             (Some("02T22:30"), "03T11:00", Some("04T02:00")),
             (None, "02T23:00", Some("03T02:00")),
         ] {
-            let freeze = Stop {
-                since: since.map(at),
-                ..Stop::default()
-            };
+            let freeze = Stop { since: since.map(at), ..Stop::default() };
             let window = window_at_stake(&calendar, &freeze, at(now).into());
             let found = window.map(|window| window.ends.to_datetime());
             assert_eq!(found, close.map(at), "{since:?} {now}");

@@ -21,17 +21,14 @@ impl<'a> Situation<'a> {
     /// The longest freeze in force, or else the announced one that the next step would run into.
     pub fn freeze(&self) -> Option<&'a Stop> {
         let is_awaited = self.view.current().any(|it| is_freeze_timer(&it.summary));
-        let holding = self
-            .freezes()
-            .filter(|it| is_awaited || it.freezes_at(self.now));
+        let holding = self.freezes().filter(|it| is_awaited || it.freezes_at(self.now));
         holding.min_by_key(|it| (self.start_of(it), it.until.is_some(), Reverse(it.until)))
     }
 
     /// Whether no freeze is in force between these two times.
     pub(crate) fn is_clear_between(&self, from: Timestamp, to: Timestamp) -> bool {
         let is_over = |it: &Stop| it.until.is_some_and(|end| Timestamp::from(end) <= from);
-        self.freezes()
-            .all(|it| is_over(it) || self.start_of(it) > to)
+        self.freezes().all(|it| is_over(it) || self.start_of(it) > to)
     }
 
     fn freezes(&self) -> impl Iterator<Item = &'a Stop> + use<'a> {
@@ -58,10 +55,7 @@ mod tests {
 
     #[test]
     fn a_run_that_finishes_half_done_work_is_not_frozen() {
-        let freeze = Stop {
-            kind: StopKind::Freeze,
-            ..Stop::default()
-        };
+        let freeze = Stop { kind: StopKind::Freeze, ..Stop::default() };
         let told = json!({"SignalReceived": {"signal": STOPS_SIGNAL, "by": "windlass",
             "payload": {"lease": "a", "freezes": [freeze]}}});
         let marker = |patch: &str| json!({"PatchMarked": {"command": 0, "patch": patch}});

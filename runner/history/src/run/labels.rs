@@ -35,11 +35,7 @@ const LABELLED_WITHIN: usize = 100;
 pub const REASON_SIGNAL: &str = "reason";
 
 pub(crate) fn reason_in(payload: &Json) -> Option<String> {
-    Some(
-        payload.to_value()[LABELS_FIELD][REASON]
-            .as_str()?
-            .to_owned(),
-    )
+    Some(payload.to_value()[LABELS_FIELD][REASON].as_str()?.to_owned())
 }
 
 fn label<'a>(run: &'a OpenRun, key: &str) -> Option<&'a str> {
@@ -113,11 +109,7 @@ pub fn begin<R: Borrow<Record>>(records: impl IntoIterator<Item = R>) -> Option<
     let mut first = OpenRun::begin(records.next()?.borrow())?;
     let mut later = first.clone();
     // A fleet has its name in its input, and may never get a label.
-    let within = if RunKind::of(&first) == RunKind::Fleet {
-        0
-    } else {
-        LABELLED_WITHIN
-    };
+    let within = if RunKind::of(&first) == RunKind::Fleet { 0 } else { LABELLED_WITHIN };
     for record in records.take(within) {
         later.apply(record.borrow());
         if !later.labels.is_empty() {

@@ -348,19 +348,14 @@ impl RunModel {
     }
 
     pub fn on_progress(&mut self, progress: &Progress) {
-        self.progress
-            .retain(|known| known.command != progress.command);
+        self.progress.retain(|known| known.command != progress.command);
         self.progress.push(progress.clone());
     }
 
     /// An obstacle whose text changes is still the same one.
     pub fn on_obstacle(&mut self, why: Option<String>, now: Timestamp) {
         let since = self.obstacle.take().map_or(now, |known| known.since);
-        self.obstacle = why.map(|text| Obstacle {
-            kind: ObstacleKind::of(&text),
-            text,
-            since,
-        });
+        self.obstacle = why.map(|text| Obstacle { kind: ObstacleKind::of(&text), text, since });
     }
 
     /// Those of its stops that have not ended.
@@ -412,10 +407,7 @@ impl RunModel {
         }
         let warning = open_pool_advice(&self.view.state, None)?;
         let command = pause_command(&pool_in_doubt(&self.view.state)?);
-        Some(
-            self.hints
-                .complete(&format!("{warning}; to pause it: `{command}`")),
-        )
+        Some(self.hints.complete(&format!("{warning}; to pause it: `{command}`")))
     }
 
     pub fn at(&self, now: Timestamp) -> Situation<'_> {
@@ -463,16 +455,12 @@ impl RunModel {
     pub fn last_recheck(&self) -> Option<&RecheckReport> {
         let state = &self.view.state;
         let goes_on = state.ended.is_none() && !state.cancelling && !self.is_old_copy();
-        self.rechecks
-            .report
-            .as_ref()
-            .filter(|_| goes_on && self.overtaking().is_none())
+        self.rechecks.report.as_ref().filter(|_| goes_on && self.overtaking().is_none())
     }
 
     /// What stands against any step ahead.
     pub fn blockers(&self) -> &[recheck::Obstacle] {
-        self.last_recheck()
-            .map_or_default(|it| it.found.obstacles.as_slice())
+        self.last_recheck().map_or_default(|it| it.found.obstacles.as_slice())
     }
 
     /// The first finding against the very next step.

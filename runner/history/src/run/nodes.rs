@@ -128,15 +128,8 @@ impl RecordedNode {
                 NodeMove::Drains
             });
         }
-        let Absence {
-            since,
-            was_drained,
-            has_booted,
-            is_updated,
-        } = std::mem::take(absence);
-        let ready_at = next
-            .ready_changed_at
-            .filter(|at| Some(*at) != state.ready_changed_at);
+        let Absence { since, was_drained, has_booted, is_updated } = std::mem::take(absence);
+        let ready_at = next.ready_changed_at.filter(|at| Some(*at) != state.ready_changed_at);
         let is_late = ready_at.is_some_and(|at| now.since(at) > UNCORDON_LIMIT);
         if has_booted && (since.is_none() || is_late) {
             return Some(NodeMove::RebootedUnseen(ready_at));
@@ -166,40 +159,20 @@ mod tests {
     fn a_reboot_is_reported_once_however_much_of_it_was_seen() {
         use NodeStage::{Down, Drained, Draining, Settled, Working};
         let drains = NodeMove::Drains;
-        let back = NodeMove::Back {
-            took: Duration::from_mins(8),
-            is_updated: false,
-        };
+        let back = NodeMove::Back { took: Duration::from_mins(8), is_updated: false };
         let unseen = NodeMove::RebootedUnseen(Some(at(8)));
         for (seen, expected) in [
             (
-                vec![
-                    (1, Draining),
-                    (2, Drained),
-                    (3, Down),
-                    (8, Drained),
-                    (9, Settled),
-                ],
+                vec![(1, Draining), (2, Drained), (3, Down), (8, Drained), (9, Settled)],
                 vec![drains, back],
             ),
-            (
-                vec![(1, Down), (9, Settled), (20, Settled)],
-                vec![NodeMove::NotReady, back],
-            ),
+            (vec![(1, Down), (9, Settled), (20, Settled)], vec![NodeMove::NotReady, back]),
             (
                 vec![(1, Down), (2, Settled)],
-                vec![
-                    NodeMove::NotReady,
-                    NodeMove::ReadyAgain {
-                        took: Duration::from_secs(60),
-                    },
-                ],
+                vec![NodeMove::NotReady, NodeMove::ReadyAgain { took: Duration::from_secs(60) }],
             ),
             (vec![(1, Draining), (90, Settled)], vec![drains, unseen]),
-            (
-                vec![(8, Drained), (9, Settled)],
-                vec![NodeMove::RebootedUnseen(None)],
-            ),
+            (vec![(8, Drained), (9, Settled)], vec![NodeMove::RebootedUnseen(None)]),
             (vec![(90, Settled)], vec![unseen]),
             (vec![(1, Working), (2, Settled)], vec![]),
         ] {

@@ -26,11 +26,7 @@ impl Note {
         let Event::NoteAdded { by, text } = &record.event else {
             return None;
         };
-        (!is_windlass(by)).then(|| Self {
-            by: by.clone(),
-            text: text.clone(),
-            at: record.at,
-        })
+        (!is_windlass(by)).then(|| Self { by: by.clone(), text: text.clone(), at: record.at })
     }
 }
 

@@ -24,9 +24,7 @@ impl OpenPool {
         };
         let mut pools = Vec::from_iter(pool_in_doubt(&run));
         for record in records {
-            if let Event::ActivityScheduled {
-                activity, input, ..
-            } = &record.event
+            if let Event::ActivityScheduled { activity, input, .. } = &record.event
                 && let Some(pool) = meaning_of(activity).and_then(|it| it.pool_left_open(input))
                 && (run.held.keys()).any(|key| paused_pool(key) == Some(pool.as_str()))
                 && !pools.contains(&pool)
@@ -65,10 +63,7 @@ pub(crate) fn open_pool_advice(run: &OpenRun, command: Option<&str>) -> Option<S
         "open and rolling"
     };
     let remedy = command.map(|it| format!("; `{it}` pauses it first, also if the run is paused"));
-    Some(format!(
-        "pool {pool} may be {state}{}",
-        remedy.unwrap_or_default()
-    ))
+    Some(format!("pool {pool} may be {state}{}", remedy.unwrap_or_default()))
 }
 
 pub fn pause_command(pool: &PoolName) -> String {

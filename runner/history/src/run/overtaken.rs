@@ -85,27 +85,16 @@ impl Expectation {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others change nothing")]
     pub fn apply(&mut self, event: &Event) {
         match event {
-            Event::RunStarted {
-                workflow, input, ..
-            } => {
+            Event::RunStarted { workflow, input, .. } => {
                 self.premises.on_started(input);
                 self.hosted = hosted_cluster(input);
                 self.field = declaration_of(workflow).and_then(|it| it.drives);
             }
-            Event::ActivityScheduled {
-                command,
-                activity,
-                input,
-                ..
-            } => {
+            Event::ActivityScheduled { command, activity, input, .. } => {
                 let Some(meaning) = meaning_of(activity) else {
                     return;
                 };
-                let step = OpenStep {
-                    activity: activity.clone(),
-                    input: input.clone(),
-                    meaning,
-                };
+                let step = OpenStep { activity: activity.clone(), input: input.clone(), meaning };
                 // Without a former value, a write that has not landed would look like another's.
                 if !self.values.is_empty() {
                     self.values.extend(meaning.value_sent(input));
@@ -113,9 +102,7 @@ impl Expectation {
                 self.premises.on_scheduled(*command, &step);
                 self.open.insert(*command, step);
             }
-            Event::ActivityCompleted {
-                command, output, ..
-            } => {
+            Event::ActivityCompleted { command, output, .. } => {
                 if let Some(step) = self.open.remove(command) {
                     self.premises.on_completed(*command, &step, output);
                     self.on_completed(&step, output);
@@ -128,9 +115,7 @@ impl Expectation {
             }
             Event::StepSkipped { command, .. }
             | Event::StepMarkedDone { command, .. }
-            | Event::CommandCancelled {
-                target: command, ..
-            } => {
+            | Event::CommandCancelled { target: command, .. } => {
                 self.open.remove(command);
                 self.premises.on_closed(*command);
             }

@@ -34,10 +34,7 @@ pub struct PlanApproval {
 pub const FILE_SIGNAL: &str = "file";
 
 fn payload_of<'a>(event: &'a Event, name: &str) -> Option<&'a Json> {
-    let Event::SignalReceived {
-        signal, payload, ..
-    } = event
-    else {
+    let Event::SignalReceived { signal, payload, .. } = event else {
         return None;
     };
     (signal == name).then_some(payload)
@@ -54,12 +51,7 @@ pub fn approval_in(event: &Event) -> Option<PlanApproval> {
     struct Approved {
         approved: PlanApproval,
     }
-    Some(
-        payload_of(event, PLAN_SIGNAL)?
-            .to::<Approved>()
-            .ok()?
-            .approved,
-    )
+    Some(payload_of(event, PLAN_SIGNAL)?.to::<Approved>().ok()?.approved)
 }
 
 /// The freezes in spite of which a person has started the run, if the event carries the plan.

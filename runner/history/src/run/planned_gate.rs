@@ -76,11 +76,7 @@ impl PlannedGate {
         let releases = forecast.and_then(|it| it.from.as_ref().zip(it.to.as_ref()));
         let releases = releases.map(|(from, to)| format!(" from {from} to {to}"));
         let releases = releases.unwrap_or_default();
-        let mut parts = vec![format!(
-            "{}{releases} on {}",
-            input.workflow,
-            member.label()
-        )];
+        let mut parts = vec![format!("{}{releases} on {}", input.workflow, member.label())];
         for (pool, nodes) in input.scope_of(member).nodes {
             let nodes = format::count(nodes as usize, "node");
             parts.push(format!("pool {pool} has {nodes}"));

@@ -60,11 +60,8 @@ impl Acceptance {
     /// What the run passes over after this recheck.
     pub fn all_in(report: &RecheckReport) -> Vec<Self> {
         let AcceptedInput { accepted, healing } = report.input.to().unwrap_or_default();
-        let acceptance = |key| Self {
-            can_heal: healing.iter().any(|it| it.key == key),
-            key,
-            answer: None,
-        };
+        let acceptance =
+            |key| Self { can_heal: healing.iter().any(|it| it.key == key), key, answer: None };
         accepted.into_iter().map(acceptance).collect()
     }
 
@@ -78,19 +75,13 @@ impl RecheckLog {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no report")]
     pub fn apply(&mut self, record: &Record) -> bool {
         match &record.event {
-            Event::ActivityScheduled {
-                command, activity, ..
-            } if is_recheck(activity) => {
+            Event::ActivityScheduled { command, activity, .. } if is_recheck(activity) => {
                 self.step = Some(*command);
             }
-            Event::ActivityCompleted {
-                command, output, ..
-            } if self.step == Some(*command) => {
+            Event::ActivityCompleted { command, output, .. } if self.step == Some(*command) => {
                 return self.on_report(output);
             }
-            Event::SignalReceived {
-                signal, payload, ..
-            } if signal == RECHECK_SIGNAL => {
+            Event::SignalReceived { signal, payload, .. } if signal == RECHECK_SIGNAL => {
                 return self.on_report(payload);
             }
             Event::StepSkipped { command, .. } | Event::StepMarkedDone { command, .. }
@@ -99,12 +90,11 @@ impl RecheckLog {
                 self.report = None;
             }
             // Without a runner, no report follows the answer.
-            Event::GateApproved {
-                gate,
-                by,
-                in_advance: false,
-                ..
-            } if gate.starts_with(DESPITE_GATE) => self.on_approval(gate, by, record.at),
+            Event::GateApproved { gate, by, in_advance: false, .. }
+                if gate.starts_with(DESPITE_GATE) =>
+            {
+                self.on_approval(gate, by, record.at)
+            }
             Event::GateRejected { gate, .. } if gate.starts_with(DESPITE_GATE) => {
                 for key in self.asked(record.at) {
                     self.rejections.insert(key, (gate.clone(), record.at));
@@ -140,17 +130,8 @@ impl RecheckLog {
             *self.approvals.entry(key.as_accepted_check()).or_default() += 1;
             let (obstacles, others) = found.obstacles.drain(..).partition(|it| it.key == key);
             found.obstacles = others;
-            let answer = DespiteAnswer {
-                gate: gate.to_owned(),
-                by: by.to_owned(),
-                at,
-                obstacles,
-            };
-            self.acceptances.push(Acceptance {
-                key,
-                can_heal: true,
-                answer: Some(answer),
-            });
+            let answer = DespiteAnswer { gate: gate.to_owned(), by: by.to_owned(), at, obstacles };
+            self.acceptances.push(Acceptance { key, can_heal: true, answer: Some(answer) });
         }
     }
 
@@ -163,9 +144,7 @@ impl RecheckLog {
         if let Some(RecheckReport { found, steps, .. }) = &mut self.report {
             let answers = ended.into_iter().filter_map(|it| it.answer);
             let obstacles = answers.flat_map(|it| it.obstacles);
-            found
-                .obstacles
-                .extend(obstacles.filter(|it| steps.contains(&it.step)));
+            found.obstacles.extend(obstacles.filter(|it| steps.contains(&it.step)));
         }
     }
 
@@ -202,9 +181,7 @@ impl RecheckLog {
         }
         let found = &report.found;
         let has_more = |these: &[Obstacle], those: &[Obstacle]| {
-            these
-                .iter()
-                .any(|one| those.iter().all(|it| it.key != one.key))
+            these.iter().any(|one| those.iter().all(|it| it.key != one.key))
         };
         let mut alerts = found.alerts.iter();
         has_more(&found.obstacles, &before.obstacles)
@@ -246,16 +223,12 @@ pub(crate) fn is_health_wait(step: &StepView) -> bool {
 }
 
 pub(crate) fn asks_despite(view: &RunView) -> bool {
-    view.open_gates()
-        .any(|gate| gate.name.starts_with(DESPITE_GATE))
+    view.open_gates().any(|gate| gate.name.starts_with(DESPITE_GATE))
 }
 
 /// The findings, if this record renews a wait for them that has lasted so long.
 pub fn blocked_for(record: &Record, limit: Duration) -> Option<String> {
-    let Event::ActivityScheduled {
-        activity, input, ..
-    } = &record.event
-    else {
+    let Event::ActivityScheduled { activity, input, .. } = &record.event else {
         return None;
     };
     let (since, known) = poll_in(activity, input)?;

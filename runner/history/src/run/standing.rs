@@ -134,8 +134,7 @@ impl RunStanding {
     /// The outcome, if the run is over and this copy can be closed. A copy that has lost its own end
     /// may have lost changes too, so without the history it is held instead.
     pub fn ended_elsewhere(&self) -> Option<EndCause> {
-        self.end
-            .filter(|_| self.is_taken_over() || self.can_catch_up())
+        self.end.filter(|_| self.is_taken_over() || self.can_catch_up())
     }
 
     /// Whether `resume` may offer to adopt it. To leave a policy behind takes an explicit `adopt`.
@@ -253,6 +252,5 @@ impl RunStanding {
 }
 
 fn outcome(end: EndCause) -> String {
-    end.outcome()
-        .map_or_else(String::new, |word| format!(": {word}"))
+    end.outcome().map_or_else(String::new, |word| format!(": {word}"))
 }

@@ -121,10 +121,7 @@ impl RunModel {
         if obstacle == Some(ObstacleKind::Damage) {
             return RunState::Damaged;
         }
-        let elsewhere = self
-            .standing
-            .as_ref()
-            .and_then(RunStanding::ended_elsewhere);
+        let elsewhere = self.standing.as_ref().and_then(RunStanding::ended_elsewhere);
         if let Some(ended) = elsewhere.map(RunState::Ended).or(RunState::of_ended(run)) {
             return ended;
         }

@@ -20,10 +20,7 @@ pub struct Told {
 
 impl Told {
     pub fn of(event: &Event) -> Option<Self> {
-        let Event::SignalReceived {
-            signal, payload, ..
-        } = event
-        else {
+        let Event::SignalReceived { signal, payload, .. } = event else {
             return None;
         };
         (signal == STOPS_SIGNAL).then(|| payload.to().ok())?

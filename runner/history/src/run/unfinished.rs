@@ -63,11 +63,7 @@ impl<'a> Unfinished<'a> {
             }));
         }
         if run.has_foreign_outage {
-            all.push(Self {
-                harm: Harm::NetworkOutage,
-                key: MIGRATION,
-                course: Course::Lasts,
-            });
+            all.push(Self { harm: Harm::NetworkOutage, key: MIGRATION, course: Course::Lasts });
         }
         for key in view.state.held.keys() {
             if let Some(harm) = harm_of(key)
@@ -190,11 +186,7 @@ fn network_outage(view: &RunView) -> Option<Unfinished<'static>> {
     if !has_begun || is_ended(view, harm) {
         return None;
     }
-    Some(Unfinished {
-        harm,
-        key: MIGRATION,
-        course: course_of(view, harm)?,
-    })
+    Some(Unfinished { harm, key: MIGRATION, course: course_of(view, harm)? })
 }
 
 /// From the moment at which the source may no longer start, until the copy has no pause left.

@@ -70,20 +70,18 @@ impl WorseLog {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no report")]
     fn changes_in(&mut self, event: &Event) -> Option<WorseChanges> {
         match event {
-            Event::ActivityScheduled {
-                command, activity, ..
-            } if activity == FindWorkloads::NAME.as_str() => {
+            Event::ActivityScheduled { command, activity, .. }
+                if activity == FindWorkloads::NAME.as_str() =>
+            {
                 self.step = Some(*command);
                 None
             }
-            Event::ActivityCompleted {
-                command, output, ..
-            } if self.step == Some(*command) => {
+            Event::ActivityCompleted { command, output, .. } if self.step == Some(*command) => {
                 Some(output.to::<Option<WorkloadsRead>>().ok()??.changes)
             }
-            Event::SignalReceived {
-                signal, payload, ..
-            } if signal == WORSE_SIGNAL => payload.to().ok(),
+            Event::SignalReceived { signal, payload, .. } if signal == WORSE_SIGNAL => {
+                payload.to().ok()
+            }
             _ => None,
         }
     }

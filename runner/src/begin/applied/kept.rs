@@ -22,12 +22,7 @@ impl Runner {
         // A fleet that stays may lose the runs of its clusters.
         files.retain(|_, own| own.iter().any(|run| run.state.started_at < plan.cutoff));
         for (name, own) in files {
-            let runs = FileRuns {
-                runner: self.clone(),
-                name,
-                own,
-                others: Vec::new(),
-            };
+            let runs = FileRuns { runner: self.clone(), name, own, others: Vec::new() };
             let stops = runs.lasting_stops()?;
             if stops != self.read_kept_stops(&runs.name)? {
                 self.documents()?.write(&stops_of(&runs.name), &stops)?;

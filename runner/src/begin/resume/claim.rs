@@ -30,10 +30,7 @@ impl Resumption<'_> {
             return self.claim_watches(open).await;
         }
         let can_continue = |run: &&OpenRun| self.only.is_some() || !run.is_suspended();
-        let bound = open
-            .iter()
-            .filter(can_continue)
-            .filter_map(|run| run.cluster.as_deref());
+        let bound = open.iter().filter(can_continue).filter_map(|run| run.cluster.as_deref());
         let mut clusters: BTreeSet<&str> = bound.collect();
         clusters.retain(|cluster| !self.candidates(cluster).is_empty());
         let is_known = |cluster: &&str| {
@@ -41,16 +38,13 @@ impl Resumption<'_> {
         };
         // Without a known context, every candidate is the user's own.
         let is_own_only = self.access.connection().is_some() && !clusters.iter().any(is_known);
-        let has_fleet = open
-            .iter()
-            .filter(can_continue)
-            .any(|run| RunKind::of(run) == RunKind::Fleet);
+        let has_fleet =
+            open.iter().filter(can_continue).any(|run| RunKind::of(run) == RunKind::Fleet);
         if has_fleet || clusters.len() > 1 && !is_own_only {
             return self.claim_journal(open, &clusters).await;
         }
         let target = clusters.first().filter(|_| clusters.len() == 1);
-        self.claim_cluster(open, target.copied(), window_override)
-            .await
+        self.claim_cluster(open, target.copied(), window_override).await
     }
 
     /// The worker claims each cluster by itself, so that none waits for another.
@@ -73,8 +67,7 @@ impl Resumption<'_> {
                     session.record(&request)?;
                 }
             } else {
-                self.runner
-                    .report(RunnerEvent::RunSkipped(&unlocated(run.run, cluster)));
+                self.runner.report(RunnerEvent::RunSkipped(&unlocated(run.run, cluster)));
             }
         }
         Ok(Resumed::Ready(Box::new(session)))
@@ -87,11 +80,7 @@ impl Resumption<'_> {
         mut window_override: Option<Request>,
     ) -> Result<Resumed, Failure> {
         let runner = self.runner;
-        let reconnect = Reconnect {
-            runner,
-            open,
-            settings: &self.access.settings,
-        };
+        let reconnect = Reconnect { runner, open, settings: &self.access.settings };
         let reached = reconnect.retry(|| Box::pin(self.reach(target))).await;
         let ReachedCluster { cluster, access } =
             reached.map_err(|failure| or_abandon(failure, open))?;
@@ -108,9 +97,7 @@ impl Resumption<'_> {
         runner.refuse_own_etcd(&cluster, &access).await?;
         session.claim_in_outage(&cluster, &reconnect).await?;
         let ours = runs.iter().map(|run| run.run);
-        session.runs = ours
-            .filter(|run| session.refusal_to_drive(*run).is_none())
-            .collect();
+        session.runs = ours.filter(|run| session.refusal_to_drive(*run).is_none()).collect();
         runnable.retain(|run| session.runs.contains(&run.run));
         let checked = self.check_adopted_elsewhere(&session, &runs);
         if runnable.is_empty() {
@@ -157,10 +144,7 @@ impl Resumption<'_> {
 
     /// Such a run is an error if the user named it, and is reported otherwise.
     fn check_adopted_elsewhere(&self, session: &Session, runs: &[OpenRun]) -> Result<(), Failure> {
-        for failure in runs
-            .iter()
-            .filter_map(|run| session.refusal_to_drive(run.run))
-        {
+        for failure in runs.iter().filter_map(|run| session.refusal_to_drive(run.run)) {
             if self.only.is_some() {
                 return Err(failure);
             }

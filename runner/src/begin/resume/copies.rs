@@ -20,11 +20,7 @@ impl Resumption<'_> {
         }
         // Of several clusters, each is compared when it is claimed, so that none waits for another.
         let first = compared.first().map(|run| run.cluster.clone());
-        if has_fleet
-            || compared
-                .iter()
-                .any(|run| Some(&run.cluster) != first.as_ref())
-        {
+        if has_fleet || compared.iter().any(|run| Some(&run.cluster) != first.as_ref()) {
             compared.retain(OpenRun::is_suspended);
         }
         let before = self.journal.record_count();

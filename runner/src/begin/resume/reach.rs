@@ -19,9 +19,7 @@ impl Resumption<'_> {
     pub(super) fn candidates(&self, cluster: &str) -> Vec<ClusterAccess> {
         let own = self.access.connection().cloned().unwrap_or_default();
         let is_allowed = |access: &ClusterAccess| {
-            let file = access
-                .connection()
-                .and_then(|other| other.kubeconfig.as_ref());
+            let file = access.connection().and_then(|other| other.kubeconfig.as_ref());
             let is_own_file = own.kubeconfig.as_ref().is_none_or(|own| Some(own) == file);
             own.context.is_none() && (is_own_file || cluster == Cluster::NONE)
         };
@@ -56,10 +54,7 @@ impl Resumption<'_> {
             }
         }
         if runs.is_empty() {
-            return Err(wrong_cluster(format!(
-                "no open run belongs to cluster {}",
-                cluster.id()
-            )));
+            return Err(wrong_cluster(format!("no open run belongs to cluster {}", cluster.id())));
         }
         Ok(runs)
     }

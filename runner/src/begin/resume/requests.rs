@@ -34,17 +34,9 @@ impl Resumption<'_> {
         }
         if self.options.approve_all {
             let plan = self.journal.approved_digest(run.run);
-            let approve = |gate| Action::Approve {
-                gate,
-                in_advance: true,
-                seen: None,
-                plan: plan.clone(),
-            };
-            actions.extend(
-                undecided_gates(&self.journal, run.run)
-                    .into_iter()
-                    .map(approve),
-            );
+            let approve =
+                |gate| Action::Approve { gate, in_advance: true, seen: None, plan: plan.clone() };
+            actions.extend(undecided_gates(&self.journal, run.run).into_iter().map(approve));
         }
         let request = |action| user_request(run.run, self.options.reason.clone(), action);
         actions.into_iter().map(request).collect()
@@ -52,12 +44,7 @@ impl Resumption<'_> {
 
     /// Overrides the window for the currently waiting step only.
     pub(super) fn window_override(&self, run: RunId) -> Result<Request, Failure> {
-        let Self {
-            runner,
-            journal,
-            options,
-            ..
-        } = self;
+        let Self { runner, journal, options, .. } = self;
         let view = journal.run(run)?.view;
         let waits =
             view.state.open.values().any(
@@ -93,10 +80,7 @@ impl Resumption<'_> {
         Ok(user_request(
             run,
             options.reason.clone(),
-            Action::Signal {
-                signal: WINDOW_SIGNAL.to_owned(),
-                payload,
-            },
+            Action::Signal { signal: WINDOW_SIGNAL.to_owned(), payload },
         ))
     }
 }
@@ -106,10 +90,7 @@ impl Resumption<'_> {
 fn undecided_gates(journal: &JournalView, run: RunId) -> Vec<String> {
     let records: Vec<_> = journal.records_of(run).map_while(Result::ok).collect();
     let mut planned = journal.plan_of(run).map_or_default(|plan| plan.gates());
-    for withdrawn in records
-        .iter()
-        .filter_map(|it| WithdrawnApproval::in_event(&it.event))
-    {
+    for withdrawn in records.iter().filter_map(|it| WithdrawnApproval::in_event(&it.event)) {
         planned.retain(|gate| *gate != withdrawn.gate);
     }
     let view = RunView::fold(&records);

@@ -120,11 +120,7 @@ impl Resumption<'_> {
 
     async fn make_safe(&self, run: &OpenRun) -> Result<MakeSafe, Failure> {
         let ReachedCluster { cluster, access } = self.reach(run.cluster.as_deref()).await?;
-        Ok(MakeSafe {
-            runner: self.runner.clone(),
-            cluster,
-            clock: access.settings.clock,
-        })
+        Ok(MakeSafe { runner: self.runner.clone(), cluster, clock: access.settings.clock })
     }
 }
 

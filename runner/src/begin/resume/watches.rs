@@ -34,10 +34,7 @@ impl Resumption<'_> {
 
     pub(super) async fn claim_watches(&self, open: &[OpenRun]) -> Result<Resumed, Failure> {
         let watches = self.select_watches(open).await?;
-        let clusters = watches
-            .iter()
-            .filter_map(|run| run.cluster.as_deref())
-            .collect();
+        let clusters = watches.iter().filter_map(|run| run.cluster.as_deref()).collect();
         self.claim_journal(&watches, &clusters).await
     }
 }

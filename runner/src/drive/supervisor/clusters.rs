@@ -24,12 +24,8 @@ impl Supervisor {
         let replicas = self.setup.replicas.clone();
         let handle = self.setup.handle.clone();
         let claiming = async move {
-            let claimant = Claimant {
-                runner: &runner,
-                journal,
-                member: member.as_ref(),
-                replicas: &replicas,
-            };
+            let claimant =
+                Claimant { runner: &runner, journal, member: member.as_ref(), replicas: &replicas };
             let news = match claimant.find_and_take(&id, &open).await {
                 Ok(Ok(Claimed::Held(mut claim))) => {
                     for write in claim.take_safe_writes() {

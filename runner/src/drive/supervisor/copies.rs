@@ -22,8 +22,7 @@ impl Supervisor {
             return;
         }
         let runner = self.setup.runner.reporting_to(|_| {});
-        self.owners
-            .spawn(async move { (run, await_end(&runner, run).await) });
+        self.owners.spawn(async move { (run, await_end(&runner, run).await) });
     }
 
     pub(super) fn on_owner_news(

@@ -28,11 +28,7 @@ impl Supervisor {
         let options = WorkerOptions {
             build: BUILD.to_owned(),
             host: hostname(),
-            until: if self.setup.until == Until::Settled {
-                Until::Settled
-            } else {
-                Until::Ended
-            },
+            until: if self.setup.until == Until::Settled { Until::Settled } else { Until::Ended },
             cluster: Some(cluster),
             ..WorkerOptions::default()
         };
@@ -40,8 +36,7 @@ impl Supervisor {
             HeldUnit::Cluster(claim) => vec![self.drive_cluster(unit, claim, options)],
             HeldUnit::Fleet(fleet, claim) => self.drive_fleet(unit, fleet, claim.as_ref(), options),
         };
-        self.units
-            .insert(unit.clone(), UnitPhase::Driving(held, tasks));
+        self.units.insert(unit.clone(), UnitPhase::Driving(held, tasks));
     }
 
     /// Starts the engine's worker for the unit's open runs.
@@ -99,9 +94,5 @@ fn fenced() -> Failure {
 }
 
 fn yielded(why: &str) -> Failure {
-    Failure::new(
-        FailureClass::Unavailable,
-        why,
-        "another server reaches it, and takes over",
-    )
+    Failure::new(FailureClass::Unavailable, why, "another server reaches it, and takes over")
 }

@@ -18,11 +18,7 @@ pub(super) struct Lingering {
 impl Default for Lingering {
     fn default() -> Self {
         let (units, seen) = watch::channel(BTreeSet::new());
-        Self {
-            is_wanted: watch::Sender::new(true),
-            units,
-            seen,
-        }
+        Self { is_wanted: watch::Sender::new(true), units, seen }
     }
 }
 
@@ -32,11 +28,7 @@ impl Lingering {
         let unit = unit.clone();
         let report = move |is_lingering| {
             units.send_if_modified(|all| {
-                if is_lingering {
-                    all.insert(unit.clone())
-                } else {
-                    all.remove(&unit)
-                }
+                if is_lingering { all.insert(unit.clone()) } else { all.remove(&unit) }
             });
         };
         report(false);

@@ -19,10 +19,8 @@ const REST: Duration = Duration::from_secs(30);
 impl Supervisor {
     /// Also reports a cluster that is away while its runs wait, maybe for days.
     pub(super) fn on_wait(&mut self, unit: &WorkUnit, why: Option<String>) {
-        let is_current = matches!(
-            self.units.get(unit),
-            Some(UnitPhase::Claiming(_) | UnitPhase::Driving(..))
-        );
+        let is_current =
+            matches!(self.units.get(unit), Some(UnitPhase::Claiming(_) | UnitPhase::Driving(..)));
         match why {
             _ if !is_current => {}
             Some(why) => self.set_obstacle(unit, why),
@@ -34,10 +32,7 @@ impl Supervisor {
     }
 
     /// A runner whose waits for the cluster become obstacles.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "the other events are passed on"
-    )]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other events are passed on")]
     pub(super) fn reporting_waits(&self, unit: &WorkUnit) -> Runner {
         let outer = self.setup.runner.clone();
         let waits = self.report_wait.clone();
@@ -57,10 +52,7 @@ impl Supervisor {
             return Vec::new();
         };
         let refusal = |run| Some((run, claim.refusal_to_drive(&self.setup.runner, run)?));
-        self.open_ids(unit)
-            .into_iter()
-            .filter_map(refusal)
-            .collect()
+        self.open_ids(unit).into_iter().filter_map(refusal).collect()
     }
 
     pub(super) fn skip(&mut self, refusals: Vec<(RunId, Failure)>) {
@@ -113,9 +105,7 @@ impl Supervisor {
             }
             for run in runs {
                 self.group.expect(run, Some(why.clone()));
-                self.runs
-                    .entry(run)
-                    .and_modify(|one| one.run.failure = Some(failure.clone()));
+                self.runs.entry(run).and_modify(|one| one.run.failure = Some(failure.clone()));
             }
         }
     }
@@ -135,10 +125,7 @@ impl Supervisor {
     pub(super) fn set_obstacle(&mut self, unit: &WorkUnit, why: String) {
         if self.obstacles.get(unit) != Some(&why) {
             self.setup.runner.report(RunnerEvent::ClusterNotDriven {
-                cluster: &self
-                    .setup
-                    .runner
-                    .cluster_label(Some(&self.cluster_id(unit))),
+                cluster: &self.setup.runner.cluster_label(Some(&self.cluster_id(unit))),
                 cause: &why,
             });
             self.obstacles.insert(unit.clone(), why);

@@ -67,11 +67,7 @@ fn a_name_from_people_outranks_the_server_and_one_from_a_fleet_stays() {
     assert_eq!(name(&named, "mine", true), "east");
     let in_fleet = [ended(0x80, "a", "eu-east"), ended(0x90, "a", "east")];
     assert_eq!(name(&in_fleet, "mine", false), "eu-east");
-    for tunnel in [
-        "https://127.0.0.1:7443",
-        "https://[::1]:6443",
-        "https://localhost:1",
-    ] {
+    for tunnel in ["https://127.0.0.1:7443", "https://[::1]:6443", "https://localhost:1"] {
         assert_eq!(next_name(&[], &known("admin", tunnel), false), None);
     }
 }
@@ -85,16 +81,10 @@ fn a_fleet_of_generated_contexts_gets_readable_names() {
 
 #[test]
 fn labels_are_one_short_line_without_secrets() {
-    let reason = format!(
-        "CHG-1\npassword=tangerine-walrus \u{1b}[2J{}",
-        "x".repeat(900)
-    );
+    let reason = format!("CHG-1\npassword=tangerine-walrus \u{1b}[2J{}", "x".repeat(900));
     let label = &RunLabels::default().with(REASON, Some(&reason)).0[REASON];
     assert!(label.starts_with("CHG-1 ") && label.chars().count() <= LONGEST);
-    assert!(
-        !label.contains("walrus") && !label.contains('\u{1b}'),
-        "{label}"
-    );
+    assert!(!label.contains("walrus") && !label.contains('\u{1b}'), "{label}");
 }
 
 #[test]

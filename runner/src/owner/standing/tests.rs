@@ -70,17 +70,9 @@ impl Scene {
             "renewTime": "1970-01-01T00:00:00.000000Z",
         }});
         let record = LeaseRecord::of(&serde_json::from_value(lease).unwrap());
-        let us = Holder {
-            home: "here".to_owned(),
-            journal: "ours".to_owned(),
-            start: "1".to_owned(),
-        };
-        LeaseReading::new(
-            Some(record),
-            Some(&us),
-            Timestamp::default(),
-            Duration::ZERO,
-        )
+        let us =
+            Holder { home: "here".to_owned(), journal: "ours".to_owned(), start: "1".to_owned() };
+        LeaseReading::new(Some(record), Some(&us), Timestamp::default(), Duration::ZERO)
     }
 
     fn copies(self) -> ClusterCopies {
@@ -106,19 +98,12 @@ impl Scene {
 }
 
 fn ours(local: &'static str, position: &'static str) -> Scene {
-    Scene {
-        local: Some(local),
-        position: Some(position),
-        ..Scene::default()
-    }
+    Scene { local: Some(local), position: Some(position), ..Scene::default() }
 }
 
 /// This journal has `w`, and journal `b` has adopted the run.
 fn handed_over(position: &'static str) -> Scene {
-    Scene {
-        adopter: Some("b"),
-        ..ours("w", position)
-    }
+    Scene { adopter: Some("b"), ..ours("w", position) }
 }
 
 /// The three facts; where a stop goes; and what any other request is told.
@@ -130,9 +115,7 @@ fn answers(standing: &RunStanding) -> String {
         RunOwner::Runbook => "runbook",
         RunOwner::Unknown => "unknown",
     };
-    let end = standing
-        .end
-        .map_or("open".to_owned(), |end| format!("{end:?}"));
+    let end = standing.end.map_or("open".to_owned(), |end| format!("{end:?}"));
     let advice = standing_refusal(standing).map_or("record", |refusal| {
         let all = [
             "catches up",
@@ -144,46 +127,21 @@ fn answers(standing: &RunStanding) -> String {
             "--abandon",
             "history",
         ];
-        all.into_iter()
-            .find(|it| refusal.next.contains(it))
-            .unwrap()
+        all.into_iter().find(|it| refusal.next.contains(it)).unwrap()
     });
-    format!(
-        "{owner} {end} {:?}; {:?}; {advice}",
-        standing.copy,
-        standing.stop_route()
-    )
+    format!("{owner} {end} {:?}; {:?}; {advice}", standing.copy, standing.stop_route())
 }
 
 #[test]
 fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
     let with = |scene, replicas| Scene { replicas, ..scene };
-    let kept = |scene, kept| Scene {
-        kept: Some(kept),
-        ..scene
-    };
-    let live = |scene, holder| Scene {
-        live_holder: Some(holder),
-        ..scene
-    };
-    let released = |scene| Scene {
-        is_released_form: true,
-        ..scene
-    };
-    let stranger = |position| Scene {
-        local: None,
-        ..ours("", position)
-    };
-    let marked = |scene, adopter| Scene {
-        adopter: Some(adopter),
-        ..scene
-    };
+    let kept = |scene, kept| Scene { kept: Some(kept), ..scene };
+    let live = |scene, holder| Scene { live_holder: Some(holder), ..scene };
+    let released = |scene| Scene { is_released_form: true, ..scene };
+    let stranger = |position| Scene { local: None, ..ours("", position) };
+    let marked = |scene, adopter| Scene { adopter: Some(adopter), ..scene };
     for (name, scene, expected) in [
-        (
-            "ours, whole",
-            ours("wr", "w"),
-            "here open Whole; Journal; record",
-        ),
+        ("ours, whole", ours("wr", "w"), "here open Whole; Journal; record"),
         (
             "ours, ahead of its replica",
             with(ours("wr", "w"), &[("ours", "w")]),
@@ -191,10 +149,7 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
         ),
         (
             "ours, with a new lease",
-            Scene {
-                position: None,
-                ..ours("w", "")
-            },
+            Scene { position: None, ..ours("w", "") },
             "here open NotCompared; Journal; record",
         ),
         (
@@ -202,11 +157,7 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
             marked(with(ours("waa", "waa"), &[("b", "wa")]), "ours"),
             "here open Whole; Journal; record",
         ),
-        (
-            "ours, ended",
-            kept(ours("w!", "w!"), ("ours", "w!")),
-            "here open Whole; Journal; record",
-        ),
+        ("ours, ended", kept(ours("w!", "w!"), ("ours", "w!")), "here open Whole; Journal; record"),
         (
             "ours, behind its replica",
             with(ours("w", "ww"), &[("ours", "wwr")]),
@@ -259,13 +210,7 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
         ),
         (
             "another's, with our copy forked",
-            with(
-                Scene {
-                    local: Some("wn"),
-                    ..handed_over("wa")
-                },
-                &[("b", "wa")],
-            ),
+            with(Scene { local: Some("wn"), ..handed_over("wa") }, &[("b", "wa")]),
             "idle open Forked(1); ClusterList; --journal NEW",
         ),
         (
@@ -316,30 +261,22 @@ fn each_standing_has_one_answer_for_stops_and_one_for_other_requests() {
     ] {
         assert_eq!(answers(&scene.standing()), expected, "{name}");
     }
-    let under_policy = RunStanding {
-        has_policy: true,
-        ..with(handed_over("wa"), &[("b", "wa")]).standing()
-    };
+    let under_policy =
+        RunStanding { has_policy: true, ..with(handed_over("wa"), &[("b", "wa")]).standing() };
     assert!(!under_policy.is_offered() && !under_policy.next().contains("resume"));
     for closed in [ours("w.", "waw"), marked(ours("w.", "w"), "runbook")] {
         let next = closed.standing().next();
         assert!(next.contains("leftovers"), "{next}");
     }
     let unknown = RunStanding::unknown(run());
-    assert_eq!(
-        answers(&unknown),
-        "unknown open NotCompared; Journal; record"
-    );
+    assert_eq!(answers(&unknown), "unknown open NotCompared; Journal; record");
     assert!(unknown.summary().unwrap().contains("not checked"));
 }
 
 /// Catches: `cancel --abandon` of an old copy hides the colleague's live run.
 #[test]
 fn only_the_owners_end_keeps_a_run_from_being_adopted() {
-    let scene = |position, replicas| Scene {
-        replicas,
-        ..handed_over(position)
-    };
+    let scene = |position, replicas| Scene { replicas, ..handed_over(position) };
     for (scene, adopted_from) in [
         (scene("wa", &[("a", "w."), ("b", "wa")]), Some("b")),
         (scene("wa", &[("a", "w"), ("b", "wa!")]), None),
@@ -355,21 +292,12 @@ fn only_the_owners_end_keeps_a_run_from_being_adopted() {
 
 #[test]
 fn an_old_copy_is_closed_with_the_owners_history_or_else_with_its_outcome() {
-    let kept = Scene {
-        kept: Some(("b", "wa!")),
-        ..handed_over("wa!")
-    };
-    let forked = Scene {
-        local: Some("wn"),
-        ..kept
-    };
+    let kept = Scene { kept: Some(("b", "wa!")), ..handed_over("wa!") };
+    let forked = Scene { local: Some("wn"), ..kept };
     for (scene, closed) in [
         (kept, Some((EndCause::Completed, EndCause::Completed))),
         (forked, Some((EndCause::Moved, EndCause::Completed))),
-        (
-            handed_over("wac."),
-            Some((EndCause::Moved, EndCause::Cancelled)),
-        ),
+        (handed_over("wac."), Some((EndCause::Moved, EndCause::Cancelled))),
         (handed_over("wac"), None),
         (ours("w", "ww!"), None),
     ] {
@@ -385,11 +313,7 @@ fn an_old_copy_is_closed_with_the_owners_history_or_else_with_its_outcome() {
         assert!(found.iter().all(|it| continues(&local, it)));
         let state = found.and_then(|it| windlass_engine::OpenRun::fold(&it));
         let ends = state.and_then(|it| EndCause::of(&it).zip(EndCause::of_owner(&it)));
-        assert_eq!(
-            ends, closed,
-            "{:?} beside {:?}",
-            scene.local, scene.position
-        );
+        assert_eq!(ends, closed, "{:?} beside {:?}", scene.local, scene.position);
     }
 }
 
@@ -405,15 +329,7 @@ fn a_replica_is_outdated_only_by_an_owner_that_came_after_it() {
         ("ours bo after b", "a", Some("b")),
     ] {
         let adopter = Some(mark);
-        let lease = Scene {
-            adopter,
-            ..ours("", "")
-        }
-        .lease();
-        assert_eq!(
-            lease.owner_after(run(), origin),
-            later,
-            "{mark} for {origin}"
-        );
+        let lease = Scene { adopter, ..ours("", "") }.lease();
+        assert_eq!(lease.owner_after(run(), origin), later, "{mark} for {origin}");
     }
 }

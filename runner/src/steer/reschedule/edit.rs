@@ -31,11 +31,7 @@ impl CalendarEdit {
                 "give windows, a blackout, or a blackout to lift",
             ));
         }
-        Ok(Self {
-            given,
-            has_windows,
-            lifted: lifted.map_or_default(|days| days.blackouts),
-        })
+        Ok(Self { given, has_windows, lifted: lifted.map_or_default(|days| days.blackouts) })
     }
 
     /// From the texts of `--window`, `--blackout` and `--lift-blackout`.
@@ -44,11 +40,8 @@ impl CalendarEdit {
         blackouts: &[String],
         lifted: &[String],
     ) -> Result<Self, Failure> {
-        let given = Calendar::from_flags(
-            windows,
-            blackouts,
-            windlass_history::local_time::zone_name(),
-        )?;
+        let given =
+            Calendar::from_flags(windows, blackouts, windlass_history::local_time::zone_name())?;
         Self::new(given, !windows.is_empty(), lifted)
     }
 
@@ -120,13 +113,8 @@ fn without(blackout: &Blackout, days: &Blackout) -> Vec<Blackout> {
     let before = days.first.pred_opt().map(|last| (blackout.first, last));
     let after = days.last.succ_opt().map(|first| (first, blackout.last));
     // An empty span is no blackout.
-    let rest = |(first, last)| {
-        (first <= last).then(|| Blackout {
-            first,
-            last,
-            ..blackout.clone()
-        })
-    };
+    let rest =
+        |(first, last)| (first <= last).then(|| Blackout { first, last, ..blackout.clone() });
     before.into_iter().chain(after).filter_map(rest).collect()
 }
 

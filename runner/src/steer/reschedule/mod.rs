@@ -113,18 +113,16 @@ impl Runner {
         edit: &'a CalendarEdit,
         author: ChangeAuthor<'a>,
     ) -> RunnerFuture<'a, Rescheduled> {
-        Box::pin(
-            self.change_calendars(run, author, Origin::Other, move |clusters| {
-                edit.refuse_past(self.clock_of_run(&self.state_of(run)?).now())?;
-                edit.check(clusters.iter().filter_map(|one| one.calendar.as_ref()))?;
-                let mut wanted = NewCalendars::new();
-                for cluster in clusters {
-                    let calendar = edit.applied_to(cluster.calendar.as_ref())?;
-                    wanted.extend(calendar.map(|calendar| (cluster.id.clone(), calendar)));
-                }
-                Ok(wanted)
-            }),
-        )
+        Box::pin(self.change_calendars(run, author, Origin::Other, move |clusters| {
+            edit.refuse_past(self.clock_of_run(&self.state_of(run)?).now())?;
+            edit.check(clusters.iter().filter_map(|one| one.calendar.as_ref()))?;
+            let mut wanted = NewCalendars::new();
+            for cluster in clusters {
+                let calendar = edit.applied_to(cluster.calendar.as_ref())?;
+                wanted.extend(calendar.map(|calendar| (cluster.id.clone(), calendar)));
+            }
+            Ok(wanted)
+        }))
     }
 
     /// Gives these clusters, by id, the calendars of their file. Safe to repeat.
@@ -217,14 +215,10 @@ impl Runner {
         let by = operator.as_deref().unwrap_or(author.by);
         let author = ChangeAuthor { by, ..author };
         // The open runs come first, since they are the nearest to a disruption.
-        let mut sent = self
-            .send_calendars(&before, &wanted, author, origin)
-            .await?;
+        let mut sent = self.send_calendars(&before, &wanted, author, origin).await?;
         for (fleet, word) in self.fleets_of(&state)? {
-            let mut changes = FleetCalendars {
-                groups: Vec::new(),
-                reason: author.reason.map(str::to_owned),
-            };
+            let mut changes =
+                FleetCalendars { groups: Vec::new(), reason: author.reason.map(str::to_owned) };
             for (_, member) in word.history.progress.input.members() {
                 if let Some(calendar) = wanted.get(&member.id)
                     && recorded_calendar(&word, member).as_ref() != Some(calendar)
@@ -240,10 +234,7 @@ impl Runner {
         // A fleet on another machine may have started a run in the meantime.
         let mut clusters = self.calendars(run)?;
         clusters.retain(|one| wanted.contains_key(&one.id));
-        sent.extend(
-            self.send_calendars(&clusters, &wanted, author, origin)
-                .await?,
-        );
+        sent.extend(self.send_calendars(&clusters, &wanted, author, origin).await?);
         for cluster in &mut clusters {
             cluster.calendar = wanted.get(&cluster.id).cloned();
         }
@@ -313,12 +304,8 @@ impl Runner {
     }
 
     async fn send_as(&self, by: &str, run: &OpenRun, what: Action) -> Result<SentRequest, Failure> {
-        let request = Request {
-            by: by.to_owned(),
-            ..user_request(run.run, None, what)
-        };
-        self.send_unconfirmed(request, &self.clock_of_run(run))
-            .await
+        let request = Request { by: by.to_owned(), ..user_request(run.run, None, what) };
+        self.send_unconfirmed(request, &self.clock_of_run(run)).await
     }
 }
 
@@ -355,10 +342,7 @@ impl ClusterCalendar {
 /// `None` for a calendar that names no windows.
 fn windows_of(calendar: Option<&Calendar>) -> Option<Calendar> {
     let calendar = calendar.filter(|it| !it.has_only_blackouts())?;
-    Some(Calendar {
-        blackouts: Vec::new(),
-        ..calendar.clone()
-    })
+    Some(Calendar { blackouts: Vec::new(), ..calendar.clone() })
 }
 
 /// Workers tell an incomplete start by its number of events.

@@ -73,9 +73,8 @@ impl Runner {
             if let Some(open) = &cluster.run {
                 let history = self.view()?.records_of(open.run);
                 let history: Vec<_> = history.collect::<Result<_, _>>()?;
-                let gate = calendar_standing(&history, cluster.planned)
-                    .awaited
-                    .map(|(_, gate)| gate);
+                let gate =
+                    calendar_standing(&history, cluster.planned).awaited.map(|(_, gate)| gate);
                 outcome.add_run(&cluster.name, open, calendar, gate, now);
                 continue;
             }
@@ -122,8 +121,7 @@ impl Rescheduled {
         let blackout = calendar.blackout_at(now);
         let blackout = blackout.or_else(|| calendar.blackout_at(now.plus(MAY_LAST)));
         for work in under_way(run) {
-            self.notices
-                .push(format!("{name}: can't be stopped: {work}"));
+            self.notices.push(format!("{name}: can't be stopped: {work}"));
             let breach = blackout.map(|blackout| format!("{name}, {blackout}: {work}"));
             self.breaches.extend(breach);
         }

@@ -27,9 +27,7 @@ pub(super) enum Origin {
 
 /// The calendar of a record, if it gives a run that of its file.
 pub(super) fn applied_calendar_in(record: &Record) -> Option<Calendar> {
-    if let Event::SignalReceived {
-        signal, payload, ..
-    } = &record.event
+    if let Event::SignalReceived { signal, payload, .. } = &record.event
         && signal == CALENDAR_SIGNAL
         && payload.to_value().get(APPLIED_FIELD) == Some(&Value::Bool(true))
     {
@@ -59,10 +57,7 @@ pub(super) fn calendar_signal_from(
     windows: &Calendar,
     reason: Option<&str>,
 ) -> Result<Action, Failure> {
-    let change = CalendarChange {
-        windows: windows.clone(),
-        reason: reason.map(str::to_owned),
-    };
+    let change = CalendarChange { windows: windows.clone(), reason: reason.map(str::to_owned) };
     let label = serde_json::to_string(windows).map_err(|error| unwritable(&error))?;
     let mut payload = serde_json::to_value(change).map_err(|error| unwritable(&error))?;
     payload[LABELS_FIELD] = json!(BTreeMap::from([(CALENDAR_LABEL, label)]));
@@ -102,9 +97,7 @@ mod tests {
 
     fn calendar(window: &str, blackouts: &[&str]) -> Calendar {
         let blackouts: Vec<String> = blackouts.iter().map(ToString::to_string).collect();
-        Calendar::from_flags(&[format!("{window} UTC")], &blackouts, "UTC")
-            .unwrap()
-            .unwrap()
+        Calendar::from_flags(&[format!("{window} UTC")], &blackouts, "UTC").unwrap().unwrap()
     }
 
     #[test]
@@ -120,16 +113,9 @@ mod tests {
             run: RunId::new(at, [1; 10]),
             seq: 2,
             at,
-            event: Event::SignalReceived {
-                signal,
-                payload,
-                by: "ana".to_owned(),
-            },
+            event: Event::SignalReceived { signal, payload, by: "ana".to_owned() },
         };
         let expected = calendar("daily 01:00-05:00", &["2027-02-01", "2027-03-01"]);
-        assert_eq!(
-            inherited_calendar(calendar_standing(&[change], Some(own))),
-            Ok(Some(expected))
-        );
+        assert_eq!(inherited_calendar(calendar_standing(&[change], Some(own))), Ok(Some(expected)));
     }
 }

@@ -47,9 +47,7 @@ impl Scene {
         let mut sent = Vec::new();
         loop {
             list.stops = self.word.amended(list, self.now);
-            let Some(Request {
-                by, reason, what, ..
-            }) = self.word.next_request(list, self.now)
+            let Some(Request { by, reason, what, .. }) = self.word.next_request(list, self.now)
             else {
                 return sent;
             };
@@ -72,27 +70,17 @@ impl Scene {
 }
 
 fn list() -> StopList {
-    StopList {
-        lease: "first".to_owned(),
-        ..StopList::default()
-    }
+    StopList { lease: "first".to_owned(), ..StopList::default() }
 }
 
 fn freeze() -> Stop {
-    Stop {
-        id: "sale".to_owned(),
-        ..Stop::default()
-    }
+    Stop { id: "sale".to_owned(), ..Stop::default() }
 }
 
 #[test]
 fn a_run_without_stops_gets_no_event() {
     let mut list = list();
-    assert!(
-        Scene::start("a", "eus-update", &[])
-            .settle(&mut list)
-            .is_empty()
-    );
+    assert!(Scene::start("a", "eus-update", &[]).settle(&mut list).is_empty());
     assert!(list.stops.is_empty());
 }
 
@@ -102,8 +90,7 @@ fn pauses_add_up_and_each_is_lifted_by_itself() {
     let mut list = list();
     run.pause("ana", "lunch");
     assert!(run.settle(&mut list).is_empty());
-    list.stops
-        .push(run.word.new_pause(run.now, "ben", "incident"));
+    list.stops.push(run.word.new_pause(run.now, "ben", "incident"));
     assert_eq!(run.settle(&mut list), ["told of 1"]);
     run.unpause();
     assert_eq!(run.settle(&mut list), ["paused by ben", "told of 0"]);
@@ -111,8 +98,7 @@ fn pauses_add_up_and_each_is_lifted_by_itself() {
     run.unpause();
     assert!(run.settle(&mut list).is_empty() && list.stops.is_empty());
     // The same words again are a new pause.
-    list.stops
-        .push(run.word.new_pause(run.now, "ben", "incident"));
+    list.stops.push(run.word.new_pause(run.now, "ben", "incident"));
     assert_eq!(run.settle(&mut list), ["paused by ben"]);
 }
 
@@ -187,15 +173,8 @@ fn a_pause_reaches_the_list_with_its_runs_cancel_and_stays_lifted() {
 fn a_pause_of_release_0_4_gets_its_goal_from_its_run() {
     let mut list = list();
     let mut run = Scene::start("a", "eus-update", &[]);
-    list.stops.push(Stop {
-        goal: None,
-        ..run.word.new_pause(run.now, "ben", "incident")
-    });
-    assert!(
-        Scene::start("b", "eus-update", &[])
-            .settle(&mut list)
-            .is_empty()
-    );
+    list.stops.push(Stop { goal: None, ..run.word.new_pause(run.now, "ben", "incident") });
+    assert!(Scene::start("b", "eus-update", &[]).settle(&mut list).is_empty());
     assert_eq!(run.settle(&mut list), ["paused by ben"]);
     assert_eq!(list.stops[0].goal.as_deref(), Some("update"));
 }
@@ -252,12 +231,7 @@ fn a_run_passes_the_freeze_that_its_starter_named_and_no_later_one() {
         ("incident", None, None, true),
     ] {
         let mut list = list();
-        list.stops.push(Stop {
-            id: id.to_owned(),
-            since,
-            until,
-            ..freeze()
-        });
+        list.stops.push(Stop { id: id.to_owned(), since, until, ..freeze() });
         run.settle(&mut list);
         let known = run.word.told.stops().count();
         assert_eq!(known, usize::from(holds), "{:?}", list.stops);

@@ -106,13 +106,9 @@ impl CallLog {
     ) -> Vec<RunNeed> {
         let present = needs.iter().map(|need| (key(policy, need), need.since));
         let present: BTreeMap<String, Timestamp> = present.collect();
-        let unlisted = self
-            .held
-            .iter()
-            .filter(|(key, _)| !present.contains_key(*key));
+        let unlisted = self.held.iter().filter(|(key, _)| !present.contains_key(*key));
         needs.extend(unlisted.map(|(_, need)| need.clone()));
-        self.needs
-            .retain(|key, need| need.observe(present.get(key).copied(), now));
+        self.needs.retain(|key, need| need.observe(present.get(key).copied(), now));
         let is_kept = |need: &&RunNeed| need.manner.is_news() && need.manner != NeedManner::Remark;
         for need in needs.iter().filter(is_kept) {
             let sent = self.sent(policy, need);

@@ -93,16 +93,10 @@ pub(super) fn decide(
     log: &CallLog,
     run: &RunNeeds,
 ) -> (Vec<Call>, CallLog) {
-    let mut decision = CallDecision {
-        policy,
-        quiet: policy.quiet.or_in(run.zone),
-        run,
-        log: log.clone(),
-    };
+    let mut decision =
+        CallDecision { policy, quiet: policy.quiet.or_in(run.zone), run, log: log.clone() };
     let wanted = run.needs.iter().filter(|need| wants(need.event));
-    let mut due = decision
-        .log
-        .observe(policy, wanted.cloned().collect(), run.now);
+    let mut due = decision.log.observe(policy, wanted.cloned().collect(), run.now);
     due.retain(|need| decision.is_due(need));
     let mut calls = Vec::new();
     while let Some(call) = decision.next_call(&due) {
@@ -134,11 +128,7 @@ impl CallDecision<'_> {
     /// When a need with this deadline turns urgent.
     fn urgent_from(&self, deadline: Timestamp) -> Timestamp {
         let at = Timestamp::from(deadline.to_datetime() - URGENT_LEAD);
-        if self.quiet.contains(at) {
-            self.quiet.last_start(at)
-        } else {
-            at
-        }
+        if self.quiet.contains(at) { self.quiet.last_start(at) } else { at }
     }
 
     /// `None` unless the need is urgent.
@@ -184,10 +174,7 @@ impl CallDecision<'_> {
 
     fn is_owed_urgently(&self, need: &RunNeed) -> bool {
         self.urgent_since(need).is_some()
-            && matches!(
-                self.reason(need),
-                Some(CallReason::Unsent | CallReason::TurnedUrgent)
-            )
+            && matches!(self.reason(need), Some(CallReason::Unsent | CallReason::TurnedUrgent))
     }
 
     fn may_call(&self, need: &RunNeed, reason: CallReason) -> bool {
@@ -237,14 +224,8 @@ impl CallDecision<'_> {
         let last_call = micros(self.log.last_call);
         let mut parts = vec![format!("{}/{}/{last_call}", self.run.run, event.as_str())];
         for need in needs {
-            let RunNeed {
-                key, occurrence, ..
-            } = need;
-            let times = [
-                Some(need.since),
-                self.urgent_since(need),
-                self.last_morning(need),
-            ];
+            let RunNeed { key, occurrence, .. } = need;
+            let times = [Some(need.since), self.urgent_since(need), self.last_morning(need)];
             parts.push(format!("{key}/{occurrence}/{:?}", times.map(micros)));
         }
         message_id(&parts.join("\n"))

@@ -126,14 +126,9 @@ impl Chart<'_> {
 
     /// The windows that overlap a span.
     fn windows(&self, (from, until): TimeSpan) -> Vec<TimeSpan> {
-        let windows = self
-            .calendar
-            .into_iter()
-            .flat_map(|calendar| calendar.windows_from(from));
+        let windows = self.calendar.into_iter().flat_map(|calendar| calendar.windows_from(from));
         let overlapping = windows.take_while(|window| window.begins < until);
-        overlapping
-            .map(|window| (window.begins, window.ends))
-            .collect()
+        overlapping.map(|window| (window.begins, window.ends)).collect()
     }
 }
 

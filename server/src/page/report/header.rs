@@ -33,9 +33,7 @@ pub(super) fn facts(
     let from = from.or_else(|| labels::version(state));
     let versions: Vec<&str> = from.into_iter().chain(reached).collect();
     // A label may be shortened, but only it has the reason of a fleet.
-    let own = records
-        .iter()
-        .find_map(|record| start_reason(&record.event));
+    let own = records.iter().find_map(|record| start_reason(&record.event));
     let labelled = labels::reason(state).filter(|_| own.is_none() || fleet_of(&view.by).is_some());
     let reason = labelled.map(str::to_owned).or(own);
     html! {

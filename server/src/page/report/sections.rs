@@ -27,12 +27,8 @@ const SAME_BAR: Duration = Duration::from_mins(3);
 /// The most rows of one chart, which keeps a page bounded.
 const MOST_ROWS: usize = 2000;
 
-const STAGES: [(&str, &str); 4] = [
-    ("violet", "operator"),
-    ("blue", "drain"),
-    ("plain", "update"),
-    ("green", "reboot"),
-];
+const STAGES: [(&str, &str); 4] =
+    [("violet", "operator"), ("blue", "drain"), ("plain", "update"), ("green", "reboot")];
 
 pub(super) struct Sections<'a> {
     pub(super) history: &'a ClusterHistory,
@@ -45,9 +41,7 @@ pub(super) struct Sections<'a> {
 impl Sections<'_> {
     pub(super) fn draw(&self) -> Html {
         let history = self.history;
-        let hops = (1..)
-            .zip(&history.hops)
-            .filter(|(_, hop)| !hop.operators.is_empty());
+        let hops = (1..).zip(&history.hops).filter(|(_, hop)| !hop.operators.is_empty());
         html! {
             section {
                 h2 { "Overview" }
@@ -135,11 +129,8 @@ impl Sections<'_> {
             bars: vec![("violet", self.hop_span(hop))],
         });
         let pools = self.pools_after_hops().map(|pool| {
-            let nodes: Vec<ChartRow> = self
-                .history
-                .nodes_of(pool)
-                .map(|one| self.node(one))
-                .collect();
+            let nodes: Vec<ChartRow> =
+                self.history.nodes_of(pool).map(|one| self.node(one)).collect();
             let spans = |held_only: bool| {
                 let rows = nodes.iter().filter(|row| row.is_held || !held_only);
                 let spans = rows.filter_map(|row| Some(row.bars.first()?.1));
@@ -147,18 +138,14 @@ impl Sections<'_> {
             };
             let work = spans(false);
             let is_timed = self.history.timed_nodes(pool).len() == nodes.len();
-            let length = is_timed
-                .then(|| work.iter().map(length).sum())
-                .or(pool.took());
+            let length = is_timed.then(|| work.iter().map(length).sum()).or(pool.took());
             let work = work.into_iter().map(|span| ("green", span));
             ChartRow {
                 label: format!("pool {}, {}", pool.pool, format::count(nodes.len(), "node")),
                 figures: [hour_and_minute(pool.started_at), took(length)],
                 details: self.history.pool_summary(pool),
                 is_held: false,
-                bars: work
-                    .chain(spans(true).into_iter().map(|span| ("red", span)))
-                    .collect(),
+                bars: work.chain(spans(true).into_iter().map(|span| ("red", span))).collect(),
             }
         });
         let mut rows: Vec<ChartRow> = hops.chain(pools).collect();
@@ -204,10 +191,7 @@ impl Sections<'_> {
                 figures: Default::default(),
                 details: names.join(", "),
                 is_held: false,
-                bars: quick
-                    .iter()
-                    .flat_map(|one| self.operator(one, hop).bars)
-                    .collect(),
+                bars: quick.iter().flat_map(|one| self.operator(one, hop).bars).collect(),
             });
         }
         let pools = self.history.pools.iter();
@@ -219,18 +203,11 @@ impl Sections<'_> {
     fn operator(&self, one: &OperatorUpdate, hop: &Hop) -> ChartRow {
         let until = one.ended.map_or(self.hop_span(hop).1, |ended| ended.at);
         let from = one.started.map_or(until, |started| started.at);
-        let class = if one.holds.is_empty() {
-            "violet"
-        } else {
-            "red"
-        };
+        let class = if one.holds.is_empty() { "violet" } else { "red" };
         ChartRow {
             label: one.operator.clone(),
             figures: [hour_and_minute(from), took(one.took())],
-            details: details(
-                &[("started", one.started), ("ended", one.ended)],
-                &one.holds,
-            ),
+            details: details(&[("started", one.started), ("ended", one.ended)], &one.holds),
             is_held: !one.holds.is_empty(),
             bars: vec![(class, (from, until))],
         }
@@ -241,26 +218,17 @@ impl Sections<'_> {
         // A stage whose end was missed is not drawn; one that is still under way is.
         let stage = |begin: Option<Moment>, end: Option<Moment>| {
             let is_under_way = !one.is_done && begin == one.moments().last();
-            Some((
-                begin?.at,
-                end.map(|end| end.at).or(is_under_way.then_some(until))?,
-            ))
+            Some((begin?.at, end.map(|end| end.at).or(is_under_way.then_some(until))?))
         };
-        let mut stages = [
-            ("blue", stage(one.started, one.drained)),
-            ("green", stage(one.down, one.back)),
-        ];
+        let mut stages =
+            [("blue", stage(one.started, one.drained)), ("green", stage(one.down, one.back))];
         let is_held = !one.holds.is_empty();
-        let longest = stages
-            .iter_mut()
-            .max_by_key(|(_, span)| span.as_ref().map(length));
+        let longest = stages.iter_mut().max_by_key(|(_, span)| span.as_ref().map(length));
         if let Some((class, _)) = longest.filter(|_| is_held) {
             *class = "red";
         }
         let whole = (if from == until { "green" } else { "plain" }, (from, until));
-        let stages = stages
-            .into_iter()
-            .filter_map(|(class, span)| Some((class, span?)));
+        let stages = stages.into_iter().filter_map(|(class, span)| Some((class, span?)));
         let times = [
             ("cordoned", one.started),
             ("drained", one.drained),
@@ -305,21 +273,9 @@ fn took(length: Option<Duration>) -> String {
 fn details(times: &[(&str, Option<Moment>)], holds: &[String]) -> String {
     let line = |(name, moment): &(&str, Option<Moment>)| {
         let Moment { at, is_seen } = (*moment)?;
-        let seen = if is_seen {
-            " (as seen by windlass)"
-        } else {
-            ""
-        };
-        Some(format!(
-            "{name} {} {}{seen}",
-            local_time::day(at),
-            local_time::clock(at)
-        ))
+        let seen = if is_seen { " (as seen by windlass)" } else { "" };
+        Some(format!("{name} {} {}{seen}", local_time::day(at), local_time::clock(at)))
     };
-    let lines: Vec<String> = times
-        .iter()
-        .filter_map(line)
-        .chain(holds.to_vec())
-        .collect();
+    let lines: Vec<String> = times.iter().filter_map(line).chain(holds.to_vec()).collect();
     lines.join("\n")
 }

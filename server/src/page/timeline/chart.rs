@@ -56,12 +56,7 @@ pub(in crate::page) fn tab(
     query: &Params,
 ) -> Result<Html, Failure> {
     let run = details.run;
-    let past = fleet::past(
-        run,
-        records,
-        clusters,
-        run.view.ended_at.unwrap_or(time.now),
-    );
+    let past = fleet::past(run, records, clusters, run.view.ended_at.unwrap_or(time.now));
     let until = widgets::number(query, "until")?.unwrap_or(usize::MAX);
     let end = until.max(1).min(past.len());
     let first = end.saturating_sub(PER_PAGE);
@@ -81,10 +76,7 @@ pub(in crate::page) fn tab(
     };
     let links = [
         ("Earlier", (first > 0).then(|| format!("?until={first}"))),
-        (
-            "Later",
-            (!is_latest).then(|| format!("?until={}", end + PER_PAGE)),
-        ),
+        ("Later", (!is_latest).then(|| format!("?until={}", end + PER_PAGE))),
     ];
     let all = format::count(past.len() + future.len(), "row");
     Ok(html! { (chart.draw(&shown)) (widgets::pager(&format!("{} of {all}", shown.len()), links)) })
@@ -99,12 +91,7 @@ pub(in crate::page) fn whole(
 ) -> Html {
     let past = fleet::past(run, records, clusters, time.now);
     let shown: Vec<&TimelineRow> = past.iter().collect();
-    let chart = TimelineChart {
-        time,
-        scale: scale_of(&shown),
-        now: None,
-        is_export: true,
-    };
+    let chart = TimelineChart { time, scale: scale_of(&shown), now: None, is_export: true };
     chart.draw(&shown)
 }
 
@@ -189,11 +176,7 @@ impl TimelineChart<'_> {
         let (start, _) = row.span;
         let (word, colour) = row.state;
         let took = length(&row.span);
-        let class = if row.kind == RowKind::Wait {
-            "wait"
-        } else {
-            "real"
-        };
+        let class = if row.kind == RowKind::Wait { "wait" } else { "real" };
         html! {
             li.(colour).open[row.is_open].expected[row.is_expected] id=(row.id) {
                 time datetime=(start) { (hour_and_minute(start)) }
@@ -227,11 +210,7 @@ impl TimelineChart<'_> {
 
     fn label(&self, row: &TimelineRow) -> Html {
         let label = text::line(&row.label, LABEL_WIDTH);
-        let listed = if self.is_export {
-            usize::MAX
-        } else {
-            FOLDED_LISTED
-        };
+        let listed = if self.is_export { usize::MAX } else { FOLDED_LISTED };
         html! {
             @if !row.folded.is_empty() {
                 details {
@@ -291,9 +270,7 @@ fn scale_of(rows: &[&TimelineRow]) -> TimeScale {
     let first = rows.iter().map(|row| row.span.0).min().unwrap_or_default();
     let last = rows.iter().map(|row| row.span.1).max().unwrap_or_default();
     let mut gaps = idle(rows, (first, last));
-    let busy = last
-        .since(first)
-        .saturating_sub(gaps.iter().map(length).sum());
+    let busy = last.since(first).saturating_sub(gaps.iter().map(length).sum());
     gaps.retain(|gap| length(gap) > SHORTEST_GAP.max(busy / 6));
     TimeScale::with_gaps((first, last), gaps, GAP_WIDTH)
 }

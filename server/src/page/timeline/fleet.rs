@@ -89,12 +89,7 @@ fn of_cluster(cluster: &ClusterRun, now: Timestamp) -> Vec<TimelineRow> {
     waits.sort_by_key(|row| row.span.0);
     let work = |span: TimeSpan| TimelineRow {
         state: ("done", "green"),
-        ..TimelineRow::new(
-            String::new(),
-            RowKind::Work,
-            view.state.workflow.clone(),
-            span,
-        )
+        ..TimelineRow::new(String::new(), RowKind::Work, view.state.workflow.clone(), span)
     };
     let mut all: Vec<TimelineRow> = Vec::new();
     let mut from = view.state.started_at;

@@ -68,9 +68,8 @@ impl TimelineRow {
 /// What has happened up to `now`, in order.
 pub(super) fn past(run: &RunModel, records: &[Record], now: Timestamp) -> Vec<TimelineRow> {
     let planned = run.planned.iter().rev();
-    let medians: HashMap<&str, u64> = planned
-        .map(|step| (step.released_summary(), step.p50_seconds))
-        .collect();
+    let medians: HashMap<&str, u64> =
+        planned.map(|step| (step.released_summary(), step.p50_seconds)).collect();
     let mut retries = retries(records, now);
     let of_row = |row: Row| {
         let step = run.view.step(row.first_step())?;
@@ -92,11 +91,7 @@ pub(super) fn past(run: &RunModel, records: &[Record], now: Timestamp) -> Vec<Ti
 pub(super) fn future(run: &RunModel, now: Timestamp) -> Vec<TimelineRow> {
     let forecast = Forecast::of(run.at(now));
     let steps = (forecast.reached()..).zip(forecast.steps());
-    fold(
-        steps
-            .map(|(number, step)| of_expected(number, &step, run))
-            .collect(),
-    )
+    fold(steps.map(|(number, step)| of_expected(number, &step, run)).collect())
 }
 
 fn of_expected(number: usize, step: &ExpectedStep<'_>, run: &RunModel) -> TimelineRow {
@@ -172,10 +167,7 @@ fn planned_length(step: &StepView, medians: &HashMap<&str, u64>) -> Option<Durat
 fn retries(records: &[Record], now: Timestamp) -> HashMap<u32, Vec<TimeSpan>> {
     let mut retries: HashMap<u32, Vec<TimeSpan>> = HashMap::new();
     for record in records {
-        if let Event::ActivityRetryScheduled {
-            command, due_at, ..
-        } = record.event
-        {
+        if let Event::ActivityRetryScheduled { command, due_at, .. } = record.event {
             let span = (record.at, due_at.min(now));
             retries.entry(command.0).or_default().push(span);
         }
@@ -199,12 +191,7 @@ pub(super) fn halts(records: &[Record], now: Timestamp) -> Vec<TimelineRow> {
             row.is_open = false;
         }
         let (slot, kind, state, label) = if let Event::RunParked { why } = event {
-            (
-                &mut parked,
-                RowKind::Parked,
-                ("parked", "red"),
-                park_reason(why),
-            )
+            (&mut parked, RowKind::Parked, ("parked", "red"), park_reason(why))
         } else if let Event::RunPaused { by, reason } = event {
             let label = format!("paused by {by}: {reason}");
             (&mut paused, RowKind::Wait, ("paused", "grey"), label)

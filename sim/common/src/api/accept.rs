@@ -27,16 +27,13 @@ impl Accept {
         if header.trim().is_empty() {
             return Ok(Self::Object);
         }
-        header
-            .split(',')
-            .find_map(|media| Self::of_media(media, query))
-            .ok_or_else(|| {
-                ApiError::new(
-                    406,
-                    "NotAcceptable",
-                    "only the following media types are accepted: application/json",
-                )
-            })
+        header.split(',').find_map(|media| Self::of_media(media, query)).ok_or_else(|| {
+            ApiError::new(
+                406,
+                "NotAcceptable",
+                "only the following media types are accepted: application/json",
+            )
+        })
     }
 
     fn of_media(media: &str, query: &QueryParams) -> Option<Self> {
@@ -88,11 +85,7 @@ mod tests {
         check("", "", Some(Accept::Object));
         check("*/*", "", Some(Accept::Object));
         check(kubectl, "", Some(Accept::Table(RowObject::Metadata)));
-        check(
-            kubectl,
-            "includeObject=Object",
-            Some(Accept::Table(RowObject::Whole)),
-        );
+        check(kubectl, "includeObject=Object", Some(Accept::Table(RowObject::Whole)));
         check(
             "application/json;as=Table;v=v1beta1;g=meta.k8s.io,application/json",
             "",
@@ -103,11 +96,7 @@ mod tests {
             "",
             Some(Accept::Metadata),
         );
-        check(
-            "application/vnd.kubernetes.protobuf,application/json",
-            "",
-            Some(Accept::Object),
-        );
+        check("application/vnd.kubernetes.protobuf,application/json", "", Some(Accept::Object));
         check("application/vnd.kubernetes.protobuf", "", None);
     }
 }

@@ -32,10 +32,9 @@ pub(super) fn answer(
     match (parts.method.as_str(), path, id) {
         ("GET", "/api/v2/silences", _) => list(alertmanager, parts, now),
         ("POST", "/api/v2/silences", _) => post(alertmanager, parts, body, now),
-        (_, _, Some(id)) if uuid::Uuid::parse_str(id).is_err() => invalid(
-            422,
-            &format!("silenceID in path must be of type uuid: {id:?}"),
-        ),
+        (_, _, Some(id)) if uuid::Uuid::parse_str(id).is_err() => {
+            invalid(422, &format!("silenceID in path must be of type uuid: {id:?}"))
+        }
         ("GET", _, Some(id)) => match alertmanager.find(id, now) {
             Ok(silence) => reply::json(200, &silence.to_value(now)),
             Err(_) => empty(404),

@@ -28,10 +28,8 @@ struct AcceptedToken {
 impl Authenticator {
     /// Requires this token from now on; a new one in `file` replaces it.
     pub fn require(&self, token: String, file: PathBuf) {
-        *self.required.lock().unwrap_or_else(PoisonError::into_inner) = Some(AcceptedToken {
-            current: token,
-            file,
-        });
+        *self.required.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(AcceptedToken { current: token, file });
     }
 
     /// Whether a request comes from the login. Until the cluster is served, that has no token.
@@ -54,11 +52,7 @@ impl Authenticator {
     ) -> Result<(), ApiError> {
         let given = bearer(headers);
         if let Some(expiry) = self.oauth.expiry(&given) {
-            return if expiry < now {
-                Err(unauthorized())
-            } else {
-                Ok(())
-            };
+            return if expiry < now { Err(unauthorized()) } else { Ok(()) };
         }
         let auth = self.required.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(token) = auth.as_ref() else {

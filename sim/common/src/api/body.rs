@@ -18,9 +18,7 @@ enum BodyKind {
 impl ResponseBody {
     /// A body that is complete.
     pub fn whole(bytes: impl Into<Bytes>) -> Self {
-        Self(BodyKind::Whole(
-            Some(bytes.into()).filter(|b| !b.is_empty()),
-        ))
+        Self(BodyKind::Whole(Some(bytes.into()).filter(|b| !b.is_empty())))
     }
 
     /// A streaming body; an error in it breaks the connection.

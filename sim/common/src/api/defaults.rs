@@ -22,20 +22,12 @@ pub(super) fn fill(r: &ResourceType, object: &mut Value) {
 
 /// Encodes `stringData` into `data`.
 fn fill_secret(secret: &mut Value) {
-    let given = secret
-        .as_object_mut()
-        .and_then(|secret| secret.remove("stringData"));
+    let given = secret.as_object_mut().and_then(|secret| secret.remove("stringData"));
     // Validation rejects non-map data right after this.
     let fits = secret["data"].is_null() || secret["data"].is_object();
-    for (key, text) in given
-        .iter()
-        .filter(|_| fits)
-        .filter_map(Value::as_object)
-        .flatten()
-    {
-        secret["data"][key] = text
-            .as_str()
-            .map_or_else(|| text.clone(), |text| json!(BASE64.encode(text)));
+    for (key, text) in given.iter().filter(|_| fits).filter_map(Value::as_object).flatten() {
+        secret["data"][key] =
+            text.as_str().map_or_else(|| text.clone(), |text| json!(BASE64.encode(text)));
     }
     if secret["type"].as_str().unwrap_or_default().is_empty() {
         secret["type"] = json!("Opaque");

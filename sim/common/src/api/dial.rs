@@ -36,11 +36,7 @@ impl FailedDial {
             }
             None | Some(Unreachable::Host(_)) => (NEIGHBOUR_TIMEOUT, "connect: no route to host"),
         };
-        Some(Self {
-            address: format!("{}:10250", address_of(&object)),
-            after,
-            cause,
-        })
+        Some(Self { address: format!("{}:10250", address_of(&object)), after, cause })
     }
 
     /// The error as Go words it.

@@ -14,36 +14,13 @@ type Served<'a> = &'a [&'static ResourceType];
 
 /// Groups that only serve reviews and store no objects: group, version, resource, kind.
 pub(super) const REVIEWS: &[(&str, &str, &str, &str)] = &[
-    (
-        "authentication.k8s.io",
-        "v1",
-        "selfsubjectreviews",
-        "SelfSubjectReview",
-    ),
-    (
-        "authorization.k8s.io",
-        "v1",
-        "selfsubjectaccessreviews",
-        "SelfSubjectAccessReview",
-    ),
-    (
-        "authorization.k8s.io",
-        "v1",
-        "selfsubjectrulesreviews",
-        "SelfSubjectRulesReview",
-    ),
+    ("authentication.k8s.io", "v1", "selfsubjectreviews", "SelfSubjectReview"),
+    ("authorization.k8s.io", "v1", "selfsubjectaccessreviews", "SelfSubjectAccessReview"),
+    ("authorization.k8s.io", "v1", "selfsubjectrulesreviews", "SelfSubjectRulesReview"),
 ];
 
-const OBJECT_VERBS: &[&str] = &[
-    "create",
-    "delete",
-    "deletecollection",
-    "get",
-    "list",
-    "patch",
-    "update",
-    "watch",
-];
+const OBJECT_VERBS: &[&str] =
+    &["create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"];
 const PART_VERBS: &[&str] = &["get", "patch", "update"];
 
 /// Serves a discovery path; `None` for other paths.
@@ -58,9 +35,9 @@ pub(super) fn answer(served: Served<'_>, path: &str, accept: &str) -> Option<Rep
                 .unwrap_or_else(|| reply::json(200, &group_list(served))),
         ),
         ["api", "v1"] => resource_list(served, "", "v1"),
-        ["apis", group] => groups(served)
-            .contains_key(*group)
-            .then(|| reply::json(200, &api_group(served, group))),
+        ["apis", group] => {
+            groups(served).contains_key(*group).then(|| reply::json(200, &api_group(served, group)))
+        }
         ["apis", group, version] => resource_list(served, group, version),
         _ => None,
     }
@@ -68,16 +45,11 @@ pub(super) fn answer(served: Served<'_>, path: &str, accept: &str) -> Option<Rep
 
 /// Named groups with their versions, the preferred one first.
 pub(super) fn groups(served: Served<'_>) -> BTreeMap<&'static str, BTreeSet<&'static str>> {
-    let stored = served
-        .iter()
-        .filter(|r| !r.group.is_empty())
-        .map(|r| (r.group, r.version));
+    let stored = served.iter().filter(|r| !r.group.is_empty()).map(|r| (r.group, r.version));
     let mut groups: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-    for (group, version) in stored.chain(
-        REVIEWS
-            .iter()
-            .map(|(group, version, ..)| (*group, *version)),
-    ) {
+    for (group, version) in
+        stored.chain(REVIEWS.iter().map(|(group, version, ..)| (*group, *version)))
+    {
         groups.entry(group).or_default().insert(version);
     }
     groups
@@ -89,10 +61,7 @@ pub(super) fn of_group(
     group: &str,
     version: &str,
 ) -> impl Iterator<Item = &'static ResourceType> {
-    served
-        .iter()
-        .copied()
-        .filter(move |r| r.group == group && r.version == version)
+    served.iter().copied().filter(move |r| r.group == group && r.version == version)
 }
 
 /// The answer at `/version`.
@@ -118,10 +87,7 @@ fn core_versions() -> Value {
 }
 
 fn group_list(served: Served<'_>) -> Value {
-    let groups: Vec<Value> = groups(served)
-        .keys()
-        .map(|group| api_group(served, group))
-        .collect();
+    let groups: Vec<Value> = groups(served).keys().map(|group| api_group(served, group)).collect();
     json!({ "kind": "APIGroupList", "apiVersion": "v1", "groups": groups })
 }
 
@@ -191,10 +157,7 @@ fn resource_list(served: Served<'_>, group: &str, version: &str) -> Option<Reply
             list.push(entry);
         }
     }
-    for (_, _, plural, kind) in REVIEWS
-        .iter()
-        .filter(|(g, v, ..)| *g == group && *v == version)
-    {
+    for (_, _, plural, kind) in REVIEWS.iter().filter(|(g, v, ..)| *g == group && *v == version) {
         list.push(json!({
             "name": plural,
             "singularName": "",
@@ -203,11 +166,7 @@ fn resource_list(served: Served<'_>, group: &str, version: &str) -> Option<Reply
             "verbs": ["create"],
         }));
     }
-    let gv = if group.is_empty() {
-        version.to_owned()
-    } else {
-        format!("{group}/{version}")
-    };
+    let gv = if group.is_empty() { version.to_owned() } else { format!("{group}/{version}") };
     let list = json!({
         "kind": "APIResourceList",
         "apiVersion": "v1",
@@ -224,9 +183,7 @@ fn aggregated(served: Served<'_>, accept: &str, core: bool) -> Option<Reply> {
         let wanted = has("application/json")
             && has("g=apidiscovery.k8s.io")
             && has("as=APIGroupDiscoveryList");
-        ["v2", "v2beta1"]
-            .into_iter()
-            .find(|v| wanted && has(&format!("v={v}")))
+        ["v2", "v2beta1"].into_iter().find(|v| wanted && has(&format!("v={v}")))
     })?;
     let items: Vec<Value> = if core {
         vec![discovery_group(served, "", &BTreeSet::from(["v1"]))]
@@ -244,11 +201,7 @@ fn aggregated(served: Served<'_>, accept: &str, core: bool) -> Option<Reply> {
         "items": items,
     });
     let media = format!("application/json;g=apidiscovery.k8s.io;v={version};as={kind}");
-    Some(reply::typed_json(
-        200,
-        &list,
-        HeaderValue::from_str(&media).ok()?,
-    ))
+    Some(reply::typed_json(200, &list, HeaderValue::from_str(&media).ok()?))
 }
 
 fn discovery_group(served: Served<'_>, group: &str, versions: &BTreeSet<&str>) -> Value {
@@ -256,10 +209,8 @@ fn discovery_group(served: Served<'_>, group: &str, versions: &BTreeSet<&str>) -
     if !group.is_empty() {
         metadata["name"] = json!(group);
     }
-    let versions: Vec<Value> = versions
-        .iter()
-        .map(|version| discovery_version(served, group, version))
-        .collect();
+    let versions: Vec<Value> =
+        versions.iter().map(|version| discovery_version(served, group, version)).collect();
     json!({ "metadata": metadata, "versions": versions })
 }
 
@@ -293,10 +244,7 @@ fn discovery_version(served: Served<'_>, group: &str, version: &str) -> Value {
             })
         })
         .collect();
-    for (_, _, plural, kind) in REVIEWS
-        .iter()
-        .filter(|(g, v, ..)| *g == group && *v == version)
-    {
+    for (_, _, plural, kind) in REVIEWS.iter().filter(|(g, v, ..)| *g == group && *v == version) {
         list.push(json!({
             "resource": plural,
             "responseKind": gvk((group, version, kind)),

@@ -31,11 +31,7 @@ pub struct BudgetAllowance {
 impl BudgetAllowance {
     /// Pods that may be evicted now.
     pub fn allowed(self) -> i64 {
-        if self.expected == 0 {
-            0
-        } else {
-            (self.healthy - self.desired).max(0)
-        }
+        if self.expected == 0 { 0 } else { (self.healthy - self.desired).max(0) }
     }
 
     /// Computes a budget from the existing pods and their owners' replica counts.
@@ -43,14 +39,9 @@ impl BudgetAllowance {
         let ns = pdb["metadata"]["namespace"].as_str();
         let selector = Selector::of_object(&pdb["spec"]["selector"])?;
         let (_, pods) = store.snapshot(&resources::PODS, ns, None)?;
-        let pods: Vec<Arc<Value>> = pods
-            .into_iter()
-            .filter(|p| selector.matches(p) && !is_over(p))
-            .collect();
-        let healthy = pods
-            .iter()
-            .filter(|p| is_ready(p) && !is_terminating(p))
-            .count();
+        let pods: Vec<Arc<Value>> =
+            pods.into_iter().filter(|p| selector.matches(p) && !is_over(p)).collect();
+        let healthy = pods.iter().filter(|p| is_ready(p) && !is_terminating(p)).count();
         let spec = &pdb["spec"];
         let expected = match (&spec["minAvailable"], &spec["maxUnavailable"]) {
             (Value::Null, Value::Null) => 0,
@@ -62,11 +53,7 @@ impl BudgetAllowance {
         } else {
             (expected - share(&spec["maxUnavailable"], expected)).max(0)
         };
-        Ok(Self {
-            expected,
-            healthy: count(healthy),
-            desired,
-        })
+        Ok(Self { expected, healthy: count(healthy), desired })
     }
 
     /// The budget's `status`, as the disruption controller writes it.
@@ -88,13 +75,8 @@ fn count(n: usize) -> i64 {
 
 /// A number, or a percentage of `whole` rounded up.
 fn share(value: &Value, whole: i64) -> i64 {
-    let percent = value
-        .as_str()
-        .and_then(|s| s.trim_end_matches('%').parse::<i64>().ok());
-    value
-        .as_i64()
-        .or(percent.map(|p| (p * whole + 99) / 100))
-        .unwrap_or(0)
+    let percent = value.as_str().and_then(|s| s.trim_end_matches('%').parse::<i64>().ok());
+    value.as_i64().or(percent.map(|p| (p * whole + 99) / 100)).unwrap_or(0)
 }
 
 /// The total replicas of these pods' controllers. A pod without one does not count, and one whose
@@ -112,36 +94,23 @@ fn expected(store: &Store, ns: Option<&str>, pods: &[Arc<Value>]) -> i64 {
 }
 
 fn controller(object: &Value) -> Option<&Value> {
-    object["metadata"]["ownerReferences"]
-        .as_array()?
-        .iter()
-        .find(|o| o["controller"] == true)
+    object["metadata"]["ownerReferences"].as_array()?.iter().find(|o| o["controller"] == true)
 }
 
 fn replicas(store: &Store, ns: Option<&str>, owner: &Value) -> Option<i64> {
-    let sets: &[&ResourceType] = &[
-        &resources::REPLICASETS,
-        &resources::STATEFULSETS,
-        &resources::DEPLOYMENTS,
-    ];
+    let sets: &[&ResourceType] =
+        &[&resources::REPLICASETS, &resources::STATEFULSETS, &resources::DEPLOYMENTS];
     let r = sets.iter().find(|r| owner["kind"] == r.kind)?;
     let set = store.get(r, ns, owner["name"].as_str()?)?;
     if let Some(deployment) = controller(&set).filter(|o| o["kind"] == "Deployment") {
         return replicas(store, ns, deployment);
     }
-    Some(
-        set.pointer("/spec/replicas")
-            .and_then(Value::as_i64)
-            .unwrap_or(1),
-    )
+    Some(set.pointer("/spec/replicas").and_then(Value::as_i64).unwrap_or(1))
 }
 
 fn is_ready(pod: &Value) -> bool {
     let conditions = pod["status"]["conditions"].as_array();
-    conditions
-        .into_iter()
-        .flatten()
-        .any(|c| c["type"] == "Ready" && c["status"] == "True")
+    conditions.into_iter().flatten().any(|c| c["type"] == "Ready" && c["status"] == "True")
 }
 
 fn is_terminating(pod: &Value) -> bool {
@@ -149,10 +118,7 @@ fn is_terminating(pod: &Value) -> bool {
 }
 
 fn is_over(pod: &Value) -> bool {
-    matches!(
-        pod["status"]["phase"].as_str(),
-        Some("Succeeded" | "Failed")
-    )
+    matches!(pod["status"]["phase"].as_str(), Some("Succeeded" | "Failed"))
 }
 
 /// The webhook with which KubeVirt intercepts evictions.
@@ -171,17 +137,10 @@ pub(super) fn evict(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
         || kind != "Eviction"
         || !matches!(version, "policy/v1" | "policy/v1beta1")
     {
-        return Err(ApiError::bad_request(
-            "the body of an eviction must be a policy/v1 Eviction",
-        ));
+        return Err(ApiError::bad_request("the body of an eviction must be a policy/v1 Eviction"));
     }
-    if eviction["metadata"]["name"]
-        .as_str()
-        .is_some_and(|given| given != name)
-    {
-        return Err(ApiError::bad_request(
-            "name in URL does not match name in Eviction object",
-        ));
+    if eviction["metadata"]["name"].as_str().is_some_and(|given| given != name) {
+        return Err(ApiError::bad_request("name in URL does not match name in Eviction object"));
     }
     let how = removal(request, eviction.get("deleteOptions"))?;
     let pod = store
@@ -242,10 +201,7 @@ pub(super) fn bypassed_by(store: &Store, request: &ApiRequest) -> Option<Deleted
             && BudgetAllowance::of(store, pdb).is_ok_and(|it| it.healthy < it.expected)
     });
     let grace = pod["spec"]["terminationGracePeriodSeconds"].as_i64();
-    let trial = Removal {
-        dry_run: true,
-        ..Removal::default()
-    };
+    let trial = Removal { dry_run: true, ..Removal::default() };
     Some(DeletedPod {
         at: store.clock().now(),
         created: time(&pod, "/metadata/creationTimestamp").unwrap_or_else(|| store.clock().now()),
@@ -304,9 +260,7 @@ fn check(store: &Store, pdb: &Value, pod: &Value) -> Result<(), ApiError> {
     if budget.allowed() > 0 {
         return Ok(());
     }
-    let BudgetAllowance {
-        desired, healthy, ..
-    } = budget;
+    let BudgetAllowance { desired, healthy, .. } = budget;
     let message = format!(
         "The disruption budget {name} needs {desired} healthy pods and has {healthy} currently"
     );

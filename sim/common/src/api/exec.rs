@@ -64,10 +64,7 @@ pub(super) fn is_upgrade(parts: &Parts) -> bool {
 
 /// The command and its arguments.
 pub(super) fn words(parts: &Parts) -> Vec<String> {
-    QueryParams::parse(parts.uri.query())
-        .all("command")
-        .map(str::to_owned)
-        .collect()
+    QueryParams::parse(parts.uri.query()).all("command").map(str::to_owned).collect()
 }
 
 /// The requested container, or else the pod's first.
@@ -93,9 +90,8 @@ impl ExecSession {
         runtime: &dyn Containers,
     ) -> Result<Self, ApiError> {
         let name = target.name()?;
-        let pod = store
-            .get(&PODS, target.ns(), name)
-            .ok_or_else(|| ApiError::not_found(&PODS, name))?;
+        let pod =
+            store.get(&PODS, target.ns(), name).ok_or_else(|| ApiError::not_found(&PODS, name))?;
         let query = QueryParams::parse(parts.uri.query());
         let bad = |message: &str| ApiError::new(400, "BadRequest", message);
         if !is_upgrade(parts) {
@@ -190,10 +186,7 @@ impl ExecSession {
         let headers = reply.headers_mut();
         headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
         headers.insert(header::UPGRADE, HeaderValue::from_static("websocket"));
-        headers.insert(
-            header::SEC_WEBSOCKET_PROTOCOL,
-            HeaderValue::from_static(self.protocol),
-        );
+        headers.insert(header::SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(self.protocol));
         if let Ok(key) = HeaderValue::from_str(&self.accept_key) {
             headers.insert(header::SEC_WEBSOCKET_ACCEPT, key);
         }
@@ -272,14 +265,9 @@ async fn send_output(
             socket.feed(message(channel, piece)).await?;
         }
     }
-    socket
-        .feed(message(STATUS, status.to_string().as_bytes()))
-        .await?;
+    socket.feed(message(STATUS, status.to_string().as_bytes())).await?;
     // `oc exec` takes any other end for a failure.
-    let normal = CloseFrame {
-        code: CloseCode::Normal,
-        reason: "".into(),
-    };
+    let normal = CloseFrame { code: CloseCode::Normal, reason: "".into() };
     socket.close(Some(normal)).await?;
     await_close(socket).await;
     Ok(())

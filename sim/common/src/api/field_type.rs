@@ -29,16 +29,13 @@ impl FieldType {
             Self::Count => (value.is_u64(), "integer"),
             Self::Integer => (value.is_i64(), "integer"),
             Self::Time => (
-                value
-                    .as_str()
-                    .is_some_and(|time| DateTime::parse_from_rfc3339(time).is_ok()),
+                value.as_str().is_some_and(|time| DateTime::parse_from_rfc3339(time).is_ok()),
                 "date-time",
             ),
             Self::Text => (value.is_string(), "string"),
-            Self::IntOrText => (
-                value.is_string() || value.is_i64() || value.is_u64(),
-                "integer,string",
-            ),
+            Self::IntOrText => {
+                (value.is_string() || value.is_i64() || value.is_u64(), "integer,string")
+            }
             Self::Object => (value.is_object(), "object"),
             Self::List => (value.is_array(), "array"),
         };
@@ -60,9 +57,9 @@ impl FieldType {
 fn imprecise(time: &str) -> Option<StatusCause> {
     const LAYOUT: &str = "2006-01-02T15:04:05.000000Z07:00";
     let rest = time.get("2006-01-02T15:04:05".len()..).unwrap_or_default();
-    let digits = rest.strip_prefix('.').map_or(0, |rest| {
-        rest.bytes().take_while(u8::is_ascii_digit).count()
-    });
+    let digits = rest
+        .strip_prefix('.')
+        .map_or(0, |rest| rest.bytes().take_while(u8::is_ascii_digit).count());
     let message =
         format!("parsing time {time:?} as {LAYOUT:?}: cannot parse {rest:?} as \".000000\"");
     (digits != 6 || DateTime::parse_from_rfc3339(time).is_err())

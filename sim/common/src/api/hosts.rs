@@ -36,28 +36,21 @@ impl ApiService {
         let Some((address, asked)) = read(&incoming.path, body) else {
             return Ok(reply::error(&ApiError::no_such_path()));
         };
-        if let Err(error) = self
-            .auth()
-            .check(&parts.headers, false, self.store().clock().now())
-        {
+        if let Err(error) = self.auth().check(&parts.headers, false, self.store().clock().now()) {
             return Ok(reply::error(&error));
         }
         let act = match &asked {
             HostCall::Port(_) => false,
             HostCall::Outside(call) => call.is_act(self.outside()),
-            HostCall::Command(words) => self
-                .containers()
-                .is_some_and(|containers| containers.is_act(words)),
+            HostCall::Command(words) => {
+                self.containers().is_some_and(|containers| containers.is_act(words))
+            }
         };
         incoming.verb = if act { Verb::Create } else { Verb::Get };
         let verdict = self.faults().evaluate(&incoming.subject());
         let unheard = match &verdict.effect {
             Some(FaultEffect::ResetBefore) => return Err(ConnectionLost::Reset),
-            Some(FaultEffect::Status {
-                code,
-                retry_after_seconds,
-                applied: false,
-            }) => {
+            Some(FaultEffect::Status { code, retry_after_seconds, applied: false }) => {
                 return Ok(reply::error(&scripted(*code, *retry_after_seconds)));
             }
             Some(FaultEffect::ResetAfter | FaultEffect::Status { .. }) => true,
@@ -101,11 +94,7 @@ impl ApiService {
     fn record_host(&self, incoming: &IncomingRequest, body: Value, act: bool, code: u16) {
         if !act {
             let verb = incoming.verb.to_string();
-            return self.audit().read(ReadKey {
-                verb,
-                resource: HOSTS.to_owned(),
-                unpaged: false,
-            });
+            return self.audit().read(ReadKey { verb, resource: HOSTS.to_owned(), unpaged: false });
         }
         let at = self.store().clock().now();
         let who = format!("{} {}", review::USER, incoming.agent);
@@ -145,11 +134,9 @@ fn output_json(output: &Output) -> Value {
 
 fn lost(verdict: &FaultDecision) -> Result<Reply, ConnectionLost> {
     match &verdict.effect {
-        Some(FaultEffect::Status {
-            code,
-            retry_after_seconds,
-            ..
-        }) => Ok(reply::error(&scripted(*code, *retry_after_seconds))),
+        Some(FaultEffect::Status { code, retry_after_seconds, .. }) => {
+            Ok(reply::error(&scripted(*code, *retry_after_seconds)))
+        }
         Some(_) | None => Err(ConnectionLost::Reset),
     }
 }

@@ -72,19 +72,13 @@ where
             tracing::debug!(%error, "an in-memory connection failed");
         }
     });
-    let reply = sender
-        .send_request(request)
-        .await
-        .map_err(|_| ConnectionLost::Reset)?;
+    let reply = sender.send_request(request).await.map_err(|_| ConnectionLost::Reset)?;
     let (parts, body) = reply.into_parts();
     let switched = parts.status == http::StatusCode::SWITCHING_PROTOCOLS;
     let body = if switched {
         Bytes::new()
     } else {
-        body.collect()
-            .await
-            .map_err(|_| ConnectionLost::Reset)?
-            .to_bytes()
+        body.collect().await.map_err(|_| ConnectionLost::Reset)?.to_bytes()
     };
     Ok(Response::from_parts(parts, ResponseBody::whole(body)))
 }

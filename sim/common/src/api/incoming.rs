@@ -39,15 +39,10 @@ impl IncomingRequest {
         let path = parts.uri.path().to_owned();
         let target = RequestedResource::parse(&path);
         let query = super::query::QueryParams::parse(parts.uri.query());
-        let known = target
-            .as_ref()
-            .and_then(|t| super::request::verb(&parts.method, t, &query).ok());
+        let known =
+            target.as_ref().and_then(|t| super::request::verb(&parts.method, t, &query).ok());
         // Exec counts as `create`, whatever the HTTP method.
-        let known = if target.as_ref().is_some_and(is_exec) {
-            Some(Verb::Create)
-        } else {
-            known
-        };
+        let known = if target.as_ref().is_some_and(is_exec) { Some(Verb::Create) } else { known };
         let label = target.as_ref().map_or_default(RequestedResource::label);
         let paged = query.get("limit").is_some() || query.get("continue").is_some();
         let agent = header_text(&parts.headers, header::USER_AGENT);
@@ -62,15 +57,7 @@ impl IncomingRequest {
             _ if parts.method == Method::DELETE && !body.is_empty() => in_body("/dryRun/0"),
             _ => in_query,
         };
-        Self {
-            dry_run,
-            path,
-            label,
-            verb: known.unwrap_or(Verb::Get),
-            target,
-            paged,
-            agent,
-        }
+        Self { dry_run, path, label, verb: known.unwrap_or(Verb::Get), target, paged, agent }
     }
 
     pub(super) fn is_exec(&self) -> bool {
@@ -92,17 +79,11 @@ impl IncomingRequest {
     }
 
     pub(super) fn subject(&self) -> Subject<'_> {
-        let (namespace, name) = self
-            .target
-            .as_ref()
-            .map_or((None, None), |t| (t.ns(), t.name.as_deref()));
+        let (namespace, name) =
+            self.target.as_ref().map_or((None, None), |t| (t.ns(), t.name.as_deref()));
         Subject {
             verb: self.verb,
-            resource: if self.target.is_some() {
-                &self.label
-            } else {
-                &self.path
-            },
+            resource: if self.target.is_some() { &self.label } else { &self.path },
             namespace: namespace.unwrap_or_default(),
             name: name.unwrap_or_default(),
             agent: &self.agent,

@@ -20,9 +20,7 @@ pub(super) fn answer(path: &str, accept: &str) -> Option<Reply> {
     let (group, version) = match rest.split('/').collect::<Vec<_>>().as_slice() {
         ["api", "v1"] => ("", "v1"),
         ["apis", group, version]
-            if groups(ALL)
-                .get(group)
-                .is_some_and(|all| all.contains(version)) =>
+            if groups(ALL).get(group).is_some_and(|all| all.contains(version)) =>
         {
             (*group, *version)
         }
@@ -39,10 +37,7 @@ fn v2(accept: &str) -> Reply {
             HeaderValue::from_static("application/com.github.proto-openapi.spec.v2.v1.0+protobuf");
         return reply::raw(200, Vec::new(), media);
     }
-    reply::json(
-        200,
-        &json!({ "swagger": "2.0", "info": info(), "paths": {}, "definitions": {} }),
-    )
+    reply::json(200, &json!({ "swagger": "2.0", "info": info(), "paths": {}, "definitions": {} }))
 }
 
 fn info() -> Value {
@@ -73,11 +68,7 @@ fn document(group: &str, version: &str) -> Value {
         } else {
             format!("/apis/{group}/{}", r.version)
         };
-        let ns = if r.namespaced {
-            "/namespaces/{namespace}"
-        } else {
-            ""
-        };
+        let ns = if r.namespaced { "/namespaces/{namespace}" } else { "" };
         paths.insert(
             format!("{root}{ns}/{}/{{name}}", r.plural),
             json!({ "patch": patch_operation(r) }),
@@ -97,11 +88,8 @@ fn gvk(r: &ResourceType) -> Value {
 }
 
 fn schema_name(r: &ResourceType) -> String {
-    let group: Vec<&str> = if r.group.is_empty() {
-        vec!["api", "core"]
-    } else {
-        r.group.split('.').rev().collect()
-    };
+    let group: Vec<&str> =
+        if r.group.is_empty() { vec!["api", "core"] } else { r.group.split('.').rev().collect() };
     format!("io.k8s.{}.{}.{}", group.join("."), r.version, r.kind)
 }
 

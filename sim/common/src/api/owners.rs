@@ -42,10 +42,7 @@ pub(super) fn needed_rights(
         });
     }
     for owner in owners(&new).iter().filter(|it| blocks(it)) {
-        if !before
-            .iter()
-            .any(|it| it["uid"] == owner["uid"] && blocks(it))
-        {
+        if !before.iter().any(|it| it["uid"] == owner["uid"] && blocks(it)) {
             needed.extend(to_finalize(owner, target.ns()));
         }
     }
@@ -53,9 +50,7 @@ pub(super) fn needed_rights(
 }
 
 fn owners(object: &Value) -> &[Value] {
-    meta(object, "ownerReferences")
-        .as_array()
-        .map_or_default(Vec::as_slice)
+    meta(object, "ownerReferences").as_array().map_or_default(Vec::as_slice)
 }
 
 fn blocks(owner: &Value) -> bool {
@@ -69,11 +64,7 @@ fn to_finalize(owner: &Value, namespace: Option<&str>) -> Option<AuditedAccess> 
     Some(AuditedAccess {
         verb: Verb::Update.to_string(),
         resource: format!("{}/finalizers", kind.qualified()),
-        namespace: if kind.namespaced {
-            namespace.map(str::to_owned)
-        } else {
-            None
-        },
+        namespace: if kind.namespaced { namespace.map(str::to_owned) } else { None },
         name: Some(text(owner, "/name").to_owned()),
     })
 }

@@ -65,9 +65,7 @@ fn query(monitoring: &Monitoring, parts: &Parts, body: &Bytes, now: DateTime<Utc
             let series = select(monitoring, &selector, now);
             success(&json!({ "resultType": "vector", "result": series }))
         }
-        Err(error) => failure(&format!(
-            "invalid parameter \"query\": 1:1: parse error: {error}"
-        )),
+        Err(error) => failure(&format!("invalid parameter \"query\": 1:1: parse error: {error}")),
     }
 }
 
@@ -110,10 +108,7 @@ fn success(data: &Value) -> Reply {
 }
 
 fn failure(error: &str) -> Reply {
-    reply::json(
-        400,
-        &json!({ "status": "error", "errorType": "bad_data", "error": error }),
-    )
+    reply::json(400, &json!({ "status": "error", "errorType": "bad_data", "error": error }))
 }
 
 /// The only supported query: a metric with label matchers. It stands alone, inside `group(…)`, or
@@ -138,24 +133,17 @@ impl MetricSelector {
         let inner = inner.trim();
         let (metric, matchers) = match inner.split_once('{') {
             None => (inner, ""),
-            Some((metric, rest)) => (
-                metric.trim(),
-                rest.strip_suffix('}').ok_or("unclosed left brace")?,
-            ),
+            Some((metric, rest)) => {
+                (metric.trim(), rest.strip_suffix('}').ok_or("unclosed left brace")?)
+            }
         };
-        let named = metric
-            .chars()
-            .all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | ':'));
+        let named = metric.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | ':'));
         if metric.is_empty() || !named {
             return Err(format!(
                 "the simulated Prometheus does not support the expression {query:?}"
             ));
         }
-        Ok(Self {
-            metric: metric.to_owned(),
-            matchers: Matcher::parse_all(matchers)?,
-            range,
-        })
+        Ok(Self { metric: metric.to_owned(), matchers: Matcher::parse_all(matchers)?, range })
     }
 
     fn selects(&self, labels: &Value) -> bool {
@@ -183,24 +171,12 @@ mod tests {
         check("ALERTS", &labels, Ok(true));
         check("ALERTS{severity=\"warning\"}", &labels, Ok(true));
         check("ALERTS{ severity = \"critical\" }", &labels, Ok(false));
-        check(
-            "ALERTS{severity!=\"critical\", node=~\"worker-.*\"}",
-            &labels,
-            Ok(true),
-        );
+        check("ALERTS{severity!=\"critical\", node=~\"worker-.*\"}", &labels, Ok(true));
         check("ALERTS{severity=~\"critical|warning\"}", &labels, Ok(true));
-        check(
-            "ALERTS{alertname!~\"Watchdog|KubeNode.+\"}",
-            &labels,
-            Ok(false),
-        );
+        check("ALERTS{alertname!~\"Watchdog|KubeNode.+\"}", &labels, Ok(false));
         check("group(ALERTS{namespace=\"\"})", &labels, Ok(true));
         check("ALERTS{severity=\"warning\"", &labels, Err("unclosed"));
         check("ALERTS{severity=warning}", &labels, Err("quotes"));
-        check(
-            "sum(rate(up[5m]))",
-            &labels,
-            Err("does not support the expression"),
-        );
+        check("sum(rate(up[5m]))", &labels, Err("does not support the expression"));
     }
 }

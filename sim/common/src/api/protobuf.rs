@@ -40,10 +40,8 @@ const METADATA: &[ProtoField] = &[
     ProtoField(12, "annotations", ProtoType::Map),
     ProtoField(14, "finalizers", ProtoType::Texts),
 ];
-const PRECONDITIONS: &[ProtoField] = &[
-    ProtoField(1, "uid", ProtoType::Text),
-    ProtoField(2, "resourceVersion", ProtoType::Text),
-];
+const PRECONDITIONS: &[ProtoField] =
+    &[ProtoField(1, "uid", ProtoType::Text), ProtoField(2, "resourceVersion", ProtoType::Text)];
 const DELETE_OPTIONS: &[ProtoField] = &[
     ProtoField(1, "gracePeriodSeconds", ProtoType::Int),
     ProtoField(2, "preconditions", ProtoType::Message(PRECONDITIONS)),
@@ -63,11 +61,8 @@ const RESOURCE_ATTRIBUTES: &[ProtoField] = &[
     ProtoField(6, "subresource", ProtoType::Text),
     ProtoField(7, "name", ProtoType::Text),
 ];
-const ACCESS_SPEC: &[ProtoField] = &[ProtoField(
-    1,
-    "resourceAttributes",
-    ProtoType::Message(RESOURCE_ATTRIBUTES),
-)];
+const ACCESS_SPEC: &[ProtoField] =
+    &[ProtoField(1, "resourceAttributes", ProtoType::Message(RESOURCE_ATTRIBUTES))];
 const ACCESS_REVIEW: &[ProtoField] = &[
     ProtoField(1, "metadata", ProtoType::Message(METADATA)),
     ProtoField(2, "spec", ProtoType::Message(ACCESS_SPEC)),
@@ -85,10 +80,8 @@ const SECRET: &[ProtoField] = &[
     ProtoField(3, "type", ProtoType::Text),
     ProtoField(5, "immutable", ProtoType::Bool),
 ];
-const INT_OR_TEXT: &[ProtoField] = &[
-    ProtoField(2, "intVal", ProtoType::Int),
-    ProtoField(3, "strVal", ProtoType::Text),
-];
+const INT_OR_TEXT: &[ProtoField] =
+    &[ProtoField(2, "intVal", ProtoType::Int), ProtoField(3, "strVal", ProtoType::Text)];
 const REQUIREMENT: &[ProtoField] = &[
     ProtoField(1, "key", ProtoType::Text),
     ProtoField(2, "operator", ProtoType::Text),
@@ -282,26 +275,12 @@ mod tests {
     use super::*;
 
     fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
-        [
-            &[
-                number << 3 | 2,
-                u8::try_from(bytes.len()).unwrap_or_default(),
-            ],
-            bytes,
-        ]
-        .concat()
+        [&[number << 3 | 2, u8::try_from(bytes.len()).unwrap_or_default()], bytes].concat()
     }
 
     fn body(kind: &str, raw: &[u8]) -> Vec<u8> {
         let meta = [field(1, b"v1"), field(2, kind.as_bytes())].concat();
-        [
-            MAGIC,
-            &field(1, &meta),
-            &field(2, raw),
-            &field(3, b""),
-            &field(4, b""),
-        ]
-        .concat()
+        [MAGIC, &field(1, &meta), &field(2, raw), &field(3, b""), &field(4, b"")].concat()
     }
 
     fn check(kind: &str, raw: &[u8], expect: &Result<Value, u16>) {
@@ -310,11 +289,7 @@ mod tests {
             object["apiVersion"] = json!("v1");
             object["kind"] = json!(kind);
         }
-        assert_eq!(
-            decode(&body(kind, raw)).map_err(|e| e.code),
-            expect,
-            "{kind}"
-        );
+        assert_eq!(decode(&body(kind, raw)).map_err(|e| e.code), expect, "{kind}");
     }
 
     #[test]
@@ -322,23 +297,14 @@ mod tests {
         let half = [vec![8, 1, 16, 0], field(3, b"50%")].concat();
         let none = [vec![8, 0, 16, 0], field(3, b"")].concat();
         let among = [field(1, b"app"), field(2, b"In"), field(3, b"a")].concat();
-        let spec = [
-            field(1, &half),
-            field(2, &field(2, &among)),
-            field(3, &none),
-        ]
-        .concat();
+        let spec = [field(1, &half), field(2, &field(2, &among)), field(3, &none)].concat();
         let among = json!({ "key": "app", "operator": "In", "values": ["a"] });
         let decoded = json!({
             "minAvailable": "50%",
             "selector": { "matchExpressions": [among] },
             "maxUnavailable": 0,
         });
-        check(
-            "PodDisruptionBudget",
-            &field(2, &spec),
-            &Ok(json!({ "spec": decoded })),
-        );
+        check("PodDisruptionBudget", &field(2, &spec), &Ok(json!({ "spec": decoded })));
     }
 
     #[test]
@@ -352,40 +318,19 @@ mod tests {
             field(14, b"y"),
         ]
         .concat();
-        let map = [
-            field(1, &metadata),
-            field(2, &entry(b"k", b"v")),
-            field(2, &entry(b"l", b"w")),
-        ]
-        .concat();
+        let map = [field(1, &metadata), field(2, &entry(b"k", b"v")), field(2, &entry(b"l", b"w"))]
+            .concat();
         let meta = json!({ "name": "m", "labels": { "a": "" }, "finalizers": ["x", "y"] });
-        check(
-            "ConfigMap",
-            &map,
-            &Ok(json!({ "metadata": meta, "data": { "k": "v", "l": "w" } })),
-        );
-        check(
-            "Secret",
-            &field(2, &entry(b"k", &[0xff])),
-            &Ok(json!({ "data": { "k": "/w==" } })),
-        );
-        let options = [
-            vec![8, 0x90, 0x03],
-            field(2, &field(1, b"u")),
-            field(5, b"All"),
-        ]
-        .concat();
+        check("ConfigMap", &map, &Ok(json!({ "metadata": meta, "data": { "k": "v", "l": "w" } })));
+        check("Secret", &field(2, &entry(b"k", &[0xff])), &Ok(json!({ "data": { "k": "/w==" } })));
+        let options = [vec![8, 0x90, 0x03], field(2, &field(1, b"u")), field(5, b"All")].concat();
         let decoded = json!({
             "gracePeriodSeconds": 400,
             "preconditions": { "uid": "u" },
             "dryRun": ["All"],
         });
         check("DeleteOptions", &options, &Ok(decoded.clone()));
-        check(
-            "Eviction",
-            &field(2, &options),
-            &Ok(json!({ "deleteOptions": decoded })),
-        );
+        check("Eviction", &field(2, &options), &Ok(json!({ "deleteOptions": decoded })));
         check("Deployment", &[], &Err(415));
         check("ConfigMap", &[0x0a, 9, 1], &Err(400));
         check("ConfigMap", &[0x80; 12], &Err(400));

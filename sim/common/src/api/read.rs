@@ -16,17 +16,14 @@ pub(super) fn get(store: &Store, request: &ApiRequest) -> Result<Reply, ApiError
     let target = &request.target;
     let r = request.target.resource;
     let name = target.name()?;
-    let object = store
-        .get(r, target.ns(), name)
-        .ok_or_else(|| ApiError::not_found(r, name))?;
+    let object = store.get(r, target.ns(), name).ok_or_else(|| ApiError::not_found(r, name))?;
     match target.subresource.as_deref() {
         None if matches!(request.accept, Accept::Object) => {
             Ok(reply::json(200, &store.texts.of(&object)))
         }
-        None | Some("status" | "approval") => Ok(reply::json(
-            200,
-            &*render_one(r, request.accept, &object, store.clock().now()),
-        )),
+        None | Some("status" | "approval") => {
+            Ok(reply::json(200, &*render_one(r, request.accept, &object, store.clock().now())))
+        }
         Some("scale") => Ok(reply::json(200, &scale::of(r, &object))),
         Some(other) => Err(not_simulated(other)),
     }
@@ -50,9 +47,7 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
     let selector = selector(request)?;
     refuse_the_future(store, page.at_least)?;
     // One more than the limit shows whether there is another page.
-    let wanted = page
-        .limit
-        .map_or(usize::MAX, |limit| limit.saturating_add(1));
+    let wanted = page.limit.map_or(usize::MAX, |limit| limit.saturating_add(1));
     let is_whole = selector.is_empty() && target.ns().is_none();
     let next = is_whole.then(|| store.page(r, page.at, page.after.as_ref(), wanted));
     let (revision, objects, total) = if let Some(next) = next.flatten() {
@@ -69,11 +64,8 @@ pub(super) fn list(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErro
         Some((ns, name)) => &objects[objects.partition_point(|o| position(o) <= (ns, name))..],
         None => objects.as_slice(),
     };
-    let mut selected: Vec<&Arc<Value>> = rest
-        .iter()
-        .filter(|o| selector.matches(o))
-        .take(wanted)
-        .collect();
+    let mut selected: Vec<&Arc<Value>> =
+        rest.iter().filter(|o| selector.matches(o)).take(wanted).collect();
     let mut meta = json!({ "resourceVersion": revision.to_string() });
     if let Some(limit) = page.limit.filter(|limit| selected.len() > *limit) {
         let listed = page.listed.saturating_add(limit);
@@ -125,30 +117,19 @@ struct ListBody<Item> {
 
 /// The selectors of a request for a collection; a name in the path selects too.
 pub(super) fn selector(request: &ApiRequest) -> Result<Selector, ApiError> {
-    let by_name = request
-        .target
-        .name
-        .as_ref()
-        .map(|name| format!("metadata.name={name}"));
+    let by_name = request.target.name.as_ref().map(|name| format!("metadata.name={name}"));
     let fields = request.query.get("fieldSelector");
     let fields = match (by_name, fields) {
         (Some(name), Some(fields)) => Some(format!("{name},{fields}")),
         (Some(name), None) => Some(name),
         (None, fields) => fields.map(str::to_owned),
     };
-    Selector::parse(
-        request.target.resource,
-        request.query.get("labelSelector"),
-        fields.as_deref(),
-    )
+    Selector::parse(request.target.resource, request.query.get("labelSelector"), fields.as_deref())
 }
 
 fn position(object: &Value) -> (&str, &str) {
     let meta = &object["metadata"];
-    (
-        meta["namespace"].as_str().unwrap_or_default(),
-        meta["name"].as_str().unwrap_or_default(),
-    )
+    (meta["namespace"].as_str().unwrap_or_default(), meta["name"].as_str().unwrap_or_default())
 }
 
 /// A page of a collection at a given revision.
@@ -191,13 +172,7 @@ impl PageCursor {
         let limit = if is_cached { None } else { limit };
         let version = revision(request)?;
         let exact = query.get("resourceVersionMatch") == Some("Exact");
-        Ok(Self {
-            limit,
-            at: version.filter(|_| exact),
-            at_least: version,
-            after: None,
-            listed: 0,
-        })
+        Ok(Self { limit, at: version.filter(|_| exact), at_least: version, after: None, listed: 0 })
     }
 }
 
@@ -224,9 +199,7 @@ fn refuse_the_future(store: &Store, at_least: Option<u64>) -> Result<(), ApiErro
                 "",
                 "Too large resource version",
             );
-            Err(ApiError::new(504, "Timeout", message)
-                .because(&[cause])
-                .retry_after(1))
+            Err(ApiError::new(504, "Timeout", message).because(&[cause]).retry_after(1))
         }
         Some(_) | None => Ok(()),
     }

@@ -10,14 +10,8 @@ pub(super) fn scripted(code: u16, retry_after_seconds: Option<u32>) -> ApiError 
             "TooManyRequests",
             "the server has received too many requests and has asked us to try again later",
         ),
-        500 => (
-            "InternalError",
-            "Internal error occurred: etcdserver: leader changed",
-        ),
-        503 => (
-            "ServiceUnavailable",
-            "the server is currently unable to handle the request",
-        ),
+        500 => ("InternalError", "Internal error occurred: etcdserver: leader changed"),
+        503 => ("ServiceUnavailable", "the server is currently unable to handle the request"),
         504 => (
             "Timeout",
             "the server was unable to return a response in the time allotted, but may still be \
@@ -62,11 +56,8 @@ pub(super) fn forbidden(incoming: &IncomingRequest) -> ApiError {
         Some(ns) => format!("in the namespace \"{ns}\""),
         None => "at the cluster scope".to_owned(),
     };
-    let named = if name.is_empty() {
-        r.qualified()
-    } else {
-        format!("{} \"{name}\"", r.qualified())
-    };
+    let named =
+        if name.is_empty() { r.qualified() } else { format!("{} \"{name}\"", r.qualified()) };
     let message = format!(
         "{named} is forbidden: User \"{}\" cannot {} resource \"{plural}\" in API group \"{}\" \
          {scope}",

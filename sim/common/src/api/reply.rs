@@ -17,12 +17,7 @@ pub(super) fn json<T: Serialize + ?Sized>(code: u16, value: &T) -> Reply {
 
 /// A success of about this many bytes. A buffer that grows to megabytes is copied several times.
 pub(super) fn large_json<T: Serialize>(bytes: usize, value: &T) -> Reply {
-    json_in(
-        Vec::with_capacity(bytes),
-        200,
-        value,
-        HeaderValue::from_static(JSON),
-    )
+    json_in(Vec::with_capacity(bytes), 200, value, HeaderValue::from_static(JSON))
 }
 
 pub(super) fn typed_json<T: Serialize + ?Sized>(code: u16, value: &T, media: HeaderValue) -> Reply {
@@ -37,20 +32,14 @@ fn json_in<T: Serialize + ?Sized>(
 ) -> Reply {
     match serde_json::to_writer(&mut bytes, value) {
         Ok(()) => raw(code, bytes, media),
-        Err(error) => raw(
-            500,
-            error.to_string().into_bytes(),
-            HeaderValue::from_static("text/plain"),
-        ),
+        Err(error) => {
+            raw(500, error.to_string().into_bytes(), HeaderValue::from_static("text/plain"))
+        }
     }
 }
 
 pub(super) fn text(text: &'static str) -> Reply {
-    raw(
-        200,
-        text.as_bytes().to_vec(),
-        HeaderValue::from_static("text/plain; charset=utf-8"),
-    )
+    raw(200, text.as_bytes().to_vec(), HeaderValue::from_static("text/plain; charset=utf-8"))
 }
 
 pub(super) fn raw(code: u16, bytes: Vec<u8>, media: HeaderValue) -> Reply {
@@ -67,17 +56,11 @@ pub(super) fn with_body(code: u16, body: ResponseBody, media: HeaderValue) -> Re
 pub(super) fn error(error: &ApiError) -> Reply {
     if error.is_no_such_path() {
         let text = format!("{}\n", error.message).into_bytes();
-        return raw(
-            error.code,
-            text,
-            HeaderValue::from_static("text/plain; charset=utf-8"),
-        );
+        return raw(error.code, text, HeaderValue::from_static("text/plain; charset=utf-8"));
     }
     let mut reply = json(error.code, &error.to_status());
     if let Some(seconds) = error.retry_after {
-        reply
-            .headers_mut()
-            .insert(header::RETRY_AFTER, HeaderValue::from(seconds));
+        reply.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
     }
     reply
 }

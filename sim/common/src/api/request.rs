@@ -85,9 +85,7 @@ impl RequestedResource {
 
     /// The object's name, where the verb needs one.
     pub(super) fn name(&self) -> Result<&str, ApiError> {
-        self.name
-            .as_deref()
-            .ok_or_else(|| ApiError::bad_request("a name must be provided"))
+        self.name.as_deref().ok_or_else(|| ApiError::bad_request("a name must be provided"))
     }
 
     /// Parses a path under `/api/v1` or `/apis/GROUP/VERSION`; `None` if nothing is served there.
@@ -112,12 +110,7 @@ impl RequestedResource {
         }
         let resource = resources::find(group, version, parts.first()?)?;
         let owned = |at: usize| parts.get(at).map(|p| (*p).to_owned());
-        let target = Self {
-            resource,
-            namespace,
-            name: owned(1),
-            subresource: owned(2),
-        };
+        let target = Self { resource, namespace, name: owned(1), subresource: owned(2) };
         (parts.len() <= 3 && target.is_served()).then_some(target)
     }
 
@@ -128,11 +121,7 @@ impl RequestedResource {
             (None, true) => self.name.is_none(),
             (None, false) => true,
         };
-        placed
-            && self
-                .subresource
-                .as_deref()
-                .is_none_or(|sub| subresources(r).contains(&sub))
+        placed && self.subresource.as_deref().is_none_or(|sub| subresources(r).contains(&sub))
     }
 }
 
@@ -145,14 +134,7 @@ pub(super) fn subresources(r: &ResourceType) -> Vec<&'static str> {
         subs.push("scale");
     }
     if *r == resources::PODS {
-        subs.extend([
-            "attach",
-            "binding",
-            "eviction",
-            "exec",
-            "log",
-            "portforward",
-        ]);
+        subs.extend(["attach", "binding", "eviction", "exec", "log", "portforward"]);
     } else if *r == resources::CERTIFICATESIGNINGREQUESTS {
         subs.push("approval");
     } else if *r == resources::SERVICEACCOUNTS {
@@ -172,12 +154,8 @@ impl ApiRequest {
         let query = QueryParams::parse(parts.uri.query());
         let verb = verb(&parts.method, &target, &query)?;
         let text = |name| header_text(&parts.headers, name);
-        let content_type = text(header::CONTENT_TYPE)
-            .split(';')
-            .next()
-            .unwrap_or_default()
-            .trim()
-            .to_owned();
+        let content_type =
+            text(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim().to_owned();
         let accept = Accept::parse(&text(header::ACCEPT), &query)?;
         Ok(Self {
             verb,
@@ -192,12 +170,8 @@ impl ApiRequest {
 
     /// The name for managedFields: the given field manager, or the user agent's program.
     pub(super) fn manager(&self) -> String {
-        let program = self
-            .user_agent
-            .split(['/', ' '])
-            .next()
-            .filter(|p| !p.is_empty())
-            .unwrap_or("unknown");
+        let program =
+            self.user_agent.split(['/', ' ']).next().filter(|p| !p.is_empty()).unwrap_or("unknown");
         self.query.get("fieldManager").unwrap_or(program).to_owned()
     }
 
@@ -208,11 +182,7 @@ impl ApiRequest {
 
     /// The body as JSON, where an empty body means none.
     pub(super) fn optional_json(&self) -> Result<Option<Value>, ApiError> {
-        if self.body.is_empty() {
-            Ok(None)
-        } else {
-            self.json().map(Some)
-        }
+        if self.body.is_empty() { Ok(None) } else { self.json().map(Some) }
     }
 }
 
@@ -240,11 +210,7 @@ pub(super) fn verb(
 }
 
 pub(super) fn header_text(headers: &HeaderMap, name: header::HeaderName) -> String {
-    let values: Vec<&str> = headers
-        .get_all(name)
-        .iter()
-        .filter_map(|v| v.to_str().ok())
-        .collect();
+    let values: Vec<&str> = headers.get_all(name).iter().filter_map(|v| v.to_str().ok()).collect();
     values.join(",")
 }
 
@@ -276,37 +242,20 @@ mod tests {
 
     fn check(path: &str, expect: Option<Named<'_>>) {
         let target = RequestedResource::parse(path);
-        let got = target.as_ref().map(|t| {
-            (
-                t.resource.kind,
-                t.ns(),
-                t.name.as_deref(),
-                t.subresource.as_deref(),
-            )
-        });
+        let got = target
+            .as_ref()
+            .map(|t| (t.resource.kind, t.ns(), t.name.as_deref(), t.subresource.as_deref()));
         assert_eq!(got, expect, "{path}");
     }
 
     #[test]
     fn paths_name_collections_objects_and_their_parts() {
         check("/api/v1/nodes", Some(("Node", None, None, None)));
-        check(
-            "/api/v1/nodes/a/status",
-            Some(("Node", None, Some("a"), Some("status"))),
-        );
+        check("/api/v1/nodes/a/status", Some(("Node", None, Some("a"), Some("status"))));
         check("/api/v1/namespaces", Some(("Namespace", None, None, None)));
-        check(
-            "/api/v1/namespaces/x",
-            Some(("Namespace", None, Some("x"), None)),
-        );
-        check(
-            "/api/v1/namespaces/x/status",
-            Some(("Namespace", None, Some("x"), Some("status"))),
-        );
-        check(
-            "/api/v1/namespaces/x/pods",
-            Some(("Pod", Some("x"), None, None)),
-        );
+        check("/api/v1/namespaces/x", Some(("Namespace", None, Some("x"), None)));
+        check("/api/v1/namespaces/x/status", Some(("Namespace", None, Some("x"), Some("status"))));
+        check("/api/v1/namespaces/x/pods", Some(("Pod", Some("x"), None, None)));
         check(
             "/api/v1/namespaces/x/pods/p/eviction",
             Some(("Pod", Some("x"), Some("p"), Some("eviction"))),

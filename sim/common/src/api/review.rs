@@ -59,11 +59,8 @@ fn access(spec: &Value, faults: &FaultInjector, agent: &str) -> Value {
     let plural = text("resource");
     let group = text("group");
     let sub = text("subresource");
-    let mut resource = if group.is_empty() {
-        plural.to_owned()
-    } else {
-        format!("{plural}.{group}")
-    };
+    let mut resource =
+        if group.is_empty() { plural.to_owned() } else { format!("{plural}.{group}") };
     if !sub.is_empty() {
         resource = format!("{resource}/{sub}");
     }

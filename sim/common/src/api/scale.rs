@@ -7,20 +7,12 @@ use crate::store::{ApiError, ResourceType, StatusCause};
 pub(super) fn of(r: &ResourceType, object: &Value) -> Value {
     let meta = &object["metadata"];
     let mut scale_meta = json!({});
-    for key in [
-        "name",
-        "namespace",
-        "uid",
-        "resourceVersion",
-        "creationTimestamp",
-    ] {
+    for key in ["name", "namespace", "uid", "resourceVersion", "creationTimestamp"] {
         if let Some(value) = meta.get(key) {
             scale_meta[key] = value.clone();
         }
     }
-    let labels = object
-        .pointer("/spec/selector/matchLabels")
-        .and_then(Value::as_object);
+    let labels = object.pointer("/spec/selector/matchLabels").and_then(Value::as_object);
     let selector: Vec<String> = labels
         .into_iter()
         .flatten()
@@ -42,13 +34,8 @@ pub(super) fn of(r: &ResourceType, object: &Value) -> Value {
 
 /// Sets the object's replicas from the scale.
 pub(super) fn set(r: &ResourceType, object: &mut Value, scale: &Value) -> Result<(), ApiError> {
-    let name = object["metadata"]["name"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
-    let version = scale["metadata"]["resourceVersion"]
-        .as_str()
-        .unwrap_or_default();
+    let name = object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
+    let version = scale["metadata"]["resourceVersion"].as_str().unwrap_or_default();
     if !version.is_empty() && object["metadata"]["resourceVersion"] != version {
         return Err(ApiError::conflict(
             r,

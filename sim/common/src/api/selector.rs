@@ -55,17 +55,8 @@ impl Selector {
                 operator: LabelOperator::In(vec![text(value)]),
             });
         }
-        for expression in selector["matchExpressions"]
-            .as_array()
-            .into_iter()
-            .flatten()
-        {
-            let values = expression["values"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .map(text)
-                .collect();
+        for expression in selector["matchExpressions"].as_array().into_iter().flatten() {
+            let values = expression["values"].as_array().into_iter().flatten().map(text).collect();
             let operator = match expression["operator"].as_str().unwrap_or_default() {
                 "In" => LabelOperator::In(values),
                 "NotIn" => LabelOperator::NotIn(values),
@@ -77,15 +68,9 @@ impl Selector {
                     )));
                 }
             };
-            labels.push(LabelTerm {
-                key: text(&expression["key"]),
-                operator,
-            });
+            labels.push(LabelTerm { key: text(&expression["key"]), operator });
         }
-        Ok(Self {
-            labels,
-            fields: Vec::new(),
-        })
+        Ok(Self { labels, fields: Vec::new() })
     }
 
     pub fn matches(&self, object: &Value) -> bool {
@@ -96,10 +81,7 @@ impl Selector {
     /// The candidate objects, if an index can narrow them down.
     pub fn narrows<'a>(&'a self, r: &ResourceType, ns: Option<&'a str>) -> Option<IndexFilter<'a>> {
         let exact = |pointer: &str| {
-            self.fields
-                .iter()
-                .find(|t| t.equal && t.pointer == pointer)
-                .map(|t| t.value.as_str())
+            self.fields.iter().find(|t| t.equal && t.pointer == pointer).map(|t| t.value.as_str())
         };
         let name = exact("/metadata/name").filter(|_| ns.is_some() || !r.namespaced);
         let node = exact("/spec/nodeName").filter(|_| *r == resources::PODS);
@@ -136,11 +118,7 @@ impl FieldTerm {
 fn text(value: &Value) -> String {
     value.as_str().map_or_else(
         || {
-            if value.is_null() {
-                String::new()
-            } else {
-                value.to_string()
-            }
+            if value.is_null() { String::new() } else { value.to_string() }
         },
         str::to_owned,
     )
@@ -161,9 +139,7 @@ fn parse_labels(text: &str) -> Result<Vec<LabelTerm>, ApiError> {
     terms(text)
         .map(|term| {
             parse_label(term).ok_or_else(|| {
-                ApiError::bad_request(format!(
-                    "unable to parse requirement: {term:?} is not valid"
-                ))
+                ApiError::bad_request(format!("unable to parse requirement: {term:?} is not valid"))
             })
         })
         .collect()
@@ -172,15 +148,10 @@ fn parse_labels(text: &str) -> Result<Vec<LabelTerm>, ApiError> {
 fn parse_label(term: &str) -> Option<LabelTerm> {
     let is_key = |key: &str| {
         !key.is_empty()
-            && key
-                .chars()
-                .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/'))
+            && key.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.' | '/'))
     };
     let make = |key: &str, operator| {
-        is_key(key.trim()).then(|| LabelTerm {
-            key: key.trim().to_owned(),
-            operator,
-        })
+        is_key(key.trim()).then(|| LabelTerm { key: key.trim().to_owned(), operator })
     };
     if let Some(key) = term.strip_prefix('!') {
         return make(key, LabelOperator::DoesNotExist);

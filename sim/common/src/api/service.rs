@@ -112,13 +112,7 @@ impl ApiService {
     /// A server for this store, with faults; `seed` drives the probabilistic ones.
     pub fn with_faults(store: Store, script: FaultScript, seed: u64) -> Self {
         let faults = FaultInjector::new(store.clock().clone(), script, seed);
-        Self::assemble(
-            store,
-            String::new(),
-            Audit::default(),
-            faults,
-            Arc::default(),
-        )
+        Self::assemble(store, String::new(), Audit::default(), faults, Arc::default())
     }
 
     /// Serves another store under a path prefix. Both servers share audit log, faults and token,
@@ -133,27 +127,18 @@ impl ApiService {
             self.faults().for_other_server(),
             auth,
         );
-        let mut mounts = self
-            .inner
-            .mounts
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut mounts = self.inner.mounts.write().unwrap_or_else(PoisonError::into_inner);
         mounts.push(mounted.clone());
         mounted
     }
 
     /// The server that a request is for. Strips that server's prefix from the path.
     fn route(&self, parts: &mut Parts) -> Self {
-        let mounts = self
-            .inner
-            .mounts
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mounts = self.inner.mounts.read().unwrap_or_else(PoisonError::into_inner);
         let whole = parts.uri.path_and_query().map_or("", |path| path.as_str());
         let found = mounts.iter().find_map(|mounted| {
-            let rest = whole
-                .strip_prefix(&mounted.inner.prefix)
-                .filter(|rest| rest.starts_with('/'))?;
+            let rest =
+                whole.strip_prefix(&mounted.inner.prefix).filter(|rest| rest.starts_with('/'))?;
             Some((mounted.clone(), rest.parse().ok()?))
         });
         let Some((mounted, uri)) = found else {
@@ -188,9 +173,7 @@ impl ApiService {
             outside: OutsideWorld::default(),
             first_change: watch::Sender::new(None),
         };
-        Self {
-            inner: Arc::new(inner),
-        }
+        Self { inner: Arc::new(inner) }
     }
 
     pub fn store(&self) -> &Store {
@@ -219,30 +202,20 @@ impl ApiService {
 
     /// Sets the version that `/version` reports, e.g. `v1.29.6`.
     pub fn set_version(&self, git_version: &str) {
-        git_version.clone_into(
-            &mut self
-                .inner
-                .version
-                .write()
-                .unwrap_or_else(PoisonError::into_inner),
-        );
+        git_version
+            .clone_into(&mut self.inner.version.write().unwrap_or_else(PoisonError::into_inner));
     }
 
     /// Also serves the update graph at [`UPDATE_SERVICE_PATH`], since a rehearsal has no separate
     /// server. `document` takes the query; `None` makes the service unreachable.
     pub fn serve_updates(&self, document: impl Fn(&str) -> Option<Value> + Send + Sync + 'static) {
-        self.inner
-            .updates
-            .get_or_init(|| UpdateService(Box::new(document)));
+        self.inner.updates.get_or_init(|| UpdateService(Box::new(document)));
     }
 
     /// Sets or replaces the backend for `pods/exec`, which is not served without one.
     pub fn run_containers(&self, containers: Arc<dyn Containers>) {
-        *self
-            .inner
-            .containers
-            .write()
-            .unwrap_or_else(PoisonError::into_inner) = Some(ContainerRuntime(containers));
+        *self.inner.containers.write().unwrap_or_else(PoisonError::into_inner) =
+            Some(ContainerRuntime(containers));
     }
 
     /// Serves the monitoring APIs too.
@@ -262,9 +235,7 @@ impl ApiService {
     /// Stops or starts the server. Stopping breaks watches and refuses connections. After a start,
     /// every request gets 403 for a few seconds.
     pub fn set_reachable(&self, reachable: bool) {
-        self.inner
-            .uptime
-            .run(reachable, self.inner.store.clock().now());
+        self.inner.uptime.run(reachable, self.inner.store.clock().now());
     }
 
     /// Stops the server and starts it again at once, as an update does.
@@ -275,10 +246,9 @@ impl ApiService {
 
     /// Delays each response on the client's clock, to simulate network latency.
     pub fn set_latency(&self, latency: Duration) {
-        self.inner.latency_micros.store(
-            u64::try_from(latency.as_micros()).unwrap_or(u64::MAX),
-            Ordering::Relaxed,
-        );
+        self.inner
+            .latency_micros
+            .store(u64::try_from(latency.as_micros()).unwrap_or(u64::MAX), Ordering::Relaxed);
     }
 
     /// Starts or ends a network partition from the server, its hosts and their cloud.
@@ -328,11 +298,7 @@ impl ApiService {
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         // The cloud, the hosts and the Routes respond regardless of the API server's state.
-        let cloud = self
-            .inner
-            .cloud
-            .get()
-            .filter(|cloud| cloud.serves(parts.uri.path()));
+        let cloud = self.inner.cloud.get().filter(|cloud| cloud.serves(parts.uri.path()));
         let is_host = is_host(parts.uri.path());
         let route = self.monitoring().zip(route_of(parts.uri.path()));
         let uptime = &self.inner.uptime;
@@ -363,15 +329,10 @@ impl ApiService {
         }
         let mut incoming = IncomingRequest::of(&parts, &body);
         if is_host {
-            return self
-                .host(&parts, &body, incoming)
-                .map(|reply| self.stamped(reply));
+            return self.host(&parts, &body, incoming).map(|reply| self.stamped(reply));
         }
         let running = self.containers().filter(|_| incoming.is_exec());
-        if running
-            .as_ref()
-            .is_some_and(|containers| !containers.is_act(&exec::words(&parts)))
-        {
+        if running.as_ref().is_some_and(|containers| !containers.is_act(&exec::words(&parts))) {
             incoming.verb = Verb::Get;
         }
         let verdict = if incoming.dry_run {
@@ -436,11 +397,9 @@ impl ApiService {
         }
         command.run_detached(containers.as_ref()).await;
         match &verdict.effect {
-            Some(FaultEffect::Status {
-                code,
-                retry_after_seconds,
-                ..
-            }) => Ok(reply::error(&scripted(*code, *retry_after_seconds))),
+            Some(FaultEffect::Status { code, retry_after_seconds, .. }) => {
+                Ok(reply::error(&scripted(*code, *retry_after_seconds)))
+            }
             Some(_) | None => Err(ConnectionLost::Reset),
         }
     }
@@ -463,11 +422,7 @@ impl ApiService {
         let starting = incoming.path != UPDATE_SERVICE_PATH
             && !self.inner.prefix.starts_with(HOSTED_PATH)
             && self.inner.uptime.is_starting(now);
-        if starting {
-            Err(forbidden(incoming))
-        } else {
-            Ok(())
-        }
+        if starting { Err(forbidden(incoming)) } else { Ok(()) }
     }
 
     fn decide(
@@ -477,11 +432,9 @@ impl ApiService {
         incoming: &IncomingRequest,
         verdict: &FaultDecision,
     ) -> Result<Reply, ConnectionLost> {
-        if let Err(error) = self.admit(
-            parts,
-            incoming,
-            verdict.effect == Some(FaultEffect::ExpiredToken),
-        ) {
+        if let Err(error) =
+            self.admit(parts, incoming, verdict.effect == Some(FaultEffect::ExpiredToken))
+        {
             return Ok(self.refused(parts, body, incoming, &error));
         }
         match &verdict.effect {
@@ -491,11 +444,7 @@ impl ApiService {
                 drop(self.execute(parts, body, incoming, None));
                 Err(ConnectionLost::Reset)
             }
-            Some(FaultEffect::Status {
-                code,
-                retry_after_seconds,
-                applied,
-            }) => {
+            Some(FaultEffect::Status { code, retry_after_seconds, applied }) => {
                 let error = scripted(*code, *retry_after_seconds);
                 if !applied {
                     return Ok(self.refused(parts, body, incoming, &error));
@@ -587,11 +536,7 @@ impl ApiService {
             };
             let unpaged =
                 incoming.target.is_some() && incoming.verb == Verb::List && !incoming.paged;
-            self.inner.audit.read(ReadKey {
-                verb: incoming.verb.to_string(),
-                resource,
-                unpaged,
-            });
+            self.inner.audit.read(ReadKey { verb: incoming.verb.to_string(), resource, unpaged });
         }
     }
 
@@ -615,11 +560,8 @@ impl ApiService {
         let part = request.target.subresource.as_deref();
         match (request.verb, part) {
             (Verb::Create, Some("eviction")) => {
-                let _one_at_a_time = self
-                    .inner
-                    .evictions
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner);
+                let _one_at_a_time =
+                    self.inner.evictions.lock().unwrap_or_else(PoisonError::into_inner);
                 eviction::evict(store, &request)
             }
             (Verb::Create, Some("token")) => token::issue(store, &request),
@@ -681,18 +623,10 @@ impl ApiService {
             connection: self.inner.uptime.connect(),
             expired: effect == Some(&FaultEffect::ExpireWatch),
         };
-        let watch = WatchStream::open(
-            &self.inner.store,
-            request,
-            limits,
-            self.inner.audit.watching(),
-        )?;
+        let watch =
+            WatchStream::open(&self.inner.store, request, limits, self.inner.audit.watching())?;
         let media = HeaderValue::from_static("application/json");
-        Ok(reply::with_body(
-            200,
-            ResponseBody::stream(watch.into_stream()),
-            media,
-        ))
+        Ok(reply::with_body(200, ResponseBody::stream(watch.into_stream()), media))
     }
 
     /// Handles non-resource requests.
@@ -724,14 +658,8 @@ impl ApiService {
         {
             return Ok(answer);
         }
-        review::answer(
-            path,
-            body,
-            &self.inner.store,
-            &self.inner.faults,
-            &incoming.agent,
-        )
-        .unwrap_or_else(|| Err(ApiError::no_such_path()))
+        review::answer(path, body, &self.inner.store, &self.inner.faults, &incoming.agent)
+            .unwrap_or_else(|| Err(ApiError::no_such_path()))
     }
 
     fn update_graph(&self, query: &str) -> Result<Reply, ApiError> {
@@ -751,22 +679,12 @@ impl ApiService {
     }
 
     fn version(&self) -> Value {
-        let version = self
-            .inner
-            .version
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let version = self.inner.version.read().unwrap_or_else(PoisonError::into_inner);
         discovery::version(&version)
     }
 
     fn stamped(&self, mut reply: Reply) -> Reply {
-        let date = self
-            .inner
-            .store
-            .clock()
-            .now()
-            .format("%a, %d %b %Y %H:%M:%S GMT")
-            .to_string();
+        let date = self.inner.store.clock().now().format("%a, %d %b %Y %H:%M:%S GMT").to_string();
         if let Ok(date) = HeaderValue::from_str(&date) {
             reply.headers_mut().insert(header::DATE, date);
         }

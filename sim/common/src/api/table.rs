@@ -39,11 +39,7 @@ pub(super) fn table(
     list_meta: &Value,
     now: DateTime<Utc>,
 ) -> Value {
-    let columns: Vec<Value> = r
-        .columns
-        .iter()
-        .map(|column| definition(r, column))
-        .collect();
+    let columns: Vec<Value> = r.columns.iter().map(|column| definition(r, column)).collect();
     let rows: Vec<Value> = objects.iter().map(|o| row(r, rows, o, now)).collect();
     json!({
         "kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": list_meta,
@@ -77,11 +73,7 @@ impl<'a> PartialObject<'a> {
 fn definition(r: &ResourceType, column: &Column) -> Value {
     let format = if column.name == "Name" { "name" } else { "" };
     // The cells are ages in either case; only custom resources call them dates.
-    let kind = if column.kind == "date" && !r.custom {
-        "string"
-    } else {
-        column.kind
-    };
+    let kind = if column.kind == "date" && !r.custom { "string" } else { column.kind };
     json!({
         "name": column.name,
         "type": kind,
@@ -106,11 +98,7 @@ fn cell(column: &Column, object: &Value, now: DateTime<Utc>) -> Value {
         Cell::Condition(kind, field) => condition_field(object, kind, field),
         Cell::Computed(compute) => compute(object),
     };
-    if column.kind == "date" {
-        age(&value, now)
-    } else {
-        value
-    }
+    if column.kind == "date" { age(&value, now) } else { value }
 }
 
 fn condition_field(object: &Value, kind: &str, field: &str) -> Value {
@@ -123,13 +111,8 @@ fn condition_field(object: &Value, kind: &str, field: &str) -> Value {
 }
 
 fn age(value: &Value, now: DateTime<Utc>) -> Value {
-    let since = value
-        .as_str()
-        .and_then(|s| DateTime::parse_from_rfc3339(s).ok());
-    since.map_or_else(
-        || json!("<unknown>"),
-        |since| json!(human_duration(now - since.to_utc())),
-    )
+    let since = value.as_str().and_then(|s| DateTime::parse_from_rfc3339(s).ok());
+    since.map_or_else(|| json!("<unknown>"), |since| json!(human_duration(now - since.to_utc())))
 }
 
 /// A duration in at most two units, fewer the longer it is: `45s`, `5m3s`, `47h`, `3d4h`, `2y10d`.
@@ -138,11 +121,7 @@ fn human_duration(d: TimeDelta) -> String {
     let minutes = d.num_minutes();
     let hours = d.num_hours();
     let two = |big: i64, unit: char, small: i64, small_unit: char| {
-        if small == 0 {
-            format!("{big}{unit}")
-        } else {
-            format!("{big}{unit}{small}{small_unit}")
-        }
+        if small == 0 { format!("{big}{unit}") } else { format!("{big}{unit}{small}{small_unit}") }
     };
     match hours {
         _ if seconds < -1 => "<invalid>".to_owned(),
@@ -183,17 +162,12 @@ mod tests {
     }
 
     fn check(r: &ResourceType, object: Value, expect: &str) {
-        let now = DateTime::parse_from_rfc3339("2025-01-02T00:00:00Z")
-            .expect("a time")
-            .to_utc();
+        let now = DateTime::parse_from_rfc3339("2025-01-02T00:00:00Z").expect("a time").to_utc();
         let mut object = object;
         object["metadata"]["creationTimestamp"] = json!("2025-01-01T00:00:00Z");
         let table = table(r, RowObject::None, &[Arc::new(object)], &json!({}), now);
         let cells = table["rows"][0]["cells"].as_array().expect("cells").iter();
-        let columns = table["columnDefinitions"]
-            .as_array()
-            .expect("columns")
-            .iter();
+        let columns = table["columnDefinitions"].as_array().expect("columns").iter();
         let shown: Vec<String> = columns
             .zip(cells)
             .filter(|(column, _)| column["priority"] == 0)
@@ -201,8 +175,7 @@ mod tests {
                 format!(
                     "{}={}",
                     column["name"].as_str().unwrap_or_default(),
-                    cell.as_str()
-                        .map_or_else(|| cell.to_string(), str::to_owned)
+                    cell.as_str().map_or_else(|| cell.to_string(), str::to_owned)
                 )
             })
             .collect();

@@ -35,30 +35,23 @@ pub(super) fn evaluate(
     if request.query.get("fieldValidation") != Some("Strict") {
         return Ok(());
     }
-    let fields: Vec<String> = unknown
-        .iter()
-        .map(|field| format!("unknown field {field:?}"))
-        .collect();
+    let fields: Vec<String> =
+        unknown.iter().map(|field| format!("unknown field {field:?}")).collect();
     let why = format!("strict decoding error: {}", fields.join(", "));
     if request.verb != Verb::Patch {
         return Err(undecodable(r, &why));
     }
     // For a patch, the server's error has an empty object name.
     let message = format!("Invalid value: {:?}: {why}", object.to_string());
-    let error = ApiError::new(
-        422,
-        "Invalid",
-        format!(" \"\" is invalid: patch: {message}"),
-    );
+    let error = ApiError::new(422, "Invalid", format!(" \"\" is invalid: patch: {message}"));
     Err(error.because(&[StatusCause::new("FieldValueInvalid", "patch", message)]))
 }
 
 /// Adds a warning for each unknown field, unless the client opted out.
 pub(super) fn warned(request: &ApiRequest, mut reply: Reply, unknown: &[String]) -> Reply {
     if request.query.get("fieldValidation") != Some("Ignore") {
-        let warnings = unknown
-            .iter()
-            .map(|field| format!("299 - \"unknown field \\\"{field}\\\"\""));
+        let warnings =
+            unknown.iter().map(|field| format!("299 - \"unknown field \\\"{field}\\\"\""));
         reply.headers_mut().extend(
             warnings.filter_map(|text| Some((WARNING, HeaderValue::from_str(&text).ok()?))),
         );

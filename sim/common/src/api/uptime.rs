@@ -60,10 +60,7 @@ impl Uptime {
 
     /// Whether the server has not read its roles yet.
     pub(super) fn is_starting(&self, now: DateTime<Utc>) -> bool {
-        self.0
-            .borrow()
-            .started
-            .is_some_and(|started| now - started < READS_ROLES)
+        self.0.borrow().started.is_some_and(|started| now - started < READS_ROLES)
     }
 
     /// Opens a connection.

@@ -53,11 +53,7 @@ pub(super) fn same_place(
             return Err(ApiError::invalid(
                 r,
                 name,
-                &[StatusCause::new(
-                    "FieldValueInvalid",
-                    "metadata.name",
-                    message,
-                )],
+                &[StatusCause::new("FieldValueInvalid", "metadata.name", message)],
             ));
         }
         Some(_) | None => {}
@@ -97,9 +93,7 @@ pub(super) fn new_name(r: &ResourceType, object: &Value) -> Result<(), ApiError>
         && name
             .split('.')
             .all(|label| label.starts_with(alphanumeric) && label.ends_with(alphanumeric))
-        && name
-            .chars()
-            .all(|c| alphanumeric(c) || matches!(c, '-' | '.'));
+        && name.chars().all(|c| alphanumeric(c) || matches!(c, '-' | '.'));
     // Without a name the store takes generateName, or refuses.
     if name.is_empty() || good {
         return Ok(());
@@ -124,25 +118,13 @@ const TYPES: &[(&ResourceType, &str, FieldType)] = &[
     (&resources::STATEFULSETS, "spec.replicas", FieldType::Count),
     (&resources::REPLICASETS, "spec.replicas", FieldType::Count),
     (&resources::PDBS, "spec.minAvailable", FieldType::IntOrText),
-    (
-        &resources::PDBS,
-        "spec.maxUnavailable",
-        FieldType::IntOrText,
-    ),
+    (&resources::PDBS, "spec.maxUnavailable", FieldType::IntOrText),
     (&resources::CONFIGMAPS, "data", FieldType::Object),
     (&resources::SECRETS, "data", FieldType::Object),
     (&resources::SECRETS, "type", FieldType::Text),
     (&resources::LEASES, "spec.holderIdentity", FieldType::Text),
-    (
-        &resources::LEASES,
-        "spec.leaseDurationSeconds",
-        FieldType::Integer,
-    ),
-    (
-        &resources::LEASES,
-        "spec.leaseTransitions",
-        FieldType::Integer,
-    ),
+    (&resources::LEASES, "spec.leaseDurationSeconds", FieldType::Integer),
+    (&resources::LEASES, "spec.leaseTransitions", FieldType::Integer),
     (&resources::LEASES, "spec.acquireTime", FieldType::MicroTime),
     (&resources::LEASES, "spec.renewTime", FieldType::MicroTime),
 ];
@@ -157,16 +139,12 @@ pub fn object(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
         };
         texts(&format!("metadata.{key}"), map, &mut causes);
     }
-    if let Some(data) = object
-        .get("data")
-        .filter(|d| *r == resources::CONFIGMAPS && !d.is_null())
-    {
+    if let Some(data) = object.get("data").filter(|d| *r == resources::CONFIGMAPS && !d.is_null()) {
         texts("data", data, &mut causes);
     }
     for (_, field, kind) in TYPES.iter().filter(|(of, ..)| *of == r) {
-        let value = object
-            .pointer(&format!("/{}", field.replace('.', "/")))
-            .filter(|v| !v.is_null());
+        let value =
+            object.pointer(&format!("/{}", field.replace('.', "/"))).filter(|v| !v.is_null());
         causes.extend(value.and_then(|v| kind.refuse(field, v)));
     }
     causes.extend(schema::mistyped(r, object));
@@ -176,11 +154,7 @@ pub fn object(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     if !causes.is_empty() && !r.custom {
         // Built-in types fail where they are decoded, before validation.
         let cause = &causes[0];
-        let at = if cause.field.is_empty() {
-            String::new()
-        } else {
-            format!("{}: ", cause.field)
-        };
+        let at = if cause.field.is_empty() { String::new() } else { format!("{}: ", cause.field) };
         return Err(undecodable(r, &format!("{at}{}", cause.message)));
     }
     causes.extend(label_syntax(object));
@@ -189,11 +163,7 @@ pub fn object(r: &ResourceType, object: &Value) -> Result<(), ApiError> {
     causes.extend(pinned_images(r, object));
     causes.extend(lease_numbers(r, object));
     causes.extend(secret_size(r, object));
-    if causes.is_empty() {
-        Ok(())
-    } else {
-        Err(ApiError::invalid(r, name, &causes))
-    }
+    if causes.is_empty() { Ok(()) } else { Err(ApiError::invalid(r, name, &causes)) }
 }
 
 /// The error for a body that does not decode as the resource.
@@ -238,10 +208,7 @@ fn job_template(r: &ResourceType, object: &Value) -> Option<StatusCause> {
     let (field, message) = if !pod["containers"][0].is_object() {
         ("containers", "Required value")
     } else if !matches!(pod["restartPolicy"].as_str(), Some("Never" | "OnFailure")) {
-        (
-            "restartPolicy",
-            "Required value: valid values: \"OnFailure\", \"Never\"",
-        )
+        ("restartPolicy", "Required value: valid values: \"OnFailure\", \"Never\"")
     } else {
         return None;
     };
@@ -253,9 +220,7 @@ fn pinned_images(r: &ResourceType, object: &Value) -> Option<StatusCause> {
     let images = (*r == resources::PINNEDIMAGESETS).then(|| &object["spec"]["pinnedImages"])?;
     let images = images.as_array().map_or_default(Vec::as_slice);
     let has_digest = |image: &Value| {
-        let parts = image["name"]
-            .as_str()
-            .and_then(|n| n.split_once("@sha256:"));
+        let parts = image["name"].as_str().and_then(|n| n.split_once("@sha256:"));
         parts.is_some_and(|(_, digest)| digest.len() == 64)
     };
     let message = if !(1..=500).contains(&images.len()) {
@@ -265,11 +230,7 @@ fn pinned_images(r: &ResourceType, object: &Value) -> Option<StatusCause> {
     } else {
         return None;
     };
-    Some(StatusCause::new(
-        "FieldValueInvalid",
-        "spec.pinnedImages",
-        message,
-    ))
+    Some(StatusCause::new("FieldValueInvalid", "spec.pinnedImages", message))
 }
 
 fn desired_update(r: &ResourceType, object: &Value) -> Option<StatusCause> {
@@ -285,19 +246,16 @@ fn desired_update(r: &ResourceType, object: &Value) -> Option<StatusCause> {
 fn lease_numbers(r: &ResourceType, object: &Value) -> Vec<StatusCause> {
     let spec = &object["spec"];
     let below = |field: &str, least: i64, rule: &str| {
-        let value = spec[field]
-            .as_i64()
-            .filter(|value| *r == resources::LEASES && *value < least)?;
+        let value =
+            spec[field].as_i64().filter(|value| *r == resources::LEASES && *value < least)?;
         Some(StatusCause::new(
             "FieldValueInvalid",
             format!("spec.{field}"),
             format!("Invalid value: {value}: must be greater than {rule}"),
         ))
     };
-    let causes = [
-        below("leaseDurationSeconds", 1, "0"),
-        below("leaseTransitions", 0, "or equal to 0"),
-    ];
+    let causes =
+        [below("leaseDurationSeconds", 1, "0"), below("leaseTransitions", 0, "or equal to 0")];
     causes.into_iter().flatten().collect()
 }
 
@@ -327,10 +285,7 @@ fn encoding(secret: &Value) -> Option<StatusCause> {
     if secret["data"].is_object() {
         texts("data", &secret["data"], &mut other);
     }
-    other
-        .into_iter()
-        .next()
-        .or_else(|| values(secret).find_map(illegal))
+    other.into_iter().next().or_else(|| values(secret).find_map(illegal))
 }
 
 fn secret_size(r: &ResourceType, secret: &Value) -> Option<StatusCause> {

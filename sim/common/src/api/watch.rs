@@ -185,17 +185,12 @@ impl WatchStream {
     }
 
     fn pass_on(&mut self, change: &StoreChange) {
-        let here = self
-            .namespace
-            .as_deref()
-            .is_none_or(|ns| change.object["metadata"]["namespace"] == ns);
+        let here =
+            self.namespace.as_deref().is_none_or(|ns| change.object["metadata"]["namespace"] == ns);
         if !here {
             return;
         }
-        let was = change
-            .previous
-            .as_ref()
-            .is_some_and(|o| self.selector.matches(o));
+        let was = change.previous.as_ref().is_some_and(|o| self.selector.matches(o));
         let is = change.kind != ChangeKind::Deleted && self.selector.matches(&change.object);
         match (was, is) {
             (false, true) => self.send("ADDED", &change.object),
@@ -228,9 +223,7 @@ impl WatchStream {
             }
         };
         // A redundant bookmark would only keep virtual time busy.
-        let bookmark_at = self
-            .bookmark_at
-            .filter(|_| self.cursor > self.sent_revision);
+        let bookmark_at = self.bookmark_at.filter(|_| self.cursor > self.sent_revision);
         let state = tokio::select! {
             alive = self.revisions.changed() => if alive.is_err() { WatchPhase::Closing } else { WatchPhase::Open },
             () = until(bookmark_at) => WatchPhase::Open,
@@ -246,15 +239,11 @@ impl WatchStream {
 
     fn start_with_everything(&mut self, announce_end: bool) -> Result<(), ApiError> {
         let (revision, objects) =
-            self.store
-                .snapshot(self.resource, self.namespace.as_deref(), None)?;
+            self.store.snapshot(self.resource, self.namespace.as_deref(), None)?;
         self.cursor = revision;
         self.sent_revision = revision;
-        for object in objects
-            .iter()
-            .filter(|o| self.selector.matches(o))
-            .cloned()
-            .collect::<Vec<_>>()
+        for object in
+            objects.iter().filter(|o| self.selector.matches(o)).cloned().collect::<Vec<_>>()
         {
             self.send("ADDED", &object);
         }
@@ -293,9 +282,7 @@ impl WatchStream {
                 let mut rendered = self.row(rows, object, now);
                 // Columns are sent once; clients keep them.
                 if std::mem::replace(&mut self.headed, true) {
-                    rendered
-                        .as_object_mut()
-                        .map(|t| t.remove("columnDefinitions"));
+                    rendered.as_object_mut().map(|t| t.remove("columnDefinitions"));
                 }
                 Arc::new(rendered)
             }
@@ -303,21 +290,12 @@ impl WatchStream {
                 render_one(self.resource, self.accept, object, now)
             }
         };
-        self.queue.push_back(line(&WatchLine {
-            kind,
-            object: &rendered,
-        }));
+        self.queue.push_back(line(&WatchLine { kind, object: &rendered }));
     }
 
     fn row(&self, rows: RowObject, object: &Arc<Value>, now: DateTime<Utc>) -> Value {
         let meta = json!({ "resourceVersion": object["metadata"]["resourceVersion"] });
-        table(
-            self.resource,
-            rows,
-            std::slice::from_ref(object),
-            &meta,
-            now,
-        )
+        table(self.resource, rows, std::slice::from_ref(object), &meta, now)
     }
 }
 

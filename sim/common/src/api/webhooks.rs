@@ -61,9 +61,7 @@ fn covers(rule: &Value, operation: &str, target: &RequestedResource) -> bool {
         && lists("operations", operation)
         && lists("apiGroups", target.resource.group)
         && lists("apiVersions", target.resource.version)
-        && items(&rule["resources"])
-            .filter_map(Value::as_str)
-            .any(names_resource)
+        && items(&rule["resources"]).filter_map(Value::as_str).any(names_resource)
 }
 
 fn selects_target(store: &Store, hook: &Value, target: &RequestedResource) -> bool {
@@ -94,10 +92,7 @@ fn call(store: &Store, hook: &Value) -> Option<FailedCall> {
     let (after, cause) = match store.get(&SERVICES, Some(ns), service) {
         None => (0, format!("service \"{service}\" not found")),
         Some(object) => match endpoints(store, ns, &object).as_slice() {
-            [] => (
-                0,
-                format!("no endpoints available for service \"{service}\""),
-            ),
+            [] => (0, format!("no endpoints available for service \"{service}\"")),
             reached if reached.contains(&true) => return None,
             _ => (seconds, "context deadline exceeded".to_owned()),
         },

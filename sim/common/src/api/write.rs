@@ -34,10 +34,7 @@ pub(super) fn create(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
         }
         object["metadata"]["namespace"] = json!(ns);
     }
-    if object["metadata"]["resourceVersion"]
-        .as_str()
-        .is_some_and(|v| !v.is_empty())
-    {
+    if object["metadata"]["resourceVersion"].as_str().is_some_and(|v| !v.is_empty()) {
         return Err(ApiError::bad_request(
             "resourceVersion should not be set on objects to be created",
         ));
@@ -58,15 +55,9 @@ pub(super) fn create(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
     let created = store.create_with(
         r,
         object,
-        Edit {
-            scope: Scope::Main,
-            dry_run: request.query.dry_run()?,
-        },
+        Edit { scope: Scope::Main, dry_run: request.query.dry_run()? },
     )?;
-    let reply = reply::json(
-        201,
-        &*render_one(r, request.accept, &created, store.clock().now()),
-    );
+    let reply = reply::json(201, &*render_one(r, request.accept, &created, store.clock().now()));
     Ok(unknown::warned(request, reply, &unknown))
 }
 
@@ -84,12 +75,7 @@ pub(super) fn update(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
             );
             return Err(ApiError::bad_request(message));
         }
-        if r.custom
-            && body["metadata"]["resourceVersion"]
-                .as_str()
-                .unwrap_or_default()
-                .is_empty()
-        {
+        if r.custom && body["metadata"]["resourceVersion"].as_str().unwrap_or_default().is_empty() {
             let cause = StatusCause::new(
                 "FieldValueInvalid",
                 "metadata.resourceVersion",
@@ -127,34 +113,21 @@ pub(super) fn patch(store: &Store, request: &ApiRequest) -> Result<Reply, ApiErr
         validate::is_of(r, &body)?;
     }
     // Checked before taking the lock, because it reads the namespace.
-    let can_create = if kind == PatchKind::Apply {
-        may_create_by_apply(store, request, &body)
-    } else {
-        Ok(())
-    };
+    let can_create =
+        if kind == PatchKind::Apply { may_create_by_apply(store, request, &body) } else { Ok(()) };
     write(store, request, |current| {
         if kind == PatchKind::Apply && sub != Some("scale") {
             if current.is_none() {
                 can_create.clone()?;
             }
             let as_manager = patch::Manager::of(request, rfc3339(store.clock().now()));
-            return patch::apply(
-                r,
-                current,
-                &body,
-                &as_manager,
-                request.query.is_true("force"),
-            );
+            return patch::apply(r, current, &body, &as_manager, request.query.is_true("force"));
         }
         let current = current.ok_or_else(|| ApiError::not_found(r, name))?;
         if sub != Some("scale") {
             return patch::patched(r, kind, current, &body);
         }
-        let kind = if kind == PatchKind::Json {
-            kind
-        } else {
-            PatchKind::Merge
-        };
+        let kind = if kind == PatchKind::Json { kind } else { PatchKind::Merge };
         let scaled = patch::patched(r, kind, &scale::of(r, current), &body)?;
         let mut object = current.clone();
         scale::set(r, &mut object, &scaled)?;
@@ -197,10 +170,7 @@ fn write(
         Some("status" | "approval") => Scope::Status,
         Some(_) | None => Scope::Main,
     };
-    let how = Edit {
-        scope,
-        dry_run: request.query.dry_run()?,
-    };
+    let how = Edit { scope, dry_run: request.query.dry_run()? };
     let manager = patch::Manager::of(request, rfc3339(store.clock().now()));
     let is_apply = request.content_type == patch::APPLY;
     let mut unknown = Vec::new();
@@ -222,18 +192,11 @@ fn write(
         Ok(new)
     });
     let (object, outcome) = store.edit_as(named, r, target.ns(), name, how, rewrite)?;
-    let code = if outcome == WriteOutcome::Created {
-        201
-    } else {
-        200
-    };
+    let code = if outcome == WriteOutcome::Created { 201 } else { 200 };
     if target.subresource.as_deref() == Some("scale") {
         return Ok(reply::json(code, &scale::of(r, &object)));
     }
-    let reply = reply::json(
-        code,
-        &*render_one(r, request.accept, &object, store.clock().now()),
-    );
+    let reply = reply::json(code, &*render_one(r, request.accept, &object, store.clock().now()));
     Ok(unknown::warned(request, reply, &unknown))
 }
 
@@ -251,10 +214,9 @@ pub(super) fn delete(store: &Store, request: &ApiRequest) -> Result<Reply, ApiEr
     }
     let deleted = store.delete_with(r, target.ns(), name, &how)?;
     Ok(match deleted {
-        Deleted::Terminating(object) => reply::json(
-            200,
-            &*render_one(r, request.accept, &object, store.clock().now()),
-        ),
+        Deleted::Terminating(object) => {
+            reply::json(200, &*render_one(r, request.accept, &object, store.clock().now()))
+        }
         Deleted::Gone(object) => reply::success(200, &deletion_details(r, &object)),
     })
 }
@@ -294,9 +256,7 @@ pub(super) fn removal(request: &ApiRequest, options: Option<&Value>) -> Result<R
     let none = Value::Null;
     let options = options.unwrap_or(&none);
     let text = |key: &str| options["preconditions"][key].as_str().map(str::to_owned);
-    let policy = options["propagationPolicy"]
-        .as_str()
-        .or(request.query.get("propagationPolicy"));
+    let policy = options["propagationPolicy"].as_str().or(request.query.get("propagationPolicy"));
     if let Some(policy) = policy.filter(|p| !matches!(*p, "Background" | "Foreground" | "Orphan")) {
         let message = format!(
             "DeleteOptions.meta.k8s.io \"\" is invalid: propagationPolicy: Unsupported value: \
@@ -304,13 +264,9 @@ pub(super) fn removal(request: &ApiRequest, options: Option<&Value>) -> Result<R
         );
         return Err(ApiError::new(422, "Invalid", message));
     }
-    let grace = request
-        .query
-        .number("gracePeriodSeconds")?
-        .and_then(|s| i64::try_from(s).ok());
-    let dry_run_in_body = options["dryRun"]
-        .as_array()
-        .is_some_and(|d| d.iter().any(|v| v == "All"));
+    let grace = request.query.number("gracePeriodSeconds")?.and_then(|s| i64::try_from(s).ok());
+    let dry_run_in_body =
+        options["dryRun"].as_array().is_some_and(|d| d.iter().any(|v| v == "All"));
     Ok(Removal {
         preconditions: Preconditions {
             uid: text("uid"),
@@ -338,12 +294,8 @@ pub fn empty_namespace(store: &Store, ns: &str, how: &Removal) -> Result<(), Api
     let namespace = store
         .get(&resources::NAMESPACES, None, ns)
         .ok_or_else(|| ApiError::not_found(&resources::NAMESPACES, ns))?;
-    how.preconditions
-        .check(&resources::NAMESPACES, ns, &namespace)?;
-    let now = Removal {
-        grace_seconds: Some(0),
-        ..Removal::default()
-    };
+    how.preconditions.check(&resources::NAMESPACES, ns, &namespace)?;
+    let now = Removal { grace_seconds: Some(0), ..Removal::default() };
     for r in resources::every().filter(|r| r.namespaced) {
         for object in store.snapshot(r, Some(ns), None)?.1 {
             store.delete_with(
@@ -355,9 +307,7 @@ pub fn empty_namespace(store: &Store, ns: &str, how: &Removal) -> Result<(), Api
         }
     }
     let is_kept = |r: &ResourceType| {
-        store
-            .snapshot(r, Some(ns), None)
-            .is_ok_and(|(_, objects)| !objects.is_empty())
+        store.snapshot(r, Some(ns), None).is_ok_and(|(_, objects)| !objects.is_empty())
     };
     if resources::every().filter(|r| r.namespaced).any(is_kept) {
         store.modify(&resources::NAMESPACES, None, ns, |namespace| {

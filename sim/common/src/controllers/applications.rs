@@ -41,10 +41,7 @@ pub(super) fn deploy(
         container["startupProbe"] =
             json!({ "httpGet": request, "periodSeconds": 10, "failureThreshold": 120 });
     }
-    cx.create(
-        &NAMESPACES,
-        json!({ "metadata": { "name": ns }, "status": { "phase": "Active" } }),
-    );
+    cx.create(&NAMESPACES, json!({ "metadata": { "name": ns }, "status": { "phase": "Active" } }));
     if is_stateful {
         put(&mut object["metadata"], "annotations", Value::Null);
         object["spec"]["serviceName"] = json!(name);
@@ -59,16 +56,8 @@ pub(super) fn deploy(
 pub(super) fn redeploy(cx: &ReconcileContext<'_>, workload: &str, broken: Option<PodFailure>) {
     edit(cx, workload, |object| {
         let template = &mut object["spec"]["template"];
-        annotate(
-            template,
-            "kubectl.kubernetes.io/restartedAt",
-            &rfc3339(cx.now),
-        );
-        put(
-            &mut template["metadata"]["annotations"],
-            FAILS,
-            json!(broken),
-        );
+        annotate(template, "kubectl.kubernetes.io/restartedAt", &rfc3339(cx.now));
+        put(&mut template["metadata"]["annotations"], FAILS, json!(broken));
     });
 }
 

@@ -23,8 +23,7 @@ impl Controller for AroOperator {
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let namespace = Some(MACHINE_API);
-        cx.store
-            .get(&MACHINEHEALTHCHECKS, namespace, ARO_HEALTH_CHECK)?;
+        cx.store.get(&MACHINEHEALTHCHECKS, namespace, ARO_HEALTH_CHECK)?;
         let version = cx.store.get(&CLUSTERVERSIONS, None, "version")?;
         let annotations = if condition_is(&version, "Progressing", "True") {
             json!({ HEALTH_CHECK_PAUSED: "" })

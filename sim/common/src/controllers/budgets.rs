@@ -49,12 +49,8 @@ impl BudgetController {
     ) -> (BTreeSet<PodKey>, Vec<&'a CachedPod>) {
         let candidates: Vec<(&PodKey, &CachedPod)> = match self.computed.get(key) {
             Some(last) => {
-                let keys = last
-                    .pods
-                    .union(&cx.change_set.pods)
-                    .filter(|pod| pod.0 == key.0);
-                keys.filter_map(|pod| Some((pod, cx.informer.pod(pod)?)))
-                    .collect()
+                let keys = last.pods.union(&cx.change_set.pods).filter(|pod| pod.0 == key.0);
+                keys.filter_map(|pod| Some((pod, cx.informer.pod(pod)?))).collect()
             }
             None => cx.informer.pods_in(&key.0).collect(),
         };
@@ -103,18 +99,10 @@ impl Controller for BudgetController {
         let sets = changed
             .filter(|key| !self.computed.contains_key(key))
             .chain(changed_owners(cx.change_set));
-        let touched: BTreeSet<&str> = cx
-            .change_set
-            .pods
-            .iter()
-            .chain(sets)
-            .map(|(ns, _)| ns.as_str())
-            .collect();
+        let touched: BTreeSet<&str> =
+            cx.change_set.pods.iter().chain(sets).map(|(ns, _)| ns.as_str()).collect();
         let budgets: Vec<Arc<Value>> = if std::mem::replace(&mut self.has_looked, true) {
-            touched
-                .into_iter()
-                .flat_map(|ns| cx.store.list_in(&PDBS, ns))
-                .collect()
+            touched.into_iter().flat_map(|ns| cx.store.list_in(&PDBS, ns)).collect()
         } else {
             cx.store.list(&PDBS)
         };
@@ -235,10 +223,7 @@ mod tests {
         let labels = json!({"app": "db"});
         let template = json!({"metadata": {"labels": labels}, "spec": {"containers": []}});
         create(&STATEFULSETS, json!({"replicas": 1, "template": template}));
-        create(
-            &PDBS,
-            json!({"maxUnavailable": 0, "selector": {"matchLabels": labels}}),
-        );
+        create(&PDBS, json!({"maxUnavailable": 0, "selector": {"matchLabels": labels}}));
         controllers.settle();
         for (kind, name, field, value, expected) in [
             (&PODS, "db-0", "/metadata/labels/app", json!("other"), 0),
@@ -271,9 +256,7 @@ mod tests {
         };
         assert_eq!(expected_pods(), 1);
 
-        store
-            .delete(&PODS, Some("shop"), "db", &Preconditions::default())
-            .unwrap();
+        store.delete(&PODS, Some("shop"), "db", &Preconditions::default()).unwrap();
         store.compact(0);
         assert_eq!(expected_pods(), 0);
     }
@@ -282,15 +265,8 @@ mod tests {
         let mut budget = json!({ "metadata": { "generation": 2 }, "spec": spec });
         apply(&mut budget, expected, healthy, DateTime::UNIX_EPOCH);
         let status = &budget["status"];
-        let seen = (
-            status["desiredHealthy"].as_u64(),
-            status["disruptionsAllowed"].as_u64(),
-        );
-        assert_eq!(
-            seen,
-            (Some(desired), Some(allowed)),
-            "{spec} {expected} {healthy}"
-        );
+        let seen = (status["desiredHealthy"].as_u64(), status["disruptionsAllowed"].as_u64());
+        assert_eq!(seen, (Some(desired), Some(allowed)), "{spec} {expected} {healthy}");
     }
 
     #[test]

@@ -18,13 +18,8 @@ use crate::world::json::text;
 use crate::world::shape::{ARBITER, PoolShape};
 
 /// A time that has passed.
-const NOW: When = When {
-    update: None,
-    switched: false,
-    rollout: false,
-    changed: false,
-    after_minutes: 0.0,
-};
+const NOW: When =
+    When { update: None, switched: false, rollout: false, changed: false, after_minutes: 0.0 };
 
 /// Minutes between two events, so that each kind comes about three times a day.
 const GAP: Range<f64> = 20.0..60.0;
@@ -172,18 +167,11 @@ impl Busy {
         }
         let when = NOW;
         let fault = match draw(&mut self.rng, &mut self.deck)? {
-            Event::ScaleUp => WorldFault::ScaledUp {
-                when,
-                node: self.idle_worker(cx, 1)?,
-            },
-            Event::ScaleDown => WorldFault::ScaledDown {
-                when,
-                node: self.leaving_worker(cx)?,
-            },
-            Event::MachineVanishes => WorldFault::MachineDeleted {
-                when,
-                node: self.leaving_worker(cx)?,
-            },
+            Event::ScaleUp => WorldFault::ScaledUp { when, node: self.idle_worker(cx, 1)? },
+            Event::ScaleDown => WorldFault::ScaledDown { when, node: self.leaving_worker(cx)? },
+            Event::MachineVanishes => {
+                WorldFault::MachineDeleted { when, node: self.leaving_worker(cx)? }
+            }
             Event::NodeBlip => WorldFault::NodeSilent {
                 when,
                 node: self.idle_worker(cx, 1)?,
@@ -202,25 +190,18 @@ impl Busy {
                 message: "one of its pods is not ready".to_owned(),
                 minutes: Some(self.between(BLIP)),
             },
-            Event::PatchRelease => WorldFault::ReleasePublished {
-                when,
-                version: self.next_patch(cx)?,
-            },
-            Event::TenantAlert => alert(
-                "CheckoutErrors",
-                "critical",
-                "shop-0",
-                Some(self.between(30.0..240.0)),
-            ),
+            Event::PatchRelease => {
+                WorldFault::ReleasePublished { when, version: self.next_patch(cx)? }
+            }
+            Event::TenantAlert => {
+                alert("CheckoutErrors", "critical", "shop-0", Some(self.between(30.0..240.0)))
+            }
             Event::MonitoringOutage => WorldFault::MonitoringFails {
                 when,
                 how: MonitoringFailure::Unreachable,
                 minutes: Some(self.between(BLIP)),
             },
-            Event::ApiOutage => WorldFault::ApiAway {
-                when,
-                minutes: self.between(0.5..2.0),
-            },
+            Event::ApiOutage => WorldFault::ApiAway { when, minutes: self.between(0.5..2.0) },
         };
         Some(vec![fault])
     }
@@ -235,11 +216,7 @@ impl Busy {
                 of: Pressure::Memory,
                 minutes,
             },
-            WorldFault::SigningRequestPending {
-                when: NOW,
-                node,
-                minutes,
-            },
+            WorldFault::SigningRequestPending { when: NOW, node, minutes },
         ])
     }
 
@@ -273,13 +250,7 @@ impl Busy {
         if self.hops == 0 || (self.has_cordoned && self.guarded.contains(pool)) {
             return None;
         }
-        if !cx
-            .shared
-            .ledger()
-            .pool_loads
-            .iter()
-            .any(|it| it.pool == pool)
-        {
+        if !cx.shared.ledger().pool_loads.iter().any(|it| it.pool == pool) {
             return None;
         }
         let object = cx.store.get(&MACHINECONFIGPOOLS, None, pool)?;
@@ -293,18 +264,10 @@ impl Busy {
         let node = draw(&mut self.rng, &mut finished)?.name.clone();
         self.taken.insert(node.clone());
         if self.guarded.insert(pool.to_owned()) {
-            return Some(WorldFault::DrainBlocked {
-                when: NOW,
-                node,
-                minutes: None,
-            });
+            return Some(WorldFault::DrainBlocked { when: NOW, node, minutes: None });
         }
         self.has_cordoned = true;
-        Some(WorldFault::NodeCordoned {
-            when: NOW,
-            node,
-            minutes: None,
-        })
+        Some(WorldFault::NodeCordoned { when: NOW, node, minutes: None })
     }
 
     fn leaving_worker(&mut self, cx: &ReconcileContext<'_>) -> Option<String> {
@@ -327,11 +290,7 @@ impl Busy {
         let stem = format!("rendered-{pool}");
         let nodes = cx.informer.facts.values().map(AsRef::<NodeFacts>::as_ref);
         nodes
-            .filter(|node| {
-                node.current_config
-                    .rsplit_once('-')
-                    .is_some_and(|(it, _)| it == stem)
-            })
+            .filter(|node| node.current_config.rsplit_once('-').is_some_and(|(it, _)| it == stem))
             .filter(|node| {
                 node.is_available()
                     && cx.shared.is_up(&node.name)

@@ -49,14 +49,8 @@ impl NodeLoad {
     }
 
     pub(super) fn remove(&mut self, requests: Amount) {
-        self.requested.cpu_millis = self
-            .requested
-            .cpu_millis
-            .saturating_sub(requests.cpu_millis);
-        self.requested.memory_mib = self
-            .requested
-            .memory_mib
-            .saturating_sub(requests.memory_mib);
+        self.requested.cpu_millis = self.requested.cpu_millis.saturating_sub(requests.cpu_millis);
+        self.requested.memory_mib = self.requested.memory_mib.saturating_sub(requests.memory_mib);
         self.pods = self.pods.saturating_sub(1);
     }
 }
@@ -109,12 +103,6 @@ mod tests {
         let container =
             |cpu: &str| json!({ "resources": { "requests": { "cpu": cpu, "memory": "1Gi" } } });
         let pod = json!({ "spec": { "containers": [container("100m"), container("1"), {}] } });
-        assert_eq!(
-            Amount::requested(&pod),
-            Amount {
-                cpu_millis: 1100,
-                memory_mib: 2048
-            }
-        );
+        assert_eq!(Amount::requested(&pod), Amount { cpu_millis: 1100, memory_mib: 2048 });
     }
 }

@@ -30,14 +30,8 @@ struct Renewal {
 impl Renewal {
     /// A certificate already past its rotation time has broken rotation: it just expires.
     fn of(certificate: &Certificate, ordinal: u64, now: DateTime<Utc>) -> Self {
-        let due = certificate
-            .renewal(ordinal)
-            .filter(|_| certificate.last_renewal() > now);
-        Self {
-            ends: certificate.ends,
-            ordinal,
-            due,
-        }
+        let due = certificate.renewal(ordinal).filter(|_| certificate.last_renewal() > now);
+        Self { ends: certificate.ends, ordinal, due }
     }
 }
 
@@ -53,10 +47,8 @@ impl Controller for Certificates {
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let ordinal = ordinal_of(cx.store, "kube-apiserver");
         let before = cx.shared.client_ca.clone();
-        let rotating = SIGNERS
-            .iter()
-            .enumerate()
-            .filter_map(|(index, signer)| Some((index, signer.secret?)));
+        let rotating =
+            SIGNERS.iter().enumerate().filter_map(|(index, signer)| Some((index, signer.secret?)));
         let due = rotating.fold(None, |due, (signer, (ns, secret))| {
             earlier(due, self.rotate(cx, signer, ns, secret, ordinal))
         });
@@ -80,19 +72,11 @@ impl Certificates {
     ) -> Option<DateTime<Utc>> {
         let held = cx.store.get(&SECRETS, Some(ns), secret)?;
         let at = |edge: &str| {
-            time(
-                &held,
-                &format!("/metadata/annotations/auth.openshift.io~1certificate-not-{edge}"),
-            )
+            time(&held, &format!("/metadata/annotations/auth.openshift.io~1certificate-not-{edge}"))
         };
-        cx.shared
-            .client_ca
-            .correct(signer, at("before")?, at("after")?);
+        cx.shared.client_ca.correct(signer, at("before")?, at("after")?);
         let plan = |cx: &ReconcileContext<'_>| {
-            cx.shared
-                .client_ca
-                .current(signer)
-                .map(|c| Renewal::of(c, ordinal, cx.now))
+            cx.shared.client_ca.current(signer).map(|c| Renewal::of(c, ordinal, cx.now))
         };
         let known = self
             .plans

@@ -107,10 +107,7 @@ pub(super) fn show_pause(pod: &mut Value, is_paused: bool, now: DateTime<Utc>) {
             ConditionValue::new("False", "ReadinessGatesNotReady", ""),
         )
     } else {
-        (
-            ConditionValue::new("True", "NotPaused", ""),
-            ConditionValue::new("True", "", ""),
-        )
+        (ConditionValue::new("True", "NotPaused", ""), ConditionValue::new("True", "", ""))
     };
     set_condition(pod, "kubevirt.io/virtual-machine-unpaused", &gate, now);
     set_condition(pod, "Ready", &ready, now);

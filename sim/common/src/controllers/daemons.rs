@@ -110,11 +110,8 @@ impl DaemonSetController {
             delete(cx, pod);
         }
         report(cx, set, &nodes);
-        let missing: Vec<&str> = nodes
-            .iter()
-            .filter(|(_, here)| here.is_empty())
-            .map(|(node, _)| *node)
-            .collect();
+        let missing: Vec<&str> =
+            nodes.iter().filter(|(_, here)| here.is_empty()).map(|(node, _)| *node).collect();
         for node in &missing {
             self.create(cx, set, &hash, node);
         }
@@ -134,19 +131,12 @@ impl DaemonSetController {
         let strategy = &set["spec"]["updateStrategy"]["rollingUpdate"];
         let set_to = |field: &str, unset: usize| {
             let value = &strategy[field];
-            if value.is_null() {
-                unset
-            } else {
-                share(value, nodes.len(), true)
-            }
+            if value.is_null() { unset } else { share(value, nodes.len(), true) }
         };
         let surge = set_to("maxSurge", 0);
         if surge > 0 {
             let mut free = surge.saturating_sub(
-                nodes
-                    .values()
-                    .filter(|h| !h.old.is_empty() && !h.new.is_empty())
-                    .count(),
+                nodes.values().filter(|h| !h.old.is_empty() && !h.new.is_empty()).count(),
             );
             for (node, here) in nodes.iter().filter(|(_, here)| !here.old.is_empty()) {
                 if here.new.iter().any(|(_, pod)| pod.ready) {
@@ -201,11 +191,7 @@ fn collect_garbage(cx: &ReconcileContext<'_>) {
 }
 
 fn delete(cx: &ReconcileContext<'_>, (ns, name): &PodKey) {
-    if cx
-        .store
-        .delete(&PODS, Some(ns), name, &Preconditions::default())
-        .is_err()
-    {
+    if cx.store.delete(&PODS, Some(ns), name, &Preconditions::default()).is_err() {
         tracing::debug!(ns, name, "a daemon's pod was already gone");
     }
 }
@@ -229,9 +215,7 @@ fn report(cx: &ReconcileContext<'_>, set: &Value, nodes: &BTreeMap<&str, NodePod
         }
         match nodes.len() - ready {
             0 => {
-                s["status"]
-                    .as_object_mut()
-                    .map(|status| status.remove("numberUnavailable"));
+                s["status"].as_object_mut().map(|status| status.remove("numberUnavailable"));
             }
             missing => s["status"]["numberUnavailable"] = json!(missing),
         }

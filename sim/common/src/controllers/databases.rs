@@ -24,10 +24,7 @@ pub struct Databases {
 
 impl Databases {
     pub fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            switching: BTreeMap::new(),
-        }
+        Self { rng, switching: BTreeMap::new() }
     }
 }
 
@@ -46,9 +43,7 @@ impl Controller for Databases {
         for cluster in cx.store.list(&POSTGRESQLCLUSTERS) {
             self.follow(cx, &cluster);
         }
-        self.switching
-            .values()
-            .fold(None, |due, at| earlier(due, Some(*at)))
+        self.switching.values().fold(None, |due, at| earlier(due, Some(*at)))
     }
 }
 
@@ -72,15 +67,9 @@ impl Databases {
                 cx.create(&PODS, instance(cluster, number, "replica"));
             }
         }
-        let is_held = |pod: &CachedPod| {
-            cx.informer
-                .nodes
-                .get(&pod.node)
-                .is_none_or(|node| cordoned(node))
-        };
-        let primary = members
-            .iter()
-            .find(|(_, pod)| label(&pod.object, ROLE) == Some("primary"));
+        let is_held =
+            |pod: &CachedPod| cx.informer.nodes.get(&pod.node).is_none_or(|node| cordoned(node));
+        let primary = members.iter().find(|(_, pod)| label(&pod.object, ROLE) == Some("primary"));
         if primary.is_some_and(|(_, pod)| !pod.terminating && !is_held(pod)) {
             self.switching.remove(&key);
             return;
@@ -102,10 +91,8 @@ impl Databases {
             return;
         }
         self.switching.remove(&key);
-        for (pod, role) in primary
-            .iter()
-            .map(|(pod, _)| (*pod, "replica"))
-            .chain([(*successor, "primary")])
+        for (pod, role) in
+            primary.iter().map(|(pod, _)| (*pod, "replica")).chain([(*successor, "primary")])
         {
             cx.modify(&PODS, Some(ns), &pod.1, |pod| {
                 pod["metadata"]["labels"][ROLE] = json!(role);

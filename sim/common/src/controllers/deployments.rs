@@ -52,9 +52,7 @@ impl Deployments {
     pub(super) fn follow(&mut self, cx: &ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let reported = std::mem::take(&mut self.reported);
         let is_news = |key: &&PodKey| {
-            let both = reported
-                .get(key)
-                .zip(cx.store.get(&DEPLOYMENTS, Some(&key.0), &key.1));
+            let both = reported.get(key).zip(cx.store.get(&DEPLOYMENTS, Some(&key.0), &key.1));
             !both.is_some_and(|(reported, stored)| Arc::ptr_eq(reported, &stored))
         };
         let changed = cx.change_set.keys(&DEPLOYMENTS).filter(is_news);
@@ -63,10 +61,7 @@ impl Deployments {
             let Some(set) = cx.store.get(&REPLICASETS, Some(ns), set) else {
                 continue;
             };
-            touched.insert((
-                ns.clone(),
-                text(&set, "/metadata/ownerReferences/0/name").to_owned(),
-            ));
+            touched.insert((ns.clone(), text(&set, "/metadata/ownerReferences/0/name").to_owned()));
         }
         let last = self.followed_at.replace(cx.now);
         let stalled = self.progress.iter().filter(|(_, (_, since))| {
@@ -93,13 +88,9 @@ impl Deployments {
                 self.reported.insert(key, written);
             }
         }
-        let waiting = self
-            .progress
-            .values()
-            .map(|(_, since)| *since + TimeDelta::seconds(DEADLINE_SECONDS));
-        waiting
-            .filter(|at| *at > cx.now)
-            .fold(None, |due, at| earlier(due, Some(at)))
+        let waiting =
+            self.progress.values().map(|(_, since)| *since + TimeDelta::seconds(DEADLINE_SECONDS));
+        waiting.filter(|at| *at > cx.now).fold(None, |due, at| earlier(due, Some(at)))
     }
 
     /// Writes the counts and conditions of a deployment. Returns it if they have changed.
@@ -110,20 +101,10 @@ impl Deployments {
         rollout: &DeploymentSync<'_>,
         seen: bool,
     ) -> Option<Arc<Value>> {
-        let all = rollout
-            .sets()
-            .map(|set| (status(set, "replicas"), status(set, "readyReplicas")));
+        let all = rollout.sets().map(|set| (status(set, "replicas"), status(set, "readyReplicas")));
         let (total, ready) = all.fold((0, 0), |(total, ready), (t, r)| (total + t, ready + r));
-        let updated = rollout
-            .current
-            .as_ref()
-            .map_or(0, |set| status(set, "replicas"));
-        let counts = Counts {
-            wanted: rollout.wanted,
-            total,
-            updated,
-            ready,
-        };
+        let updated = rollout.current.as_ref().map_or(0, |set| status(set, "replicas"));
+        let counts = Counts { wanted: rollout.wanted, total, updated, ready };
         let done = counts
             == Counts {
                 wanted: rollout.wanted,
@@ -156,9 +137,7 @@ impl Deployments {
             }
             match asked.saturating_sub(ready) {
                 0 => {
-                    d["status"]
-                        .as_object_mut()
-                        .map(|status| status.remove("unavailableReplicas"));
+                    d["status"].as_object_mut().map(|status| status.remove("unavailableReplicas"));
                 }
                 missing => d["status"]["unavailableReplicas"] = json!(missing),
             }
@@ -240,19 +219,8 @@ impl<'a> DeploymentSync<'a> {
         old.sort_by_key(|set| revision(set));
         let same = old.iter().rposition(|set| same_template(deployment, set));
         let current = same.map(|at| old.remove(at));
-        let unavailable = if surge == 0 {
-            unavailable.max(1)
-        } else {
-            unavailable
-        };
-        Self {
-            deployment,
-            wanted,
-            surge,
-            unavailable,
-            current,
-            old,
-        }
+        let unavailable = if surge == 0 { unavailable.max(1) } else { unavailable };
+        Self { deployment, wanted, surge, unavailable, current, old }
     }
 
     fn sets(&self) -> impl Iterator<Item = &Arc<Value>> {
@@ -286,10 +254,7 @@ impl<'a> DeploymentSync<'a> {
     fn rescale(&self, cx: &ReconcileContext<'_>) -> bool {
         let noted = |set: &Arc<Value>| annotation(set, DESIRED_REPLICAS).parse::<usize>().ok();
         let active: Vec<&Arc<Value>> = self.sets().filter(|set| spec_replicas(set) > 0).collect();
-        if !active
-            .iter()
-            .any(|set| noted(set).is_some_and(|noted| noted != self.wanted))
-        {
+        if !active.iter().any(|set| noted(set).is_some_and(|noted| noted != self.wanted)) {
             return false;
         }
         match active.as_slice() {
@@ -326,14 +291,9 @@ impl<'a> DeploymentSync<'a> {
             "blockOwnerDeletion": true,
         }]);
         cx.create(&REPLICASETS, set);
-        cx.modify(
-            &DEPLOYMENTS,
-            Some(namespace(self.deployment)),
-            name(self.deployment),
-            |d| {
-                annotate(d, REVISION, &(newest + 1).to_string());
-            },
-        );
+        cx.modify(&DEPLOYMENTS, Some(namespace(self.deployment)), name(self.deployment), |d| {
+            annotate(d, REVISION, &(newest + 1).to_string());
+        });
     }
 
     fn recreate(&self, cx: &ReconcileContext<'_>, current: &Value) {
@@ -355,11 +315,7 @@ impl<'a> DeploymentSync<'a> {
         let size = spec_replicas(current);
         let total: usize = self.sets().map(|set| spec_replicas(set)).sum();
         let room = (self.wanted + self.surge).saturating_sub(total);
-        if size >= self.wanted {
-            self.wanted
-        } else {
-            size + room.min(self.wanted - size)
-        }
+        if size >= self.wanted { self.wanted } else { size + room.min(self.wanted - size) }
     }
 
     /// Scales down old sets: unavailable pods first, then as many as may be unavailable.
@@ -368,31 +324,21 @@ impl<'a> DeploymentSync<'a> {
         let least = self.wanted.saturating_sub(self.unavailable);
         let unready = spec_replicas(current).saturating_sub(available(current));
         let mut max = total.saturating_sub(least).saturating_sub(unready);
-        let mut sizes: Vec<(&Arc<Value>, usize)> = self
-            .old
-            .iter()
-            .map(|set| (set, spec_replicas(set)))
-            .collect();
+        let mut sizes: Vec<(&Arc<Value>, usize)> =
+            self.old.iter().map(|set| (set, spec_replicas(set))).collect();
         for (set, size) in &mut sizes {
             let ill = size.saturating_sub(available(set)).min(max);
             *size -= ill;
             max -= ill;
         }
-        let mut spare = self
-            .sets()
-            .map(|set| available(set))
-            .sum::<usize>()
-            .saturating_sub(least)
-            .min(max);
+        let mut spare =
+            self.sets().map(|set| available(set)).sum::<usize>().saturating_sub(least).min(max);
         for (_, size) in &mut sizes {
             let less = spare.min(*size);
             *size -= less;
             spare -= less;
         }
-        for (set, size) in sizes
-            .into_iter()
-            .filter(|(set, size)| spec_replicas(set) != *size)
-        {
+        for (set, size) in sizes.into_iter().filter(|(set, size)| spec_replicas(set) != *size) {
             self.scale(cx, set, size);
         }
     }
@@ -437,11 +383,7 @@ fn available(set: &Value) -> usize {
 /// Resolves a pod count or percentage; defaults to 25%.
 pub(super) fn share(value: &Value, of: usize, up: bool) -> usize {
     let percent = |percent: usize| {
-        if up {
-            (of * percent).div_ceil(100)
-        } else {
-            of * percent / 100
-        }
+        if up { (of * percent).div_ceil(100) } else { of * percent / 100 }
     };
     match value {
         Value::String(text) => percent(text.trim_end_matches('%').parse().unwrap_or(0)),

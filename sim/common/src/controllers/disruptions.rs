@@ -100,15 +100,10 @@ fn step(cx: &mut ReconcileContext<'_>, fault: &WorldFault, state: FaultPhase) ->
             begin(cx, fault);
             cx.shared.ledger().faults.push((cx.now, fault.clone()));
             // A refusal's duration counts from the first attempt.
-            let counted = !matches!(
-                fault,
-                WorldFault::UpdateRefused { .. } | WorldFault::NodeStuck { .. }
-            );
+            let counted =
+                !matches!(fault, WorldFault::UpdateRefused { .. } | WorldFault::NodeStuck { .. });
             FaultPhase::Active {
-                until: fault
-                    .minutes()
-                    .filter(|_| counted)
-                    .map(|m| cx.now + minutes(m)),
+                until: fault.minutes().filter(|_| counted).map(|m| cx.now + minutes(m)),
             }
         }
         FaultPhase::Active { until: Some(until) } if until <= cx.now => {
@@ -116,9 +111,7 @@ fn step(cx: &mut ReconcileContext<'_>, fault: &WorldFault, state: FaultPhase) ->
             FaultPhase::Over
         }
         FaultPhase::Active { until: None } if incidents::may_interfere(cx, fault) => {
-            FaultPhase::Active {
-                until: Some(cx.now + INTERFERES_AFTER),
-            }
+            FaultPhase::Active { until: Some(cx.now + INTERFERES_AFTER) }
         }
         FaultPhase::Waiting | FaultPhase::Active { .. } | FaultPhase::Over => state,
     }
@@ -150,20 +143,11 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
                 n["spec"]["unschedulable"] = json!(true);
             });
         }
-        WorldFault::NodeSilent {
-            node,
-            minutes: for_minutes,
-            ..
-        } => {
+        WorldFault::NodeSilent { node, minutes: for_minutes, .. } => {
             let back = for_minutes.map(|m| cx.now + minutes(m));
             cx.shared.freeze(&node_name(node), cx.now, back);
         }
-        WorldFault::OperatorDegraded {
-            operator,
-            reason,
-            message,
-            ..
-        } => {
+        WorldFault::OperatorDegraded { operator, reason, message, .. } => {
             degrade(cx, operator, &ConditionValue::new("True", reason, message));
         }
         WorldFault::PoolDegraded { pool, reason, .. } => break_node(cx, pool, reason),
@@ -240,10 +224,7 @@ fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
 fn on_mirror(cx: &ReconcileContext<'_>, version: Option<&str>, change: impl Fn(&dyn Mirror, &str)) {
     if let Some(mirror) = &cx.shared.backends.mirror {
         let last = eus_path(&cx.shared.shape).pop().map(|last| last.version);
-        change(
-            mirror.as_ref(),
-            version.or(last.as_deref()).unwrap_or_default(),
-        );
+        change(mirror.as_ref(), version.or(last.as_deref()).unwrap_or_default());
     }
 }
 
@@ -267,11 +248,7 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
     match fault {
         WorldFault::DrainBlocked { node, .. } => {
             let budget = blocker(&node_name(node)).name;
-            if cx
-                .store
-                .delete(&PDBS, Some(LEGACY), &budget, &Preconditions::default())
-                .is_err()
-            {
+            if cx.store.delete(&PDBS, Some(LEGACY), &budget, &Preconditions::default()).is_err() {
                 tracing::debug!(budget, "the budget that blocked a drain was already gone");
             }
         }
@@ -281,11 +258,7 @@ fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             });
         }
         WorldFault::OperatorDegraded { operator, .. } => {
-            degrade(
-                cx,
-                operator,
-                &ConditionValue::new("False", "AsExpected", "All is well"),
-            );
+            degrade(cx, operator, &ConditionValue::new("False", "AsExpected", "All is well"));
             cx.shared.wake("cvo");
         }
         WorldFault::PoolDegraded { pool, reason, .. } => repair_nodes(cx, pool, reason),

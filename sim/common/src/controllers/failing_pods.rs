@@ -134,8 +134,7 @@ impl FailingPods {
         } else {
             Some(cx.now + GARBAGE_STAYS)
         };
-        self.deleted_at
-            .extend(deleted_at.map(|at| (key.clone(), at)));
+        self.deleted_at.extend(deleted_at.map(|at| (key.clone(), at)));
         true
     }
 
@@ -192,9 +191,7 @@ impl FailingPods {
             self.due.insert(key.clone(), until);
         }
         let nodes = cx.informer.nodes.len();
-        Some(format!(
-            "0/{nodes} nodes are available: {nodes} Insufficient memory."
-        ))
+        Some(format!("0/{nodes} nodes are available: {nodes} Insufficient memory."))
     }
 
     /// Whether the pod's containers can be created. If not, its status says why.
@@ -328,11 +325,7 @@ impl FailingPods {
         cx: &ReconcileContext<'_>,
         pod: &CachedPod,
     ) -> Option<ActiveFailure> {
-        let kinds = [
-            PodFailure::Crash,
-            PodFailure::Unready,
-            PodFailure::OutOfMemory,
-        ];
+        let kinds = [PodFailure::Crash, PodFailure::Unready, PodFailure::OutOfMemory];
         let failure = self.failure(cx, pod, &kinds)?;
         // Another controller plays the containers of such a pod.
         (!is_probed(&pod.object)).then_some(failure)
@@ -360,10 +353,7 @@ impl FailingPods {
                 }
                 victims.insert(uid.to_owned());
             }
-            return Some(ActiveFailure {
-                how: fault.how,
-                until: fault.end_for(pod),
-            });
+            return Some(ActiveFailure { how: fault.how, until: fault.end_for(pod) });
         }
         None
     }

@@ -51,10 +51,7 @@ impl FaultSchedule {
     pub(super) fn new(faults: Vec<WorldFault>, log: FaultLog) -> Self {
         Self {
             log,
-            slots: faults
-                .into_iter()
-                .map(|fault| (fault, FaultPhase::Waiting))
-                .collect(),
+            slots: faults.into_iter().map(|fault| (fault, FaultPhase::Waiting)).collect(),
             deleted: BTreeSet::new(),
             unneeded: BTreeSet::new(),
             kept_names: VecDeque::new(),
@@ -79,27 +76,18 @@ impl FaultSchedule {
     }
 
     fn active(&mut self) -> impl Iterator<Item = &mut (WorldFault, FaultPhase)> {
-        self.slots
-            .iter_mut()
-            .filter(|(_, state)| matches!(state, FaultPhase::Active { .. }))
+        self.slots.iter_mut().filter(|(_, state)| matches!(state, FaultPhase::Active { .. }))
     }
 
     /// The scripted outcome of a reboot that starts now.
     pub(super) fn reboot(&mut self, node: &str, now: DateTime<Utc>) -> ScriptedReboot {
         let found = self.active().find_map(|(fault, state)| {
-            let WorldFault::NodeStuck {
-                node: stuck,
-                minutes: scripted,
-                ..
-            } = fault
-            else {
+            let WorldFault::NodeStuck { node: stuck, minutes: scripted, .. } = fault else {
                 return None;
             };
             (node_name(stuck) == node).then(|| {
                 *state = FaultPhase::Over;
-                scripted.map_or(ScriptedReboot::Never, |m| {
-                    ScriptedReboot::BackAt(now + minutes(m))
-                })
+                scripted.map_or(ScriptedReboot::Never, |m| ScriptedReboot::BackAt(now + minutes(m)))
             })
         });
         found.unwrap_or(ScriptedReboot::AsUsual)
@@ -111,13 +99,7 @@ impl FaultSchedule {
         let mut death = None;
         for (index, slot) in self.slots.iter().enumerate() {
             let (
-                WorldFault::NodesDie {
-                    after_minutes,
-                    skip,
-                    count,
-                    off_minutes,
-                    ..
-                },
+                WorldFault::NodesDie { after_minutes, skip, count, off_minutes, .. },
                 FaultPhase::Active { .. },
             ) = slot
             else {
@@ -152,11 +134,7 @@ impl FaultSchedule {
         let is_long = now - outage.since >= GIVEN_UP_AFTER;
         let is_reboot = outage.reboot_began().is_some();
         self.slots.iter().any(|(fault, state)| {
-            if fault
-                .parameters()
-                .node
-                .is_none_or(|it| node_name(it) != node)
-            {
+            if fault.parameters().node.is_none_or(|it| node_name(it) != node) {
                 return false;
             }
             if matches!(fault, WorldFault::NodeStuck { .. }) {
@@ -182,11 +160,7 @@ impl FaultSchedule {
         for (fault, state) in self.active() {
             if let WorldFault::EtcdSlow { factor: slow, .. } = fault {
                 factor *= slow.max(1.0);
-            } else if let WorldFault::OperatorSlow {
-                operator: slow,
-                minutes: more,
-                ..
-            } = fault
+            } else if let WorldFault::OperatorSlow { operator: slow, minutes: more, .. } = fault
                 && slow == operator
             {
                 extra += minutes(*more);
@@ -199,12 +173,7 @@ impl FaultSchedule {
     /// Why a release cannot be loaded now.
     pub fn refusal(&mut self, version: &str, now: DateTime<Utc>) -> Option<PayloadFailure> {
         self.active().find_map(|(fault, state)| {
-            let WorldFault::UpdateRefused {
-                reason,
-                version: only,
-                minutes: scripted,
-                ..
-            } = fault
+            let WorldFault::UpdateRefused { reason, version: only, minutes: scripted, .. } = fault
             else {
                 return None;
             };
@@ -218,9 +187,7 @@ impl FaultSchedule {
                     return None;
                 }
                 (FaultPhase::Active { until: None }, Some(m)) => {
-                    *state = FaultPhase::Active {
-                        until: Some(now + minutes(m)),
-                    }
+                    *state = FaultPhase::Active { until: Some(now + minutes(m)) }
                 }
                 (FaultPhase::Waiting | FaultPhase::Active { .. } | FaultPhase::Over, _) => {}
             }
@@ -248,10 +215,7 @@ impl FaultSchedule {
     /// Whether the API server is scripted to be down now.
     pub(super) fn api_away(&self) -> bool {
         self.slots.iter().any(|(fault, state)| {
-            matches!(
-                (fault, state),
-                (WorldFault::ApiAway { .. }, FaultPhase::Active { .. })
-            )
+            matches!((fault, state), (WorldFault::ApiAway { .. }, FaultPhase::Active { .. }))
         })
     }
 
@@ -276,9 +240,7 @@ impl FaultSchedule {
 pub fn differ_by_script(old: &Value, new: &Value) -> bool {
     let without = |rendered: &Value| {
         let mut spec = rendered["spec"].clone();
-        if let Some(files) = spec
-            .pointer_mut("/config/storage/files")
-            .and_then(Value::as_array_mut)
+        if let Some(files) = spec.pointer_mut("/config/storage/files").and_then(Value::as_array_mut)
         {
             files.retain(|file| file["path"] != ADDED_FILE);
         }

@@ -18,10 +18,7 @@ impl Controller for Guards {
 
     fn concerns(&self, change_set: &ChangeSet) -> bool {
         !change_set.nodes.is_empty()
-            || change_set
-                .pods
-                .iter()
-                .any(|(_, pod)| pod.contains("-guard-"))
+            || change_set.pods.iter().any(|(_, pod)| pod.contains("-guard-"))
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
@@ -35,16 +32,9 @@ impl Controller for Guards {
             let runs = |ns: &str| node.is_master || ns == "openshift-etcd";
             let node = &node.name;
             for (ns, operand) in STATIC_PODS.into_iter().filter(|(ns, _)| runs(ns)) {
-                let missing = cx
-                    .informer
-                    .pod(&(ns.to_owned(), format!("{operand}-guard-{node}")))
-                    .is_none();
-                if missing
-                    && cx
-                        .store
-                        .get(&PDBS, Some(ns), &budget_name(operand))
-                        .is_some()
-                {
+                let missing =
+                    cx.informer.pod(&(ns.to_owned(), format!("{operand}-guard-{node}"))).is_none();
+                if missing && cx.store.get(&PDBS, Some(ns), &budget_name(operand)).is_some() {
                     cx.create(&PODS, guard(ns, operand, node));
                 }
             }

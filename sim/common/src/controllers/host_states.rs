@@ -82,11 +82,7 @@ impl KubeletOutage {
     }
 
     pub(super) fn unreachable(&self) -> Unreachable {
-        if self.spares_containers() {
-            Unreachable::Kubelet
-        } else {
-            Unreachable::Host(self.since)
-        }
+        if self.spares_containers() { Unreachable::Kubelet } else { Unreachable::Host(self.since) }
     }
 
     /// Whether the node lost power, with no graceful shutdown.
@@ -109,10 +105,7 @@ pub struct HostStates {
 
 impl HostStates {
     pub(super) fn all_up(names: impl Iterator<Item = String>) -> Self {
-        Self {
-            names: names.collect(),
-            not_up: BTreeMap::new(),
-        }
+        Self { names: names.collect(), not_up: BTreeMap::new() }
     }
 
     pub fn get(&self, node: &str) -> Option<&Host> {

@@ -145,18 +145,13 @@ impl WorldState {
 
     /// Whether a node's containers run, with or without their kubelet.
     pub fn runs_containers(&self, node: &str) -> bool {
-        self.outage(node)
-            .is_none_or(KubeletOutage::spares_containers)
+        self.outage(node).is_none_or(KubeletOutage::spares_containers)
     }
 
     fn silence(&mut self, node: &str, outage: KubeletOutage) {
         // If the only node is down, nothing is left to detect it.
         let alone = self.hosts.count() == 1;
-        let outage = KubeletOutage {
-            shown: alone,
-            evicted: alone,
-            ..outage
-        };
+        let outage = KubeletOutage { shown: alone, evicted: alone, ..outage };
         self.hosts.insert(node.to_owned(), Host::Down(outage));
         self.wake("kubelets");
         self.wake("power");
@@ -182,12 +177,8 @@ impl WorldState {
     /// The release that a node runs.
     pub fn installed(&self, node: &Value) -> Release {
         let kubelet = text(node, "/status/nodeInfo/kubeletVersion");
-        let known = self
-            .graph
-            .releases
-            .iter()
-            .find(|release| release.kubelet() == kubelet)
-            .cloned();
+        let known =
+            self.graph.releases.iter().find(|release| release.kubelet() == kubelet).cloned();
         known.unwrap_or_else(|| Release::unlisted(&self.shape.version))
     }
 
@@ -206,10 +197,7 @@ pub struct Kubelets {
 
 impl Kubelets {
     pub fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            api_away: false,
-        }
+        Self { rng, api_away: false }
     }
 
     /// Takes the API down during control-plane reboots, if the shape enables that, and restores it.
@@ -224,16 +212,10 @@ impl Kubelets {
             Host::Starting { .. } => single,
             Host::Up | Host::Stranded => false,
         };
-        let masters = || {
-            cx.informer
-                .masters
-                .iter()
-                .filter_map(|node| cx.shared.hosts.get(node))
-        };
+        let masters = || cx.informer.masters.iter().filter_map(|node| cx.shared.hosts.get(node));
         // etcd is unavailable without quorum.
-        let down = masters()
-            .filter(|host| matches!(host, Host::Down(outage) if outage.is_off()))
-            .count();
+        let down =
+            masters().filter(|host| matches!(host, Host::Down(outage) if outage.is_off())).count();
         let away = (takes && masters().any(away))
             || down * 2 > masters().count()
             || cx.shared.faults.api_away();
@@ -244,10 +226,7 @@ impl Kubelets {
         cx.shared.api.set_reachable(!away);
         let mut ledger = cx.shared.ledger();
         if away {
-            ledger.api_outages.push(ApiOutage {
-                from: cx.now,
-                to: None,
-            });
+            ledger.api_outages.push(ApiOutage { from: cx.now, to: None });
         } else if let Some(last) = ledger.api_outages.last_mut() {
             last.to = Some(cx.now);
         }
@@ -357,29 +336,21 @@ impl Kubelets {
                 ..KubeletOutage::new(now, back_at)
             });
         }
-        let config = fresh
-            .as_deref()
-            .map_or("", |node| annotation(node, &mco("desiredConfig")));
+        let config = fresh.as_deref().map_or("", |node| annotation(node, &mco("desiredConfig")));
         self.choose_plugin(cx, node, config)
     }
 
     /// Starts the plugin that a host has booted for with this config, if it can.
     fn choose_plugin(&mut self, cx: &mut ReconcileContext<'_>, node: &str, config: &str) -> Host {
-        let prepared = cx
-            .store
-            .get(&MACHINECONFIGS, None, config)
-            .and_then(|config| prepared_for(&config));
+        let prepared =
+            cx.store.get(&MACHINECONFIGS, None, config).and_then(|config| prepared_for(&config));
         // With both plugins deployed, multus chooses by whether the host has `br-ex`.
-        let plugin = prepared
-            .filter(|_| cx.shared.both_plugins)
-            .unwrap_or_else(|| cx.deployed_plugin());
+        let plugin =
+            prepared.filter(|_| cx.shared.both_plugins).unwrap_or_else(|| cx.deployed_plugin());
         // For any other plugin `configure-ovs.sh` removes `br-ex`, without which OVN-Kubernetes
         // does not start.
         if plugin == NetworkPlugin::Ovn && prepared.is_some_and(|found| found != plugin) {
-            cx.shared
-                .ledger()
-                .boots_without_bridge
-                .push(node.to_owned());
+            cx.shared.ledger().boots_without_bridge.push(node.to_owned());
             return Host::Stranded;
         }
         if plugin == NetworkPlugin::Ovn && is_held_by_policy(cx, node) {
@@ -400,9 +371,7 @@ impl Kubelets {
         if was.is_some_and(|was| was != plugin) && cx.shared.faults.strands_pods(node) {
             cx.shared.stranded.insert(node.to_owned());
         }
-        Host::Starting {
-            ready_at: cx.in_seconds(self.rng.range(20..50)),
-        }
+        Host::Starting { ready_at: cx.in_seconds(self.rng.range(20..50)) }
     }
 }
 
@@ -436,11 +405,8 @@ fn publish_reach(cx: &ReconcileContext<'_>) {
 /// `maxPods` in the config that one of a node's annotations names.
 fn max_pods_of(cx: &ReconcileContext<'_>, node: &str, key: &str) -> u32 {
     let node = cx.informer.nodes.get(node);
-    node.and_then(|n| {
-        cx.store
-            .get(&MACHINECONFIGS, None, annotation(n, &mco(key)))
-    })
-    .map_or(DEFAULT_MAX_PODS, |config| max_pods(&config))
+    node.and_then(|n| cx.store.get(&MACHINECONFIGS, None, annotation(n, &mco(key))))
+        .map_or(DEFAULT_MAX_PODS, |config| max_pods(&config))
 }
 
 /// Reports a kubelet that is up and waiting for its network plugin.
@@ -448,12 +414,7 @@ fn show_network_not_ready(node: &mut Value, now: DateTime<Utc>) {
     let waiting = "container runtime network not ready: NetworkReady=false \
          reason:NetworkPluginNotReady";
     kubelet_conditions(node, now);
-    set_condition(
-        node,
-        "Ready",
-        &ConditionValue::new("False", "KubeletNotReady", waiting),
-        now,
-    );
+    set_condition(node, "Ready", &ConditionValue::new("False", "KubeletNotReady", waiting), now);
     beat(node, now);
 }
 
@@ -472,27 +433,19 @@ fn is_held_by_policy(cx: &ReconcileContext<'_>, node: &str) -> bool {
         .filter(|route| route["destination"] == "0.0.0.0/0")
         .map(|route| text(route, "/next-hop-interface"));
     let over: Vec<&str> = over.collect();
-    cx.store
-        .list(&NODENETWORKCONFIGURATIONPOLICIES)
-        .iter()
-        .any(|policy| {
-            let interfaces = policy
-                .pointer("/spec/desiredState/interfaces")
-                .and_then(Value::as_array)
-                .into_iter()
-                .flatten();
-            interfaces
-                .into_iter()
-                .any(|interface| over.contains(&text(interface, "/name")))
-        })
+    cx.store.list(&NODENETWORKCONFIGURATIONPOLICIES).iter().any(|policy| {
+        let interfaces = policy
+            .pointer("/spec/desiredState/interfaces")
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        interfaces.into_iter().any(|interface| over.contains(&text(interface, "/name")))
+    })
 }
 
 /// Whether a node rebooted only for a machine config that the scenario added.
 fn for_added_config(cx: &ReconcileContext<'_>, node: &Value) -> bool {
-    let config = |key: &str| {
-        cx.store
-            .get(&MACHINECONFIGS, None, annotation(node, &mco(key)))
-    };
+    let config = |key: &str| cx.store.get(&MACHINECONFIGS, None, annotation(node, &mco(key)));
     let (Some(old), Some(new)) = (config("currentConfig"), config("desiredConfig")) else {
         return false;
     };
@@ -510,8 +463,7 @@ impl Controller for Kubelets {
     }
 
     fn reconcile(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
-        cx.shared
-            .reboot_by_units(cx.now, cx.informer, &mut self.rng);
+        cx.shared.reboot_by_units(cx.now, cx.informer, &mut self.rng);
         // A node must be within reach before its object says so.
         publish_reach(cx);
         for (node, host) in cx.shared.hosts.not_up().clone() {
@@ -560,10 +512,7 @@ pub fn add_taint(node: &mut Value, key: &str, effect: &str) {
     let Some(taints) = node["spec"]["taints"].as_array_mut() else {
         return;
     };
-    if !taints
-        .iter()
-        .any(|t| t["key"] == key && t["effect"] == effect)
-    {
+    if !taints.iter().any(|t| t["key"] == key && t["effect"] == effect) {
         taints.push(json!({ "key": key, "effect": effect }));
     }
 }

@@ -60,12 +60,9 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
             scale_up(cx, &node_name(node));
         }
         WorldFault::ScaledDown { node, .. } => scale_down(cx, &node_name(node)),
-        WorldFault::VmsStarted {
-            node,
-            count,
-            migration_minutes,
-            ..
-        } => start_vms(cx, &node_name(node), *count, *migration_minutes),
+        WorldFault::VmsStarted { node, count, migration_minutes, .. } => {
+            start_vms(cx, &node_name(node), *count, *migration_minutes)
+        }
         WorldFault::WorkloadAdded { .. }
         | WorldFault::WorkloadRedeployed { .. }
         | WorldFault::WorkloadScaled { .. }
@@ -79,20 +76,12 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         WorldFault::ReleasePublished { version, .. } => {
             cx.shared.republish(|graph| graph.add_patch(version));
         }
-        WorldFault::RiskChanged {
-            from,
-            to,
-            risk,
-            applies,
-            ..
-        } => {
-            cx.shared
-                .republish(|graph| graph.set_risk(from, to, risk, *applies));
+        WorldFault::RiskChanged { from, to, risk, applies, .. } => {
+            cx.shared.republish(|graph| graph.set_risk(from, to, risk, *applies));
         }
-        WorldFault::ClockJump { hours, .. } => cx
-            .store
-            .clock()
-            .jump(crate::clock::minutes(hours * 60.0).num_milliseconds()),
+        WorldFault::ClockJump { hours, .. } => {
+            cx.store.clock().jump(crate::clock::minutes(hours * 60.0).num_milliseconds())
+        }
         WorldFault::RaftCut { node, .. }
         | WorldFault::RaftHangs { node, .. }
         | WorldFault::RaftCrashes { node, .. }
@@ -132,34 +121,13 @@ pub(super) fn begin(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
 }
 
 fn change_workload(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
-    if let WorldFault::WorkloadAdded {
-        workload,
-        replicas,
-        stateful,
-        probe,
-        ..
-    } = fault
-    {
+    if let WorldFault::WorkloadAdded { workload, replicas, stateful, probe, .. } = fault {
         deploy(cx, workload, *replicas, *stateful, *probe);
-    } else if let WorldFault::WorkloadRedeployed {
-        workload, broken, ..
-    } = fault
-    {
+    } else if let WorldFault::WorkloadRedeployed { workload, broken, .. } = fault {
         redeploy(cx, workload, *broken);
-    } else if let WorldFault::WorkloadScaled {
-        workload, replicas, ..
-    } = fault
-    {
+    } else if let WorldFault::WorkloadScaled { workload, replicas, .. } = fault {
         scale(cx, workload, *replicas);
-    } else if let WorldFault::PodsFail {
-        workload,
-        how,
-        on,
-        pods,
-        pod_minutes,
-        minutes,
-        ..
-    } = fault
+    } else if let WorldFault::PodsFail { workload, how, on, pods, pod_minutes, minutes, .. } = fault
     {
         let fault = PodFault {
             on: *on,
@@ -190,18 +158,14 @@ pub(super) fn end(cx: &mut ReconcileContext<'_>, fault: &WorldFault) {
         disturb(cx, fault, &node_name(node), false);
     } else if matches!(fault, WorldFault::MigrationTakenBack { .. }) {
         cx.modify(&NETWORKS_OPERATOR, None, CLUSTER, |o| {
-            o["spec"]
-                .as_object_mut()
-                .map(|spec| spec.remove("migration"));
+            o["spec"].as_object_mut().map(|spec| spec.remove("migration"));
         });
     } else if matches!(fault, WorldFault::ApiAway { .. }) {
         cx.shared.wake("kubelets");
     } else if let WorldFault::PodStuck { node, .. } = fault {
         let prefix = stuck(&node_name(node)).name;
-        for ((_, pod), _) in cx
-            .informer
-            .pods_in(LEGACY)
-            .filter(|((_, pod), _)| pod.starts_with(&prefix))
+        for ((_, pod), _) in
+            cx.informer.pods_in(LEGACY).filter(|((_, pod), _)| pod.starts_with(&prefix))
         {
             cx.modify(&PODS, Some(LEGACY), pod, |p| {
                 p["metadata"]["finalizers"] = json!([]);
@@ -236,30 +200,22 @@ pub(super) fn may_interfere(cx: &ReconcileContext<'_>, fault: &WorldFault) -> bo
 
 fn uncordon(cx: &ReconcileContext<'_>, node: &str) {
     cx.modify(&NODES, None, node, |n| {
-        n["spec"]
-            .as_object_mut()
-            .map(|spec| spec.remove("unschedulable"));
+        n["spec"].as_object_mut().map(|spec| spec.remove("unschedulable"));
         remove_taints(n, "node.kubernetes.io/unschedulable");
     });
 }
 
 fn set_pressure(cx: &ReconcileContext<'_>, node: &str, of: Pressure, on: bool) {
     let (kind, short, long) = match of {
-        Pressure::Disk => (
-            "DiskPressure",
-            "KubeletHasDiskPressure",
-            "kubelet has disk pressure",
-        ),
+        Pressure::Disk => ("DiskPressure", "KubeletHasDiskPressure", "kubelet has disk pressure"),
         Pressure::Memory => (
             "MemoryPressure",
             "KubeletHasInsufficientMemory",
             "kubelet has insufficient memory available",
         ),
-        Pressure::Pid => (
-            "PIDPressure",
-            "KubeletHasInsufficientPID",
-            "kubelet has insufficient PID available",
-        ),
+        Pressure::Pid => {
+            ("PIDPressure", "KubeletHasInsufficientPID", "kubelet has insufficient PID available")
+        }
     };
     let taint = match of {
         Pressure::Disk => "node.kubernetes.io/disk-pressure",
@@ -321,15 +277,8 @@ fn start_vms(cx: &ReconcileContext<'_>, node: &str, count: u8, migration_minutes
 
 /// The pod of a pipeline's task, and one without an owner.
 fn passing_pods(node: &str) -> [Value; 2] {
-    let [mut build, debug] = ["build", "debug"].map(|app| {
-        pod_object(
-            CI,
-            &format!("{app}-{node}"),
-            &json!({ "app": app }),
-            app,
-            30,
-        )
-    });
+    let [mut build, debug] = ["build", "debug"]
+        .map(|app| pod_object(CI, &format!("{app}-{node}"), &json!({ "app": app }), app, 30));
     build["metadata"]["ownerReferences"] = json!([{
         "apiVersion": "tekton.dev/v1",
         "kind": "TaskRun",
@@ -341,10 +290,7 @@ fn passing_pods(node: &str) -> [Value; 2] {
 }
 
 fn start_pods(cx: &ReconcileContext<'_>, node: &str) {
-    cx.create(
-        &NAMESPACES,
-        json!({ "metadata": { "name": CI }, "status": { "phase": "Active" } }),
-    );
+    cx.create(&NAMESPACES, json!({ "metadata": { "name": CI }, "status": { "phase": "Active" } }));
     for mut pod in passing_pods(node) {
         pod["spec"]["nodeName"] = json!(node);
         cx.create(&PODS, pod);
@@ -382,12 +328,7 @@ fn delete_machine(cx: &mut ReconcileContext<'_>, node: &str) {
     };
     // Don't attribute a deletion already in progress to the scenario.
     let untouched = !machine["metadata"]["deletionTimestamp"].is_string();
-    match cx.store.delete(
-        &MACHINES,
-        Some(MACHINE_API),
-        name(machine),
-        &Preconditions::default(),
-    ) {
+    match cx.store.delete(&MACHINES, Some(MACHINE_API), name(machine), &Preconditions::default()) {
         Ok(_) if untouched => cx.shared.faults.note_deleted(name(machine)),
         Ok(_) | Err(_) => tracing::debug!(node, "the machine was already gone or being deleted"),
     }
@@ -412,11 +353,7 @@ pub(super) fn pin_workload(
     let deployment = cx.create(&DEPLOYMENTS, deployment)?;
     set["metadata"]["ownerReferences"] = owner("Deployment", &deployment);
     let set = cx.create(&REPLICASETS, set)?;
-    let mut pod = pod_of(
-        &set["spec"]["template"],
-        LEGACY,
-        &format!("{}-x7k2p", name(&set)),
-    );
+    let mut pod = pod_of(&set["spec"]["template"], LEGACY, &format!("{}-x7k2p", name(&set)));
     pod["metadata"]["ownerReferences"] = owner("ReplicaSet", &set);
     if !finalizers.is_empty() {
         pod["metadata"]["finalizers"] = json!(finalizers);

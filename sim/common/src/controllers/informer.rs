@@ -57,11 +57,7 @@ impl CachedPod {
 
     /// Whether a drain has to wait until it is gone.
     pub fn evictable(&self) -> bool {
-        !self.is_static
-            && self
-                .owner
-                .as_ref()
-                .is_none_or(|(kind, _)| kind != "DaemonSet")
+        !self.is_static && self.owner.as_ref().is_none_or(|(kind, _)| kind != "DaemonSet")
     }
 }
 
@@ -89,10 +85,7 @@ impl ChangeSet {
     }
 
     fn add(&mut self, r: &ResourceType, object: &Value) {
-        self.tables
-            .entry((r.group, r.plural))
-            .or_default()
-            .insert(key(object));
+        self.tables.entry((r.group, r.plural)).or_default().insert(key(object));
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -157,10 +150,7 @@ impl Informer {
 
     /// The nodes that are not ready, among those that run the platform's DaemonSets.
     pub fn unready_nodes(&self) -> impl Iterator<Item = &Arc<Value>> {
-        self.unready
-            .iter()
-            .filter_map(|name| self.nodes.get(name))
-            .filter(|node| !is_windows(node))
+        self.unready.iter().filter_map(|name| self.nodes.get(name)).filter(|node| !is_windows(node))
     }
 
     pub fn pods_on(&self, node: &str) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
@@ -183,9 +173,7 @@ impl Informer {
 
     pub fn pods_in(&self, namespace: &str) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
         let from = (namespace.to_owned(), String::new());
-        self.pods
-            .range(from..)
-            .take_while(move |(key, _)| key.0 == namespace)
+        self.pods.range(from..).take_while(move |(key, _)| key.0 == namespace)
     }
 
     pub(super) fn all_pods(&self) -> impl Iterator<Item = (&PodKey, &CachedPod)> {
@@ -200,9 +188,7 @@ impl Informer {
         &'a self,
         keys: Option<&'a BTreeSet<PodKey>>,
     ) -> impl Iterator<Item = (&'a PodKey, &'a CachedPod)> {
-        keys.into_iter()
-            .flatten()
-            .filter_map(|key| self.pods.get_key_value(key))
+        keys.into_iter().flatten().filter_map(|key| self.pods.get_key_value(key))
     }
 
     fn rebuild(&mut self, store: &Store, change_set: &mut ChangeSet) {
@@ -213,10 +199,7 @@ impl Informer {
             self.drop_pod(key, change_set);
         }
         // Read the revision first: changes made during listing are replayed, which is harmless.
-        *self = Self {
-            revision: store.revision(),
-            ..Self::default()
-        };
+        *self = Self { revision: store.revision(), ..Self::default() };
         for r in crate::store::resources::every().chain([&PINNEDIMAGESETS]) {
             for object in store.list(r) {
                 change_set.add(r, &object);
@@ -285,10 +268,7 @@ impl Informer {
     fn put_pod(&mut self, object: &Arc<Value>, change_set: &mut ChangeSet) {
         let key = key(object);
         let pod = CachedPod::read(object);
-        self.by_node
-            .entry(pod.node.clone())
-            .or_default()
-            .insert(key.clone());
+        self.by_node.entry(pod.node.clone()).or_default().insert(key.clone());
         let load = self.loads.entry(pod.node.clone()).or_default();
         if !pod.has_failed {
             load.add(pod.requests);

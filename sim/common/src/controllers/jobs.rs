@@ -107,11 +107,7 @@ impl Controller for JobController {
 
 impl JobController {
     pub fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            jobs: BTreeMap::new(),
-            running: BTreeMap::new(),
-        }
+        Self { rng, jobs: BTreeMap::new(), running: BTreeMap::new() }
     }
 
     /// Decides a pod's end when it starts.
@@ -224,16 +220,8 @@ impl JobProgress {
         status["ready"] = json!(u8::from(is_active && is_running));
         put(status, "active", json!(is_active.then_some(1)));
         put(status, "succeeded", json!(is_complete.then_some(1)));
-        put(
-            status,
-            "failed",
-            json!(Some(self.failed).filter(|n| *n > 0)),
-        );
-        put(
-            status,
-            "completionTime",
-            json!(is_complete.then(|| rfc3339(now))),
-        );
+        put(status, "failed", json!(Some(self.failed).filter(|n| *n > 0)));
+        put(status, "completionTime", json!(is_complete.then(|| rfc3339(now))));
         if let Some([announced, last, reason, message]) = ending {
             for kind in [announced, last] {
                 let value = ConditionValue::new("True", reason, message);
@@ -245,11 +233,8 @@ impl JobProgress {
 
 impl ContainerExit {
     fn show(&self, pod: &mut Value, now: DateTime<Utc>) {
-        let [phase, reason] = if self.code == 0 {
-            ["Succeeded", "Completed"]
-        } else {
-            ["Failed", "Error"]
-        };
+        let [phase, reason] =
+            if self.code == 0 { ["Succeeded", "Completed"] } else { ["Failed", "Error"] };
         mark_ready(pod, false, now);
         let mut terminated = json!({
             "exitCode": self.code,

@@ -222,14 +222,7 @@ impl Ledger {
             ChangeKind::Deleted => 2,
         };
         let object = &change.object;
-        for part in [
-            change.resource.plural,
-            "/",
-            namespace(object),
-            "/",
-            name(object),
-            "\n",
-        ] {
+        for part in [change.resource.plural, "/", namespace(object), "/", name(object), "\n"] {
             self.hasher.update(part.as_bytes());
         }
         self.hasher

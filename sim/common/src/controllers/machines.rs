@@ -102,9 +102,7 @@ impl MachineController {
     fn check_health(&mut self, cx: &mut ReconcileContext<'_>) -> Option<DateTime<Utc>> {
         let mut due = None;
         let checks = cx.store.list(&MACHINEHEALTHCHECKS);
-        let active = checks
-            .iter()
-            .filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
+        let active = checks.iter().filter(|check| !has_annotation(check, HEALTH_CHECK_PAUSED));
         // Machines with healthy nodes need no check.
         let any_unwell = |check: &Value| {
             let unready = cx.informer.unready.iter();
@@ -131,12 +129,7 @@ impl MachineController {
                     due = earlier(due, Some(at));
                 } else if cx
                     .store
-                    .delete(
-                        &MACHINES,
-                        Some(MACHINE_API),
-                        name(machine),
-                        &Preconditions::default(),
-                    )
+                    .delete(&MACHINES, Some(MACHINE_API), name(machine), &Preconditions::default())
                     .is_ok()
                 {
                     self.remediated.push(name(machine).to_owned());
@@ -173,8 +166,7 @@ impl MachineController {
             Deleter::HealthCheckOfDeadNode => Cause::DeadNode,
             Deleter::Client => Cause::Client,
         };
-        cx.store
-            .note_disruption(Kind::MachineDeletion, &node, "", cause);
+        cx.store.note_disruption(Kind::MachineDeletion, &node, "", cause);
         cx.shared.ledger().machine_deletions.push(MachineDeletion {
             machine: machine_name.clone(),
             node,
@@ -193,8 +185,7 @@ impl MachineController {
             if at > cx.now {
                 self.draining.insert(machine, at);
             } else if try_drain(cx, &machine) {
-                self.leaving
-                    .insert(machine, cx.in_seconds(self.rng.range(60..150)));
+                self.leaving.insert(machine, cx.in_seconds(self.rng.range(60..150)));
             } else {
                 self.draining.insert(machine, cx.in_seconds(DRAIN_SECONDS));
             }
@@ -203,12 +194,8 @@ impl MachineController {
 
     /// Removes machines whose instance is gone, and their nodes.
     fn leave(&mut self, cx: &ReconcileContext<'_>) {
-        let gone: Vec<String> = self
-            .leaving
-            .iter()
-            .filter(|(_, at)| **at <= cx.now)
-            .map(|(m, _)| m.clone())
-            .collect();
+        let gone: Vec<String> =
+            self.leaving.iter().filter(|(_, at)| **at <= cx.now).map(|(m, _)| m.clone()).collect();
         for machine in gone {
             self.leaving.remove(&machine);
             let Some(object) = cx.store.get(&MACHINES, Some(MACHINE_API), &machine) else {
@@ -216,10 +203,7 @@ impl MachineController {
             };
             let node = text(&object, "/status/nodeRef/name");
             if !node.is_empty()
-                && cx
-                    .store
-                    .delete(&NODES, None, node, &Preconditions::default())
-                    .is_err()
+                && cx.store.delete(&NODES, None, node, &Preconditions::default()).is_err()
             {
                 tracing::debug!(node, "the node of a deleted machine was already gone");
             }
@@ -243,10 +227,8 @@ impl MachineController {
             for _ in have..wanted {
                 self.provision(cx, &set);
             }
-            let marked = machines
-                .iter()
-                .filter(alive)
-                .filter(|m| !annotation(m, DELETE_FIRST).is_empty());
+            let marked =
+                machines.iter().filter(alive).filter(|m| !annotation(m, DELETE_FIRST).is_empty());
             for (machine, _) in marked.zip(wanted..have) {
                 cx.delete(&MACHINES, Some(MACHINE_API), name(machine));
             }
@@ -259,10 +241,7 @@ impl MachineController {
         let Some(release) = initial_release(cx, &pool) else {
             return;
         };
-        let index = ["a", "b", "c"]
-            .iter()
-            .position(|z| zone.ends_with(z))
-            .unwrap_or(0);
+        let index = ["a", "b", "c"].iter().position(|z| zone.ends_with(z)).unwrap_or(0);
         let plan = NodePlan {
             name: "",
             pool: &pool,
@@ -284,19 +263,14 @@ impl MachineController {
             "blockOwnerDeletion": true,
         }]);
         if cx.create(&MACHINES, object).is_some() {
-            self.joining
-                .insert(machine, cx.in_seconds(self.rng.range(240..420)));
+            self.joining.insert(machine, cx.in_seconds(self.rng.range(240..420)));
         }
     }
 
     /// Joins the nodes of new machines.
     fn join(&mut self, cx: &mut ReconcileContext<'_>) {
-        let ready: Vec<String> = self
-            .joining
-            .iter()
-            .filter(|(_, at)| **at <= cx.now)
-            .map(|(m, _)| m.clone())
-            .collect();
+        let ready: Vec<String> =
+            self.joining.iter().filter(|(_, at)| **at <= cx.now).map(|(m, _)| m.clone()).collect();
         for machine in ready {
             let kept = cx.shared.faults.kept_names.front();
             if kept.is_some_and(|node| cx.informer.nodes.contains_key(node)) {
@@ -315,10 +289,7 @@ impl MachineController {
             };
             let number = next_number(cx, &pool);
             // The index chooses zone and address; the number only the name.
-            let position = ["a", "b", "c"]
-                .iter()
-                .position(|z| zone.ends_with(z))
-                .unwrap_or(0);
+            let position = ["a", "b", "c"].iter().position(|z| zone.ends_with(z)).unwrap_or(0);
             let index = number - number % 3 + position;
             let kept = cx.shared.faults.kept_names.pop_front();
             let node = kept.unwrap_or_else(|| format!("{pool}-{number}"));
@@ -374,15 +345,8 @@ fn note_first_boot(cx: &ReconcileContext<'_>, node: &mut Value, pool: &str, conf
 
 /// Cordons a machine's node and evicts its pods; returns whether none is left to wait for.
 fn try_drain(cx: &ReconcileContext<'_>, machine: &str) -> bool {
-    let machine = cx
-        .store
-        .get(&MACHINES, Some(MACHINE_API), machine)
-        .unwrap_or_default();
-    let Some(node) = cx
-        .informer
-        .nodes
-        .get(text(&machine, "/status/nodeRef/name"))
-    else {
+    let machine = cx.store.get(&MACHINES, Some(MACHINE_API), machine).unwrap_or_default();
+    let Some(node) = cx.informer.nodes.get(text(&machine, "/status/nodeRef/name")) else {
         return true;
     };
     if !cordoned(node) {
@@ -390,9 +354,7 @@ fn try_drain(cx: &ReconcileContext<'_>, machine: &str) -> bool {
     }
     // A silent kubelet never confirms that a pod has ended.
     let is_silent = !node_ready(node);
-    evict_pods(cx, name(node))
-        .iter()
-        .all(|pod| is_silent && pod.terminating)
+    evict_pods(cx, name(node)).iter().all(|pod| is_silent && pod.terminating)
 }
 
 /// The number in the name of a pool's next node. A cloud does not use a name again.
@@ -419,10 +381,7 @@ fn unhealthy_from(
     if machine["metadata"]["deletionTimestamp"].is_string() {
         return None;
     }
-    let node = cx
-        .informer
-        .nodes
-        .get(text(machine, "/status/nodeRef/name"))?;
+    let node = cx.informer.nodes.get(text(machine, "/status/nodeRef/name"))?;
     if node_ready(node) {
         return None;
     }
@@ -442,14 +401,10 @@ fn deadline(check: &Value, node: &Value) -> Option<DateTime<Utc>> {
 
 fn max_unhealthy(check: &Value, machines: usize) -> usize {
     match &check["spec"]["maxUnhealthy"] {
-        Value::Number(n) => n
-            .as_u64()
-            .and_then(|n| usize::try_from(n).ok())
-            .unwrap_or(usize::MAX),
-        Value::String(s) => s
-            .trim_end_matches('%')
-            .parse::<usize>()
-            .map_or(usize::MAX, |p| machines * p / 100),
+        Value::Number(n) => n.as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(usize::MAX),
+        Value::String(s) => {
+            s.trim_end_matches('%').parse::<usize>().map_or(usize::MAX, |p| machines * p / 100)
+        }
         Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => usize::MAX,
     }
 }
@@ -493,9 +448,7 @@ fn initial_release(cx: &ReconcileContext<'_>, pool: &str) -> Option<(Arc<Value>,
     } else {
         text(&pool, "/status/configuration/name")
     };
-    let rendered = cx
-        .store
-        .get(&crate::store::resources::MACHINECONFIGS, None, config)?;
+    let rendered = cx.store.get(&crate::store::resources::MACHINECONFIGS, None, config)?;
     let release = system_of(cx, &rendered);
     Some((rendered, release))
 }
@@ -506,14 +459,9 @@ mod tests {
 
     #[test]
     fn parses_go_durations() {
-        for (text, seconds) in [
-            ("300s", 300),
-            ("10m", 600),
-            ("1h30m", 5400),
-            ("0s", 0),
-            ("", 0),
-            ("1.5m", 90),
-        ] {
+        for (text, seconds) in
+            [("300s", 300), ("10m", 600), ("1h30m", 5400), ("0s", 0), ("", 0), ("1.5m", 90)]
+        {
             assert_eq!(duration(text), TimeDelta::seconds(seconds), "{text}");
         }
     }

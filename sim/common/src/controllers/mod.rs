@@ -131,12 +131,7 @@ impl WorldState {
     /// Changes the published update graph.
     fn republish(&mut self, change: impl Fn(&mut UpdateGraph)) {
         change(&mut self.graph);
-        change(
-            &mut self
-                .published
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner),
-        );
+        change(&mut self.published.lock().unwrap_or_else(PoisonError::into_inner));
         self.graph_changes += 1;
         self.wake("cvo");
     }
@@ -296,18 +291,11 @@ impl Controllers {
         units: Arc<Units>,
     ) -> Self {
         let store = api.store().clone();
-        let graph = published
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let graph = published.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let started = store.clock().now();
         let informer = Informer::new(&store);
         let hosts = HostStates::all_up(informer.nodes.keys().cloned());
-        let plugins = informer
-            .nodes
-            .keys()
-            .map(|name| (name.clone(), shape.network))
-            .collect();
+        let plugins = informer.nodes.keys().map(|name| (name.clone(), shape.network)).collect();
         let shared = WorldState {
             client_ca: client_ca(&store, &shape),
             api,
@@ -330,13 +318,7 @@ impl Controllers {
             switched_to: None,
             wake: BTreeSet::new(),
         };
-        Self {
-            store,
-            informer,
-            shared,
-            slots: vec![],
-            more_faults: faults.later,
-        }
+        Self { store, informer, shared, slots: vec![], more_faults: faults.later }
     }
 
     /// Appends controllers, each of which runs once at startup.
@@ -349,10 +331,7 @@ impl Controllers {
 
     /// Appends a controller that first runs when it is woken or a change concerns it.
     pub fn add_idle(&mut self, controller: Box<dyn Controller>) {
-        self.slots.push(ControllerSlot {
-            controller,
-            due: None,
-        });
+        self.slots.push(ControllerSlot { controller, due: None });
     }
 
     /// Only the controllers that keep workloads running, for a cluster whose nodes are managed
@@ -387,10 +366,7 @@ impl Controllers {
     pub fn spawn(self) -> [AbortHandle; 2] {
         let store = self.store.clone();
         let end_pods = async move { store.end_pods(is_held).await };
-        [
-            tokio::spawn(self.run()).abort_handle(),
-            tokio::spawn(end_pods).abort_handle(),
-        ]
+        [tokio::spawn(self.run()).abort_handle(), tokio::spawn(end_pods).abort_handle()]
     }
 
     async fn run(mut self) {
@@ -447,10 +423,7 @@ impl Controllers {
             }
             change_set = self.catch_up();
             if !ran && change_set.is_empty() {
-                return self
-                    .slots
-                    .iter()
-                    .fold(None, |next, slot| earlier(next, slot.due));
+                return self.slots.iter().fold(None, |next, slot| earlier(next, slot.due));
             }
         }
         tracing::error!("controllers keep triggering each other");
@@ -461,10 +434,7 @@ impl Controllers {
         let digest = Arc::clone(&self.shared.ledger);
         let now = self.store.clock().now();
         self.informer.catch_up(&self.store, |change| {
-            digest
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .note(change, now);
+            digest.lock().unwrap_or_else(PoisonError::into_inner).note(change, now);
         })
     }
 }
@@ -473,7 +443,5 @@ impl Controllers {
 fn is_held(store: &Store, pod: &Value) -> bool {
     let node = text(pod, "/spec/nodeName");
     store.reach.outage(node).is_some()
-        || store
-            .get(&NODES, None, node)
-            .is_some_and(|n| !node_ready(&n))
+        || store.get(&NODES, None, node).is_some_and(|n| !node_ready(&n))
 }

@@ -62,10 +62,7 @@ impl RemainingContent {
                 continue;
             };
             for object in objects {
-                *left
-                    .objects
-                    .entry(format!("{}.{}", r.plural, r.group))
-                    .or_default() += 1;
+                *left.objects.entry(format!("{}.{}", r.plural, r.group)).or_default() += 1;
                 for finalizer in object["metadata"]["finalizers"]
                     .as_array()
                     .into_iter()
@@ -85,10 +82,7 @@ impl RemainingContent {
             ns["spec"]["finalizers"] = json!([]);
             return;
         }
-        let content = format!(
-            "Some resources are remaining: {}",
-            counted(&self.objects, "has")
-        );
+        let content = format!("Some resources are remaining: {}", counted(&self.objects, "has"));
         set_condition(
             ns,
             "NamespaceContentRemaining",

@@ -14,10 +14,7 @@ use crate::world::rhel::OS_ID;
 
 /// The fields used to count, compare and sort nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "each is a question about the node by itself"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a question about the node by itself")]
 pub struct NodeFacts {
     pub name: String,
     /// The order in which a pool updates its nodes: by zone, those without one last, then by age.

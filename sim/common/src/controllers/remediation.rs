@@ -32,10 +32,7 @@ pub struct RemediationController {
 
 impl RemediationController {
     pub fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            in_flight: BTreeMap::new(),
-        }
+        Self { rng, in_flight: BTreeMap::new() }
     }
 }
 
@@ -55,9 +52,8 @@ impl RemediationPolicy {
     /// The installed operator's checks; assumes pre-0.10 if unknown.
     fn installed(cx: &ReconcileContext<'_>) -> Self {
         let operators = cx.store.list(&CLUSTERSERVICEVERSIONS);
-        let version = operators
-            .iter()
-            .find_map(|csv| name(csv).strip_prefix("node-healthcheck-operator.v"));
+        let version =
+            operators.iter().find_map(|csv| name(csv).strip_prefix("node-healthcheck-operator.v"));
         let minor = version
             .and_then(|version| semver::Version::parse(version).ok())
             .map(|version| (version.major, version.minor));
@@ -134,9 +130,8 @@ impl RemediationController {
             disable(cx, check);
             return None;
         }
-        let paused = check["spec"]["pauseRequests"]
-            .as_array()
-            .is_some_and(|requests| !requests.is_empty());
+        let paused =
+            check["spec"]["pauseRequests"].as_array().is_some_and(|requests| !requests.is_empty());
         let mut due = None;
         let unhealthy: Vec<&Value> = watched
             .iter()
@@ -175,8 +170,7 @@ impl RemediationController {
             node: node.to_owned(),
             at: cx.now,
         });
-        cx.store
-            .note_disruption(Kind::Reboot, node, "", Cause::HealthCheck);
+        cx.store.note_disruption(Kind::Reboot, node, "", Cause::HealthCheck);
         cx.shared.reboot(node, release, cx.now, &mut self.rng);
     }
 
@@ -238,14 +232,10 @@ fn unhealthy_from(check: &Value, node: &Value) -> Option<DateTime<Utc>> {
 /// percentage.
 fn min_healthy(check: &Value, nodes: usize) -> usize {
     match &check["spec"]["minHealthy"] {
-        Value::Number(n) => n
-            .as_u64()
-            .and_then(|n| usize::try_from(n).ok())
-            .unwrap_or(0),
-        Value::String(s) => s
-            .trim_end_matches('%')
-            .parse::<usize>()
-            .map_or(0, |p| (nodes * p).div_ceil(100)),
+        Value::Number(n) => n.as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0),
+        Value::String(s) => {
+            s.trim_end_matches('%').parse::<usize>().map_or(0, |p| (nodes * p).div_ceil(100))
+        }
         Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => 0,
     }
 }
@@ -256,12 +246,9 @@ mod tests {
 
     #[test]
     fn the_least_number_of_healthy_nodes_is_rounded_up() {
-        for (least, nodes, expected) in [
-            (json!("51%"), 4, 3),
-            (json!("100%"), 4, 4),
-            (json!(2), 4, 2),
-            (Value::Null, 4, 0),
-        ] {
+        for (least, nodes, expected) in
+            [(json!("51%"), 4, 3), (json!("100%"), 4, 4), (json!(2), 4, 2), (Value::Null, 4, 0)]
+        {
             assert_eq!(
                 min_healthy(&json!({ "spec": { "minHealthy": least } }), nodes),
                 expected,

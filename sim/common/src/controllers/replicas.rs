@@ -72,10 +72,7 @@ impl Controller for ReplicaSetController {
         // A copied cluster may lack pods from the start.
         if !std::mem::replace(&mut self.has_started, true) && cx.shared.shape.copied.is_some() {
             let sets = cx.store.list(&REPLICASETS);
-            touched.extend(
-                sets.iter()
-                    .map(|it| (namespace(it).to_owned(), name(it).to_owned())),
-            );
+            touched.extend(sets.iter().map(|it| (namespace(it).to_owned(), name(it).to_owned())));
         }
         for set in &touched {
             self.fill(cx, set);
@@ -98,9 +95,7 @@ impl Controller for ReplicaSetController {
         self.start_due(cx);
         self.starting
             .values()
-            .fold(earlier(rollouts, self.failing.next_due()), |due, at| {
-                earlier(due, Some(*at))
-            })
+            .fold(earlier(rollouts, self.failing.next_due()), |due, at| earlier(due, Some(*at)))
     }
 }
 
@@ -110,15 +105,10 @@ impl ReplicaSetController {
         let Some(object) = cx.store.get(&REPLICASETS, Some(&set.0), &set.1) else {
             return;
         };
-        let wanted = object["spec"]["replicas"]
-            .as_u64()
-            .and_then(|n| usize::try_from(n).ok())
-            .unwrap_or(0);
-        let alive: Vec<(&PodKey, &CachedPod)> = cx
-            .informer
-            .pods_of(set)
-            .filter(|(_, p)| !p.terminating && !p.has_failed)
-            .collect();
+        let wanted =
+            object["spec"]["replicas"].as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0);
+        let alive: Vec<(&PodKey, &CachedPod)> =
+            cx.informer.pods_of(set).filter(|(_, p)| !p.terminating && !p.has_failed).collect();
         let ready = alive.iter().filter(|(_, p)| p.ready).count();
         if cx.store.delegates_pods() {
             return report(cx, &object, alive.len(), ready, false);
@@ -144,11 +134,7 @@ impl ReplicaSetController {
             cx.create(&PODS, pod);
         }
         for key in surplus(&alive, wanted) {
-            if cx
-                .store
-                .delete(&PODS, Some(&key.0), &key.1, &Preconditions::default())
-                .is_err()
-            {
+            if cx.store.delete(&PODS, Some(&key.0), &key.1, &Preconditions::default()).is_err() {
                 tracing::debug!(pod = key.1, "a surplus pod was already gone");
             }
         }
@@ -168,19 +154,14 @@ impl ReplicaSetController {
             Some(pod) if pod.object["status"]["initContainerStatuses"].is_array() => {}
             // DaemonSet pods already have a node.
             Some(_) if !self.starting.contains_key(key) => {
-                self.starting
-                    .insert(key.clone(), cx.in_seconds(self.rng.range(6..20)));
+                self.starting.insert(key.clone(), cx.in_seconds(self.rng.range(6..20)));
             }
             Some(_) => {}
         }
     }
 
     fn place(&mut self, cx: &ReconcileContext<'_>, key: &PodKey) {
-        let Some(pod) = cx
-            .informer
-            .pod(key)
-            .filter(|p| p.node.is_empty() && !p.terminating)
-        else {
+        let Some(pod) = cx.informer.pod(key).filter(|p| p.node.is_empty() && !p.terminating) else {
             self.unplaced.remove(key);
             return;
         };
@@ -219,12 +200,8 @@ impl ReplicaSetController {
     }
 
     fn start_due(&mut self, cx: &ReconcileContext<'_>) {
-        let due: Vec<PodKey> = self
-            .starting
-            .iter()
-            .filter(|(_, at)| **at <= cx.now)
-            .map(|(k, _)| k.clone())
-            .collect();
+        let due: Vec<PodKey> =
+            self.starting.iter().filter(|(_, at)| **at <= cx.now).map(|(k, _)| k.clone()).collect();
         for key in due {
             let Some(pod) = cx.informer.pod(&key).filter(|p| !p.terminating) else {
                 self.starting.remove(&key);
@@ -244,11 +221,7 @@ impl ReplicaSetController {
             }
             self.starting.remove(&key);
             let node = pod.node.clone();
-            let address = cx
-                .informer
-                .nodes
-                .get(&node)
-                .map_or_default(|n| address_of(n).to_owned());
+            let address = cx.informer.nodes.get(&node).map_or_default(|n| address_of(n).to_owned());
             cx.modify(&PODS, Some(&key.0), &key.1, |p| {
                 let accepted = p["status"]["startTime"].take();
                 start_on(p, &node, &address, &rfc3339(cx.now));
@@ -270,11 +243,8 @@ fn mount_volumes(cx: &ReconcileContext<'_>, key: &PodKey, pod: &CachedPod) -> bo
     if central.is_none_or(|central| central.mount(&pod.object)) {
         return true;
     }
-    let waiting = pod.object["spec"]["containers"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(|container| {
+    let waiting =
+        pod.object["spec"]["containers"].as_array().into_iter().flatten().map(|container| {
             json!({
                 "name": container["name"],
                 "image": container["image"],
@@ -347,30 +317,18 @@ fn surplus(alive: &[(&PodKey, &CachedPod)], wanted: usize) -> Vec<PodKey> {
     if alive.len() <= wanted {
         return Vec::new();
     }
-    let together = |pod: &CachedPod| {
-        alive
-            .iter()
-            .filter(|(_, other)| other.node == pod.node)
-            .count()
-    };
+    let together =
+        |pod: &CachedPod| alive.iter().filter(|(_, other)| other.node == pod.node).count();
     let rank = |key: &PodKey, pod: &CachedPod| {
         let object = &pod.object;
-        let cost: i64 = annotation(object, "controller.kubernetes.io/pod-deletion-cost")
-            .parse()
-            .unwrap_or(0);
+        let cost: i64 =
+            annotation(object, "controller.kubernetes.io/pod-deletion-cost").parse().unwrap_or(0);
         let since = condition(object, "Ready")
             .map_or_default(|c| text(c, "/lastTransitionTime").to_owned());
-        let restarts = object["status"]["containerStatuses"][0]["restartCount"]
-            .as_u64()
-            .unwrap_or(0);
+        let restarts =
+            object["status"]["containerStatuses"][0]["restartCount"].as_u64().unwrap_or(0);
         let running = object["status"]["phase"] == "Running";
-        let worth = (
-            !pod.node.is_empty(),
-            running,
-            pod.ready,
-            cost,
-            Reverse(together(pod)),
-        );
+        let worth = (!pod.node.is_empty(), running, pod.ready, cost, Reverse(together(pod)));
         (
             worth,
             Reverse(since),
@@ -379,14 +337,8 @@ fn surplus(alive: &[(&PodKey, &CachedPod)], wanted: usize) -> Vec<PodKey> {
             key.clone(),
         )
     };
-    let mut ranked: Vec<_> = alive
-        .iter()
-        .map(|(key, pod)| (rank(key, pod), (*key).clone()))
-        .collect();
+    let mut ranked: Vec<_> =
+        alive.iter().map(|(key, pod)| (rank(key, pod), (*key).clone())).collect();
     ranked.sort_unstable_by(|one, other| one.0.cmp(&other.0));
-    ranked
-        .into_iter()
-        .take(alive.len() - wanted)
-        .map(|(_, key)| key)
-        .collect()
+    ranked.into_iter().take(alive.len() - wanted).map(|(_, key)| key).collect()
 }

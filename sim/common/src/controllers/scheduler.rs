@@ -28,10 +28,7 @@ struct FitErrors {
 impl FitErrors {
     fn sentence(&self, nodes: usize) -> String {
         let reasons = [
-            (
-                self.selector,
-                "node(s) didn't match Pod's node affinity/selector",
-            ),
+            (self.selector, "node(s) didn't match Pod's node affinity/selector"),
             (self.volume, "node(s) had volume node affinity conflict"),
             (self.apart, "node(s) didn't match pod anti-affinity rules"),
             (self.cordoned, "node(s) were unschedulable"),
@@ -40,11 +37,8 @@ impl FitErrors {
             (self.memory, "Insufficient memory"),
             (self.pods, "Too many pods"),
         ];
-        let counted: Vec<String> = reasons
-            .iter()
-            .filter(|(n, _)| *n > 0)
-            .map(|(n, why)| format!("{n} {why}"))
-            .collect();
+        let counted: Vec<String> =
+            reasons.iter().filter(|(n, _)| *n > 0).map(|(n, why)| format!("{n} {why}")).collect();
         format!("0/{nodes} nodes are available: {}.", counted.join(", "))
     }
 }
@@ -87,11 +81,7 @@ impl Scheduler {
                 load.add(placed.requests);
             }
             let runs = !(central && crashes_on(&pod.object, node));
-            let rank = (
-                runs,
-                siblings.iter().filter(|n| *n == name).count(),
-                load.pods,
-            );
+            let rank = (runs, siblings.iter().filter(|n| *n == name).count(), load.pods);
             // Reasons are reported only if every node rejects the pod.
             if best.is_some_and(|(least, _)| rank >= least) {
                 continue;
@@ -152,10 +142,7 @@ impl Scheduler {
             .pods_of(&owner)
             .filter(|(_, p)| !p.terminating && !p.has_failed && !p.node.is_empty());
         let placed = self.placed.iter().filter(|(_, p)| p.owner == pod.owner);
-        settled
-            .map(|(_, p)| p.node.clone())
-            .chain(placed.map(|(node, _)| node.clone()))
-            .collect()
+        settled.map(|(_, p)| p.node.clone()).chain(placed.map(|(node, _)| node.clone())).collect()
     }
 }
 
@@ -186,10 +173,7 @@ fn takes(
             &mut refused.cpu
         } else if needed.memory_mib > has.memory_mib {
             &mut refused.memory
-        } else if text(room, "/pods")
-            .parse()
-            .is_ok_and(|max: u64| load.pods >= max)
-        {
+        } else if text(room, "/pods").parse().is_ok_and(|max: u64| load.pods >= max) {
             &mut refused.pods
         } else {
             return true;
@@ -200,16 +184,12 @@ fn takes(
 }
 
 fn tolerates_cordon(pod: &Value) -> bool {
-    pod["spec"]["tolerations"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|toleration| {
-            matches!(
-                (text(toleration, "/key"), text(toleration, "/effect")),
-                ("" | "node.kubernetes.io/unschedulable", "" | "NoSchedule")
-            )
-        })
+    pod["spec"]["tolerations"].as_array().into_iter().flatten().any(|toleration| {
+        matches!(
+            (text(toleration, "/key"), text(toleration, "/effect")),
+            ("" | "node.kubernetes.io/unschedulable", "" | "NoSchedule")
+        )
+    })
 }
 
 /// Whether a node's labels and taints admit a pod.
@@ -221,10 +201,9 @@ pub(super) fn admits(node: &Value, pod: &Value) -> bool {
             && !text(taint, "/key").starts_with("node.kubernetes.io/")
     };
     let tolerated = |taint: &Value| {
-        pod["spec"]["tolerations"].as_array().is_some_and(|all| {
-            all.iter()
-                .any(|t| t["key"].is_null() || t["key"] == taint["key"])
-        })
+        pod["spec"]["tolerations"]
+            .as_array()
+            .is_some_and(|all| all.iter().any(|t| t["key"].is_null() || t["key"] == taint["key"]))
     };
     selected
         && node["spec"]["taints"]
@@ -237,8 +216,7 @@ fn volumes_of(cx: &ReconcileContext<'_>, ns: &str, pod: &Value) -> Vec<Arc<Value
     let bound = |source: &Value| {
         let claim = source["persistentVolumeClaim"]["claimName"].as_str()?;
         let claim = cx.store.get(&PERSISTENTVOLUMECLAIMS, Some(ns), claim)?;
-        cx.store
-            .get(&PERSISTENTVOLUMES, None, text(&claim, "/spec/volumeName"))
+        cx.store.get(&PERSISTENTVOLUMES, None, text(&claim, "/spec/volumeName"))
     };
     let sources = pod["spec"]["volumes"].as_array().into_iter().flatten();
     sources.filter_map(bound).collect()

@@ -83,10 +83,7 @@ pub(super) fn evict_all(cx: &ReconcileContext<'_>, node: &str) {
         let leaves = pod.evictable() && !tolerates_indefinitely(&pod.object);
         if leaves
             && !pod.terminating
-            && cx
-                .store
-                .delete(&PODS, Some(ns), name, &Preconditions::default())
-                .is_err()
+            && cx.store.delete(&PODS, Some(ns), name, &Preconditions::default()).is_err()
         {
             tracing::debug!(ns, name, "a pod of an unreachable node was already gone");
         }
@@ -104,16 +101,9 @@ fn tolerates_indefinitely(pod: &Value) -> bool {
 
 /// Removes the pods of a node that is gone.
 pub(super) fn collect_pods(cx: &ReconcileContext<'_>, node: &str) {
-    let removal = crate::store::Removal {
-        grace_seconds: Some(0),
-        ..Default::default()
-    };
+    let removal = crate::store::Removal { grace_seconds: Some(0), ..Default::default() };
     for ((ns, name), _) in cx.informer.pods_on(node) {
-        if cx
-            .store
-            .delete_with(&PODS, Some(ns), name, &removal)
-            .is_err()
-        {
+        if cx.store.delete_with(&PODS, Some(ns), name, &removal).is_err() {
             tracing::debug!(ns, name, "a pod of a removed node was already gone");
         }
     }

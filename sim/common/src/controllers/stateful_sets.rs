@@ -23,9 +23,7 @@ pub(super) fn fill(cx: &ReconcileContext<'_>, key: &PodKey, failing: &mut Failin
     let mut refused = 0;
     for ordinal in 0..wanted {
         // The name is free again when the old pod is gone.
-        let pod = cx
-            .informer
-            .pod(&(key.0.clone(), format!("{}-{ordinal}", key.1)));
+        let pod = cx.informer.pod(&(key.0.clone(), format!("{}-{ordinal}", key.1)));
         if pod.is_none() && failing.admits(cx, &set) {
             cx.create(&PODS, new_pod(&set, ordinal));
         } else if pod.is_none() {
@@ -68,10 +66,7 @@ pub(super) fn fill(cx: &ReconcileContext<'_>, key: &PodKey, failing: &mut Failin
 
 fn delete_surplus(cx: &ReconcileContext<'_>, set: &PodKey, wanted: u64) {
     for ((ns, name), pod) in cx.informer.pods_of(set) {
-        let ordinal = name
-            .rsplit('-')
-            .next()
-            .and_then(|it| it.parse::<u64>().ok());
+        let ordinal = name.rsplit('-').next().and_then(|it| it.parse::<u64>().ok());
         if pod.is_owned_by(&STATEFULSETS)
             && !pod.terminating
             && ordinal.is_some_and(|it| it >= wanted)

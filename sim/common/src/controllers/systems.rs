@@ -9,11 +9,7 @@ use crate::world::json::annotation;
 use crate::world::render::{OVERRIDDEN, RELEASE};
 
 pub fn find_release(cx: &ReconcileContext<'_>, version: &str) -> Release {
-    cx.shared
-        .graph
-        .release(version)
-        .cloned()
-        .unwrap_or_else(|| Release::unlisted(version))
+    cx.shared.graph.release(version).cloned().unwrap_or_else(|| Release::unlisted(version))
 }
 
 /// The release whose system and kubelet a rendered config boots. An administrator's own image

@@ -85,11 +85,7 @@ impl Controller for Tenants {
 
 impl Tenants {
     pub fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            teams: vec![],
-            events: vec![],
-        }
+        Self { rng, teams: vec![], events: vec![] }
     }
 
     fn begin(&mut self, cx: &mut ReconcileContext<'_>) {
@@ -141,11 +137,7 @@ impl Tenants {
             6 => of_later_pods(PodFailure::Crash),
             7 => of_later_pods(PodFailure::NoVolume),
             _ => {
-                return Some(Application {
-                    workload,
-                    replicas,
-                    probe,
-                });
+                return Some(Application { workload, replicas, probe });
             }
         };
         defect.begin(cx);

@@ -40,10 +40,7 @@ struct VmMigration {
 
 impl VirtualMachines {
     pub fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            moving: BTreeMap::new(),
-        }
+        Self { rng, moving: BTreeMap::new() }
     }
 }
 
@@ -78,9 +75,7 @@ impl Controller for VirtualMachines {
                 self.moving.remove(&key);
             }
         }
-        self.moving
-            .values()
-            .fold(None, |due, migration| earlier(due, migration.copied))
+        self.moving.values().fold(None, |due, migration| earlier(due, migration.copied))
     }
 }
 
@@ -92,10 +87,7 @@ impl VirtualMachines {
             return;
         }
         let runs = |pod: &CachedPod| annotation(&pod.object, DOMAIN) == key.1;
-        let source = cx
-            .informer
-            .pods_on(node)
-            .find(|(pod, object)| pod.0 == key.0 && runs(object));
+        let source = cx.informer.pods_on(node).find(|(pod, object)| pod.0 == key.0 && runs(object));
         let Some((source, _)) = source else { return };
         let migration = format!("kubevirt-evacuation-{}", self.rng.suffix());
         cx.create(
@@ -119,10 +111,7 @@ impl VirtualMachines {
                 source_node: node.to_owned(),
                 source: source.clone(),
                 target,
-                takes: annotation(machine, MIGRATION_MINUTES)
-                    .parse()
-                    .ok()
-                    .map(minutes),
+                takes: annotation(machine, MIGRATION_MINUTES).parse().ok().map(minutes),
                 copied: None,
             },
         );
@@ -141,12 +130,9 @@ impl VirtualMachines {
             None if target.ready => {
                 let usual = cx.in_seconds(self.rng.range(COPY_SECONDS));
                 migration.copied = Some(migration.takes.map_or(usual, |it| cx.now + it));
-                cx.modify(
-                    &VIRTUALMACHINEINSTANCEMIGRATIONS,
-                    Some(&key.0),
-                    &migration.name,
-                    |m| m["status"]["phase"] = json!("Running"),
-                );
+                cx.modify(&VIRTUALMACHINEINSTANCEMIGRATIONS, Some(&key.0), &migration.name, |m| {
+                    m["status"]["phase"] = json!("Running")
+                });
             }
             Some(at) if at <= cx.now => {
                 cx.modify(&VIRTUALMACHINEINSTANCES, Some(&key.0), &key.1, |machine| {
@@ -158,14 +144,9 @@ impl VirtualMachines {
                         .as_object_mut()
                         .map(|status| status.remove("evacuationNodeName"));
                 });
-                cx.modify(
-                    &VIRTUALMACHINEINSTANCEMIGRATIONS,
-                    Some(&key.0),
-                    &migration.name,
-                    |m| {
-                        m["status"]["phase"] = json!("Succeeded");
-                    },
-                );
+                cx.modify(&VIRTUALMACHINEINSTANCEMIGRATIONS, Some(&key.0), &migration.name, |m| {
+                    m["status"]["phase"] = json!("Succeeded");
+                });
                 if cx
                     .store
                     .delete(

@@ -20,10 +20,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Option<Vec<Value>>, InputE
     let answer: Value = SNAPSHOT.json(text)?;
     if let Some(alerts) = answer.as_array() {
         if alerts.len() == INSIGHTS_LIMIT {
-            return Err(InputError::new(
-                "it has only the first 1,000 alerts",
-                "check the cluster",
-            ));
+            return Err(InputError::new("it has only the first 1,000 alerts", "check the cluster"));
         }
         return Ok(Some(alerts.iter().map(of_alertmanager).collect()));
     }

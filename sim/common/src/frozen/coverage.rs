@@ -35,12 +35,8 @@ const PICKED: [&ResourceType; 4] = [&CRDS, &MUTATINGWEBHOOKS, &NAMESPACES, &WEBH
 const WORKLOADS: [&ResourceType; 5] = [&DEPLOYMENTS, &PDBS, &PODS, &REPLICASETS, &STATEFULSETS];
 
 /// Every cluster has these. If a dump has none, someone has removed them.
-const NEVER_EMPTY: [&ResourceType; 4] = [
-    &APIREQUESTCOUNTS,
-    &CLUSTERSERVICEVERSIONS,
-    &MACHINECONFIGS,
-    &NODES,
-];
+const NEVER_EMPTY: [&ResourceType; 4] =
+    [&APIREQUESTCOUNTS, &CLUSTERSERVICEVERSIONS, &MACHINECONFIGS, &NODES];
 
 /// A dump without one of these has only a selection of their kind.
 const LANDMARKS: [(&ResourceType, &str); 5] = [
@@ -156,10 +152,7 @@ impl DumpCoverage {
 
     pub(super) fn note_snapshot(&mut self, snapshot: &SnapshotFile) {
         let has_plan_kinds = has_plan_kinds(&snapshot.objects);
-        for kept in KINDS
-            .iter()
-            .chain(PLAN_KINDS.iter().filter(|_| has_plan_kinds))
-        {
+        for kept in KINDS.iter().chain(PLAN_KINDS.iter().filter(|_| has_plan_kinds)) {
             let mut unread = snapshot.unread.iter();
             if unread.any(|what| what.split(' ').next() == Some(kept.plural)) {
                 continue;
@@ -207,9 +200,7 @@ impl FrozenCluster {
         if !name.is_empty() && self.has(resource, namespace, name) {
             return true;
         }
-        let DumpCoverage {
-            parts, incomplete, ..
-        } = &self.coverage;
+        let DumpCoverage { parts, incomplete, .. } = &self.coverage;
         let mut around = [("", ""), (namespace, ""), (namespace, name)].into_iter();
         !incomplete.contains(&full_name(resource))
             && around.any(|(namespace, name)| parts.contains(&part(resource, namespace, name)))

@@ -37,10 +37,7 @@ impl DocumentError {
     }
 
     pub(super) fn located(self, text: &str) -> InputError {
-        InputError {
-            line: line(text, self.at),
-            ..self.error
-        }
+        InputError { line: line(text, self.at), ..self.error }
     }
 }
 
@@ -69,42 +66,25 @@ pub(super) fn entries(
     document: usize,
     mut content: Value,
 ) -> Result<Vec<(DocumentPosition, Value)>, DocumentError> {
-    let whole = DocumentPosition {
-        document,
-        item: None,
-    };
+    let whole = DocumentPosition { document, item: None };
     let listed = |items: Vec<Value>| {
         items
             .into_iter()
             .enumerate()
-            .map(|(item, object)| {
-                (
-                    DocumentPosition {
-                        document,
-                        item: Some(item),
-                    },
-                    object,
-                )
-            })
+            .map(|(item, object)| (DocumentPosition { document, item: Some(item) }, object))
             .collect()
     };
     if content.get("windlass").is_some() {
         snapshot::check_format(&content)
             .map_err(|message| DocumentError::at(whole, message, WRITE_IT))?;
-        let objects = content
-            .get_mut("objects")
-            .and_then(Value::as_array_mut)
-            .map(std::mem::take);
+        let objects = content.get_mut("objects").and_then(Value::as_array_mut).map(std::mem::take);
         return objects
             .map(listed)
             .ok_or_else(|| DocumentError::at(whole, "the snapshot has no objects", WRITE_IT));
     }
     let kind = text(&content, "/kind").to_owned();
     let version = content["apiVersion"].clone();
-    match (
-        kind.strip_suffix("List"),
-        content.get_mut("items").map(Value::take),
-    ) {
+    match (kind.strip_suffix("List"), content.get_mut("items").map(Value::take)) {
         (Some(kind), Some(Value::Array(mut items))) => {
             // Items of a typed list omit the type fields.
             for item in items
@@ -134,10 +114,7 @@ pub(super) fn resource(
             ));
         }
     }
-    Ok(served_as(
-        text(object, "/apiVersion"),
-        text(object, "/kind"),
-    ))
+    Ok(served_as(text(object, "/apiVersion"), text(object, "/kind")))
 }
 
 pub(super) fn check(
@@ -146,11 +123,7 @@ pub(super) fn check(
     object: &Value,
 ) -> Result<(), DocumentError> {
     let missing = |field: &str| {
-        DocumentError::at(
-            place,
-            format!("{} has no metadata.{field}", named(object)),
-            CORRECT_IT,
-        )
+        DocumentError::at(place, format!("{} has no metadata.{field}", named(object)), CORRECT_IT)
     };
     if name(object).is_empty() {
         return Err(missing("name"));
@@ -159,10 +132,7 @@ pub(super) fn check(
         return Err(missing("namespace"));
     }
     for part in ["spec", "status"] {
-        if object
-            .get(part)
-            .is_some_and(|part| !part.is_object() && !part.is_null())
-        {
+        if object.get(part).is_some_and(|part| !part.is_object() && !part.is_null()) {
             return Err(DocumentError::at(
                 place,
                 format!("{}: {part} is not a mapping", named(object)),
@@ -175,22 +145,15 @@ pub(super) fn check(
 }
 
 pub(super) fn type_name(object: &Value) -> String {
-    format!(
-        "{} ({})",
-        text(object, "/kind"),
-        text(object, "/apiVersion")
-    )
+    format!("{} ({})", text(object, "/kind"), text(object, "/apiVersion"))
 }
 
 pub(super) fn named(object: &Value) -> String {
     let kind = text(object, "/kind");
     let ns = namespace(object);
     let name = name(object);
-    let parts = [ns, name]
-        .into_iter()
-        .filter(|part| !part.is_empty())
-        .collect::<Vec<_>>()
-        .join("/");
+    let parts =
+        [ns, name].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("/");
     format!("{kind} {parts}").trim_end().to_owned()
 }
 

@@ -99,11 +99,7 @@ fn is_zip(start: &[u8]) -> bool {
 }
 
 fn text_of(stream: &mut dyn Read) -> Result<String, InputError> {
-    decode(
-        SNAPSHOT
-            .read_from(stream)
-            .map_err(|error| damaged(&error))?,
-    )
+    decode(SNAPSHOT.read_from(stream).map_err(|error| damaged(&error))?)
 }
 
 fn unsupported(format: &str) -> InputError {
@@ -117,10 +113,7 @@ fn wrong_form(path: &Path, start: &[u8]) -> Option<&'static str> {
     let text = String::from_utf8_lossy(start).replace('\0', "");
     if is_tar(start) || is_zip(start) {
         Some("it is an archive inside the dump; unpack it")
-    } else if ["NAME ", "NAMESPACE ", "Name: "]
-        .iter()
-        .any(|it| text.starts_with(it))
-    {
+    } else if ["NAME ", "NAMESPACE ", "Name: "].iter().any(|it| text.starts_with(it)) {
         Some("it is a table or a description; write it with `oc get -o json`")
     } else if has_known_name(&without_compression(path)) || text.contains("apiVersion") {
         None
@@ -213,10 +206,7 @@ pub(super) fn in_zip(path: &Path, visit: &mut Visit<'_>) -> Result<(), InputErro
         } else if method == CompressionMethod::STORE {
             Box::new(entry.reader())
         } else {
-            return Err(InputError::new(
-                "it uses another compression than deflate",
-                UNPACK,
-            ));
+            return Err(InputError::new("it uses another compression than deflate", UNPACK));
         };
         total.read(&file, bytes, Box::new(entry.verifying_reader(plain)), visit)?;
     }

@@ -46,18 +46,13 @@ fn add_missing_owners(dump: &FrozenCluster, snapshot: &mut SnapshotFile) {
     let sets = snapshot.of("ReplicaSet").chain(snapshot.of("StatefulSet"));
     let key_of = |set: &Value| [namespace(set), name(set)].map(str::to_owned);
     let known: BTreeSet<_> = sets.map(key_of).collect();
-    let idle = dump
-        .of(&REPLICASETS)
-        .filter(|it| it["spec"]["replicas"] == 0);
+    let idle = dump.of(&REPLICASETS).filter(|it| it["spec"]["replicas"] == 0);
     let idle: BTreeSet<_> = idle.map(key_of).collect();
     let mut made = BTreeMap::<[String; 2], Value>::new();
     snapshot.objects.retain(|pod| {
         let kind = text(pod, "/metadata/ownerReferences/0/kind");
-        let key = [
-            namespace(pod),
-            text(pod, "/metadata/ownerReferences/0/name"),
-        ]
-        .map(str::to_owned);
+        let key =
+            [namespace(pod), text(pod, "/metadata/ownerReferences/0/name")].map(str::to_owned);
         if pod["kind"] != "Pod"
             || !matches!(kind, "ReplicaSet" | "StatefulSet")
             || known.contains(&key)
@@ -73,10 +68,8 @@ fn add_missing_owners(dump: &FrozenCluster, snapshot: &mut SnapshotFile) {
         true
     });
     // Admission adds to a pod, and a Deployment would replace a set that differs from it.
-    let deployments: BTreeMap<_, _> = snapshot
-        .of("Deployment")
-        .map(|it| (key_of(it), it))
-        .collect();
+    let deployments: BTreeMap<_, _> =
+        snapshot.of("Deployment").map(|it| (key_of(it), it)).collect();
     for ([namespace, name], set) in &mut made {
         let owner = name.rsplit_once('-').map_or("", |(owner, _)| owner);
         if let Some(deployment) = deployments.get(&[namespace.clone(), owner.to_owned()]) {

@@ -74,11 +74,7 @@ impl ObjectReader {
 
     /// The snapshot, if that is all there was.
     pub(super) fn take_only_snapshot(&mut self) -> Option<SnapshotFile> {
-        if self.cluster.is_empty() {
-            self.snapshot.take()
-        } else {
-            None
-        }
+        if self.cluster.is_empty() { self.snapshot.take() } else { None }
     }
 
     pub(super) fn finish(mut self) -> Result<FrozenCluster, InputError> {
@@ -292,10 +288,7 @@ impl ObjectReader {
         }
         let origin = line(content, self.positions[first]);
         let origin = origin.map_or_else(String::new, |line| format!(", first on line {line}"));
-        let message = format!(
-            "{} appears twice{origin}, and the copies differ",
-            named(&object)
-        );
+        let message = format!("{} appears twice{origin}, and the copies differ", named(&object));
         Err(DocumentError::at(at, message, CORRECT_IT))
     }
 
@@ -341,13 +334,7 @@ fn resource_of(object: &Value) -> Option<&'static ResourceType> {
 }
 
 fn key(resource: &ResourceType, object: &Value) -> [String; 4] {
-    [
-        resource.group,
-        resource.plural,
-        namespace(object),
-        name(object),
-    ]
-    .map(str::to_owned)
+    [resource.group, resource.plural, namespace(object), name(object)].map(str::to_owned)
 }
 
 fn revision(object: &Value) -> Option<u64> {

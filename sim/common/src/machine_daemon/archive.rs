@@ -32,9 +32,7 @@ pub(super) fn pack(entries: &[(String, String)]) -> Vec<u8> {
 
 /// The names in an archive that [`pack`] made, one a line; `None` for any other file.
 pub(super) fn list(file: &[u8]) -> Option<String> {
-    let mut rest = file
-        .get(CONTENT_AT..)
-        .filter(|_| file.starts_with(&HEADER))?;
+    let mut rest = file.get(CONTENT_AT..).filter(|_| file.starts_with(&HEADER))?;
     let mut names = String::new();
     while *rest.first()? != 0 {
         let field = |at: usize, bytes: usize| str::from_utf8(rest.get(at..at + bytes)?).ok();
@@ -50,10 +48,8 @@ fn header(name: &str, size: usize) -> Vec<u8> {
     let kind = if name.ends_with('/') { '5' } else { '0' };
     let zero = format!("{:07}\0", 0);
     // Name, mode, owner, group, size, time, blanks for the checksum, and type.
-    let fields = format!(
-        "{name:\0<NAME_BYTES$}0000700\0{zero}{zero}{size:011o}\0{:011}\0{:8}{kind}",
-        0, ""
-    );
+    let fields =
+        format!("{name:\0<NAME_BYTES$}0000700\0{zero}{zero}{size:011o}\0{:011}\0{:8}{kind}", 0, "");
     let mut header = fields.into_bytes();
     header.resize(BLOCK, 0);
     let sum: u32 = header.iter().copied().map(u32::from).sum();

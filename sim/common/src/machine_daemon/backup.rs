@@ -27,12 +27,8 @@ const FREE_BYTES: u64 = 80 << 30;
 const DURATION: TimeDelta = TimeDelta::seconds(20);
 
 /// The static pods that it saves, in its order. Each has an operator of the same name.
-const STATIC_PODS: [&str; 4] = [
-    "kube-apiserver",
-    "kube-controller-manager",
-    "kube-scheduler",
-    "etcd",
-];
+const STATIC_PODS: [&str; 4] =
+    ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"];
 
 #[derive(Debug)]
 pub struct HostBackups {
@@ -222,10 +218,7 @@ impl HostBackups {
             "Currently the {rolling} operator is progressing. A reliable backup requires that a \
              rollout is not in progress.  Aborting!\n"
         );
-        Some(Output {
-            code: 1,
-            ..Output::success(why)
-        })
+        Some(Output { code: 1, ..Output::success(why) })
     }
 
     /// No two ranges of it are alike, so that a misplaced one shows.

@@ -31,9 +31,9 @@ impl HostFiles {
             }
             ["ls", "-1", path] => self.ls(path),
             ["cat", path] => self.read("cat", path, Output::success),
-            ["du", "-b", path] => self.read("du", path, |file| {
-                Output::success(format!("{}\t{path}\n", file.len()))
-            }),
+            ["du", "-b", path] => {
+                self.read("du", path, |file| Output::success(format!("{}\t{path}\n", file.len())))
+            }
             ["sha256sum", path] => self.read("sha256sum", path, |file| {
                 let mut line = String::new();
                 for byte in digest(&SHA256, file).as_ref() {
@@ -70,12 +70,7 @@ impl HostFiles {
         let paths = self.files.keys().chain(&self.directories);
         let names = paths.filter_map(|path| below(directory, path)?.split('/').next());
         let names: BTreeSet<&str> = names.collect();
-        Output::success(
-            names
-                .into_iter()
-                .flat_map(|name| [name, "\n"])
-                .collect::<String>(),
-        )
+        Output::success(names.into_iter().flat_map(|name| [name, "\n"]).collect::<String>())
     }
 
     fn dd(&self, operands: &[&str]) -> Option<Output> {

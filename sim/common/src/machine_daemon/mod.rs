@@ -45,11 +45,7 @@ pub struct MachineDaemons {
 
 impl MachineDaemons {
     pub fn new(store: Store, units: Arc<Units>, backups: Arc<HostBackups>) -> Self {
-        Self {
-            store,
-            units,
-            backups,
-        }
+        Self { store, units, backups }
     }
 
     /// The node at an address, if its host is powered on and booted.
@@ -70,9 +66,7 @@ impl MachineDaemons {
         }
         let boot_id = || {
             let node = self.store.get(&NODES, None, node);
-            node.map_or(String::new(), |node| {
-                text(&node, "/status/nodeInfo/bootID").to_owned()
-            })
+            node.map_or(String::new(), |node| text(&node, "/status/nodeInfo/bootID").to_owned())
         };
         match words {
             ["cat", "/proc/stat", "/proc/sys/kernel/random/boot_id"] => {
@@ -93,18 +87,8 @@ impl MachineDaemons {
             ["systemd-run", arguments @ ..] => {
                 self.units.arm(node, arguments, self.store.clock().now())
             }
-            [
-                "systemctl",
-                "show",
-                "--property=ActiveState",
-                "--value",
-                unit,
-            ] => {
-                let state = if self.units.is_armed(node, unit) {
-                    "active"
-                } else {
-                    "inactive"
-                };
+            ["systemctl", "show", "--property=ActiveState", "--value", unit] => {
+                let state = if self.units.is_armed(node, unit) { "active" } else { "inactive" };
                 Output::success(format!("{state}\n"))
             }
             ["shutdown", "-r", "+1"] => {
@@ -153,14 +137,7 @@ impl Containers for MachineDaemons {
     }
 
     fn is_act(&self, command: &[String]) -> bool {
-        let acts = [
-            "systemd-run",
-            "shutdown",
-            "stop",
-            "mkdir",
-            "rm",
-            backup::SCRIPT,
-        ];
+        let acts = ["systemd-run", "shutdown", "stop", "mkdir", "rm", backup::SCRIPT];
         command.iter().any(|word| acts.contains(&word.as_str()))
     }
 }

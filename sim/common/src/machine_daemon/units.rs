@@ -95,30 +95,16 @@ impl Units {
 
     /// `shutdown -r +1`.
     pub(super) fn schedule_shutdown(&self, node: &str, now: DateTime<Utc>) {
-        let unit = RebootUnit {
-            due: now + TimeDelta::seconds(60),
-            boot_id: None,
-            hard: false,
-        };
-        self.lock()
-            .entry(node.to_owned())
-            .or_default()
-            .insert(SHUTDOWN.to_owned(), unit);
+        let unit = RebootUnit { due: now + TimeDelta::seconds(60), boot_id: None, hard: false };
+        self.lock().entry(node.to_owned()).or_default().insert(SHUTDOWN.to_owned(), unit);
         self.changed.notify_one();
     }
 
     /// Reboots a machine through its cloud.
     pub fn power_cycle(&self, cycle: &PowerCycle, now: DateTime<Utc>) {
         let due = now + TimeDelta::seconds(if cycle.hard { 1 } else { 5 });
-        let unit = RebootUnit {
-            due,
-            boot_id: None,
-            hard: cycle.hard,
-        };
-        self.lock()
-            .entry(cycle.node.clone())
-            .or_default()
-            .insert(POWER.to_owned(), unit);
+        let unit = RebootUnit { due, boot_id: None, hard: cycle.hard };
+        self.lock().entry(cycle.node.clone()).or_default().insert(POWER.to_owned(), unit);
         self.changed.notify_one();
     }
 
@@ -150,11 +136,7 @@ impl Units {
 
     /// When the next one elapses.
     pub(crate) fn next_due(&self) -> Option<DateTime<Utc>> {
-        self.lock()
-            .values()
-            .flat_map(BTreeMap::values)
-            .map(|unit| unit.due)
-            .min()
+        self.lock().values().flat_map(BTreeMap::values).map(|unit| unit.due).min()
     }
 
     /// Replaces the set of nodes that are off or booting.
@@ -164,46 +146,30 @@ impl Units {
 
     /// Whether a node is off or booting.
     pub fn is_off(&self, node: &str) -> bool {
-        self.off
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .contains(node)
+        self.off.lock().unwrap_or_else(PoisonError::into_inner).contains(node)
     }
 
     /// Records a boot, which clears transient units.
     pub(crate) fn boot(&self, node: &str, at: DateTime<Utc>) {
         self.lock().remove(node);
-        self.boots
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(node.to_owned(), at);
+        self.boots.lock().unwrap_or_else(PoisonError::into_inner).insert(node.to_owned(), at);
     }
 
     /// Notes the ID of a host's latest boot, or `None` if its node shows it.
     pub(crate) fn set_unreported_boot(&self, node: &str, id: Option<String>) {
-        let mut all = self
-            .unreported
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.unreported.lock().unwrap_or_else(PoisonError::into_inner);
         all.remove(node);
         all.extend(id.map(|id| (node.to_owned(), id)));
     }
 
     pub fn unreported_boot(&self, node: &str) -> Option<String> {
-        let all = self
-            .unreported
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let all = self.unreported.lock().unwrap_or_else(PoisonError::into_inner);
         all.get(node).cloned()
     }
 
     /// A host's boot time, if it has rebooted.
     pub(super) fn runs_since(&self, node: &str) -> Option<DateTime<Utc>> {
-        self.boots
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(node)
-            .copied()
+        self.boots.lock().unwrap_or_else(PoisonError::into_inner).get(node).copied()
     }
 }
 
@@ -211,8 +177,5 @@ impl Units {
 fn named_boot(script: &str) -> Option<String> {
     let is_boot_id =
         |word: &&str| word.len() == 36 && word.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
-    script
-        .split(['"', '\'', ' '])
-        .find(is_boot_id)
-        .map(str::to_owned)
+    script.split(['"', '\'', ' ']).find(is_boot_id).map(str::to_owned)
 }

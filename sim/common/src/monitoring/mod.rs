@@ -53,13 +53,7 @@ impl Monitoring {
             alertmanager: Alertmanager::new(Rng::new(shape.seed).fork("silences")),
             replies_to_lose: 0,
         };
-        Self {
-            store,
-            scripted: shape.alerts.clone(),
-            graph,
-            faults,
-            state: Mutex::new(state),
-        }
+        Self { store, scripted: shape.alerts.clone(), graph, faults, state: Mutex::new(state) }
     }
 
     /// Every silence that ever existed, oldest first.
@@ -105,9 +99,7 @@ impl Monitoring {
         let started = self.spans(MonitoringFailure::NoAlerts);
         let started = started.filter_map(|span| span.to).max();
         let all = self.alerts().into_iter();
-        all.filter(|alert| alert.is_active(now))
-            .map(|alert| alert.to_value(started, now))
-            .collect()
+        all.filter(|alert| alert.is_active(now)).map(|alert| alert.to_value(started, now)).collect()
     }
 
     /// The labels of the alerts that have fired since a time.

@@ -125,11 +125,7 @@ pub(crate) struct Alertmanager {
 
 impl Alertmanager {
     pub(super) fn new(rng: Rng) -> Self {
-        Self {
-            all: vec![],
-            rng,
-            restarts: 0,
-        }
+        Self { all: vec![], rng, restarts: 0 }
     }
 
     /// Forgets all silences if there is a new one among the restarts, which are in order.
@@ -190,7 +186,6 @@ impl Alertmanager {
         now: DateTime<Utc>,
     ) -> Result<&mut Silence, SilenceError> {
         let mut all = self.all.iter_mut();
-        all.find(|silence| silence.id == id && silence.is_known(now))
-            .ok_or(SilenceError::NotFound)
+        all.find(|silence| silence.id == id && silence.is_known(now)).ok_or(SilenceError::NotFound)
     }
 }

@@ -29,10 +29,7 @@ impl<'a> ImageName<'a> {
         let parts = tagged.rsplit_once(':');
         let parts = parts.filter(|(_, tag)| !tag.contains('/'));
         let (repository, tag) = parts.unwrap_or((tagged, ""));
-        Self {
-            repository,
-            reference: if digest.is_empty() { tag } else { digest },
-        }
+        Self { repository, reference: if digest.is_empty() { tag } else { digest } }
     }
 
     pub fn host(self) -> &'a str {
@@ -58,11 +55,7 @@ impl StoredBlob {
         for byte in digest(&SHA256, &bytes).as_ref() {
             let _ = write!(name, "{byte:02x}");
         }
-        Arc::new(Self {
-            media,
-            digest: name,
-            bytes,
-        })
+        Arc::new(Self { media, digest: name, bytes })
     }
 
     fn descriptor(&self) -> Value {

@@ -39,19 +39,9 @@ pub(crate) fn rule_objects(shape: &ClusterShape) -> Vec<(ResourceType, Value)> {
     }
     if shape.add_ons.mirror.is_some() {
         let name = "idms-release-0";
-        all.push(object(
-            IMAGEDIGESTMIRRORSETS,
-            name,
-            "imageDigestMirrors",
-            digest_rules(shape),
-        ));
+        all.push(object(IMAGEDIGESTMIRRORSETS, name, "imageDigestMirrors", digest_rules(shape)));
         let rules = json!([{ "source": RELEASES, "mirrors": [MIRROR_RELEASES] }]);
-        all.push(object(
-            IMAGETAGMIRRORSETS,
-            "itms-release-0",
-            "imageTagMirrors",
-            rules,
-        ));
+        all.push(object(IMAGETAGMIRRORSETS, "itms-release-0", "imageTagMirrors", rules));
     }
     all
 }
@@ -63,9 +53,7 @@ pub fn digest_rules(shape: &ClusterShape) -> Value {
     majors.dedup();
     let sources = majors.into_iter().map(components_of);
     let components = sources.map(|source| rule(&source, MIRROR_COMPONENTS));
-    components
-        .chain([rule(RELEASES, MIRROR_RELEASES)])
-        .collect()
+    components.chain([rule(RELEASES, MIRROR_RELEASES)]).collect()
 }
 
 /// The rules, keys and signatures that a cluster starts with.
@@ -127,10 +115,7 @@ pub fn sign(store: &Store, digest: &str) {
         return;
     }
     let add = |map: &mut Value| add_signature(map, digest);
-    let written = if store
-        .get(&CONFIGMAPS, Some(NAMESPACE), SIGNATURES)
-        .is_some()
-    {
+    let written = if store.get(&CONFIGMAPS, Some(NAMESPACE), SIGNATURES).is_some() {
         store.modify(&CONFIGMAPS, Some(NAMESPACE), SIGNATURES, add)
     } else {
         let mut map = no_signatures();

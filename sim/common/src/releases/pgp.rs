@@ -62,11 +62,8 @@ pub fn signature(digest: &str) -> Vec<u8> {
     let claim = claim(digest);
     let announced = [&[3, 0, HASH, EDDSA][..], &fingerprint()[12..], &[1]].concat();
     let literal = [&[b'b', 0][..], &CREATED, claim.as_bytes()].concat();
-    let packets = [
-        packet(ONE_PASS, &announced),
-        packet(LITERAL, &literal),
-        sign(0, claim.as_bytes()),
-    ];
+    let packets =
+        [packet(ONE_PASS, &announced), packet(LITERAL, &literal), sign(0, claim.as_bytes())];
     let mut deflated = DeflateEncoder::new(COMPRESSED.to_vec(), Compression::default());
     let written = deflated.write_all(&packets.concat());
     // Writing to memory does not fail.

@@ -51,10 +51,7 @@ impl RegistriesConf {
             for rule in lists.flatten() {
                 let is_blocked = rule["mirrorSourcePolicy"] == "NeverContactSource";
                 let entry = sources.entry(text(rule, "/source").to_owned());
-                let entry = entry.or_insert(SourceEntry {
-                    is_blocked,
-                    mirrors: vec![],
-                });
+                let entry = entry.or_insert(SourceEntry { is_blocked, mirrors: vec![] });
                 if entry.is_blocked != is_blocked {
                     return None;
                 }
@@ -123,10 +120,7 @@ impl RegistriesConf {
         files.retain(|file| file["path"] != PATH);
         let mut toml = String::new();
         for (source, entry) in &self.0 {
-            let _ = writeln!(
-                toml,
-                "[[registry]]\n  prefix = \"\"\n  location = {source:?}"
-            );
+            let _ = writeln!(toml, "[[registry]]\n  prefix = \"\"\n  location = {source:?}");
             if entry.is_blocked {
                 toml.push_str("  blocked = true\n");
             }

@@ -674,17 +674,15 @@ impl WorldFault {
             Self::EdgeWithdrawn { when, from, to } | Self::RiskChanged { when, from, to, .. } => {
                 FaultParameters::of(*when, minutes).releases(Some(from), Some(to))
             }
-            Self::BackupFails { when, node, .. } => FaultParameters {
-                node: node.as_deref(),
-                ..FaultParameters::of(*when, minutes)
-            },
+            Self::BackupFails { when, node, .. } => {
+                FaultParameters { node: node.as_deref(), ..FaultParameters::of(*when, minutes) }
+            }
             Self::WorkloadAdded { when, workload, .. }
             | Self::WorkloadRedeployed { when, workload, .. }
             | Self::WorkloadScaled { when, workload, .. }
-            | Self::PodsFail { when, workload, .. } => FaultParameters {
-                workload: Some(workload),
-                ..FaultParameters::of(*when, minutes)
-            },
+            | Self::PodsFail { when, workload, .. } => {
+                FaultParameters { workload: Some(workload), ..FaultParameters::of(*when, minutes) }
+            }
             Self::EtcdSlow { when, .. }
             | Self::NodesDie { when, .. }
             | Self::AlertFires { when, .. }

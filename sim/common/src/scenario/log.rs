@@ -48,9 +48,7 @@ impl FaultLog {
             let is_spent = span.fault.times().is_some_and(|all| span.strikes >= all);
             span.to.is_none() && !is_spent && is_wanted(&span.fault)
         });
-        found
-            .map(|span| span.strikes = span.strikes.saturating_add(1))
-            .is_some()
+        found.map(|span| span.strikes = span.strikes.saturating_add(1)).is_some()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, FaultSpan>> {

@@ -69,19 +69,13 @@ pub enum ScenarioError {
 /// The built-in scenarios, with descriptions.
 pub const BUILT_IN: [(&str, &str); 4] = [
     ("calm", "nothing goes wrong"),
-    (
-        "busy",
-        "ordinary life by day and by night, drawn from the seed: none of it needs a person",
-    ),
+    ("busy", "ordinary life by day and by night, drawn from the seed: none of it needs a person"),
     (
         "harsh",
         "slow disks, slow and degraded operators, a late release, a blocked drain, lost replies: \
          all of it passes",
     ),
-    (
-        "clock-jump",
-        "the machine that runs windlass is suspended for a day, twice",
-    ),
+    ("clock-jump", "the machine that runs windlass is suspended for a day, twice"),
 ];
 
 /// Length of the suspend in the `clock-jump` scenario.
@@ -90,19 +84,14 @@ const SUSPENDED_HOURS: f64 = 24.0;
 impl Scenario {
     /// Nothing goes wrong.
     pub fn calm() -> Self {
-        Self {
-            name: "calm".into(),
-            ..Self::default()
-        }
+        Self { name: "calm".into(), ..Self::default() }
     }
 
     /// Ordinary life, for as long as the cluster runs.
     pub fn busy() -> Self {
         Self {
             name: "busy".into(),
-            world: vec![WorldFault::Busy {
-                when: When::default(),
-            }],
+            world: vec![WorldFault::Busy { when: When::default() }],
             ..Self::default()
         }
     }
@@ -111,11 +100,8 @@ impl Scenario {
     /// late, a drain blocked for over an hour, a manual cordon, a slow reboot, a machine config
     /// added midway.
     pub fn harsh() -> Self {
-        let on = |update, after_minutes| When {
-            update: Some(update),
-            after_minutes,
-            ..When::default()
-        };
+        let on =
+            |update, after_minutes| When { update: Some(update), after_minutes, ..When::default() };
         let world = vec![
             WorldFault::UpdateRefused {
                 when: When::default(),
@@ -123,11 +109,7 @@ impl Scenario {
                 version: None,
                 minutes: Some(12.0),
             },
-            WorldFault::EtcdSlow {
-                when: on(1, 0.0),
-                factor: 1.5,
-                minutes: Some(30.0),
-            },
+            WorldFault::EtcdSlow { when: on(1, 0.0), factor: 1.5, minutes: Some(30.0) },
             WorldFault::OperatorSlow {
                 when: on(1, 0.0),
                 operator: "kube-apiserver".into(),
@@ -159,26 +141,15 @@ impl Scenario {
                 node: "worker/0".into(),
                 minutes: Some(300.0),
             },
-            WorldFault::MachineConfigAdded {
-                when: on(2, 20.0),
-                pool: "worker".into(),
-            },
+            WorldFault::MachineConfigAdded { when: on(2, 20.0), pool: "worker".into() },
         ];
-        Self {
-            name: "harsh".into(),
-            api: harsh_api(),
-            world,
-        }
+        Self { name: "harsh".into(), api: harsh_api(), world }
     }
 
     /// The machine is suspended for a day, during the first update and a drain.
     pub fn clock_jump() -> Self {
         let jump = |update, after_minutes| WorldFault::ClockJump {
-            when: When {
-                update: Some(update),
-                after_minutes,
-                ..When::default()
-            },
+            when: When { update: Some(update), after_minutes, ..When::default() },
             hours: SUSPENDED_HOURS,
         };
         Self {
@@ -204,19 +175,11 @@ impl Scenario {
         if let Some(scenario) = path.to_str().and_then(Self::named) {
             return Ok(scenario);
         }
-        let refused = |error| ScenarioError::Parse {
-            path: path.into(),
-            error,
-        };
-        let text = HAND_WRITTEN
-            .text(path)
-            .map_err(|source| match InputError::inside(&source) {
-                Some(error) => refused(error.clone()),
-                None => ScenarioError::Read {
-                    path: path.into(),
-                    source,
-                },
-            })?;
+        let refused = |error| ScenarioError::Parse { path: path.into(), error };
+        let text = HAND_WRITTEN.text(path).map_err(|source| match InputError::inside(&source) {
+            Some(error) => refused(error.clone()),
+            None => ScenarioError::Read { path: path.into(), source },
+        })?;
         Self::parse(&text).map_err(refused)
     }
 
@@ -228,10 +191,7 @@ impl Scenario {
             serde_json::from_value(value).map_err(|_| error)
         })?;
         if scenario == Self::default() {
-            Err(InputError::new(
-                "there are no faults in it",
-                "add one, or leave --faults out",
-            ))
+            Err(InputError::new("there are no faults in it", "add one, or leave --faults out"))
         } else {
             Ok(scenario)
         }
@@ -243,13 +203,9 @@ fn unquote_numbers(value: &mut Value) {
     match value {
         Value::Object(fields) => {
             for (name, field) in fields {
-                let number = field
-                    .as_str()
-                    .and_then(|text| text.trim().parse::<f64>().ok());
+                let number = field.as_str().and_then(|text| text.trim().parse::<f64>().ok());
                 match number.filter(|_| {
-                    ["minutes", "hours", "seconds"]
-                        .iter()
-                        .any(|unit| name.ends_with(unit))
+                    ["minutes", "hours", "seconds"].iter().any(|unit| name.ends_with(unit))
                 }) {
                     Some(number) => *field = number.into(),
                     None => unquote_numbers(field),
@@ -265,10 +221,7 @@ fn unquote_numbers(value: &mut Value) {
 /// responses.
 fn harsh_api() -> Vec<ApiFault> {
     let now_and_then = |probability, verbs: &[Verb], effect| ApiFault {
-        on: Match {
-            verbs: verbs.to_vec(),
-            ..Match::default()
-        },
+        on: Match { verbs: verbs.to_vec(), ..Match::default() },
         when: faults::FaultTrigger {
             probability: Some(probability),
             ..faults::FaultTrigger::default()
@@ -287,11 +240,7 @@ fn harsh_api() -> Vec<ApiFault> {
         now_and_then(0.05, &[Verb::Patch], answer(504, None, true)),
         now_and_then(0.05, &[Verb::Patch], FaultEffect::ResetBefore),
         now_and_then(0.05, &[Verb::Patch], FaultEffect::ResetAfter),
-        now_and_then(
-            0.3,
-            &[Verb::Watch],
-            FaultEffect::DropWatch { after_events: 200 },
-        ),
+        now_and_then(0.3, &[Verb::Watch], FaultEffect::DropWatch { after_events: 200 }),
         now_and_then(0.05, &[Verb::Watch], FaultEffect::ExpireWatch),
     ]
 }
@@ -326,28 +275,21 @@ mod tests {
         assert_eq!(minutes("\"90\""), minutes("90"));
         for text in ["", "# world:\n", "world:\n"] {
             std::fs::write(&path, text).expect("a writable file");
-            let error = Scenario::load(&path)
-                .expect_err("nothing goes wrong")
-                .to_string();
+            let error = Scenario::load(&path).expect_err("nothing goes wrong").to_string();
             assert!(
                 error.contains("there are no faults in it") || error.contains("it is empty"),
                 "{text}: {error}"
             );
         }
         std::fs::write(&path, "world:\n- kind: earthquake\n").expect("a writable file");
-        let error = Scenario::load(&path)
-            .expect_err("there is no such fault")
-            .to_string();
+        let error = Scenario::load(&path).expect_err("there is no such fault").to_string();
         assert!(error.contains("earthquake"), "{error}");
     }
 
     #[test]
     fn built_in_scenarios_need_no_file() {
         for (name, _) in BUILT_IN {
-            assert_eq!(
-                Scenario::load(Path::new(name)).expect("built in").name,
-                name
-            );
+            assert_eq!(Scenario::load(Path::new(name)).expect("built in").name, name);
         }
         let error = Scenario::load(Path::new("no-such-file"))
             .expect_err("there is no such file")

@@ -66,10 +66,7 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &UpdateGraph) -> Resul
         return Err(unknown(
             "node",
             node,
-            shape
-                .nodes_by_pool()
-                .into_iter()
-                .flat_map(|(_, nodes)| nodes),
+            shape.nodes_by_pool().into_iter().flat_map(|(_, nodes)| nodes),
         ));
     }
     if let Some(operator) = parameters.operator
@@ -84,11 +81,7 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &UpdateGraph) -> Resul
     if let Some(pool) = parameters.pool
         && !shape.nodes_by_pool().iter().any(|(known, _)| known == pool)
     {
-        return Err(unknown(
-            "pool",
-            pool,
-            shape.nodes_by_pool().into_iter().map(|(pool, _)| pool),
-        ));
+        return Err(unknown("pool", pool, shape.nodes_by_pool().into_iter().map(|(pool, _)| pool)));
     }
     // A workload may be created later, so only the form of its name is known.
     if let Some(workload) = parameters.workload
@@ -118,11 +111,7 @@ fn check(fault: &WorldFault, shape: &ClusterShape, graph: &UpdateGraph) -> Resul
 fn unknown(thing: &'static str, name: &str, known: impl Iterator<Item = String>) -> UnknownName {
     let mut known: Vec<String> = known.collect();
     let alike = |candidate: &String| {
-        candidate
-            .bytes()
-            .zip(name.bytes())
-            .take_while(|(one, other)| one == other)
-            .count()
+        candidate.bytes().zip(name.bytes()).take_while(|(one, other)| one == other).count()
     };
     known.sort_by_key(|candidate| std::cmp::Reverse(alike(candidate)));
     if known.len() > SHOWN {
@@ -130,11 +119,7 @@ fn unknown(thing: &'static str, name: &str, known: impl Iterator<Item = String>)
         known.truncate(SHOWN);
         known.push(format!("and {more} more"));
     }
-    UnknownName {
-        thing,
-        name: name.to_owned(),
-        known,
-    }
+    UnknownName { thing, name: name.to_owned(), known }
 }
 
 #[cfg(test)]
@@ -143,10 +128,7 @@ mod tests {
     use crate::scenario::When;
 
     fn check_one(fault: WorldFault, expect: Result<Option<&str>, &str>) {
-        let scenario = Scenario {
-            world: vec![fault],
-            ..Scenario::default()
-        };
+        let scenario = Scenario { world: vec![fault], ..Scenario::default() };
         let seen = scenario.resolved(&ClusterShape::default());
         let seen = seen
             .map(|s| s.world[0].parameters().node.map(str::to_owned))
@@ -163,11 +145,7 @@ mod tests {
     #[test]
     fn names_are_looked_up_before_anything_starts() {
         let when = When::default();
-        let silent = |node: &str| WorldFault::NodeSilent {
-            when,
-            node: node.into(),
-            minutes: None,
-        };
+        let silent = |node: &str| WorldFault::NodeSilent { when, node: node.into(), minutes: None };
         check_one(silent("worker/1"), Ok(Some("worker-1")));
         check_one(silent("infra-0"), Ok(Some("infra-0")));
         check_one(
@@ -175,11 +153,7 @@ mod tests {
             Err("node worker/9 in this cluster: name one of worker-0, worker-1"),
         );
         check_one(
-            WorldFault::PoolPaused {
-                when,
-                pool: "gpu".into(),
-                minutes: None,
-            },
+            WorldFault::PoolPaused { when, pool: "gpu".into(), minutes: None },
             Err("name one of master, worker, infra"),
         );
         let slow = |operator: &str| WorldFault::OperatorSlow {
@@ -196,11 +170,8 @@ mod tests {
         };
         check_one(scaled("shop-0/web"), Ok(None));
         check_one(scaled("web"), Err("name one of NAMESPACE/NAME"));
-        let withdrawn = |to: &str| WorldFault::EdgeWithdrawn {
-            when,
-            from: "4.16.21".into(),
-            to: to.into(),
-        };
+        let withdrawn =
+            |to: &str| WorldFault::EdgeWithdrawn { when, from: "4.16.21".into(), to: to.into() };
         check_one(withdrawn("4.17"), Ok(None));
         check_one(withdrawn("4.19.1"), Err("release 4.19.1"));
     }

@@ -17,38 +17,22 @@ pub struct FaultParameters<'a> {
 
 impl<'a> FaultParameters<'a> {
     pub(super) fn of(when: When, minutes: Option<f64>) -> Self {
-        Self {
-            when,
-            minutes,
-            ..Self::default()
-        }
+        Self { when, minutes, ..Self::default() }
     }
 
     pub(super) fn node(self, node: &'a str) -> Self {
-        Self {
-            node: Some(node),
-            ..self
-        }
+        Self { node: Some(node), ..self }
     }
 
     pub(super) fn operator(self, operator: &'a str) -> Self {
-        Self {
-            operator: Some(operator),
-            ..self
-        }
+        Self { operator: Some(operator), ..self }
     }
 
     pub(super) fn pool(self, pool: &'a str) -> Self {
-        Self {
-            pool: Some(pool),
-            ..self
-        }
+        Self { pool: Some(pool), ..self }
     }
 
     pub(super) fn releases(self, from: Option<&'a str>, to: Option<&'a str>) -> Self {
-        Self {
-            releases: [from, to],
-            ..self
-        }
+        Self { releases: [from, to], ..self }
     }
 }

@@ -8,11 +8,7 @@ const GROUP: &str = "admissionregistration.k8s.io";
 pub const POLICIES: ResourceType = builtin(
     GROUP,
     "v1",
-    [
-        "validatingadmissionpolicies",
-        "validatingadmissionpolicy",
-        "ValidatingAdmissionPolicy",
-    ],
+    ["validatingadmissionpolicies", "validatingadmissionpolicy", "ValidatingAdmissionPolicy"],
     &[],
 );
 pub const BINDINGS: ResourceType = builtin(

@@ -31,40 +31,24 @@ pub(super) const fn custom(
     names: [&'static str; 3],
     short: &'static [&'static str],
 ) -> ResourceType {
-    ResourceType {
-        custom: true,
-        generation: true,
-        ..builtin(group, version, names, short)
-    }
+    ResourceType { custom: true, generation: true, ..builtin(group, version, names, short) }
 }
 
 impl ResourceType {
     pub(super) const fn namespaced(self) -> Self {
-        Self {
-            namespaced: true,
-            ..self
-        }
+        Self { namespaced: true, ..self }
     }
 
     pub(super) const fn with_status(self) -> Self {
-        Self {
-            status: true,
-            ..self
-        }
+        Self { status: true, ..self }
     }
 
     pub(super) const fn scalable(self) -> Self {
-        Self {
-            scale: true,
-            ..self
-        }
+        Self { scale: true, ..self }
     }
 
     pub(super) const fn counting(self) -> Self {
-        Self {
-            generation: true,
-            ..self
-        }
+        Self { generation: true, ..self }
     }
 
     pub(super) const fn shown_as(self, columns: &'static [Column]) -> Self {

@@ -5,38 +5,20 @@ use serde_json::{Value, json};
 use super::{Cell, Column};
 
 const fn text(name: &'static str, at: &'static str) -> Column {
-    Column {
-        name,
-        kind: "string",
-        priority: 0,
-        cell: Cell::At(at),
-    }
+    Column { name, kind: "string", priority: 0, cell: Cell::At(at) }
 }
 
 const fn number(name: &'static str, at: &'static str) -> Column {
-    Column {
-        name,
-        kind: "integer",
-        priority: 0,
-        cell: Cell::At(at),
-    }
+    Column { name, kind: "integer", priority: 0, cell: Cell::At(at) }
 }
 
 /// A column defined as `number` rather than `integer`.
 const fn count(name: &'static str, at: &'static str) -> Column {
-    Column {
-        kind: "number",
-        ..number(name, at)
-    }
+    Column { kind: "number", ..number(name, at) }
 }
 
 const fn status(name: &'static str, condition: &'static str) -> Column {
-    Column {
-        name,
-        kind: "string",
-        priority: 0,
-        cell: Cell::Condition(condition, "status"),
-    }
+    Column { name, kind: "string", priority: 0, cell: Cell::Condition(condition, "status") }
 }
 
 const fn since(condition: &'static str) -> Column {
@@ -49,19 +31,11 @@ const fn since(condition: &'static str) -> Column {
 }
 
 const fn computed(name: &'static str, cell: fn(&Value) -> Value) -> Column {
-    Column {
-        name,
-        kind: "string",
-        priority: 0,
-        cell: Cell::Computed(cell),
-    }
+    Column { name, kind: "string", priority: 0, cell: Cell::Computed(cell) }
 }
 
 const fn wide(column: Column) -> Column {
-    Column {
-        priority: 1,
-        ..column
-    }
+    Column { priority: 1, ..column }
 }
 
 const NAME: Column = text("Name", "/metadata/name");
@@ -83,10 +57,7 @@ pub(super) const NODES: &[Column] = &[
     wide(computed("External-IP", |o| node_address(o, "ExternalIP"))),
     wide(text("OS-Image", "/status/nodeInfo/osImage")),
     wide(text("Kernel-Version", "/status/nodeInfo/kernelVersion")),
-    wide(text(
-        "Container-Runtime",
-        "/status/nodeInfo/containerRuntimeVersion",
-    )),
+    wide(text("Container-Runtime", "/status/nodeInfo/containerRuntimeVersion")),
 ];
 pub(super) const PODS: &[Column] = &[
     NAME,
@@ -96,19 +67,13 @@ pub(super) const PODS: &[Column] = &[
     AGE,
     wide(computed("IP", |o| or_none(o.pointer("/status/podIP")))),
     wide(computed("Node", |o| or_none(o.pointer("/spec/nodeName")))),
-    wide(computed("Nominated Node", |o| {
-        or_none(o.pointer("/status/nominatedNodeName"))
-    })),
+    wide(computed("Nominated Node", |o| or_none(o.pointer("/status/nominatedNodeName")))),
     wide(computed("Readiness Gates", |_| json!("<none>"))),
 ];
 pub(super) const NAMESPACES: &[Column] = &[NAME, text("Status", "/status/phase"), AGE];
 pub(super) const CONFIGMAPS: &[Column] = &[NAME, computed("Data", count_data), AGE];
-pub(super) const SECRETS: &[Column] = &[
-    NAME,
-    text("Type", "/type"),
-    computed("Data", count_data),
-    AGE,
-];
+pub(super) const SECRETS: &[Column] =
+    &[NAME, text("Type", "/type"), computed("Data", count_data), AGE];
 pub(super) const SERVICES: &[Column] = &[
     NAME,
     text("Type", "/spec/type"),
@@ -118,12 +83,7 @@ pub(super) const SERVICES: &[Column] = &[
     AGE,
 ];
 pub(super) const EVENTS: &[Column] = &[
-    Column {
-        name: "Last Seen",
-        kind: "date",
-        priority: 0,
-        cell: Cell::At("/lastTimestamp"),
-    },
+    Column { name: "Last Seen", kind: "date", priority: 0, cell: Cell::At("/lastTimestamp") },
     text("Type", "/type"),
     text("Reason", "/reason"),
     computed("Object", event_object),
@@ -152,25 +112,17 @@ pub(super) const DAEMONSETS: &[Column] = &[
     computed("Desired", |o| or_zero(o, "/status/desiredNumberScheduled")),
     computed("Current", |o| or_zero(o, "/status/currentNumberScheduled")),
     computed("Ready", |o| or_zero(o, "/status/numberReady")),
-    computed("Up-to-date", |o| {
-        or_zero(o, "/status/updatedNumberScheduled")
-    }),
+    computed("Up-to-date", |o| or_zero(o, "/status/updatedNumberScheduled")),
     computed("Available", |o| or_zero(o, "/status/numberAvailable")),
-    computed("Node Selector", |o| {
-        labels(o.pointer("/spec/template/spec/nodeSelector"))
-    }),
+    computed("Node Selector", |o| labels(o.pointer("/spec/template/spec/nodeSelector"))),
     AGE,
 ];
 pub(super) const STATEFULSETS: &[Column] = &[NAME, computed("Ready", ready_of_replicas), AGE];
 pub(super) const PDBS: &[Column] = &[
     NAME,
     computed("Min Available", |o| or_na(o.pointer("/spec/minAvailable"))),
-    computed("Max Unavailable", |o| {
-        or_na(o.pointer("/spec/maxUnavailable"))
-    }),
-    computed("Allowed Disruptions", |o| {
-        or_zero(o, "/status/disruptionsAllowed")
-    }),
+    computed("Max Unavailable", |o| or_na(o.pointer("/spec/maxUnavailable"))),
+    computed("Allowed Disruptions", |o| or_zero(o, "/status/disruptionsAllowed")),
     AGE,
 ];
 pub(super) const PERSISTENTVOLUMES: &[Column] = &[
@@ -196,9 +148,7 @@ pub(super) const CERTIFICATESIGNINGREQUESTS: &[Column] = &[
     AGE,
     text("SignerName", "/spec/signerName"),
     text("Requestor", "/spec/username"),
-    computed("RequestedDuration", |o| {
-        or_none(o.pointer("/spec/expirationSeconds"))
-    }),
+    computed("RequestedDuration", |o| or_none(o.pointer("/spec/expirationSeconds"))),
     computed("Condition", csr_condition),
 ];
 pub(super) const APIREQUESTCOUNTS: &[Column] = &[
@@ -281,19 +231,13 @@ pub(super) const MACHINECONFIGNODES: &[Column] = &[
 pub(super) const MACHINES: &[Column] = &[
     NAME,
     text("Phase", "/status/phase"),
-    text(
-        "Type",
-        "/metadata/labels/machine.openshift.io~1instance-type",
-    ),
+    text("Type", "/metadata/labels/machine.openshift.io~1instance-type"),
     text("Region", "/metadata/labels/machine.openshift.io~1region"),
     text("Zone", "/metadata/labels/machine.openshift.io~1zone"),
     AGE,
     wide(text("Node", "/status/nodeRef/name")),
     wide(text("ProviderID", "/spec/providerID")),
-    wide(text(
-        "State",
-        "/metadata/annotations/machine.openshift.io~1instance-state",
-    )),
+    wide(text("State", "/metadata/annotations/machine.openshift.io~1instance-state")),
 ];
 pub(super) const MACHINESETS: &[Column] = &[
     NAME,
@@ -336,10 +280,7 @@ pub(super) const INSTALLPLANS: &[Column] = &[
     NAME,
     text("CSV", "/spec/clusterServiceVersionNames/0"),
     text("Approval", "/spec/approval"),
-    Column {
-        kind: "boolean",
-        ..text("Approved", "/spec/approved")
-    },
+    Column { kind: "boolean", ..text("Approved", "/spec/approved") },
 ];
 
 fn or_text(value: Option<&Value>, otherwise: &str) -> Value {
@@ -366,24 +307,16 @@ fn or_zero(object: &Value, at: &str) -> Value {
 }
 
 fn items<'a>(object: &'a Value, at: &str) -> &'a [Value] {
-    object
-        .pointer(at)
-        .and_then(Value::as_array)
-        .map_or(&[], Vec::as_slice)
+    object.pointer(at).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
 fn str_at<'a>(object: &'a Value, at: &str) -> &'a str {
-    object
-        .pointer(at)
-        .and_then(Value::as_str)
-        .unwrap_or_default()
+    object.pointer(at).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// The condition of this type in an object's status.
 pub(super) fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
-    items(object, "/status/conditions")
-        .iter()
-        .find(|c| c["type"] == kind)
+    items(object, "/status/conditions").iter().find(|c| c["type"] == kind)
 }
 
 fn is_true(object: &Value, kind: &str) -> bool {
@@ -409,27 +342,18 @@ fn node_roles(node: &Value) -> Value {
         .flatten()
         .filter_map(|(k, _)| k.strip_prefix("node-role.kubernetes.io/"))
         .collect();
-    if roles.is_empty() {
-        json!("<none>")
-    } else {
-        json!(roles.join(","))
-    }
+    if roles.is_empty() { json!("<none>") } else { json!(roles.join(",")) }
 }
 
 fn node_address(node: &Value, kind: &str) -> Value {
     or_none(
-        items(node, "/status/addresses")
-            .iter()
-            .find(|a| a["type"] == kind)
-            .map(|a| &a["address"]),
+        items(node, "/status/addresses").iter().find(|a| a["type"] == kind).map(|a| &a["address"]),
     )
 }
 
 fn pod_ready(pod: &Value) -> Value {
-    let ready = items(pod, "/status/containerStatuses")
-        .iter()
-        .filter(|c| c["ready"] == true)
-        .count();
+    let ready =
+        items(pod, "/status/containerStatuses").iter().filter(|c| c["ready"] == true).count();
     json!(format!("{ready}/{}", items(pod, "/spec/containers").len()))
 }
 
@@ -457,12 +381,8 @@ fn pod_restarts(pod: &Value) -> Value {
 }
 
 fn count_data(object: &Value) -> Value {
-    let len = |key: &str| {
-        object
-            .get(key)
-            .and_then(Value::as_object)
-            .map_or(0, serde_json::Map::len)
-    };
+    let len =
+        |key: &str| object.get(key).and_then(Value::as_object).map_or(0, serde_json::Map::len);
     json!((len("data") + len("binaryData")).to_string())
 }
 
@@ -477,11 +397,7 @@ fn service_ports(service: &Value) -> Value {
             )
         })
         .collect();
-    if ports.is_empty() {
-        json!("<none>")
-    } else {
-        json!(ports.join(","))
-    }
+    if ports.is_empty() { json!("<none>") } else { json!(ports.join(",")) }
 }
 
 fn event_object(event: &Value) -> Value {
@@ -491,17 +407,12 @@ fn event_object(event: &Value) -> Value {
 
 fn ready_of_replicas(object: &Value) -> Value {
     let n = |at: &str| object.pointer(at).and_then(Value::as_u64).unwrap_or(0);
-    json!(format!(
-        "{}/{}",
-        n("/status/readyReplicas"),
-        n("/spec/replicas")
-    ))
+    json!(format!("{}/{}", n("/status/readyReplicas"), n("/spec/replicas")))
 }
 
 fn containers(object: &Value, field: &str) -> Value {
-    let names = items(object, "/spec/template/spec/containers")
-        .iter()
-        .filter_map(|c| c[field].as_str());
+    let names =
+        items(object, "/spec/template/spec/containers").iter().filter_map(|c| c[field].as_str());
     json!(names.collect::<Vec<_>>().join(","))
 }
 
@@ -512,11 +423,7 @@ fn labels(map: Option<&Value>) -> Value {
         .flatten()
         .map(|(k, v)| format!("{k}={}", v.as_str().unwrap_or_default()))
         .collect();
-    if pairs.is_empty() {
-        json!("<none>")
-    } else {
-        json!(pairs.join(","))
-    }
+    if pairs.is_empty() { json!("<none>") } else { json!(pairs.join(",")) }
 }
 
 fn selector(object: &Value) -> Value {
@@ -524,10 +431,8 @@ fn selector(object: &Value) -> Value {
 }
 
 fn csr_condition(csr: &Value) -> Value {
-    let mut states: Vec<&str> = items(csr, "/status/conditions")
-        .iter()
-        .filter_map(|c| c["type"].as_str())
-        .collect();
+    let mut states: Vec<&str> =
+        items(csr, "/status/conditions").iter().filter_map(|c| c["type"].as_str()).collect();
     if states.is_empty() {
         states.push("Pending");
     }
@@ -538,9 +443,7 @@ fn csr_condition(csr: &Value) -> Value {
 }
 
 fn completed_version(cv: &Value) -> Value {
-    let completed = items(cv, "/status/history")
-        .iter()
-        .find(|h| h["state"] == "Completed");
+    let completed = items(cv, "/status/history").iter().find(|h| h["state"] == "Completed");
     or_text(completed.map(|h| &h["version"]), "")
 }
 

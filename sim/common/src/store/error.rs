@@ -35,34 +35,23 @@ pub struct StatusCause {
 
 impl StatusCause {
     pub fn new(reason: &'static str, field: impl Into<String>, message: impl Into<String>) -> Self {
-        Self {
-            reason,
-            field: field.into(),
-            message: message.into(),
-        }
+        Self { reason, field: field.into(), message: message.into() }
     }
 }
 
 impl ApiError {
     /// An error without details.
     pub fn new(code: u16, reason: &'static str, message: impl Into<String>) -> Self {
-        Self {
-            code,
-            reason,
-            message: message.into(),
-            details: None,
-            retry_after: None,
-        }
+        Self { code, reason, message: message.into(), details: None, retry_after: None }
     }
 
     /// 404: no such object.
     pub fn not_found(r: &ResourceType, name: &str) -> Self {
-        Self::new(
-            404,
-            "NotFound",
-            format!("{} \"{name}\" not found", r.qualified()),
+        Self::new(404, "NotFound", format!("{} \"{name}\" not found", r.qualified())).about(
+            r,
+            name,
+            &[],
         )
-        .about(r, name, &[])
     }
 
     /// 404: no such path. The reply is text, unlike all others.
@@ -82,45 +71,30 @@ impl ApiError {
 
     /// 409: the object already exists.
     pub fn already_exists(r: &ResourceType, name: &str) -> Self {
-        Self::new(
-            409,
-            "AlreadyExists",
-            format!("{} \"{name}\" already exists", r.qualified()),
-        )
-        .about(r, name, &[])
+        Self::new(409, "AlreadyExists", format!("{} \"{name}\" already exists", r.qualified()))
+            .about(r, name, &[])
     }
 
     /// 409: the object is not the one the caller expected.
     pub fn conflict(r: &ResourceType, name: &str, why: &str) -> Self {
-        let message = format!(
-            "Operation cannot be fulfilled on {} \"{name}\": {why}",
-            r.qualified()
-        );
+        let message =
+            format!("Operation cannot be fulfilled on {} \"{name}\": {why}", r.qualified());
         Self::new(409, "Conflict", message).about(r, name, &[])
     }
 
     /// 422: the object would not be valid.
     pub fn invalid(r: &ResourceType, name: &str, causes: &[StatusCause]) -> Self {
-        let list: Vec<String> = causes
-            .iter()
-            .map(|c| format!("{}: {}", c.field, c.message))
-            .collect();
+        let list: Vec<String> =
+            causes.iter().map(|c| format!("{}: {}", c.field, c.message)).collect();
         let list = if let [one] = list.as_slice() {
             one.clone()
         } else {
             format!("[{}]", list.join(", "))
         };
-        let kind = if r.group.is_empty() {
-            r.kind.to_owned()
-        } else {
-            format!("{}.{}", r.kind, r.group)
-        };
-        let mut error = Self::new(
-            422,
-            "Invalid",
-            format!("{kind} \"{name}\" is invalid: {list}"),
-        )
-        .about(r, name, causes);
+        let kind =
+            if r.group.is_empty() { r.kind.to_owned() } else { format!("{}.{}", r.kind, r.group) };
+        let mut error = Self::new(422, "Invalid", format!("{kind} \"{name}\" is invalid: {list}"))
+            .about(r, name, causes);
         if let Some(details) = error.details.as_deref_mut() {
             details["kind"] = json!(r.kind);
         }
@@ -140,10 +114,8 @@ impl ApiError {
 
     /// 422: query parameters that are not valid together.
     pub fn invalid_options(kind: &str, cause: &StatusCause) -> Self {
-        let message = format!(
-            "{kind}.meta.k8s.io \"\" is invalid: {}: {}",
-            cause.field, cause.message
-        );
+        let message =
+            format!("{kind}.meta.k8s.io \"\" is invalid: {}: {}", cause.field, cause.message);
         let mut error = Self::new(422, "Invalid", message);
         error.details = Some(Box::new(json!({ "group": "meta.k8s.io", "kind": kind })));
         error.because(std::slice::from_ref(cause))
@@ -167,11 +139,7 @@ impl ApiError {
             details["group"] = json!(r.group);
         }
         self.details = Some(Box::new(details));
-        if causes.is_empty() {
-            self
-        } else {
-            self.because(causes)
-        }
+        if causes.is_empty() { self } else { self.because(causes) }
     }
 
     /// Adds causes.

@@ -47,11 +47,7 @@ pub const HOSTEDCLUSTERS: ResourceType = custom(
 pub const HOSTEDCONTROLPLANES: ResourceType = custom(
     "hypershift.openshift.io",
     "v1beta1",
-    [
-        "hostedcontrolplanes",
-        "hostedcontrolplane",
-        "HostedControlPlane",
-    ],
+    ["hostedcontrolplanes", "hostedcontrolplane", "HostedControlPlane"],
     &["hcp", "hcps"],
 )
 .namespaced()
@@ -59,11 +55,7 @@ pub const HOSTEDCONTROLPLANES: ResourceType = custom(
 pub const CONTROLPLANECOMPONENTS: ResourceType = custom(
     "hypershift.openshift.io",
     "v1beta1",
-    [
-        "controlplanecomponents",
-        "controlplanecomponent",
-        "ControlPlaneComponent",
-    ],
+    ["controlplanecomponents", "controlplanecomponent", "ControlPlaneComponent"],
     &["cpc", "cpcs"],
 )
 .namespaced()
@@ -86,52 +78,32 @@ pub const HCPETCDBACKUPS: ResourceType = custom(
 )
 .namespaced()
 .with_status();
-pub const CAPI_CLUSTERS: ResourceType = custom(
-    "cluster.x-k8s.io",
-    "v1beta1",
-    ["clusters", "cluster", "Cluster"],
-    &["cl"],
-)
-.namespaced()
-.with_status();
+pub const CAPI_CLUSTERS: ResourceType =
+    custom("cluster.x-k8s.io", "v1beta1", ["clusters", "cluster", "Cluster"], &["cl"])
+        .namespaced()
+        .with_status();
 pub const CAPI_MACHINEDEPLOYMENTS: ResourceType = custom(
     "cluster.x-k8s.io",
     "v1beta1",
-    [
-        "machinedeployments",
-        "machinedeployment",
-        "MachineDeployment",
-    ],
+    ["machinedeployments", "machinedeployment", "MachineDeployment"],
     &["md"],
 )
 .namespaced()
 .with_status()
 .scalable();
-pub const CAPI_MACHINESETS: ResourceType = custom(
-    "cluster.x-k8s.io",
-    "v1beta1",
-    ["machinesets", "machineset", "MachineSet"],
-    &["ms"],
-)
-.namespaced()
-.with_status()
-.scalable();
-pub const CAPI_MACHINES: ResourceType = custom(
-    "cluster.x-k8s.io",
-    "v1beta1",
-    ["machines", "machine", "Machine"],
-    &["ma"],
-)
-.namespaced()
-.with_status();
+pub const CAPI_MACHINESETS: ResourceType =
+    custom("cluster.x-k8s.io", "v1beta1", ["machinesets", "machineset", "MachineSet"], &["ms"])
+        .namespaced()
+        .with_status()
+        .scalable();
+pub const CAPI_MACHINES: ResourceType =
+    custom("cluster.x-k8s.io", "v1beta1", ["machines", "machine", "Machine"], &["ma"])
+        .namespaced()
+        .with_status();
 pub const CAPI_MACHINEHEALTHCHECKS: ResourceType = custom(
     "cluster.x-k8s.io",
     "v1beta1",
-    [
-        "machinehealthchecks",
-        "machinehealthcheck",
-        "MachineHealthCheck",
-    ],
+    ["machinehealthchecks", "machinehealthcheck", "MachineHealthCheck"],
     &[],
 )
 .namespaced()
@@ -184,94 +156,52 @@ pub const AGENTMACHINES: ResourceType = custom(
 )
 .namespaced()
 .with_status();
-pub const AGENTS: ResourceType = custom(
-    "agent-install.openshift.io",
-    "v1beta1",
-    ["agents", "agent", "Agent"],
-    &[],
-)
-.namespaced()
-.with_status();
-pub const INFRAENVS: ResourceType = custom(
-    "agent-install.openshift.io",
-    "v1beta1",
-    ["infraenvs", "infraenv", "InfraEnv"],
-    &[],
-)
-.namespaced()
-.with_status();
+pub const AGENTS: ResourceType =
+    custom("agent-install.openshift.io", "v1beta1", ["agents", "agent", "Agent"], &[])
+        .namespaced()
+        .with_status();
+pub const INFRAENVS: ResourceType =
+    custom("agent-install.openshift.io", "v1beta1", ["infraenvs", "infraenv", "InfraEnv"], &[])
+        .namespaced()
+        .with_status();
 pub const CLUSTERDEPLOYMENTS: ResourceType = custom(
     "hive.openshift.io",
     "v1",
-    [
-        "clusterdeployments",
-        "clusterdeployment",
-        "ClusterDeployment",
-    ],
+    ["clusterdeployments", "clusterdeployment", "ClusterDeployment"],
     &["cd"],
 )
 .namespaced()
 .with_status();
-pub const STORAGECLASSES: ResourceType = builtin(
-    "storage.k8s.io",
-    "v1",
-    ["storageclasses", "storageclass", "StorageClass"],
-    &["sc"],
-);
+pub const STORAGECLASSES: ResourceType =
+    builtin("storage.k8s.io", "v1", ["storageclasses", "storageclass", "StorageClass"], &["sc"]);
 pub const VOLUMESNAPSHOTCLASSES: ResourceType = custom(
     "snapshot.storage.k8s.io",
     "v1",
-    [
-        "volumesnapshotclasses",
-        "volumesnapshotclass",
-        "VolumeSnapshotClass",
-    ],
+    ["volumesnapshotclasses", "volumesnapshotclass", "VolumeSnapshotClass"],
     &["vsclass"],
 );
 pub const VELERO_BACKUPS: ResourceType =
     custom("velero.io", "v1", ["backups", "backup", "Backup"], &[]).namespaced();
 pub const VELERO_RESTORES: ResourceType =
     custom("velero.io", "v1", ["restores", "restore", "Restore"], &[]).namespaced();
-pub const VELERO_SCHEDULES: ResourceType = custom(
-    "velero.io",
-    "v1",
-    ["schedules", "schedule", "Schedule"],
-    &[],
-)
-.namespaced();
-pub const DATAUPLOADS: ResourceType = custom(
-    "velero.io",
-    "v2alpha1",
-    ["datauploads", "dataupload", "DataUpload"],
-    &[],
-)
-.namespaced();
-pub const DATADOWNLOADS: ResourceType = custom(
-    "velero.io",
-    "v2alpha1",
-    ["datadownloads", "datadownload", "DataDownload"],
-    &[],
-)
-.namespaced();
+pub const VELERO_SCHEDULES: ResourceType =
+    custom("velero.io", "v1", ["schedules", "schedule", "Schedule"], &[]).namespaced();
+pub const DATAUPLOADS: ResourceType =
+    custom("velero.io", "v2alpha1", ["datauploads", "dataupload", "DataUpload"], &[]).namespaced();
+pub const DATADOWNLOADS: ResourceType =
+    custom("velero.io", "v2alpha1", ["datadownloads", "datadownload", "DataDownload"], &[])
+        .namespaced();
 pub const BACKUPSTORAGELOCATIONS: ResourceType = custom(
     "velero.io",
     "v1",
-    [
-        "backupstoragelocations",
-        "backupstoragelocation",
-        "BackupStorageLocation",
-    ],
+    ["backupstoragelocations", "backupstoragelocation", "BackupStorageLocation"],
     &["bsl"],
 )
 .namespaced();
 pub const DATAPROTECTIONAPPLICATIONS: ResourceType = custom(
     "oadp.openshift.io",
     "v1alpha1",
-    [
-        "dataprotectionapplications",
-        "dataprotectionapplication",
-        "DataProtectionApplication",
-    ],
+    ["dataprotectionapplications", "dataprotectionapplication", "DataProtectionApplication"],
     &["dpa"],
 )
 .namespaced()

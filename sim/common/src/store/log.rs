@@ -55,11 +55,7 @@ pub(super) struct Compacted {
 impl ChangeLog {
     pub(super) fn new(keep: usize) -> Self {
         // "0" means "any version" to clients, so an empty cluster is at 1.
-        Self {
-            changes: VecDeque::new(),
-            revision: 1,
-            keep,
-        }
+        Self { changes: VecDeque::new(), revision: 1, keep }
     }
 
     pub(super) fn revision(&self) -> u64 {
@@ -145,10 +141,8 @@ mod tests {
                 previous: None,
             });
         }
-        let read = |from| {
-            log.since(from)
-                .map(|changes| changes.map(|c| c.revision).collect::<Vec<_>>())
-        };
+        let read =
+            |from| log.since(from).map(|changes| changes.map(|c| c.revision).collect::<Vec<_>>());
         assert_eq!(read(2), Err(Compacted { oldest: 3 }));
         assert_eq!(read(3), Ok(vec![4, 5, 6]));
         assert_eq!(read(5), Ok(vec![6]));

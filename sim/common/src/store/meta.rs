@@ -7,10 +7,7 @@ use super::{ResourceType, resources};
 
 /// A string at a JSON pointer; empty when there is none.
 pub(crate) fn str_at<'a>(object: &'a Value, at: &str) -> &'a str {
-    object
-        .pointer(at)
-        .and_then(Value::as_str)
-        .unwrap_or_default()
+    object.pointer(at).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// The object's metadata, initialized if it is not a JSON object.
@@ -74,9 +71,7 @@ pub(super) fn bump_generation(r: &ResourceType, object: &mut Value) {
 
 /// Whether finalizers hold the object.
 pub(super) fn has_finalizers(object: &Value) -> bool {
-    object["metadata"]["finalizers"]
-        .as_array()
-        .is_some_and(|f| !f.is_empty())
+    object["metadata"]["finalizers"].as_array().is_some_and(|f| !f.is_empty())
 }
 
 /// Whether the object is being deleted and nothing holds it any more.

@@ -147,10 +147,8 @@ impl Preconditions {
             );
             return Err(ApiError::conflict(r, name, &why));
         }
-        if let Some(version) = self
-            .resource_version
-            .as_deref()
-            .filter(|v| meta["resourceVersion"] != **v)
+        if let Some(version) =
+            self.resource_version.as_deref().filter(|v| meta["resourceVersion"] != **v)
         {
             let have = meta["resourceVersion"].as_str().unwrap_or_default();
             let why = format!(
@@ -259,11 +257,9 @@ impl Store {
         let mut inner = self.lock();
         let found: Vec<Arc<Value>> = match which {
             IndexFilter::All(ns) => inner.in_namespace(r, ns).cloned().collect(),
-            IndexFilter::Named(ns, name) => inner
-                .object(r, &key(ns, name))
-                .cloned()
-                .into_iter()
-                .collect(),
+            IndexFilter::Named(ns, name) => {
+                inner.object(r, &key(ns, name)).cloned().into_iter().collect()
+            }
             IndexFilter::OnNode(ns, node) => {
                 let keys = inner
                     .pods_on
@@ -271,9 +267,7 @@ impl Store {
                     .into_iter()
                     .flatten()
                     .filter(|key| ns.is_none_or(|ns| key.0 == ns));
-                keys.filter_map(|key| inner.object(r, key))
-                    .cloned()
-                    .collect()
+                keys.filter_map(|key| inner.object(r, key)).cloned().collect()
             }
         };
         inner.read += found.len() as u64;
@@ -310,14 +304,7 @@ impl Store {
 
     /// Stores a new object as a controller would, status included; fills in server-owned fields.
     pub fn create(&self, r: &ResourceType, obj: Value) -> Result<Arc<Value>, ApiError> {
-        self.create_with(
-            r,
-            obj,
-            Edit {
-                scope: Scope::Whole,
-                dry_run: false,
-            },
-        )
+        self.create_with(r, obj, Edit { scope: Scope::Whole, dry_run: false })
     }
 
     /// Stores a new object.
@@ -350,10 +337,7 @@ impl Store {
             }
         };
         meta.insert("name".to_owned(), json!(name));
-        let ns = meta
-            .get("namespace")
-            .and_then(Value::as_str)
-            .map(str::to_owned);
+        let ns = meta.get("namespace").and_then(Value::as_str).map(str::to_owned);
         let key = key(ns.as_deref().filter(|_| r.namespaced), &name);
         if inner.object(r, &key).is_some() {
             return Err(ApiError::already_exists(r, &name));
@@ -368,17 +352,13 @@ impl Store {
     pub fn restore(&self, r: &ResourceType, mut object: Value) -> Arc<Value> {
         let observed = object["status"]["observedGeneration"].clone();
         let meta = metadata(&mut object);
-        meta.entry("creationTimestamp")
-            .or_insert_with(|| json!(rfc3339(self.clock.now())));
+        meta.entry("creationTimestamp").or_insert_with(|| json!(rfc3339(self.clock.now())));
         // A file may omit the generation; default to the observed one.
         if r.generation && observed.is_i64() {
             meta.entry("generation").or_insert(observed);
         }
         let key = key_of(&object);
-        let how = Edit {
-            scope: Scope::Whole,
-            dry_run: false,
-        };
+        let how = Edit { scope: Scope::Whole, dry_run: false };
         self.put(&mut self.lock(), r, key, object, how).0
     }
 
@@ -387,9 +367,7 @@ impl Store {
     pub fn has_namespace(&self, ns: &str) -> bool {
         let inner = self.lock();
         let mut namespaced = resources::every().filter(|r| r.namespaced);
-        inner
-            .object(&resources::NAMESPACES, &key(None, ns))
-            .is_some()
+        inner.object(&resources::NAMESPACES, &key(None, ns)).is_some()
             || namespaced.any(|r| inner.in_namespace(r, Some(ns)).next().is_some())
     }
 
@@ -412,14 +390,9 @@ impl Store {
         name: &str,
         f: Box<dyn FnOnce(&mut Value) + '_>,
     ) -> Result<Arc<Value>, ApiError> {
-        let how = Edit {
-            scope: Scope::Whole,
-            dry_run: false,
-        };
+        let how = Edit { scope: Scope::Whole, dry_run: false };
         let edited = self.edit(r, ns, name, how, |current| {
-            let mut object = current
-                .cloned()
-                .ok_or_else(|| ApiError::not_found(r, name))?;
+            let mut object = current.cloned().ok_or_else(|| ApiError::not_found(r, name))?;
             f(&mut object);
             Ok(object)
         })?;
@@ -484,15 +457,7 @@ impl Store {
         name: &str,
         pre: &Preconditions,
     ) -> Result<Deleted, ApiError> {
-        self.delete_with(
-            r,
-            ns,
-            name,
-            &Removal {
-                preconditions: pre.clone(),
-                ..Removal::default()
-            },
-        )
+        self.delete_with(r, ns, name, &Removal { preconditions: pre.clone(), ..Removal::default() })
     }
 
     /// The resourceVersion of the newest write, to wake controllers.
@@ -543,14 +508,10 @@ impl Store {
             return Ok(self.among(r, IndexFilter::All(ns)));
         };
         let inner = self.lock();
-        let later = inner
-            .log
-            .since(at)
-            .map_err(|_| ApiError::expired(PROVIDED_CONTINUE_EXPIRED))?;
-        let mut then: BTreeMap<Key, Arc<Value>> = inner
-            .in_namespace(r, ns)
-            .map(|o| (key_of(o), o.clone()))
-            .collect();
+        let later =
+            inner.log.since(at).map_err(|_| ApiError::expired(PROVIDED_CONTINUE_EXPIRED))?;
+        let mut then: BTreeMap<Key, Arc<Value>> =
+            inner.in_namespace(r, ns).map(|o| (key_of(o), o.clone())).collect();
         for change in later.rev().filter(|c| {
             c.resource == *r && ns.is_none_or(|ns| c.object["metadata"]["namespace"] == ns)
         }) {
@@ -588,10 +549,7 @@ impl Store {
         }
         meta.insert("name".to_owned(), json!(key.1));
         meta.insert("uid".to_owned(), json!(inner.draw(how, Rng::uuid)));
-        meta.insert(
-            "creationTimestamp".to_owned(),
-            json!(rfc3339(self.clock.now())),
-        );
+        meta.insert("creationTimestamp".to_owned(), json!(rfc3339(self.clock.now())));
         bump_generation(r, &mut object);
         object
     }
@@ -646,11 +604,7 @@ const PROVIDED_CONTINUE_EXPIRED: &str = "The provided continue parameter is too 
 impl StoreState {
     /// Draws a name or a uid. A dry run does not change those of later objects.
     fn draw<T>(&mut self, how: Edit, draw: impl FnOnce(&mut Rng) -> T) -> T {
-        if how.dry_run {
-            draw(&mut self.rng.fork("dry-run"))
-        } else {
-            draw(&mut self.rng)
-        }
+        if how.dry_run { draw(&mut self.rng.fork("dry-run")) } else { draw(&mut self.rng) }
     }
 
     fn admit(
@@ -690,20 +644,12 @@ impl StoreState {
     }
 
     fn note_pod(&mut self, key: &Key, pod: &Value, previous: Option<&Value>, removed: bool) {
-        let node = |pod: &Value| {
-            pod["spec"]["nodeName"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned()
-        };
+        let node = |pod: &Value| pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned();
         if let Some(pods) = previous.and_then(|previous| self.pods_on.get_mut(&node(previous))) {
             pods.remove(key);
         }
         if !removed {
-            self.pods_on
-                .entry(node(pod))
-                .or_default()
-                .insert(key.clone());
+            self.pods_on.entry(node(pod)).or_default().insert(key.clone());
         }
         if removed || !pod["metadata"]["deletionTimestamp"].is_string() {
             self.terminating.remove(key);
@@ -719,10 +665,7 @@ pub(super) fn key(ns: Option<&str>, name: &str) -> Key {
 
 fn key_of(object: &Value) -> Key {
     let meta = &object["metadata"];
-    key(
-        meta["namespace"].as_str(),
-        meta["name"].as_str().unwrap_or_default(),
-    )
+    key(meta["namespace"].as_str(), meta["name"].as_str().unwrap_or_default())
 }
 
 fn refuse_strangers(

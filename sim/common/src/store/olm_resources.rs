@@ -40,11 +40,7 @@ pub const CATALOGSOURCES: ResourceType = with_status(
 pub const OPERATORCONDITIONS: ResourceType = with_status(
     "operators.coreos.com",
     "v2",
-    [
-        "operatorconditions",
-        "operatorcondition",
-        "OperatorCondition",
-    ],
+    ["operatorconditions", "operatorcondition", "OperatorCondition"],
     &["condition"],
 )
 .namespaced();
@@ -84,21 +80,13 @@ pub const STORAGECLUSTERS: ResourceType = with_status(
 pub const SRIOVNETWORKNODESTATES: ResourceType = with_status(
     "sriovnetwork.openshift.io",
     "v1",
-    [
-        "sriovnetworknodestates",
-        "sriovnetworknodestate",
-        "SriovNetworkNodeState",
-    ],
+    ["sriovnetworknodestates", "sriovnetworknodestate", "SriovNetworkNodeState"],
     &[],
 )
 .namespaced();
 pub const MULTICLUSTERENGINES: ResourceType = with_status(
     "multicluster.openshift.io",
     "v1",
-    [
-        "multiclusterengines",
-        "multiclusterengine",
-        "MultiClusterEngine",
-    ],
+    ["multiclusterengines", "multiclusterengine", "MultiClusterEngine"],
     &["mce"],
 );

@@ -22,15 +22,9 @@ pub(crate) fn is_served(store: &Store, r: &ResourceType) -> bool {
     };
     r.plural == WEBHOOKS.plural
         || r.group == POLICIES.group
-            && store
-                .get(&CLUSTERVERSIONS, None, "version")
-                .is_some_and(|version| {
-                    version["status"]["history"]
-                        .as_array()
-                        .into_iter()
-                        .flatten()
-                        .any(has_policies)
-                })
+            && store.get(&CLUSTERVERSIONS, None, "version").is_some_and(|version| {
+                version["status"]["history"].as_array().into_iter().flatten().any(has_policies)
+            })
 }
 
 /// The resources that discovery lists. `oc` finds the policies only there.
@@ -76,12 +70,10 @@ pub(super) fn admit_version(
     new: &Value,
 ) -> Result<(), ApiError> {
     let is_unchanged = old["spec"]["desiredUpdate"] == new["spec"]["desiredUpdate"];
-    let is_withdrawal = ["version", "image", "architecture"]
-        .into_iter()
-        .all(|field| {
-            let asked = new["spec"]["desiredUpdate"][field].as_str();
-            asked.is_none_or(str::is_empty)
-        });
+    let is_withdrawal = ["version", "image", "architecture"].into_iter().all(|field| {
+        let asked = new["spec"]["desiredUpdate"][field].as_str();
+        asked.is_none_or(str::is_empty)
+    });
     if is_unchanged || is_withdrawal || manager == Some(VERSION_MANAGER) {
         return Ok(());
     }

@@ -4,10 +4,7 @@ use serde_json::Value;
 
 /// One served resource (group, version and plural name its path).
 #[derive(Clone, Copy, Debug)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "discovery states each of them on its own"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "discovery states each of them on its own")]
 pub struct ResourceType {
     /// API group; empty for the core group.
     pub group: &'static str,

@@ -93,18 +93,13 @@ pub(crate) fn loadable() -> impl Iterator<Item = &'static ResourceType> {
 
 /// Finds a resource by its path.
 pub fn find(group: &str, version: &str, plural: &str) -> Option<&'static ResourceType> {
-    let mut all = loadable().chain([
-        &PINNEDIMAGESETS,
-        &CONTROLPLANEMACHINESETS,
-        &POLICIES,
-        &BINDINGS,
-    ]);
+    let mut all =
+        loadable().chain([&PINNEDIMAGESETS, &CONTROLPLANEMACHINESETS, &POLICIES, &BINDINGS]);
     all.find(|r| r.plural == plural && r.group == group && r.version == version)
 }
 
-pub const NODES: ResourceType = builtin("", "v1", ["nodes", "node", "Node"], &["no"])
-    .with_status()
-    .shown_as(columns::NODES);
+pub const NODES: ResourceType =
+    builtin("", "v1", ["nodes", "node", "Node"], &["no"]).with_status().shown_as(columns::NODES);
 pub const PODS: ResourceType = builtin("", "v1", ["pods", "pod", "Pod"], &["po"])
     .namespaced()
     .with_status()
@@ -117,129 +112,81 @@ pub const CONFIGMAPS: ResourceType =
     builtin("", "v1", ["configmaps", "configmap", "ConfigMap"], &["cm"])
         .namespaced()
         .shown_as(columns::CONFIGMAPS);
-pub const SECRETS: ResourceType = builtin("", "v1", ["secrets", "secret", "Secret"], &[])
-    .namespaced()
-    .shown_as(columns::SECRETS);
+pub const SECRETS: ResourceType =
+    builtin("", "v1", ["secrets", "secret", "Secret"], &[]).namespaced().shown_as(columns::SECRETS);
 pub const SERVICES: ResourceType = builtin("", "v1", ["services", "service", "Service"], &["svc"])
     .namespaced()
     .with_status()
     .shown_as(columns::SERVICES);
-pub const SERVICEACCOUNTS: ResourceType = builtin(
-    "",
-    "v1",
-    ["serviceaccounts", "serviceaccount", "ServiceAccount"],
-    &["sa"],
-)
-.namespaced();
-pub const PERSISTENTVOLUMES: ResourceType = builtin(
-    "",
-    "v1",
-    ["persistentvolumes", "persistentvolume", "PersistentVolume"],
-    &["pv"],
-)
-.with_status()
-.shown_as(columns::PERSISTENTVOLUMES);
+pub const SERVICEACCOUNTS: ResourceType =
+    builtin("", "v1", ["serviceaccounts", "serviceaccount", "ServiceAccount"], &["sa"])
+        .namespaced();
+pub const PERSISTENTVOLUMES: ResourceType =
+    builtin("", "v1", ["persistentvolumes", "persistentvolume", "PersistentVolume"], &["pv"])
+        .with_status()
+        .shown_as(columns::PERSISTENTVOLUMES);
 pub const PERSISTENTVOLUMECLAIMS: ResourceType = builtin(
     "",
     "v1",
-    [
-        "persistentvolumeclaims",
-        "persistentvolumeclaim",
-        "PersistentVolumeClaim",
-    ],
+    ["persistentvolumeclaims", "persistentvolumeclaim", "PersistentVolumeClaim"],
     &["pvc"],
 )
 .namespaced()
 .with_status()
 .shown_as(columns::PERSISTENTVOLUMECLAIMS);
-pub const EVENTS: ResourceType = builtin("", "v1", ["events", "event", "Event"], &["ev"])
-    .namespaced()
-    .shown_as(columns::EVENTS);
-pub const DEPLOYMENTS: ResourceType = builtin(
-    "apps",
-    "v1",
-    ["deployments", "deployment", "Deployment"],
-    &["deploy"],
-)
-.namespaced()
-.with_status()
-.scalable()
-.counting()
-.shown_as(columns::DEPLOYMENTS);
-pub const REPLICASETS: ResourceType = builtin(
-    "apps",
-    "v1",
-    ["replicasets", "replicaset", "ReplicaSet"],
-    &["rs"],
-)
-.namespaced()
-.with_status()
-.scalable()
-.counting()
-.shown_as(columns::REPLICASETS);
-pub const DAEMONSETS: ResourceType = builtin(
-    "apps",
-    "v1",
-    ["daemonsets", "daemonset", "DaemonSet"],
-    &["ds"],
-)
-.namespaced()
-.with_status()
-.counting()
-.shown_as(columns::DAEMONSETS);
-pub const STATEFULSETS: ResourceType = builtin(
-    "apps",
-    "v1",
-    ["statefulsets", "statefulset", "StatefulSet"],
-    &["sts"],
-)
-.namespaced()
-.with_status()
-.scalable()
-.counting()
-.shown_as(columns::STATEFULSETS);
-pub const JOBS: ResourceType = builtin("batch", "v1", ["jobs", "job", "Job"], &[])
-    .namespaced()
-    .with_status()
-    .counting();
-pub const ROUTES: ResourceType = custom(
-    "route.openshift.io",
-    "v1",
-    ["routes", "route", "Route"],
-    &[],
-)
-.namespaced()
-.with_status();
+pub const EVENTS: ResourceType =
+    builtin("", "v1", ["events", "event", "Event"], &["ev"]).namespaced().shown_as(columns::EVENTS);
+pub const DEPLOYMENTS: ResourceType =
+    builtin("apps", "v1", ["deployments", "deployment", "Deployment"], &["deploy"])
+        .namespaced()
+        .with_status()
+        .scalable()
+        .counting()
+        .shown_as(columns::DEPLOYMENTS);
+pub const REPLICASETS: ResourceType =
+    builtin("apps", "v1", ["replicasets", "replicaset", "ReplicaSet"], &["rs"])
+        .namespaced()
+        .with_status()
+        .scalable()
+        .counting()
+        .shown_as(columns::REPLICASETS);
+pub const DAEMONSETS: ResourceType =
+    builtin("apps", "v1", ["daemonsets", "daemonset", "DaemonSet"], &["ds"])
+        .namespaced()
+        .with_status()
+        .counting()
+        .shown_as(columns::DAEMONSETS);
+pub const STATEFULSETS: ResourceType =
+    builtin("apps", "v1", ["statefulsets", "statefulset", "StatefulSet"], &["sts"])
+        .namespaced()
+        .with_status()
+        .scalable()
+        .counting()
+        .shown_as(columns::STATEFULSETS);
+pub const JOBS: ResourceType =
+    builtin("batch", "v1", ["jobs", "job", "Job"], &[]).namespaced().with_status().counting();
+pub const ROUTES: ResourceType =
+    custom("route.openshift.io", "v1", ["routes", "route", "Route"], &[])
+        .namespaced()
+        .with_status();
 pub const PDBS: ResourceType = builtin(
     "policy",
     "v1",
-    [
-        "poddisruptionbudgets",
-        "poddisruptionbudget",
-        "PodDisruptionBudget",
-    ],
+    ["poddisruptionbudgets", "poddisruptionbudget", "PodDisruptionBudget"],
     &["pdb"],
 )
 .namespaced()
 .with_status()
 .counting()
 .shown_as(columns::PDBS);
-pub const LEASES: ResourceType = builtin(
-    "coordination.k8s.io",
-    "v1",
-    ["leases", "lease", "Lease"],
-    &[],
-)
-.namespaced()
-.shown_as(columns::LEASES);
+pub const LEASES: ResourceType =
+    builtin("coordination.k8s.io", "v1", ["leases", "lease", "Lease"], &[])
+        .namespaced()
+        .shown_as(columns::LEASES);
 pub const CERTIFICATESIGNINGREQUESTS: ResourceType = builtin(
     "certificates.k8s.io",
     "v1",
-    [
-        "certificatesigningrequests",
-        "certificatesigningrequest",
-        "CertificateSigningRequest",
-    ],
+    ["certificatesigningrequests", "certificatesigningrequest", "CertificateSigningRequest"],
     &["csr"],
 )
 .with_status()
@@ -255,11 +202,7 @@ pub const NETWORKPOLICIES: ResourceType = builtin(
 pub const CRDS: ResourceType = builtin(
     "apiextensions.k8s.io",
     "v1",
-    [
-        "customresourcedefinitions",
-        "customresourcedefinition",
-        "CustomResourceDefinition",
-    ],
+    ["customresourcedefinitions", "customresourcedefinition", "CustomResourceDefinition"],
     &["crd", "crds"],
 )
 .with_status()
@@ -295,12 +238,8 @@ pub const INFRASTRUCTURES: ResourceType = custom(
     &[],
 )
 .with_status();
-pub const NETWORKS_CONFIG: ResourceType = custom(
-    "config.openshift.io",
-    "v1",
-    ["networks", "network", "Network"],
-    &[],
-);
+pub const NETWORKS_CONFIG: ResourceType =
+    custom("config.openshift.io", "v1", ["networks", "network", "Network"], &[]);
 pub const AUTHENTICATIONS: ResourceType = custom(
     "config.openshift.io",
     "v1",
@@ -313,45 +252,23 @@ pub const NODES_CONFIG: ResourceType =
 pub const IMAGEDIGESTMIRRORSETS: ResourceType = custom(
     "config.openshift.io",
     "v1",
-    [
-        "imagedigestmirrorsets",
-        "imagedigestmirrorset",
-        "ImageDigestMirrorSet",
-    ],
+    ["imagedigestmirrorsets", "imagedigestmirrorset", "ImageDigestMirrorSet"],
     &["idms"],
 )
 .with_status();
 pub const IMAGETAGMIRRORSETS: ResourceType = custom(
     "config.openshift.io",
     "v1",
-    [
-        "imagetagmirrorsets",
-        "imagetagmirrorset",
-        "ImageTagMirrorSet",
-    ],
+    ["imagetagmirrorsets", "imagetagmirrorset", "ImageTagMirrorSet"],
     &["itms"],
 )
 .with_status();
-pub const IMAGES_CONFIG: ResourceType = custom(
-    "config.openshift.io",
-    "v1",
-    ["images", "image", "Image"],
-    &[],
-)
-.with_status();
-pub const PROXIES: ResourceType = custom(
-    "config.openshift.io",
-    "v1",
-    ["proxies", "proxy", "Proxy"],
-    &[],
-)
-.with_status();
-pub const NETWORKS_OPERATOR: ResourceType = custom(
-    "operator.openshift.io",
-    "v1",
-    ["networks", "network", "Network"],
-    &[],
-);
+pub const IMAGES_CONFIG: ResourceType =
+    custom("config.openshift.io", "v1", ["images", "image", "Image"], &[]).with_status();
+pub const PROXIES: ResourceType =
+    custom("config.openshift.io", "v1", ["proxies", "proxy", "Proxy"], &[]).with_status();
+pub const NETWORKS_OPERATOR: ResourceType =
+    custom("operator.openshift.io", "v1", ["networks", "network", "Network"], &[]);
 pub const CLOUDCREDENTIALS: ResourceType = custom(
     "operator.openshift.io",
     "v1",
@@ -362,11 +279,7 @@ pub const CLOUDCREDENTIALS: ResourceType = custom(
 pub const CREDENTIALSREQUESTS: ResourceType = custom(
     "cloudcredential.openshift.io",
     "v1",
-    [
-        "credentialsrequests",
-        "credentialsrequest",
-        "CredentialsRequest",
-    ],
+    ["credentialsrequests", "credentialsrequest", "CredentialsRequest"],
     &[],
 )
 .namespaced()
@@ -374,20 +287,11 @@ pub const CREDENTIALSREQUESTS: ResourceType = custom(
 pub const IMAGECONTENTSOURCEPOLICIES: ResourceType = custom(
     "operator.openshift.io",
     "v1alpha1",
-    [
-        "imagecontentsourcepolicies",
-        "imagecontentsourcepolicy",
-        "ImageContentSourcePolicy",
-    ],
+    ["imagecontentsourcepolicies", "imagecontentsourcepolicy", "ImageContentSourcePolicy"],
     &["icsp"],
 );
-pub const ETCDS: ResourceType = custom(
-    "operator.openshift.io",
-    "v1",
-    ["etcds", "etcd", "Etcd"],
-    &[],
-)
-.with_status();
+pub const ETCDS: ResourceType =
+    custom("operator.openshift.io", "v1", ["etcds", "etcd", "Etcd"], &[]).with_status();
 pub const KUBEAPISERVERS: ResourceType = custom(
     "operator.openshift.io",
     "v1",
@@ -398,11 +302,7 @@ pub const KUBEAPISERVERS: ResourceType = custom(
 pub const MACHINECONFIGPOOLS: ResourceType = custom(
     "machineconfiguration.openshift.io",
     "v1",
-    [
-        "machineconfigpools",
-        "machineconfigpool",
-        "MachineConfigPool",
-    ],
+    ["machineconfigpools", "machineconfigpool", "MachineConfigPool"],
     &["mcp"],
 )
 .with_status()
@@ -417,11 +317,7 @@ pub const MACHINECONFIGS: ResourceType = custom(
 pub const MACHINECONFIGNODES: ResourceType = custom(
     "machineconfiguration.openshift.io",
     "v1",
-    [
-        "machineconfignodes",
-        "machineconfignode",
-        "MachineConfigNode",
-    ],
+    ["machineconfignodes", "machineconfignode", "MachineConfigNode"],
     &[],
 )
 .with_status()
@@ -450,11 +346,7 @@ pub const KUBELETCONFIGS: ResourceType = custom(
 pub const CONTAINERRUNTIMECONFIGS: ResourceType = custom(
     "machineconfiguration.openshift.io",
     "v1",
-    [
-        "containerruntimeconfigs",
-        "containerruntimeconfig",
-        "ContainerRuntimeConfig",
-    ],
+    ["containerruntimeconfigs", "containerruntimeconfig", "ContainerRuntimeConfig"],
     &["ctrcfg"],
 )
 .with_status();
@@ -472,34 +364,22 @@ pub const MACHINEOSBUILDS: ResourceType = custom(
     &[],
 )
 .with_status();
-pub const MACHINES: ResourceType = custom(
-    "machine.openshift.io",
-    "v1beta1",
-    ["machines", "machine", "Machine"],
-    &[],
-)
-.namespaced()
-.with_status()
-.shown_as(columns::MACHINES);
-pub const MACHINESETS: ResourceType = custom(
-    "machine.openshift.io",
-    "v1beta1",
-    ["machinesets", "machineset", "MachineSet"],
-    &[],
-)
-.namespaced()
-.with_status()
-.scalable()
-.shown_as(columns::MACHINESETS);
+pub const MACHINES: ResourceType =
+    custom("machine.openshift.io", "v1beta1", ["machines", "machine", "Machine"], &[])
+        .namespaced()
+        .with_status()
+        .shown_as(columns::MACHINES);
+pub const MACHINESETS: ResourceType =
+    custom("machine.openshift.io", "v1beta1", ["machinesets", "machineset", "MachineSet"], &[])
+        .namespaced()
+        .with_status()
+        .scalable()
+        .shown_as(columns::MACHINESETS);
 /// Served only on vSphere.
 pub const CONTROLPLANEMACHINESETS: ResourceType = custom(
     "machine.openshift.io",
     "v1",
-    [
-        "controlplanemachinesets",
-        "controlplanemachineset",
-        "ControlPlaneMachineSet",
-    ],
+    ["controlplanemachinesets", "controlplanemachineset", "ControlPlaneMachineSet"],
     &[],
 )
 .namespaced()
@@ -507,11 +387,7 @@ pub const CONTROLPLANEMACHINESETS: ResourceType = custom(
 pub const MACHINEHEALTHCHECKS: ResourceType = custom(
     "machine.openshift.io",
     "v1beta1",
-    [
-        "machinehealthchecks",
-        "machinehealthcheck",
-        "MachineHealthCheck",
-    ],
+    ["machinehealthchecks", "machinehealthcheck", "MachineHealthCheck"],
     &["mhc", "mhcs"],
 )
 .namespaced()
@@ -528,11 +404,7 @@ pub const NODEHEALTHCHECKS: ResourceType = custom(
 pub const CLUSTERSERVICEVERSIONS: ResourceType = custom(
     "operators.coreos.com",
     "v1alpha1",
-    [
-        "clusterserviceversions",
-        "clusterserviceversion",
-        "ClusterServiceVersion",
-    ],
+    ["clusterserviceversions", "clusterserviceversion", "ClusterServiceVersion"],
     &["csv", "csvs"],
 )
 .namespaced()
@@ -550,11 +422,7 @@ pub const SUBSCRIPTIONS: ResourceType = custom(
 pub const VIRTUALMACHINEINSTANCES: ResourceType = custom(
     "kubevirt.io",
     "v1",
-    [
-        "virtualmachineinstances",
-        "virtualmachineinstance",
-        "VirtualMachineInstance",
-    ],
+    ["virtualmachineinstances", "virtualmachineinstance", "VirtualMachineInstance"],
     &["vmi", "vmis"],
 )
 .namespaced()
@@ -571,14 +439,10 @@ pub const VIRTUALMACHINEINSTANCEMIGRATIONS: ResourceType = custom(
 )
 .namespaced()
 .with_status();
-pub const POSTGRESQLCLUSTERS: ResourceType = custom(
-    "postgresql.cnpg.io",
-    "v1",
-    ["clusters", "cluster", "Cluster"],
-    &[],
-)
-.namespaced()
-.with_status();
+pub const POSTGRESQLCLUSTERS: ResourceType =
+    custom("postgresql.cnpg.io", "v1", ["clusters", "cluster", "Cluster"], &[])
+        .namespaced()
+        .with_status();
 pub const BAREMETALHOSTS: ResourceType = custom(
     "metal3.io",
     "v1alpha1",
@@ -587,14 +451,10 @@ pub const BAREMETALHOSTS: ResourceType = custom(
 )
 .namespaced()
 .with_status();
-pub const CEPHCLUSTERS: ResourceType = custom(
-    "ceph.rook.io",
-    "v1",
-    ["cephclusters", "cephcluster", "CephCluster"],
-    &["ceph"],
-)
-.namespaced()
-.with_status();
+pub const CEPHCLUSTERS: ResourceType =
+    custom("ceph.rook.io", "v1", ["cephclusters", "cephcluster", "CephCluster"], &["ceph"])
+        .namespaced()
+        .with_status();
 pub const NODENETWORKSTATES: ResourceType = custom(
     "nmstate.io",
     "v1beta1",
@@ -602,50 +462,26 @@ pub const NODENETWORKSTATES: ResourceType = custom(
     &["nns"],
 )
 .with_status();
-pub const NETNAMESPACES: ResourceType = custom(
-    "network.openshift.io",
-    "v1",
-    ["netnamespaces", "netnamespace", "NetNamespace"],
-    &[],
-);
-pub const HOSTSUBNETS: ResourceType = custom(
-    "network.openshift.io",
-    "v1",
-    ["hostsubnets", "hostsubnet", "HostSubnet"],
-    &[],
-);
+pub const NETNAMESPACES: ResourceType =
+    custom("network.openshift.io", "v1", ["netnamespaces", "netnamespace", "NetNamespace"], &[]);
+pub const HOSTSUBNETS: ResourceType =
+    custom("network.openshift.io", "v1", ["hostsubnets", "hostsubnet", "HostSubnet"], &[]);
 pub const EGRESSNETWORKPOLICIES: ResourceType = custom(
     "network.openshift.io",
     "v1",
-    [
-        "egressnetworkpolicies",
-        "egressnetworkpolicy",
-        "EgressNetworkPolicy",
-    ],
+    ["egressnetworkpolicies", "egressnetworkpolicy", "EgressNetworkPolicy"],
     &[],
 )
 .namespaced();
-pub const EGRESSIPS: ResourceType = custom(
-    "k8s.ovn.org",
-    "v1",
-    ["egressips", "egressip", "EgressIP"],
-    &["eip"],
-);
-pub const EGRESSFIREWALLS: ResourceType = custom(
-    "k8s.ovn.org",
-    "v1",
-    ["egressfirewalls", "egressfirewall", "EgressFirewall"],
-    &[],
-)
-.namespaced();
-pub const KURYRNETWORKS: ResourceType = custom(
-    "openstack.org",
-    "v1",
-    ["kuryrnetworks", "kuryrnetwork", "KuryrNetwork"],
-    &[],
-)
-.namespaced()
-.with_status();
+pub const EGRESSIPS: ResourceType =
+    custom("k8s.ovn.org", "v1", ["egressips", "egressip", "EgressIP"], &["eip"]);
+pub const EGRESSFIREWALLS: ResourceType =
+    custom("k8s.ovn.org", "v1", ["egressfirewalls", "egressfirewall", "EgressFirewall"], &[])
+        .namespaced();
+pub const KURYRNETWORKS: ResourceType =
+    custom("openstack.org", "v1", ["kuryrnetworks", "kuryrnetwork", "KuryrNetwork"], &[])
+        .namespaced()
+        .with_status();
 pub const NODENETWORKCONFIGURATIONPOLICIES: ResourceType = custom(
     "nmstate.io",
     "v1",
@@ -657,22 +493,14 @@ pub const NODENETWORKCONFIGURATIONPOLICIES: ResourceType = custom(
     &["nncp"],
 )
 .with_status();
-pub const KURYRPORTS: ResourceType = custom(
-    "openstack.org",
-    "v1",
-    ["kuryrports", "kuryrport", "KuryrPort"],
-    &["kp"],
-)
-.namespaced()
-.with_status();
+pub const KURYRPORTS: ResourceType =
+    custom("openstack.org", "v1", ["kuryrports", "kuryrport", "KuryrPort"], &["kp"])
+        .namespaced()
+        .with_status();
 pub const KURYRLOADBALANCERS: ResourceType = custom(
     "openstack.org",
     "v1",
-    [
-        "kuryrloadbalancers",
-        "kuryrloadbalancer",
-        "KuryrLoadBalancer",
-    ],
+    ["kuryrloadbalancers", "kuryrloadbalancer", "KuryrLoadBalancer"],
     &["klb"],
 )
 .namespaced()
@@ -680,11 +508,7 @@ pub const KURYRLOADBALANCERS: ResourceType = custom(
 pub const KURYRNETWORKPOLICIES: ResourceType = custom(
     "openstack.org",
     "v1",
-    [
-        "kuryrnetworkpolicies",
-        "kuryrnetworkpolicy",
-        "KuryrNetworkPolicy",
-    ],
+    ["kuryrnetworkpolicies", "kuryrnetworkpolicy", "KuryrNetworkPolicy"],
     &["knp"],
 )
 .namespaced()

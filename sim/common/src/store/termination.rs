@@ -24,16 +24,9 @@ impl Store {
     ) -> Result<Deleted, ApiError> {
         let mut inner = self.lock();
         let key = key(ns, name);
-        let old = inner
-            .object(r, &key)
-            .cloned()
-            .ok_or_else(|| ApiError::not_found(r, name))?;
+        let old = inner.object(r, &key).cloned().ok_or_else(|| ApiError::not_found(r, name))?;
         how.preconditions.check(r, name, &old)?;
-        let grace = if *r == resources::PODS {
-            pod_grace(&old, how.grace_seconds)
-        } else {
-            0
-        };
+        let grace = if *r == resources::PODS { pod_grace(&old, how.grace_seconds) } else { 0 };
         let current = old["metadata"]["deletionGracePeriodSeconds"].as_i64();
         let already = old["metadata"]["deletionTimestamp"].is_string();
         // A second deletion can only shorten the wait.
@@ -50,10 +43,7 @@ impl Store {
             json!(rfc3339(self.clock().now() + TimeDelta::seconds(grace))),
         );
         meta.insert("deletionGracePeriodSeconds".to_owned(), json!(grace));
-        let how = Edit {
-            scope: Scope::Whole,
-            dry_run: how.dry_run,
-        };
+        let how = Edit { scope: Scope::Whole, dry_run: how.dry_run };
         Ok(match self.put(&mut inner, r, key, object, how) {
             (object, WriteOutcome::Removed) => Deleted::Gone(object),
             (object, WriteOutcome::Created | WriteOutcome::Changed | WriteOutcome::Unchanged) => {
@@ -117,8 +107,6 @@ fn pod_grace(pod: &Value, asked: Option<i64>) -> i64 {
     if over || str_at(pod, "/spec/nodeName").is_empty() {
         return 0;
     }
-    let own = pod
-        .pointer("/spec/terminationGracePeriodSeconds")
-        .and_then(Value::as_i64);
+    let own = pod.pointer("/spec/terminationGracePeriodSeconds").and_then(Value::as_i64);
     asked.or(own).unwrap_or(DEFAULT_GRACE_SECONDS).max(0)
 }

@@ -52,13 +52,8 @@ impl ObjectTexts {
         if known.new > SWEEP_AFTER {
             known.sweep();
         }
-        let text: Arc<RawValue> = to_raw_value(object)
-            .expect("a JSON tree can be written")
-            .into();
-        let entry = ObjectText {
-            text: text.clone(),
-            object: Arc::downgrade(object),
-        };
+        let text: Arc<RawValue> = to_raw_value(object).expect("a JSON tree can be written").into();
+        let entry = ObjectText { text: text.clone(), object: Arc::downgrade(object) };
         known.by_address.insert(address, entry);
         text
     }

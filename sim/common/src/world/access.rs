@@ -18,12 +18,7 @@ const COMPONENTS: [(&str, &str, &str, &str); 5] = [
         "installer-cloud-credentials",
         "registry",
     ),
-    (
-        "openshift-ingress",
-        "openshift-ingress-operator",
-        "cloud-credentials",
-        "ingress-operator",
-    ),
+    ("openshift-ingress", "openshift-ingress-operator", "cloud-credentials", "ingress-operator"),
     (
         "openshift-machine-api",
         "openshift-machine-api",
@@ -114,10 +109,7 @@ fn requests(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
             "type": "Opaque",
             "data": {},
         });
-        [
-            ObjectDraft::new(CREDENTIALSREQUESTS, object),
-            ObjectDraft::new(SECRETS, secret),
-        ]
+        [ObjectDraft::new(CREDENTIALSREQUESTS, object), ObjectDraft::new(SECRETS, secret)]
     };
     COMPONENTS.into_iter().flat_map(request).collect()
 }

@@ -35,9 +35,7 @@ pub(crate) const RULES: [(&ResourceType, AlertRule); 4] = [
     (&CLUSTEROPERATORS, of_operator),
     (&NODES, of_node),
     (&PDBS, |budget| of_budget(budget).into_iter().collect()),
-    (&CLUSTERVERSIONS, |version| {
-        not_upgradeable(version).into_iter().collect()
-    }),
+    (&CLUSTERVERSIONS, |version| not_upgradeable(version).into_iter().collect()),
 ];
 
 /// How long both warnings of an ordinary update are pending.
@@ -99,11 +97,7 @@ impl Alert {
     /// As a Prometheus lists it that has run since `started`.
     pub(crate) fn to_value(&self, started: Option<DateTime<Utc>>, now: DateTime<Utc>) -> Value {
         let since = started.map_or(self.since, |started| started.max(self.since));
-        let state = if now - since >= self.hold {
-            "firing"
-        } else {
-            "pending"
-        };
+        let state = if now - since >= self.hold { "firing" } else { "pending" };
         json!({
             "labels": self.labels(),
             "annotations": { "summary": self.summary },
@@ -123,9 +117,7 @@ fn of_updates(store: &Store) -> Vec<Alert> {
         "The control plane's CPU use is too high to survive the loss of a node.",
     ];
     let version = store.get(&CLUSTERVERSIONS, None, "version");
-    let history = version
-        .iter()
-        .filter_map(|v| v["status"]["history"].as_array());
+    let history = version.iter().filter_map(|v| v["status"]["history"].as_array());
     let alert = |update: &Value| {
         let since = time(update, "/startedTime")?;
         Some(Alert {
@@ -151,11 +143,7 @@ fn of_drains(store: &Store) -> Vec<Alert> {
         let until = Some(drain.at + SHORTAGE);
         match all.last_mut().filter(|last| last.is_active(drain.at)) {
             Some(last) => last.until = until,
-            None => all.push(Alert {
-                until,
-                hold: LOAD_HOLD,
-                ..Alert::new(texts, drain.at)
-            }),
+            None => all.push(Alert { until, hold: LOAD_HOLD, ..Alert::new(texts, drain.at) }),
         }
     }
     all
@@ -193,20 +181,8 @@ fn of_operator(operator: &Value) -> Vec<Alert> {
             ),
         })
     };
-    let down = of(
-        "Available",
-        "False",
-        ("ClusterOperatorDown", "critical"),
-        10,
-        "unavailable",
-    );
-    let degraded = of(
-        "Degraded",
-        "True",
-        ("ClusterOperatorDegraded", "warning"),
-        30,
-        "degraded",
-    );
+    let down = of("Available", "False", ("ClusterOperatorDown", "critical"), 10, "unavailable");
+    let degraded = of("Degraded", "True", ("ClusterOperatorDegraded", "warning"), 30, "degraded");
     down.into_iter().chain(degraded).collect()
 }
 
@@ -219,10 +195,7 @@ fn of_node(node: &Value) -> Vec<Alert> {
         until: None,
         since,
         hold: TimeDelta::minutes(15),
-        labels: vec![
-            ("namespace", MONITORING.into()),
-            ("node", name(node).into()),
-        ],
+        labels: vec![("namespace", MONITORING.into()), ("node", name(node).into())],
         summary: "Node is not ready.".into(),
     }));
     let reason = annotation(node, &mco("reason"));
@@ -297,10 +270,7 @@ fn not_upgradeable(version: &Value) -> Option<Alert> {
         until: None,
         since,
         hold: TimeDelta::minutes(60),
-        labels: vec![
-            ("namespace", "openshift-cluster-version".into()),
-            ("name", "version".into()),
-        ],
+        labels: vec![("namespace", "openshift-cluster-version".into()), ("name", "version".into())],
         summary:
             "One or more cluster operators have been blocking minor version cluster upgrades for \
              at least an hour."
@@ -310,12 +280,7 @@ fn not_upgradeable(version: &Value) -> Option<Alert> {
 
 fn of_shape(alert: &AlertShape, epoch: DateTime<Utc>) -> Alert {
     let since = epoch + minutes(alert.from_minutes);
-    let texts = [
-        &alert.name,
-        &alert.severity,
-        &alert.namespace,
-        &alert.summary,
-    ];
+    let texts = [&alert.name, &alert.severity, &alert.namespace, &alert.summary];
     Alert {
         until: alert.minutes.map(|lasts| since + minutes(lasts)),
         ..Alert::new(texts.map(String::as_str), since)
@@ -323,25 +288,10 @@ fn of_shape(alert: &AlertShape, epoch: DateTime<Utc>) -> Alert {
 }
 
 fn of_fault(span: &FaultSpan) -> Option<Alert> {
-    let WorldFault::AlertFires {
-        name,
-        severity,
-        namespace,
-        pending_minutes,
-        ..
-    } = &span.fault
+    let WorldFault::AlertFires { name, severity, namespace, pending_minutes, .. } = &span.fault
     else {
         return None;
     };
-    let texts = [
-        name.as_str(),
-        severity,
-        namespace,
-        "The scenario raised it.",
-    ];
-    Some(Alert {
-        until: span.to,
-        hold: minutes(*pending_minutes),
-        ..Alert::new(texts, span.from)
-    })
+    let texts = [name.as_str(), severity, namespace, "The scenario raised it."];
+    Some(Alert { until: span.to, hold: minutes(*pending_minutes), ..Alert::new(texts, span.from) })
 }

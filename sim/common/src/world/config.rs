@@ -15,10 +15,8 @@ use crate::store::resources::{
 pub const PROPERTIES: &str = "operatorframework.io/properties";
 
 /// The ConfigMap that sets the machine-config operator's release.
-pub const MCO_IMAGES: (&str, &str) = (
-    "openshift-machine-config-operator",
-    "machine-config-operator-images",
-);
+pub const MCO_IMAGES: (&str, &str) =
+    ("openshift-machine-config-operator", "machine-config-operator-images");
 /// The ConfigMap of gates.
 pub const ADMIN_GATES: (&str, &str) = ("openshift-config-managed", "admin-gates");
 /// The ConfigMap of acknowledgements.
@@ -27,14 +25,10 @@ pub const ADMIN_ACKS: (&str, &str) = ("openshift-config", "admin-acks");
 pub(super) fn namespaces(network: NetworkPlugin) -> Vec<ObjectDraft> {
     // An inactive plugin has no namespace.
     let absent = |name: &str| {
-        NetworkPlugin::ALL
-            .iter()
-            .any(|plugin| *plugin != network && plugin.daemon_set().0 == name)
+        NetworkPlugin::ALL.iter().any(|plugin| *plugin != network && plugin.daemon_set().0 == name)
     };
-    let platform = OPERATORS
-        .iter()
-        .flat_map(|o| o.namespaces.iter().copied())
-        .filter(|name| !absent(name));
+    let platform =
+        OPERATORS.iter().flat_map(|o| o.namespaces.iter().copied()).filter(|name| !absent(name));
     let others = [
         "default",
         "kube-system",
@@ -64,14 +58,8 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     all.extend(signers(plan));
     all.extend(super::network::drafts(plan));
     all.extend(super::access::drafts(plan));
-    all.push(config_map(
-        MCO_IMAGES,
-        &json!({ "releaseVersion": plan.release.version }),
-    ));
-    all.push(config_map(
-        ADMIN_GATES,
-        &gates(plan.shape, plan.release.ordinal()),
-    ));
+    all.push(config_map(MCO_IMAGES, &json!({ "releaseVersion": plan.release.version })));
+    all.push(config_map(ADMIN_GATES, &gates(plan.shape, plan.release.ordinal())));
     all.push(config_map(ADMIN_ACKS, &json!({})));
     all.extend(plan.shape.removed_apis.iter().map(|api| {
         let status = json!({

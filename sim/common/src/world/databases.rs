@@ -50,11 +50,8 @@ pub fn install(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
             }),
         )?;
         for number in 1..=INSTANCES {
-            let mut pod = instance(
-                &object,
-                number,
-                if number == 1 { "primary" } else { "replica" },
-            );
+            let mut pod =
+                instance(&object, number, if number == 1 { "primary" } else { "replica" });
             if let Some(node) = nodes.get((index + number - 1) % nodes.len().max(1)) {
                 start(&mut pod, node, &since);
             }

@@ -37,11 +37,8 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>, nodes: &[&String]) -> Vec<Obje
         (DOUBLE, shape.doubly_guarded),
         (UNSYNCED, shape.add_ons.unsynced_budgets),
     ];
-    let mut all: Vec<ObjectDraft> = wanted
-        .iter()
-        .filter(|(_, n)| *n > 0)
-        .map(|(ns, _)| namespace(ns))
-        .collect();
+    let mut all: Vec<ObjectDraft> =
+        wanted.iter().filter(|(_, n)| *n > 0).map(|(ns, _)| namespace(ns)).collect();
     for (index, node) in on(shape.bare_pods) {
         all.push(bare_pod(plan, index, node));
     }
@@ -52,11 +49,8 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>, nodes: &[&String]) -> Vec<Obje
         all.extend(pinned(plan, index, node));
     }
     for (index, node) in on(shape.single_replicas) {
-        let workload = one_replica(
-            SINGLE,
-            &format!("journal-{index}"),
-            Some(json!({ "minAvailable": 1 })),
-        );
+        let workload =
+            one_replica(SINGLE, &format!("journal-{index}"), Some(json!({ "minAvailable": 1 })));
         all.extend(deployment_drafts(plan, &workload, &[&node.to_owned()]));
     }
     for (index, node) in on(shape.doubly_guarded) {
@@ -84,13 +78,8 @@ fn one_replica(ns: &str, name: &str, budget: Option<Value>) -> Workload {
 }
 
 fn bare_pod(plan: &BuildContext<'_>, index: usize, node: &str) -> ObjectDraft {
-    let mut pod = pod_object(
-        BARE,
-        &format!("one-off-{index}"),
-        &json!({ "app": "one-off" }),
-        "one-off",
-        30,
-    );
+    let mut pod =
+        pod_object(BARE, &format!("one-off-{index}"), &json!({ "app": "one-off" }), "one-off", 30);
     start(&mut pod, node, &plan.ago(POD_AGE));
     ObjectDraft::new(PODS, pod).aged(POD_AGE)
 }
@@ -110,10 +99,7 @@ fn unsynced(plan: &BuildContext<'_>, index: usize, node: &str) -> [ObjectDraft; 
     start(&mut pod, node, &plan.ago(POD_AGE));
     let spec = json!({ "maxUnavailable": 1, "selector": { "matchLabels": labels } });
     let budget = json!({ "metadata": { "name": name, "namespace": UNSYNCED }, "spec": spec });
-    [
-        ObjectDraft::new(PODS, pod).aged(POD_AGE),
-        ObjectDraft::new(PDBS, budget),
-    ]
+    [ObjectDraft::new(PODS, pod).aged(POD_AGE), ObjectDraft::new(PDBS, budget)]
 }
 
 fn pinned(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDraft> {
@@ -121,11 +107,7 @@ fn pinned(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDr
     let mut drafts = deployment_drafts(plan, &workload, &[&node.to_owned()]);
     let selector = json!({ "kubernetes.io/hostname": node });
     for draft in &mut drafts {
-        let spec = if draft.resource == PODS {
-            "/spec"
-        } else {
-            "/spec/template/spec"
-        };
+        let spec = if draft.resource == PODS { "/spec" } else { "/spec/template/spec" };
         if let Some(spec) = draft.object.pointer_mut(spec) {
             spec["nodeSelector"] = selector.clone();
         }
@@ -136,11 +118,7 @@ fn pinned(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDr
 fn doubly_guarded(plan: &mut BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDraft> {
     let workload = Workload {
         replicas: 2,
-        ..one_replica(
-            DOUBLE,
-            &format!("vault-{index}"),
-            Some(json!({ "maxUnavailable": 1 })),
-        )
+        ..one_replica(DOUBLE, &format!("vault-{index}"), Some(json!({ "maxUnavailable": 1 })))
     };
     let mut drafts = deployment_drafts(plan, &workload, &[&node.to_owned()]);
     let second = drafts.iter().find(|d| d.resource == PDBS).map(|d| {
@@ -184,11 +162,7 @@ fn local_set(plan: &BuildContext<'_>, index: usize, node: &str) -> Vec<ObjectDra
     start(&mut pod, node, &plan.ago(POD_AGE));
     let mut all = volume(&name, &claim, node);
     all.push(ObjectDraft::new(STATEFULSETS, set));
-    all.push(
-        ObjectDraft::new(PODS, pod)
-            .owned_by(&STATEFULSETS, LOCAL, &name)
-            .aged(POD_AGE),
-    );
+    all.push(ObjectDraft::new(PODS, pod).owned_by(&STATEFULSETS, LOCAL, &name).aged(POD_AGE));
     all
 }
 

@@ -78,12 +78,7 @@ pub enum Applies {
 impl Release {
     /// A release for amd64 that no channel carries.
     pub fn unlisted(version: &str) -> Self {
-        Self {
-            version: version.to_owned(),
-            channels: vec![],
-            multi: false,
-            published: None,
-        }
+        Self { version: version.to_owned(), channels: vec![], multi: false, published: None }
     }
 
     /// The pull spec, pinned by digest. Unless it is published, the digest is invented from the
@@ -146,12 +141,7 @@ impl Release {
     pub fn kubelet(&self) -> String {
         let v = self.semver();
         let hash = blake3::hash(self.version.as_bytes()).to_hex();
-        format!(
-            "v1.{}.{}+{}",
-            kubernetes(ordinal(&v)),
-            4 + v.patch / 3,
-            &hash[..7]
-        )
+        format!("v1.{}.{}+{}", kubernetes(ordinal(&v)), 4 + v.patch / 3, &hash[..7])
     }
 
     /// Its OS image, as nodes report it.
@@ -206,9 +196,7 @@ const LARGEST_NUMBER: u64 = 1_000_000;
 
 /// Parses a release version; `None` if invalid.
 pub fn release(version: &str) -> Option<Version> {
-    Version::parse(version)
-        .ok()
-        .filter(|v| v.major.max(v.minor).max(v.patch) <= LARGEST_NUMBER)
+    Version::parse(version).ok().filter(|v| v.major.max(v.minor).max(v.patch) <= LARGEST_NUMBER)
 }
 
 /// The 4.x minor release equivalent to 5.0.
@@ -217,19 +205,13 @@ const LAST_MINOR_OF_4: u64 = 23;
 /// A minor release's position across majors: `y` for 4.y, continuing from 23 for 5.0 (an alias of
 /// 4.23).
 pub fn ordinal(version: &Version) -> u64 {
-    if version.major > 4 {
-        LAST_MINOR_OF_4 + version.minor
-    } else {
-        version.minor
-    }
+    if version.major > 4 { LAST_MINOR_OF_4 + version.minor } else { version.minor }
 }
 
 /// The names of the minor release with this ordinal.
 fn names(ordinal: u64) -> Vec<String> {
     let of_4 = (ordinal <= LAST_MINOR_OF_4).then(|| format!("4.{ordinal}"));
-    let of_5 = ordinal
-        .checked_sub(LAST_MINOR_OF_4)
-        .map(|minor| format!("5.{minor}"));
+    let of_5 = ordinal.checked_sub(LAST_MINOR_OF_4).map(|minor| format!("5.{minor}"));
     of_4.into_iter().chain(of_5).collect()
 }
 
@@ -240,9 +222,7 @@ pub fn name_of(ordinal: u64) -> String {
 
 /// Whether the minor release has extended support: even 4.x releases, then 5.2, 5.5, 5.8.
 fn is_extended(ordinal: u64) -> bool {
-    ordinal
-        .checked_sub(LAST_MINOR_OF_4)
-        .map_or(ordinal.is_multiple_of(2), |minor| minor % 3 == 2)
+    ordinal.checked_sub(LAST_MINOR_OF_4).map_or(ordinal.is_multiple_of(2), |minor| minor % 3 == 2)
 }
 
 /// The first minor release with extended support after this one.
@@ -269,11 +249,7 @@ impl UpdateGraph {
         let v = parse(from);
         let first = ordinal(&v);
         let z = v.patch;
-        let last = if is_extended(first) {
-            next_extended(first)
-        } else {
-            first + 2
-        };
+        let last = if is_extended(first) { next_extended(first) } else { first + 2 };
         let mut releases = vec![];
         for minor in first..=last {
             let patches = match minor - first {
@@ -287,9 +263,8 @@ impl UpdateGraph {
             } else {
                 names(minor)
             };
-            for (name, patch) in named
-                .iter()
-                .flat_map(|name| patches.iter().map(move |patch| (name, patch)))
+            for (name, patch) in
+                named.iter().flat_map(|name| patches.iter().map(move |patch| (name, patch)))
             {
                 releases.push(Release {
                     channels: channels(minor, last),
@@ -299,17 +274,11 @@ impl UpdateGraph {
         }
         // Prereleases have their own versions, such as 4.17.0-rc.2.
         if release(from).is_some() {
-            releases.push(Release {
-                channels: channels(first, last),
-                ..Release::unlisted(from)
-            });
+            releases.push(Release { channels: channels(first, last), ..Release::unlisted(from) });
         }
         releases.sort_by_key(Release::semver);
         releases.dedup_by(|a, b| a.version == b.version);
-        let mut graph = Self {
-            releases,
-            edges: vec![],
-        };
+        let mut graph = Self { releases, edges: vec![] };
         graph.connect(first, z);
         graph
     }
@@ -326,13 +295,10 @@ impl UpdateGraph {
         for release in self.releases.iter_mut().filter(|it| it.ordinal() == from) {
             release.channels = channels(from, next_extended(from));
             let first_hops = onward.clone().filter(|it| it.from == start);
-            self.edges.extend(first_hops.map(|it| Edge {
-                from: release.version.clone(),
-                ..it.clone()
-            }));
+            self.edges
+                .extend(first_hops.map(|it| Edge { from: release.version.clone(), ..it.clone() }));
         }
-        self.edges
-            .extend(onward.filter(|it| is_later(&it.from)).cloned());
+        self.edges.extend(onward.filter(|it| is_later(&it.from)).cloned());
         let releases = later.releases.iter().filter(|it| is_later(&it.version));
         self.releases.extend(releases.cloned());
     }
@@ -357,11 +323,7 @@ impl UpdateGraph {
                 };
                 if offered {
                     let risks = risks(from, to, first);
-                    self.edges.push(Edge {
-                        from: from.to_string(),
-                        to: to.to_string(),
-                        risks,
-                    });
+                    self.edges.push(Edge { from: from.to_string(), to: to.to_string(), risks });
                 }
             }
         }
@@ -370,9 +332,7 @@ impl UpdateGraph {
     /// The same releases with multi-arch or amd64 payloads.
     #[must_use]
     pub fn for_payload(mut self, multi: bool) -> Self {
-        self.releases
-            .iter_mut()
-            .for_each(|release| release.multi = multi);
+        self.releases.iter_mut().for_each(|release| release.multi = multi);
         self
     }
 
@@ -395,18 +355,12 @@ impl UpdateGraph {
 
     /// Finds a release by its pull spec's digest, regardless of mirror.
     pub fn by_image(&self, image: &str) -> Option<&Release> {
-        self.releases
-            .iter()
-            .find(|r| digest(&r.image()) == digest(image))
+        self.releases.iter().find(|r| digest(&r.image()) == digest(image))
     }
 
     /// Whether the named risk applies to the cluster; `None` if unknown.
     pub fn applies(&self, risk: &str) -> Option<bool> {
-        let known = self
-            .edges
-            .iter()
-            .flat_map(|e| &e.risks)
-            .find(|r| r.name == risk)?;
+        let known = self.edges.iter().flat_map(|e| &e.risks).find(|r| r.name == risk)?;
         match known.applies {
             Applies::Yes => Some(true),
             Applies::No => Some(false),
@@ -433,10 +387,8 @@ impl UpdateGraph {
     /// each release that updates to that one, without known risks.
     pub fn add_patch(&mut self, version: &str) {
         let new = parse(version);
-        let older = self
-            .releases
-            .iter()
-            .filter(|it| it.ordinal() == ordinal(&new) && it.semver() <= new);
+        let older =
+            self.releases.iter().filter(|it| it.ordinal() == ordinal(&new) && it.semver() <= new);
         let previous = older.max_by_key(|it| it.semver()).cloned();
         let Some(previous) = previous.filter(|it| it.version != version) else {
             return;
@@ -449,11 +401,7 @@ impl UpdateGraph {
             to: version.to_owned(),
             risks: vec![],
         }));
-        self.releases.push(Release {
-            version: version.to_owned(),
-            published: None,
-            ..previous
-        });
+        self.releases.push(Release { version: version.to_owned(), published: None, ..previous });
     }
 
     /// Withdraws an update; returns whether it was offered.
@@ -468,16 +416,11 @@ impl UpdateGraph {
         let hits = |pattern: &str, version: &str| {
             version == pattern || version.starts_with(&format!("{pattern}."))
         };
-        for edge in self
-            .edges
-            .iter_mut()
-            .filter(|e| hits(from, &e.from) && hits(to, &e.to))
-        {
+        for edge in self.edges.iter_mut().filter(|e| hits(from, &e.from) && hits(to, &e.to)) {
             match edge.risks.iter_mut().find(|risk| risk.name == name) {
                 Some(risk) => risk.applies = applies,
                 None => {
-                    edge.risks
-                        .push(risk(name, "A defect was found after the release.", applies));
+                    edge.risks.push(risk(name, "A defect was found after the release.", applies));
                 }
             }
         }
@@ -485,11 +428,8 @@ impl UpdateGraph {
 
     /// The document that the update service sends for `channel`.
     pub fn document(&self, channel: &str) -> Value {
-        let carried: Vec<&Release> = self
-            .releases
-            .iter()
-            .filter(|r| r.channels.iter().any(|c| c == channel))
-            .collect();
+        let carried: Vec<&Release> =
+            self.releases.iter().filter(|r| r.channels.iter().any(|c| c == channel)).collect();
         let index = |version: &str| carried.iter().position(|r| r.version == version);
         let inside = |e: &&Edge| index(&e.from).is_some() && index(&e.to).is_some();
         let node = |r: &&Release| {
@@ -502,16 +442,8 @@ impl UpdateGraph {
             }
             json!({ "version": r.version, "payload": r.image(), "metadata": metadata })
         };
-        let plain = self
-            .edges
-            .iter()
-            .filter(inside)
-            .filter(|e| e.risks.is_empty());
-        let conditional = self
-            .edges
-            .iter()
-            .filter(inside)
-            .filter(|e| !e.risks.is_empty());
+        let plain = self.edges.iter().filter(inside).filter(|e| e.risks.is_empty());
+        let conditional = self.edges.iter().filter(inside).filter(|e| !e.risks.is_empty());
         json!({
             "version": 1,
             "nodes": carried.iter().map(node).collect::<Vec<_>>(),
@@ -544,9 +476,8 @@ fn channels(minor: u64, last: u64) -> Vec<String> {
             .into_iter()
             .flat_map(|name| ["candidate", "fast", "stable"].map(|stage| format!("{stage}-{name}")))
     };
-    let extended = (minor..=last)
-        .filter(|m| is_extended(*m))
-        .map(|m| format!("eus-{}", name_of(m)));
+    let extended =
+        (minor..=last).filter(|m| is_extended(*m)).map(|m| format!("eus-{}", name_of(m)));
     let mut found: Vec<String> = (minor..=last).flat_map(stages).chain(extended).collect();
     found.sort();
     found
@@ -556,10 +487,7 @@ fn risk(name: &str, message: &str, applies: Applies) -> Risk {
     Risk {
         name: name.into(),
         message: message.into(),
-        url: format!(
-            "https://issues.redhat.com/browse/OCPBUGS-{}",
-            40_000 + name.len() * 137
-        ),
+        url: format!("https://issues.redhat.com/browse/OCPBUGS-{}", 40_000 + name.len() * 137),
         applies,
     }
 }
@@ -593,9 +521,7 @@ mod tests {
 
     fn check(channel: &str, from: &str, plain: &[&str], conditional: &[&str]) {
         let graph = UpdateGraph::eus("4.16.21");
-        let found = graph
-            .updates(channel, from)
-            .expect("the channel carries the version");
+        let found = graph.updates(channel, from).expect("the channel carries the version");
         let split = |risky: bool| -> Vec<&str> {
             found
                 .iter()
@@ -619,18 +545,9 @@ mod tests {
             &["4.17.12", "4.17.11", "4.16.25", "4.16.23"],
             &["4.17.10", "4.17.9"],
         );
-        check(
-            "eus-4.18",
-            "4.17.11",
-            &["4.18.5", "4.18.3", "4.18.1", "4.17.12"],
-            &["4.18.6"],
-        );
+        check("eus-4.18", "4.17.11", &["4.18.5", "4.18.3", "4.18.1", "4.17.12"], &["4.18.6"]);
         check("eus-4.18", "4.17.12", &[], &[]);
-        assert!(
-            UpdateGraph::eus("4.16.21")
-                .updates("stable-4.16", "4.17.11")
-                .is_none()
-        );
+        assert!(UpdateGraph::eus("4.16.21").updates("stable-4.16", "4.17.11").is_none());
     }
 
     #[test]
@@ -655,9 +572,7 @@ mod tests {
         );
         let graph = UpdateGraph::eus("4.22.9");
         let to = |from| -> Vec<String> {
-            let found = graph
-                .updates("eus-5.2", from)
-                .expect("the channel carries it");
+            let found = graph.updates("eus-5.2", from).expect("the channel carries it");
             found
                 .into_iter()
                 .filter(|(r, _)| r.version[..4] != from[..4])
@@ -665,23 +580,12 @@ mod tests {
                 .collect()
         };
         assert_eq!(to("4.22.9")[..2], ["5.0.12", "5.0.11"]);
-        assert!(
-            to("4.22.9").contains(&"4.23.11".to_owned()),
-            "5.0 by its other name"
-        );
-        assert_eq!(
-            (to("5.0.11")[0].as_str(), to("5.1.5")[0].as_str()),
-            ("5.1.6", "5.2.6")
-        );
+        assert!(to("4.22.9").contains(&"4.23.11".to_owned()), "5.0 by its other name");
+        assert_eq!((to("5.0.11")[0].as_str(), to("5.1.5")[0].as_str()), ("5.1.6", "5.2.6"));
         assert!(to("4.23.11").is_empty());
         let kubelet = graph.release("5.0.11").expect("a release").kubelet();
         assert!(kubelet.starts_with("v1.36."), "{kubelet}");
-        assert!(
-            UpdateGraph::eus("5.2.3")
-                .releases
-                .iter()
-                .any(|r| r.version == "5.5.6")
-        );
+        assert!(UpdateGraph::eus("5.2.3").releases.iter().any(|r| r.version == "5.5.6"));
     }
 
     /// upstream: payload-architecture

@@ -32,13 +32,7 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
 
 /// Puts a node on its pool's initial image.
 pub(super) fn install(plan: &BuildContext<'_>, pool: &str, node: &mut Value) {
-    if plan
-        .shape
-        .add_ons
-        .image_mode
-        .iter()
-        .any(|layered| layered == pool)
-    {
+    if plan.shape.add_ons.image_mode.iter().any(|layered| layered == pool) {
         let image = image(&os_config(pool), &pools::initial_rendered(plan, pool));
         for key in ["currentImage", "desiredImage"] {
             super::json::annotate(node, &mco(key), &image);
@@ -65,11 +59,7 @@ fn os_config(pool: &str) -> Value {
 /// The build name for a rendered config: a digest of all the image's inputs.
 pub fn build_name(config: &Value, rendered: &str) -> String {
     let made_of = format!("{}{rendered}", config["spec"]);
-    format!(
-        "{}-{}",
-        name(config),
-        &blake3::hash(made_of.as_bytes()).to_hex()[..32]
-    )
+    format!("{}-{}", name(config), &blake3::hash(made_of.as_bytes()).to_hex()[..32])
 }
 
 /// A build's output image, by digest.
@@ -132,11 +122,7 @@ pub fn publish(config: &mut Value, build: &Value, minor: u64) {
 
 fn conditions(state: &str, now: &str) -> Value {
     let condition = |kind: &str| {
-        let (status, reason) = if kind == state {
-            ("True", state)
-        } else {
-            ("False", "Build")
-        };
+        let (status, reason) = if kind == state { ("True", state) } else { ("False", "Build") };
         json!({
             "type": kind,
             "status": status,

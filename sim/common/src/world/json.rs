@@ -56,9 +56,7 @@ pub fn namespace(object: &Value) -> &str {
 
 /// The value of an annotation; empty when there is none.
 pub fn annotation<'a>(object: &'a Value, key: &str) -> &'a str {
-    field(meta(object, "annotations"), key)
-        .as_str()
-        .unwrap_or_default()
+    field(meta(object, "annotations"), key).as_str().unwrap_or_default()
 }
 
 /// Whether an annotation is present, with any value.
@@ -80,9 +78,7 @@ pub fn label<'a>(object: &'a Value, key: &str) -> Option<&'a str> {
 
 /// A time written by [`rfc3339`].
 pub fn time(object: &Value, at: &str) -> Option<DateTime<Utc>> {
-    DateTime::parse_from_rfc3339(text(object, at))
-        .ok()
-        .map(|t| t.to_utc())
+    DateTime::parse_from_rfc3339(text(object, at)).ok().map(|t| t.to_utc())
 }
 
 /// A condition's status, reason and message.
@@ -100,11 +96,7 @@ impl ConditionValue {
         reason: impl Into<String>,
         message: impl Into<String>,
     ) -> Self {
-        Self {
-            status,
-            reason: reason.into(),
-            message: message.into(),
-        }
+        Self { status, reason: reason.into(), message: message.into() }
     }
 
     /// `True` with no reason or message.
@@ -142,11 +134,8 @@ pub fn set_condition(object: &mut Value, kind: &str, value: &ConditionValue, now
     match list.iter_mut().find(|c| field(c, "type") == kind) {
         Some(old) => {
             let same = old["status"] == value.status;
-            let since = if same {
-                text(old, "/lastTransitionTime").to_owned()
-            } else {
-                rfc3339(now)
-            };
+            let since =
+                if same { text(old, "/lastTransitionTime").to_owned() } else { rfc3339(now) };
             *old = fresh(&since);
         }
         None => list.push(fresh(&rfc3339(now))),
@@ -205,9 +194,7 @@ pub fn selects(selector: &Value, labels: &Value) -> bool {
 pub(super) fn expression_holds(expression: &Value, labels: &Value) -> bool {
     let value = labels.get(text(expression, "/key"));
     let listed = || {
-        expression["values"]
-            .as_array()
-            .is_some_and(|all| value.is_some_and(|v| all.contains(v)))
+        expression["values"].as_array().is_some_and(|all| value.is_some_and(|v| all.contains(v)))
     };
     match text(expression, "/operator") {
         "In" => listed(),
@@ -280,10 +267,7 @@ mod tests {
                 }),
                 false,
             ),
-            (
-                json!({ "matchExpressions": [{ "key": "zone", "operator": "DoesNotExist" }] }),
-                true,
-            ),
+            (json!({ "matchExpressions": [{ "key": "zone", "operator": "DoesNotExist" }] }), true),
             (
                 json!({
                     "matchLabels": { "app": "shop" },

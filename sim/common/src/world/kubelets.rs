@@ -55,9 +55,7 @@ pub(crate) fn kubelet_config(pool: &str, labels: &Value, max_pods: u32) -> Value
 
 /// The machine configs with default settings, which every pool gets under its own role.
 pub fn defaults(pool: &str, release: &Release) -> Vec<Value> {
-    let present = DEFAULTS
-        .iter()
-        .filter(|(_, since)| release.ordinal() >= *since);
+    let present = DEFAULTS.iter().filter(|(_, since)| release.ordinal() >= *since);
     present
         .map(|(prefix, _)| {
             let config = format!("{prefix}-{pool}{GENERATED}");
@@ -81,20 +79,11 @@ pub fn requested<'a>(
         .collect();
     selecting.sort_by_key(|config| (text(config, "/metadata/creationTimestamp"), name(config)));
     let of = |(index, config): (usize, &Value)| {
-        let suffix = if index == 0 {
-            String::new()
-        } else {
-            format!("-{index}")
-        };
+        let suffix = if index == 0 { String::new() } else { format!("-{index}") };
         let asked = config["spec"]["kubeletConfig"]["maxPods"].as_u64();
         let max_pods = asked.and_then(|n| u32::try_from(n).ok());
         let max_pods = max_pods.unwrap_or(DEFAULT_MAX_PODS);
-        generated(
-            &format!("99-{pool}{GENERATED}{suffix}"),
-            pool,
-            max_pods,
-            release,
-        )
+        generated(&format!("99-{pool}{GENERATED}{suffix}"), pool, max_pods, release)
     };
     selecting.into_iter().enumerate().map(of).collect()
 }

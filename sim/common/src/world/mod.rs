@@ -65,12 +65,7 @@ pub type Owner = (&'static str, String, String);
 impl ObjectDraft {
     /// An object as old as the cluster.
     pub fn new(resource: ResourceType, object: Value) -> Self {
-        Self {
-            resource,
-            object,
-            owner: None,
-            age: CLUSTER_AGE,
-        }
+        Self { resource, object, owner: None, age: CLUSTER_AGE }
     }
 
     /// Sets the controlling owner, which must be drafted earlier.
@@ -191,10 +186,7 @@ pub fn openshift(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
 
 /// Overlays the shape's objects on the generated ones, visibly to the controllers.
 pub fn overlay(store: &Store, shape: &ClusterShape) -> Result<(), ApiError> {
-    shape
-        .objects
-        .iter()
-        .try_for_each(|object| overlays::apply(store, object))
+    shape.objects.iter().try_for_each(|object| overlays::apply(store, object))
 }
 
 /// Stores an object as old as the cluster, for builders that need its uid.
@@ -217,12 +209,7 @@ fn write(
     uids: &mut BTreeMap<Owner, Value>,
     now: DateTime<Utc>,
 ) -> Result<(), ApiError> {
-    let ObjectDraft {
-        resource,
-        mut object,
-        owner,
-        age,
-    } = draft;
+    let ObjectDraft { resource, mut object, owner, age } = draft;
     if let Some(owner) = owner {
         let uid = uids.get(&owner).cloned().unwrap_or_default();
         object["metadata"]["ownerReferences"] = json!([owner_reference(&owner, &uid)]);
@@ -232,18 +219,13 @@ fn write(
     let name = json::name(&stored).to_owned();
     store.modify(
         &resource,
-        Some(&namespace)
-            .filter(|ns| !ns.is_empty())
-            .map(String::as_str),
+        Some(&namespace).filter(|ns| !ns.is_empty()).map(String::as_str),
         &name,
         |o| {
             o["metadata"]["creationTimestamp"] = json!(rfc3339(now - age));
         },
     )?;
-    uids.insert(
-        (resource.kind, namespace, name),
-        stored["metadata"]["uid"].clone(),
-    );
+    uids.insert((resource.kind, namespace, name), stored["metadata"]["uid"].clone());
     Ok(())
 }
 

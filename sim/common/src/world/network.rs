@@ -29,22 +29,14 @@ pub fn overhead(plugin: NetworkPlugin) -> u64 {
 
 /// The hosts' MTU in a cluster that was installed with this plugin.
 pub fn default_host_mtu(plugin: NetworkPlugin) -> u64 {
-    if plugin == NetworkPlugin::Kuryr {
-        1450
-    } else {
-        9001
-    }
+    if plugin == NetworkPlugin::Kuryr { 1450 } else { 9001 }
 }
 
 pub(super) fn drafts(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let plugin = plan.shape.network;
     let probed = json!({ "metadata": { "namespace": PROBED_MTU.0, "name": PROBED_MTU.1 },
         "data": { "mtu": default_host_mtu(plugin).to_string() } });
-    let mut all = vec![
-        config(plugin),
-        operator(plugin),
-        ObjectDraft::new(CONFIGMAPS, probed),
-    ];
+    let mut all = vec![config(plugin), operator(plugin), ObjectDraft::new(CONFIGMAPS, probed)];
     if plugin != NetworkPlugin::default() {
         all.push(namespace(plugin.daemon_set().0));
     }
@@ -101,10 +93,7 @@ fn operator(plugin: NetworkPlugin) -> ObjectDraft {
         "logLevel": "Normal",
         "operatorLogLevel": "Normal",
     });
-    ObjectDraft::new(
-        NETWORKS_OPERATOR,
-        json!({ "metadata": { "name": CLUSTER }, "spec": spec }),
-    )
+    ObjectDraft::new(NETWORKS_OPERATOR, json!({ "metadata": { "name": CLUSTER }, "spec": spec }))
 }
 
 /// The running plugin and, during a migration, the one that nodes are being prepared for.
@@ -127,11 +116,7 @@ pub struct NodeNetworkConfig {
 
 impl From<NetworkPlugin> for NodeNetworkConfig {
     fn from(plugin: NetworkPlugin) -> Self {
-        Self {
-            plugin,
-            routable_mtu: None,
-            no_proxy: None,
-        }
+        Self { plugin, routable_mtu: None, no_proxy: None }
     }
 }
 
@@ -139,11 +124,8 @@ impl Network {
     /// Reads the config's `status`. Missing or unknown values mean OVN-Kubernetes.
     pub fn read(store: &Store) -> Self {
         let config = store.get(&NETWORKS_CONFIG, None, CLUSTER);
-        let named = |at: &str| {
-            config
-                .as_deref()
-                .and_then(|c: &Value| NetworkPlugin::named(text(c, at)))
-        };
+        let named =
+            |at: &str| config.as_deref().and_then(|c: &Value| NetworkPlugin::named(text(c, at)));
         Self {
             running: named("/status/networkType").unwrap_or_default(),
             prepared: named("/status/migration/networkType"),
@@ -164,11 +146,8 @@ impl Network {
 
 /// Whether a pod is on the pod network. Per-node pods use the host network.
 pub fn is_connected(pod: &Value) -> bool {
-    let on_every_node = pod
-        .pointer("/metadata/ownerReferences/0/kind")
-        .is_some_and(|kind| kind == "DaemonSet");
-    let is_static = pod
-        .pointer("/metadata/annotations/kubernetes.io~1config.mirror")
-        .is_some();
+    let on_every_node =
+        pod.pointer("/metadata/ownerReferences/0/kind").is_some_and(|kind| kind == "DaemonSet");
+    let is_static = pod.pointer("/metadata/annotations/kubernetes.io~1config.mirror").is_some();
     !on_every_node && !is_static && pod["spec"]["hostNetwork"] != true
 }

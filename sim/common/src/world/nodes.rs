@@ -64,13 +64,10 @@ pub(crate) fn machine_set(infra: &str, pool: &str, zone: &str) -> String {
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let mut all = vec![];
     let master = std::iter::once(("master".to_owned(), plan.shape.control_plane));
-    let pools: Vec<(String, usize)> = master
-        .chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes)))
-        .collect();
+    let pools: Vec<(String, usize)> =
+        master.chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes))).collect();
     let on_rhel = plan.shape.add_ons.rhel.nodes.iter();
-    let on_rhel: Vec<String> = on_rhel
-        .filter_map(|node| plan.shape.node_named(node))
-        .collect();
+    let on_rhel: Vec<String> = on_rhel.filter_map(|node| plan.shape.node_named(node)).collect();
     for (pool, count) in pools {
         let first = first_index(plan.shape, &pool);
         all.extend(machine_sets(plan, &pool, first..first + count));
@@ -125,10 +122,7 @@ fn machine_sets(plan: &BuildContext<'_>, pool: &str, indexes: Range<usize>) -> V
         return vec![];
     }
     let set = |(position, zone): (usize, &&str)| {
-        let replicas = indexes
-            .clone()
-            .filter(|i| i % ZONES.len() == position)
-            .count();
+        let replicas = indexes.clone().filter(|i| i % ZONES.len() == position).count();
         let name = machine_set(&plan.infra, pool, zone);
         let labels = json!({ "machine.openshift.io/cluster-api-machineset": name });
         ObjectDraft::new(
@@ -159,11 +153,7 @@ fn machine_sets(plan: &BuildContext<'_>, pool: &str, indexes: Range<usize>) -> V
 
 /// A running machine.
 pub(crate) fn machine_object(node: &NodePlan<'_>) -> Value {
-    let role = if node.pool == "master" {
-        "master"
-    } else {
-        "worker"
-    };
+    let role = if node.pool == "master" { "master" } else { "worker" };
     let mut labels = json!({
         "machine.openshift.io/cluster-api-machine-role": role,
         "machine.openshift.io/cluster-api-machine-type": role,
@@ -172,10 +162,7 @@ pub(crate) fn machine_object(node: &NodePlan<'_>) -> Value {
         "machine.openshift.io/instance-type": "m6i.2xlarge",
     });
     if role == "worker" {
-        let set = node
-            .machine
-            .rsplit_once('-')
-            .map_or(node.machine, |(set, _)| set);
+        let set = node.machine.rsplit_once('-').map_or(node.machine, |(set, _)| set);
         labels["machine.openshift.io/cluster-api-machineset"] = json!(set);
     }
     json!({
@@ -288,38 +275,17 @@ pub fn install(node: &mut Value, release: &Release) {
 
 /// The minor version of a node's kubelet, from `v1.29.10+67d3387`.
 pub fn kubelet_minor(node: &Value) -> Option<u64> {
-    text(node, "/status/nodeInfo/kubeletVersion")
-        .split('.')
-        .nth(1)?
-        .parse()
-        .ok()
+    text(node, "/status/nodeInfo/kubeletVersion").split('.').nth(1)?.parse().ok()
 }
 
 /// The conditions of a node whose kubelet is reporting.
 pub fn kubelet_conditions(node: &mut Value, now: DateTime<Utc>) {
     for (kind, reason, message) in [
-        (
-            "MemoryPressure",
-            "KubeletHasSufficientMemory",
-            "kubelet has sufficient memory available",
-        ),
-        (
-            "DiskPressure",
-            "KubeletHasNoDiskPressure",
-            "kubelet has no disk pressure",
-        ),
-        (
-            "PIDPressure",
-            "KubeletHasSufficientPID",
-            "kubelet has sufficient PID available",
-        ),
+        ("MemoryPressure", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
+        ("DiskPressure", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
+        ("PIDPressure", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
     ] {
-        set_condition(
-            node,
-            kind,
-            &ConditionValue::new("False", reason, message),
-            now,
-        );
+        set_condition(node, kind, &ConditionValue::new("False", reason, message), now);
     }
     set_condition(
         node,
@@ -332,11 +298,7 @@ pub fn kubelet_conditions(node: &mut Value, now: DateTime<Utc>) {
 
 /// Stamps the heartbeat of every condition.
 pub(crate) fn beat(node: &mut Value, now: DateTime<Utc>) {
-    for condition in node["status"]["conditions"]
-        .as_array_mut()
-        .into_iter()
-        .flatten()
-    {
+    for condition in node["status"]["conditions"].as_array_mut().into_iter().flatten() {
         condition["lastHeartbeatTime"] = json!(rfc3339(now));
     }
 }
@@ -376,20 +338,12 @@ pub fn address_of(node: &Value) -> &str {
 
 fn address(pool: &str, index: usize) -> String {
     let subnet = blake3::hash(pool.as_bytes()).as_bytes()[0] % 96;
-    format!(
-        "10.0.{}.{}",
-        usize::from(subnet) + index / 250,
-        4 + index % 250
-    )
+    format!("10.0.{}.{}", usize::from(subnet) + index / 250, 4 + index % 250)
 }
 
 fn health_checks(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
-    let mut all: Vec<ObjectDraft> = plan
-        .shape
-        .node_health_checks
-        .then(node_health_check)
-        .into_iter()
-        .collect();
+    let mut all: Vec<ObjectDraft> =
+        plan.shape.node_health_checks.then(node_health_check).into_iter().collect();
     if plan.shape.has(Extra::AroHealthCheck) {
         all.push(aro_health_check());
     }
@@ -423,13 +377,7 @@ fn health_checks(plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
     let unready = ["False", "Unknown"]
         .map(|status| json!({ "type": "Ready", "status": status, "timeout": timeout }));
     all.extend([
-        check(
-            "worker-health",
-            role,
-            json!(unready),
-            "40%",
-            plan.shape.workers(),
-        ),
+        check("worker-health", role, json!(unready), "40%", plan.shape.workers()),
         // Comes with the platform and watches spot instances only; it is never paused.
         check(
             "machine-api-termination-handler",

@@ -31,21 +31,11 @@ const fn op(
     namespaces: &'static [&'static str],
     config: &'static str,
 ) -> PayloadOperator {
-    PayloadOperator {
-        name,
-        level,
-        pace,
-        operands: &[],
-        namespaces,
-        config,
-    }
+    PayloadOperator { name, level, pace, operands: &[], namespaces, config }
 }
 
 const fn with(operator: PayloadOperator, operands: &'static [&'static str]) -> PayloadOperator {
-    PayloadOperator {
-        operands,
-        ..operator
-    }
+    PayloadOperator { operands, ..operator }
 }
 
 /// The operator that updates nodes, last of all.
@@ -60,10 +50,7 @@ pub const OPERATORS: [PayloadOperator; 33] = [
             "authentication",
             50,
             0.9,
-            &[
-                "openshift-authentication",
-                "openshift-authentication-operator",
-            ],
+            &["openshift-authentication", "openshift-authentication-operator"],
             "authentications",
         ),
         &["oauth-apiserver"],
@@ -73,50 +60,17 @@ pub const OPERATORS: [PayloadOperator; 33] = [
         "cloud-controller-manager",
         26,
         0.7,
-        &[
-            "openshift-cloud-controller-manager",
-            "openshift-cloud-controller-manager-operator",
-        ],
+        &["openshift-cloud-controller-manager", "openshift-cloud-controller-manager-operator"],
         "",
     ),
-    op(
-        "cloud-credential",
-        50,
-        0.4,
-        &["openshift-cloud-credential-operator"],
-        "cloudcredentials",
-    ),
-    op(
-        "cluster-autoscaler",
-        30,
-        0.2,
-        &["openshift-machine-api"],
-        "",
-    ),
+    op("cloud-credential", 50, 0.4, &["openshift-cloud-credential-operator"], "cloudcredentials"),
+    op("cluster-autoscaler", 30, 0.2, &["openshift-machine-api"], ""),
     with(
-        op(
-            "config-operator",
-            10,
-            1.0,
-            &["openshift-config-operator"],
-            "configs",
-        ),
+        op("config-operator", 10, 1.0, &["openshift-config-operator"], "configs"),
         &["feature-gates"],
     ),
-    op(
-        "console",
-        50,
-        0.8,
-        &["openshift-console", "openshift-console-operator"],
-        "consoles",
-    ),
-    op(
-        "control-plane-machine-set",
-        30,
-        0.3,
-        &["openshift-machine-api"],
-        "",
-    ),
+    op("console", 50, 0.8, &["openshift-console", "openshift-console-operator"], "consoles"),
+    op("control-plane-machine-set", 30, 0.3, &["openshift-machine-api"], ""),
     with(
         op(
             "csi-snapshot-controller",
@@ -127,21 +81,9 @@ pub const OPERATORS: [PayloadOperator; 33] = [
         ),
         &["csi-snapshot-controller"],
     ),
-    op(
-        "dns",
-        70,
-        0.8,
-        &["openshift-dns", "openshift-dns-operator"],
-        "dnses",
-    ),
+    op("dns", 70, 0.8, &["openshift-dns", "openshift-dns-operator"], "dnses"),
     with(
-        op(
-            "etcd",
-            12,
-            1.0,
-            &["openshift-etcd", "openshift-etcd-operator"],
-            "etcds",
-        ),
+        op("etcd", 12, 1.0, &["openshift-etcd", "openshift-etcd-operator"], "etcds"),
         &["raw-internal", "etcd"],
     ),
     op("image-registry", 50, 0.6, &["openshift-image-registry"], ""),
@@ -152,22 +94,13 @@ pub const OPERATORS: [PayloadOperator; 33] = [
         &["openshift-ingress", "openshift-ingress-operator"],
         "ingresscontrollers",
     ),
-    op(
-        "insights",
-        50,
-        0.3,
-        &["openshift-insights"],
-        "insightsoperators",
-    ),
+    op("insights", 50, 0.3, &["openshift-insights"], "insightsoperators"),
     with(
         op(
             "kube-apiserver",
             20,
             1.0,
-            &[
-                "openshift-kube-apiserver",
-                "openshift-kube-apiserver-operator",
-            ],
+            &["openshift-kube-apiserver", "openshift-kube-apiserver-operator"],
             "kubeapiservers",
         ),
         &["raw-internal"],
@@ -177,10 +110,7 @@ pub const OPERATORS: [PayloadOperator; 33] = [
             "kube-controller-manager",
             25,
             1.0,
-            &[
-                "openshift-kube-controller-manager",
-                "openshift-kube-controller-manager-operator",
-            ],
+            &["openshift-kube-controller-manager", "openshift-kube-controller-manager-operator"],
             "kubecontrollermanagers",
         ),
         &["raw-internal"],
@@ -190,10 +120,7 @@ pub const OPERATORS: [PayloadOperator; 33] = [
             "kube-scheduler",
             25,
             0.8,
-            &[
-                "openshift-kube-scheduler",
-                "openshift-kube-scheduler-operator",
-            ],
+            &["openshift-kube-scheduler", "openshift-kube-scheduler-operator"],
             "kubeschedulers",
         ),
         &["raw-internal"],
@@ -206,40 +133,18 @@ pub const OPERATORS: [PayloadOperator; 33] = [
         "kubestorageversionmigrators",
     ),
     op("machine-api", 30, 0.8, &["openshift-machine-api"], ""),
-    op(
-        "machine-approver",
-        30,
-        0.3,
-        &["openshift-cluster-machine-approver"],
-        "",
-    ),
-    op(
-        MACHINE_CONFIG,
-        80,
-        1.0,
-        &["openshift-machine-config-operator"],
-        "",
-    ),
+    op("machine-approver", 30, 0.3, &["openshift-cluster-machine-approver"], ""),
+    op(MACHINE_CONFIG, 80, 1.0, &["openshift-machine-config-operator"], ""),
     op("marketplace", 50, 0.4, &["openshift-marketplace"], ""),
     op("monitoring", 50, 1.0, &["openshift-monitoring"], ""),
     op(
         "network",
         70,
         1.0,
-        &[
-            "openshift-network-operator",
-            "openshift-ovn-kubernetes",
-            "openshift-multus",
-        ],
+        &["openshift-network-operator", "openshift-ovn-kubernetes", "openshift-multus"],
         "networks",
     ),
-    op(
-        "node-tuning",
-        50,
-        0.5,
-        &["openshift-cluster-node-tuning-operator"],
-        "",
-    ),
+    op("node-tuning", 50, 0.5, &["openshift-cluster-node-tuning-operator"], ""),
     with(
         op(
             "openshift-apiserver",
@@ -254,27 +159,12 @@ pub const OPERATORS: [PayloadOperator; 33] = [
         "openshift-controller-manager",
         30,
         0.9,
-        &[
-            "openshift-controller-manager",
-            "openshift-controller-manager-operator",
-        ],
+        &["openshift-controller-manager", "openshift-controller-manager-operator"],
         "openshiftcontrollermanagers",
     ),
-    op(
-        "openshift-samples",
-        50,
-        0.5,
-        &["openshift-cluster-samples-operator"],
-        "",
-    ),
+    op("openshift-samples", 50, 0.5, &["openshift-cluster-samples-operator"], ""),
     with(
-        op(
-            "operator-lifecycle-manager",
-            50,
-            0.6,
-            &["openshift-operator-lifecycle-manager"],
-            "",
-        ),
+        op("operator-lifecycle-manager", 50, 0.6, &["openshift-operator-lifecycle-manager"], ""),
         &["operator-lifecycle-manager"],
     ),
     with(
@@ -305,10 +195,7 @@ pub const OPERATORS: [PayloadOperator; 33] = [
         "storage",
         50,
         0.8,
-        &[
-            "openshift-cluster-csi-drivers",
-            "openshift-cluster-storage-operator",
-        ],
+        &["openshift-cluster-csi-drivers", "openshift-cluster-storage-operator"],
         "storages",
     ),
 ];
@@ -330,10 +217,7 @@ pub const LEVELS: [(u8, f64); 9] = [
 /// The ordinal of the minor release that an operator runs.
 pub fn ordinal_of(store: &Store, operator: &str) -> u64 {
     let object = store.get(&CLUSTEROPERATORS, None, operator);
-    let versions = object
-        .iter()
-        .filter_map(|o| o["status"]["versions"].as_array())
-        .flatten();
+    let versions = object.iter().filter_map(|o| o["status"]["versions"].as_array()).flatten();
     versions
         .filter(|v| v["name"] == "operator")
         .map(|v| ordinal(&parse(text(v, "/version"))))
@@ -349,17 +233,9 @@ impl PayloadOperator {
     /// `status.versions` once it runs `release`.
     pub fn versions(&self, release: &str, kubelet: &str) -> Value {
         let mut all = vec![json!({ "name": "operator", "version": release })];
-        all.extend(
-            self.operands
-                .iter()
-                .map(|name| json!({ "name": name, "version": release })),
-        );
+        all.extend(self.operands.iter().map(|name| json!({ "name": name, "version": release })));
         if self.name.starts_with("kube-") && self.level < 30 {
-            let kube = kubelet
-                .trim_start_matches('v')
-                .split('+')
-                .next()
-                .unwrap_or_default();
+            let kube = kubelet.trim_start_matches('v').split('+').next().unwrap_or_default();
             all.push(json!({ "name": self.name, "version": kube }));
         }
         Value::Array(all)
@@ -379,21 +255,15 @@ impl PayloadOperator {
                 format!("Cluster version is {release}"),
                 String::new(),
             ],
-            "monitoring" => [
-                "Successfully rolled out the stack.".into(),
-                String::new(),
-                String::new(),
-            ],
+            "monitoring" => {
+                ["Successfully rolled out the stack.".into(), String::new(), String::new()]
+            }
             "openshift-samples" => {
                 let done = format!("Samples installation successful at {release}");
                 [done.clone(), done, String::new()]
             }
             "network" => Default::default(),
-            _ => [
-                "All is well".into(),
-                "All is well".into(),
-                "All is well".into(),
-            ],
+            _ => ["All is well".into(), "All is well".into(), "All is well".into()],
         }
     }
 
@@ -414,14 +284,12 @@ impl PayloadOperator {
                 "DaemonSet \"/openshift-ovn-kubernetes/ovnkube-node\" update is rolling out".into(),
             ),
             "monitoring" => ("RollOutInProgress", "Rolling out the stack.".into()),
-            "dns" => (
-                "DNSReportsProgressingIsTrue",
-                "DNS \"default\" reports Progressing=True".into(),
-            ),
-            name => (
-                "_DeploymentRolledOut",
-                format!("deployment {name} is being updated to {release}"),
-            ),
+            "dns" => {
+                ("DNSReportsProgressingIsTrue", "DNS \"default\" reports Progressing=True".into())
+            }
+            name => {
+                ("_DeploymentRolledOut", format!("deployment {name} is being updated to {release}"))
+            }
         }
     }
 
@@ -449,18 +317,11 @@ mod tests {
     #[test]
     fn operators_have_a_run_level_and_are_sorted_by_name() {
         assert!(OPERATORS.is_sorted_by_key(|o| o.name));
-        assert!(
-            OPERATORS
-                .iter()
-                .all(|o| LEVELS.iter().any(|(level, _)| *level == o.level))
-        );
+        assert!(OPERATORS.iter().all(|o| LEVELS.iter().any(|(level, _)| *level == o.level)));
         assert!((LEVELS.iter().map(|(_, share)| share).sum::<f64>() - 1.0).abs() < 1e-9);
         for (level, _) in LEVELS {
-            let slowest = OPERATORS
-                .iter()
-                .filter(|o| o.level == level)
-                .map(|o| o.pace)
-                .fold(0.0, f64::max);
+            let slowest =
+                OPERATORS.iter().filter(|o| o.level == level).map(|o| o.pace).fold(0.0, f64::max);
             assert!(slowest > 0.0, "level {level} has no operator");
         }
     }

@@ -17,9 +17,7 @@ pub fn is_central(pod: &Value) -> bool {
 
 /// Whether an ovn-central pod's start script would not find the node's address in `NODE_IPS`.
 pub(crate) fn crashes_on(pod: &Value, node: &Value) -> bool {
-    !address_of(node)
-        .parse()
-        .is_ok_and(|address| node_ips(pod).contains(&address))
+    !address_of(node).parse().is_ok_and(|address| node_ips(pod).contains(&address))
 }
 
 /// `NODE_IPS` of a pod's container.
@@ -32,8 +30,5 @@ pub fn node_ips(pod: &Value) -> Vec<Ipv4Addr> {
         .filter(|e| e["name"] == "NODE_IPS")
         .find_map(|e| e["value"].as_str())
         .unwrap_or_default();
-    value
-        .split(',')
-        .filter_map(|ip| ip.trim().parse().ok())
-        .collect()
+    value.split(',').filter_map(|ip| ip.trim().parse().ok()).collect()
 }

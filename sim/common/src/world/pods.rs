@@ -13,22 +13,14 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let compact = plan.shape.workers() == 0;
     let mut all = vec![];
     for (ns, name) in daemons(plan.shape.network) {
-        all.push(daemon_set(
-            ns,
-            name,
-            nodes.iter().map(|(_, n)| n.len()).sum(),
-        ));
+        all.push(daemon_set(ns, name, nodes.iter().map(|(_, n)| n.len()).sum()));
         for node in nodes.iter().flat_map(|(_, nodes)| nodes) {
             let pod = daemon_pod(plan, ns, name, node);
             all.push(pod);
         }
     }
-    let masters: Vec<String> = nodes
-        .iter()
-        .filter(|(role, _)| role == "master")
-        .flat_map(|(_, n)| n)
-        .cloned()
-        .collect();
+    let masters: Vec<String> =
+        nodes.iter().filter(|(role, _)| role == "master").flat_map(|(_, n)| n).cloned().collect();
     all.extend(
         masters
             .iter()
@@ -37,10 +29,8 @@ pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     all.extend(guards::drafts(plan, &masters));
     // An arbiter runs only etcd.
     let has_arbiter = plan.shape.has_arbiter();
-    let arbiters = nodes
-        .iter()
-        .filter(|(role, _)| has_arbiter && role == ARBITER)
-        .flat_map(|(_, n)| n);
+    let arbiters =
+        nodes.iter().filter(|(role, _)| has_arbiter && role == ARBITER).flat_map(|(_, n)| n);
     all.extend(arbiters.map(|node| static_pod(plan, STATIC_PODS[0].0, STATIC_PODS[0].1, node)));
     for workload in workloads(plan) {
         if !workload.namespace.starts_with("openshift-") {

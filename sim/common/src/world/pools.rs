@@ -110,12 +110,7 @@ fn all_sources(plan: &BuildContext<'_>) -> Vec<Value> {
         all.extend(sources(&role, &plan.rules));
         all.extend(kubelets::defaults(&role, &plan.release));
         let labels = own_label(&role);
-        all.extend(kubelets::requested(
-            &role,
-            &labels,
-            asked.iter(),
-            &plan.release,
-        ));
+        all.extend(kubelets::requested(&role, &labels, asked.iter(), &plan.release));
         if plan.shape.add_ons.own_system_image.contains(&role) {
             let digest = blake3::hash(role.as_bytes()).to_hex();
             all.push(json!({
@@ -128,27 +123,15 @@ fn all_sources(plan: &BuildContext<'_>) -> Vec<Value> {
 }
 
 fn roles(plan: &BuildContext<'_>) -> Vec<String> {
-    let custom = plan
-        .shape
-        .pools
-        .iter()
-        .map(|p| p.name.clone())
-        .filter(|p| p != "worker");
-    ["master".to_owned(), "worker".to_owned()]
-        .into_iter()
-        .chain(custom)
-        .collect()
+    let custom = plan.shape.pools.iter().map(|p| p.name.clone()).filter(|p| p != "worker");
+    ["master".to_owned(), "worker".to_owned()].into_iter().chain(custom).collect()
 }
 
 /// The machine configs of a role: the platform's for built-in roles, one of the administrator's for
 /// a custom one.
 fn sources(role: &str, rules: &RegistriesConf) -> Vec<Value> {
     let plain = |name: String| {
-        machine_config(
-            &name,
-            role,
-            &file(&format!("/etc/windlass/{name}.conf"), ""),
-        )
+        machine_config(&name, role, &file(&format!("/etc/windlass/{name}.conf"), ""))
     };
     let mut registries = plain(format!("99-{role}{GENERATED_REGISTRIES}"));
     rules.write(&mut registries);
@@ -245,11 +228,7 @@ fn pool_object(
 /// omit.
 pub fn spell_out_conditions(pool: &mut Value) {
     let conditions = pool["status"]["conditions"].as_array_mut();
-    for condition in conditions
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_object_mut)
-    {
+    for condition in conditions.into_iter().flatten().filter_map(Value::as_object_mut) {
         for key in ["reason", "message"] {
             condition.entry(key).or_insert_with(|| json!(""));
         }

@@ -136,10 +136,7 @@ fn units(network: NodeNetworkConfig) -> Vec<Value> {
             "contents": contents,
         })
     };
-    let mut all = vec![unit(
-        "ovs-configuration.service",
-        ovs_configuration(network.plugin),
-    )];
+    let mut all = vec![unit("ovs-configuration.service", ovs_configuration(network.plugin))];
     all.extend(network.routable_mtu.map(|mtu| {
         unit(
             MTU_UNIT,
@@ -173,9 +170,7 @@ fn ovs_configuration(plugin: NetworkPlugin) -> String {
 /// The plugin that a rendered config prepares its nodes for.
 pub fn prepared_for(rendered: &Value) -> Option<NetworkPlugin> {
     let units = rendered.pointer("/spec/config/systemd/units")?.as_array()?;
-    let unit = units
-        .iter()
-        .find(|unit| unit["name"] == "ovs-configuration.service")?;
+    let unit = units.iter().find(|unit| unit["name"] == "ovs-configuration.service")?;
     let words = text(unit, "/contents").split_once(CONFIGURE_OVS)?.1;
     NetworkPlugin::named(words.split_whitespace().next()?)
 }

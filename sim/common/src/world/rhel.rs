@@ -12,11 +12,7 @@ pub const LAST_WITH_RHEL: u64 = 18;
 
 /// The `os_id` of a CoreOS node that joins at this release. It keeps the label through updates.
 pub(super) fn coreos_id(release: &Release) -> &'static str {
-    if release.ordinal() <= LAST_WITH_RHEL {
-        "rhcos"
-    } else {
-        "rhel"
-    }
+    if release.ordinal() <= LAST_WITH_RHEL { "rhcos" } else { "rhel" }
 }
 
 /// Turns a node into one that runs RHEL.
@@ -36,8 +32,5 @@ pub fn is_rhel(node: &Value) -> bool {
 pub fn pool_of(node: &Value) -> &str {
     let config = annotation(node, &mco("desiredConfig")).strip_prefix("rendered-");
     let parts = config.filter(|_| is_rhel(node));
-    parts
-        .and_then(|rest| rest.rsplit_once('-'))
-        .unwrap_or_default()
-        .0
+    parts.and_then(|rest| rest.rsplit_once('-')).unwrap_or_default().0
 }

@@ -35,11 +35,7 @@ pub(super) fn drafts() -> [ObjectDraft; 3] {
         "metadata": { "name": INGRESS_CA.1, "namespace": INGRESS_CA.0 },
         "data": { "ca-bundle.crt": include_str!("ingress-ca.pem") },
     });
-    [
-        route(THANOS),
-        route(ALERTMANAGER),
-        ObjectDraft::new(CONFIGMAPS, authority),
-    ]
+    [route(THANOS), route(ALERTMANAGER), ObjectDraft::new(CONFIGMAPS, authority)]
 }
 
 /// Shows that the router serves a Route at this host.

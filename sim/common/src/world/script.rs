@@ -37,11 +37,7 @@ impl ContainerScript {
     /// succeeds.
     pub(crate) fn of(pod: &Value) -> Self {
         let container = &pod["spec"]["containers"][0];
-        let mut script = Self {
-            log: String::new(),
-            seconds: Some(RUN_SECONDS),
-            code: 0,
-        };
+        let mut script = Self { log: String::new(), seconds: Some(RUN_SECONDS), code: 0 };
         if lists_images(pod) {
             script.log = image_references(text(container, "/image"));
             return script;

@@ -290,12 +290,7 @@ impl Default for ClusterShape {
 impl PoolShape {
     /// A pool that updates one node at a time.
     pub fn new(name: &str, nodes: usize) -> Self {
-        Self {
-            name: name.into(),
-            nodes,
-            max_unavailable: one(),
-            paused: false,
-        }
+        Self { name: name.into(), nodes, max_unavailable: one(), paused: false }
     }
 }
 
@@ -384,8 +379,7 @@ impl ClusterShape {
             graph.continue_from(from);
         }
         self.graph = Some(graph);
-        self.admin_gates
-            .push(AdminGate::api_removals(LAST_WITH_SDN + 1));
+        self.admin_gates.push(AdminGate::api_removals(LAST_WITH_SDN + 1));
         self.allow_updates_to(next_extended(LAST_WITH_SDN));
     }
 
@@ -430,12 +424,7 @@ impl ClusterShape {
             return Err(bad());
         }
         self.control_plane = control;
-        let custom: usize = self
-            .pools
-            .iter()
-            .filter(|p| p.name != "worker")
-            .map(|p| p.nodes)
-            .sum();
+        let custom: usize = self.pools.iter().filter(|p| p.name != "worker").map(|p| p.nodes).sum();
         if custom >= workers {
             self.pools.retain(|p| p.name == "worker");
         }
@@ -455,9 +444,7 @@ impl ClusterShape {
             let name = name.trim();
             let nodes = nodes.trim().parse().map_err(|_| bad())?;
             let well_formed = !name.is_empty()
-                && name
-                    .chars()
-                    .all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
+                && name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
             if !well_formed {
                 return Err(bad());
             }
@@ -488,18 +475,11 @@ impl ClusterShape {
     }
 
     pub fn update_graph(&self) -> UpdateGraph {
-        let mut graph = self
-            .graph
-            .clone()
-            .unwrap_or_else(|| UpdateGraph::eus(&self.version));
+        let mut graph = self.graph.clone().unwrap_or_else(|| UpdateGraph::eus(&self.version));
         if self.disconnected {
             graph = graph.published();
         }
-        if self.has(Extra::MultiArch) {
-            graph.for_payload(true)
-        } else {
-            graph
-        }
+        if self.has(Extra::MultiArch) { graph.for_payload(true) } else { graph }
     }
 
     /// Each pool with the names of its nodes, the control plane first: `master`, or `control-plane`
@@ -508,21 +488,12 @@ impl ClusterShape {
         if let Some(copied) = &self.copied {
             return copied.nodes_by_pool();
         }
-        let control_plane = if self.kube_ovn.is_some() {
-            "control-plane"
-        } else {
-            "master"
-        };
+        let control_plane = if self.kube_ovn.is_some() { "control-plane" } else { "master" };
         let master = (control_plane.to_owned(), self.control_plane);
         let pools =
             std::iter::once(master).chain(self.pools.iter().map(|p| (p.name.clone(), p.nodes)));
         pools
-            .map(|(pool, n)| {
-                (
-                    pool.clone(),
-                    (0..n).map(|i| format!("{pool}-{i}")).collect(),
-                )
-            })
+            .map(|(pool, n)| (pool.clone(), (0..n).map(|i| format!("{pool}-{i}")).collect()))
             .collect()
     }
 
@@ -533,10 +504,7 @@ impl ClusterShape {
             let (_, nodes) = pools.into_iter().find(|(known, _)| known == pool)?;
             return nodes.into_iter().nth(index.parse().ok()?);
         }
-        pools
-            .into_iter()
-            .flat_map(|(_, nodes)| nodes)
-            .find(|node| node == name)
+        pools.into_iter().flat_map(|(_, nodes)| nodes).find(|node| node == name)
     }
 
     /// The control-plane topology: `SingleReplica`, `HighlyAvailable` or `HighlyAvailableArbiter`.
@@ -550,11 +518,7 @@ impl ClusterShape {
 
     /// Number of nodes that run applications.
     pub fn workers(&self) -> usize {
-        self.pools
-            .iter()
-            .filter(|pool| pool.name != ARBITER)
-            .map(|p| p.nodes)
-            .sum()
+        self.pools.iter().filter(|pool| pool.name != ARBITER).map(|p| p.nodes).sum()
     }
 }
 
@@ -566,22 +530,10 @@ mod tests {
 
     fn check(read: Result<ClusterShape, ShapeError>, expected: Result<Read<'_>, ShapeError>) {
         let seen = read.map(|s| {
-            (
-                s.control_plane,
-                s.pools
-                    .iter()
-                    .map(|p| (p.name.clone(), p.nodes))
-                    .collect::<Vec<_>>(),
-            )
+            (s.control_plane, s.pools.iter().map(|p| (p.name.clone(), p.nodes)).collect::<Vec<_>>())
         });
         let expected = expected.map(|(c, pools)| {
-            (
-                c,
-                pools
-                    .iter()
-                    .map(|(n, k)| ((*n).to_owned(), *k))
-                    .collect::<Vec<_>>(),
-            )
+            (c, pools.iter().map(|(n, k)| ((*n).to_owned(), *k)).collect::<Vec<_>>())
         });
         assert_eq!(seen, expected);
     }
@@ -600,10 +552,7 @@ mod tests {
     #[test]
     fn pools_are_read() {
         let pools = |text| ClusterShape::default().with_pools(text);
-        check(
-            pools("infra=2,worker=4"),
-            Ok((3, &[("infra", 2), ("worker", 4)])),
-        );
+        check(pools("infra=2,worker=4"), Ok((3, &[("infra", 2), ("worker", 4)])));
         check(pools("gpu=1"), Ok((3, &[("gpu", 1), ("worker", 0)])));
         let newer = ClusterShape::default()
             .with_version("4.20.3")
@@ -613,18 +562,9 @@ mod tests {
             (newer.control_plane, newer.workers(), newer.topology()),
             (2, 2, "HighlyAvailableArbiter")
         );
-        check(
-            pools("worker=2,arbiter=1"),
-            Ok((3, &[("worker", 2), ("arbiter", 1)])),
-        );
-        check(
-            pools("master=1"),
-            Err(ShapeError::PoolName("master".into())),
-        );
-        check(
-            pools("gpu=1,gpu=2"),
-            Err(ShapeError::PoolName("gpu".into())),
-        );
+        check(pools("worker=2,arbiter=1"), Ok((3, &[("worker", 2), ("arbiter", 1)])));
+        check(pools("master=1"), Err(ShapeError::PoolName("master".into())));
+        check(pools("gpu=1,gpu=2"), Err(ShapeError::PoolName("gpu".into())));
         for bad in ["", "gpu", "gpu=x", "GPU=1", "=1"] {
             check(pools(bad), Err(ShapeError::Pools(bad.into())));
         }

@@ -32,11 +32,7 @@ struct CertificateLifetime {
 }
 
 const fn lifetime(since: u64, days: i64, refresh_days: i64) -> CertificateLifetime {
-    CertificateLifetime {
-        since,
-        days,
-        refresh_days,
-    }
+    CertificateLifetime { since, days, refresh_days }
 }
 
 /// The signer that kubelets use to authenticate the API server.
@@ -66,11 +62,7 @@ pub(crate) const SIGNERS: [Signer; 7] = [
         secret: Some((KUBE_APISERVER, "kube-apiserver-to-kubelet-signer")),
         installed: Some("kube-apiserver-to-kubelet-signer"),
         first_days: 365,
-        lifetimes: &[
-            lifetime(0, 365, 292),
-            lifetime(19, 365, 30),
-            lifetime(22, 365, 292),
-        ],
+        lifetimes: &[lifetime(0, 365, 292), lifetime(19, 365, 30), lifetime(22, 365, 292)],
     },
     Signer {
         secret: Some((KUBE_APISERVER, "kube-control-plane-signer")),
@@ -94,11 +86,7 @@ pub(crate) const SIGNERS: [Signer; 7] = [
 
 impl Signer {
     fn lifetime(&self, ordinal: u64) -> Option<CertificateLifetime> {
-        self.lifetimes
-            .iter()
-            .rev()
-            .find(|lifetime| lifetime.since <= ordinal)
-            .copied()
+        self.lifetimes.iter().rev().find(|lifetime| lifetime.since <= ordinal).copied()
     }
 
     /// The common name of a certificate issued at this time.
@@ -216,22 +204,13 @@ impl ClientCa {
         let subject = format!("CN={}", SIGNERS[signer].renewed(now));
         let place = self.certificates.partition_point(|c| c.signer <= signer);
         let ends = now + TimeDelta::days(lifetime.days);
-        self.certificates.insert(
-            place,
-            Certificate {
-                signer,
-                subject,
-                starts: now,
-                ends,
-            },
-        );
+        self.certificates.insert(place, Certificate { signer, subject, starts: now, ends });
     }
 
     /// Drops expired certificates, except each signer's current one.
     pub(crate) fn forget_ended(&mut self, now: DateTime<Utc>) {
         let successor = |all: &[Certificate], at: usize| {
-            all.get(at + 1)
-                .is_some_and(|next| next.signer == all[at].signer)
+            all.get(at + 1).is_some_and(|next| next.signer == all[at].signer)
         };
         let all = std::mem::take(&mut self.certificates);
         let keep = (0..all.len()).filter(|at| all[*at].ends > now || !successor(&all, *at));
@@ -240,11 +219,7 @@ impl ClientCa {
 
     /// When the next certificate is dropped.
     pub(crate) fn next_end(&self, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
-        self.certificates
-            .iter()
-            .map(|c| c.ends)
-            .filter(|ends| *ends > now)
-            .min()
+        self.certificates.iter().map(|c| c.ends).filter(|ends| *ends > now).min()
     }
 
     /// `status.certExpirys` of a pool.
@@ -286,12 +261,7 @@ mod tests {
         check(16, 20, "kube-apiserver-to-kubelet-signer", &[20]);
         check(16, 20, "admin-kubeconfig-signer", &[3535]);
         // From 4.19 to 4.21 it is replaced each month.
-        check(
-            20,
-            250,
-            "kube-apiserver-to-kubelet-signer",
-            &[250, 280, 310, 340],
-        );
+        check(20, 250, "kube-apiserver-to-kubelet-signer", &[250, 280, 310, 340]);
         check(22, 250, "kube-apiserver-to-kubelet-signer", &[250]);
     }
 
@@ -300,13 +270,8 @@ mod tests {
         let start = DateTime::UNIX_EPOCH;
         let mut bundle = ClientCa::grown(start, 365, 16, start);
         let csr = 1;
-        let count = |bundle: &ClientCa| {
-            bundle
-                .certificates
-                .iter()
-                .filter(|c| c.signer == csr)
-                .count()
-        };
+        let count =
+            |bundle: &ClientCa| bundle.certificates.iter().filter(|c| c.signer == csr).count();
         bundle.renew(csr, 16, start + TimeDelta::hours(20));
         bundle.forget_ended(start + TimeDelta::hours(23));
         assert_eq!(count(&bundle), 2);

@@ -19,12 +19,7 @@ pub fn retrieve(version: &mut Value, graph: &UpdateGraph, disconnected: bool, no
     let channel = text(version, "/spec/channel").to_owned();
     let current = text(version, "/status/desired/version").to_owned();
     if channel.is_empty() {
-        forget(
-            version,
-            "NoChannel",
-            "The update channel has not been configured.",
-            now,
-        );
+        forget(version, "NoChannel", "The update channel has not been configured.", now);
         return;
     }
     let Some(updates) = graph.updates(&channel, &current) else {
@@ -41,11 +36,8 @@ pub fn retrieve(version: &mut Value, graph: &UpdateGraph, disconnected: bool, no
     // A conditional update whose risks don't apply is a plain one, too.
     let recommended = |edge: &Edge| verdict(edge, running).0 == "True";
     let harmless = conditional.iter().filter(|(_, edge)| recommended(edge));
-    let mut available: Vec<&Release> = plain
-        .iter()
-        .chain(harmless)
-        .map(|(release, _)| *release)
-        .collect();
+    let mut available: Vec<&Release> =
+        plain.iter().chain(harmless).map(|(release, _)| *release).collect();
     available.sort_by_key(|release| std::cmp::Reverse(release.semver()));
     let conditional: Vec<Value> = conditional
         .iter()
@@ -56,15 +48,10 @@ pub fn retrieve(version: &mut Value, graph: &UpdateGraph, disconnected: bool, no
     status["availableUpdates"] = if available.is_empty() {
         Value::Null
     } else {
-        available
-            .into_iter()
-            .map(|release| release.reported_by(running))
-            .collect()
+        available.into_iter().map(|release| release.reported_by(running)).collect()
     };
     if conditional.is_empty() {
-        status
-            .as_object_mut()
-            .map(|s| s.remove("conditionalUpdates"));
+        status.as_object_mut().map(|s| s.remove("conditionalUpdates"));
     } else {
         status["conditionalUpdates"] = json!(conditional);
     }
@@ -92,17 +79,10 @@ fn split<'a>(updates: &[Offer<'a>]) -> (Vec<Offer<'a>>, Vec<Offer<'a>>) {
     let (plain, conditional): (Vec<Offer<'a>>, Vec<Offer<'a>>) =
         updates.iter().partition(|(_, edge)| edge.risks.is_empty());
     let times = |version: &str| {
-        conditional
-            .iter()
-            .filter(|(release, _)| release.version == version)
-            .count()
+        conditional.iter().filter(|(release, _)| release.version == version).count()
     };
     let only = |offers: &[Offer<'a>], wanted: usize| -> Vec<Offer<'a>> {
-        offers
-            .iter()
-            .filter(|(release, _)| times(&release.version) == wanted)
-            .copied()
-            .collect()
+        offers.iter().filter(|(release, _)| times(&release.version) == wanted).copied().collect()
     };
     (only(&plain, 0), only(&conditional, 1))
 }
@@ -140,15 +120,8 @@ fn reach(upstream: &str, disconnected: bool) -> Result<(), (&'static str, String
 
 fn forget(version: &mut Value, reason: &str, message: &str, now: DateTime<Utc>) {
     version["status"]["availableUpdates"] = Value::Null;
-    version["status"]
-        .as_object_mut()
-        .map(|s| s.remove("conditionalUpdates"));
-    set_condition(
-        version,
-        "RetrievedUpdates",
-        &ConditionValue::new("False", reason, message),
-        now,
-    );
+    version["status"].as_object_mut().map(|s| s.remove("conditionalUpdates"));
+    set_condition(version, "RetrievedUpdates", &ConditionValue::new("False", reason, message), now);
 }
 
 /// One conditional update with its verdict. An unchanged verdict keeps its timestamp.
@@ -165,13 +138,8 @@ fn conditional_update(
         .into_iter()
         .flatten()
         .find(|u| u["release"]["version"] == release.version);
-    let same = old
-        .and_then(|u| u["conditions"].get(0))
-        .filter(|c| c["status"] == status);
-    let since = same.map_or_else(
-        || rfc3339(now),
-        |c| text(c, "/lastTransitionTime").to_owned(),
-    );
+    let same = old.and_then(|u| u["conditions"].get(0)).filter(|c| c["status"] == status);
+    let since = same.map_or_else(|| rfc3339(now), |c| text(c, "/lastTransitionTime").to_owned());
     let risks: Vec<Value> = edge.risks.iter().map(Risk::to_value).collect();
     let recommended = json!({
         "type": "Recommended",
@@ -188,27 +156,15 @@ const NOT_EXPOSED_SINCE: u64 = 16;
 
 /// Whether a conditional update is recommended: status, reason, message.
 fn verdict(edge: &Edge, running: u64) -> (&'static str, String, String) {
-    let concerning: Vec<&Risk> = edge
-        .risks
-        .iter()
-        .filter(|r| r.applies != Applies::No)
-        .collect();
+    let concerning: Vec<&Risk> = edge.risks.iter().filter(|r| r.applies != Applies::No).collect();
     let Some(first) = concerning.first() else {
-        let reason = if running >= NOT_EXPOSED_SINCE {
-            "NotExposedToRisks"
-        } else {
-            "AsExpected"
-        };
+        let reason = if running >= NOT_EXPOSED_SINCE { "NotExposedToRisks" } else { "AsExpected" };
         let fine = "The update is recommended, because none of the conditional update risks apply \
              to this cluster.";
         return ("True", reason.to_owned(), fine.to_owned());
     };
     let reason = |risk: &Risk| {
-        if risk.applies == Applies::Yes {
-            risk.name.clone()
-        } else {
-            "EvaluationFailed".to_owned()
-        }
+        if risk.applies == Applies::Yes { risk.name.clone() } else { "EvaluationFailed".to_owned() }
     };
     let same = concerning.iter().all(|risk| reason(risk) == reason(first));
     let status = if concerning.iter().any(|risk| risk.applies == Applies::Yes) {
@@ -217,25 +173,12 @@ fn verdict(edge: &Edge, running: u64) -> (&'static str, String, String) {
         "Unknown"
     };
     let messages: Vec<String> = concerning.iter().map(|risk| exposure(risk)).collect();
-    (
-        status,
-        if same {
-            reason(first)
-        } else {
-            "MultipleReasons".to_owned()
-        },
-        messages.join("\n\n"),
-    )
+    (status, if same { reason(first) } else { "MultipleReasons".to_owned() }, messages.join("\n\n"))
 }
 
 /// The message for a risk that applies or cannot be evaluated.
 fn exposure(risk: &Risk) -> String {
-    let Risk {
-        name,
-        message,
-        url,
-        applies,
-    } = risk;
+    let Risk { name, message, url, applies } = risk;
     if *applies == Applies::Yes {
         return format!("{message} {url}");
     }
@@ -272,11 +215,7 @@ mod tests {
             ("", false, ""),
             ("", true, "RemoteFailed"),
             ("https://updates.example.com/graph", true, ""),
-            (
-                "https://updates.example.invalid:8443/graph",
-                false,
-                "RemoteFailed",
-            ),
+            ("https://updates.example.invalid:8443/graph", false, "RemoteFailed"),
             ("updates.example.com", false, "InvalidURI"),
             ("ftp://updates.example.com", false, "InvalidURI"),
             ("https://", false, "InvalidURI"),
@@ -286,11 +225,7 @@ mod tests {
             retrieve(&mut v, &graph, disconnected, DateTime::UNIX_EPOCH);
             let status = text(&v, "/status/conditions/0/status");
             let reason = text(&v, "/status/conditions/0/reason");
-            assert_eq!(
-                (status == "True", reason),
-                (expected.is_empty(), expected),
-                "{upstream:?}"
-            );
+            assert_eq!((status == "True", reason), (expected.is_empty(), expected), "{upstream:?}");
             assert_eq!(
                 v["status"]["availableUpdates"].is_null(),
                 !expected.is_empty(),
@@ -300,11 +235,7 @@ mod tests {
     }
 
     fn versions(list: &Value, at: &str) -> Vec<String> {
-        list.as_array()
-            .into_iter()
-            .flatten()
-            .map(|u| text(u, at).to_owned())
-            .collect()
+        list.as_array().into_iter().flatten().map(|u| text(u, at).to_owned()).collect()
     }
 
     /// upstream: risk-in-both-lists
@@ -315,23 +246,14 @@ mod tests {
         retrieve(&mut v, &graph, false, DateTime::UNIX_EPOCH);
         assert!(condition_is(&v, "RetrievedUpdates", "True"));
         let conditional = &v["status"]["conditionalUpdates"];
-        assert_eq!(
-            versions(conditional, "/release/version"),
-            ["4.17.10", "4.17.9"]
-        );
-        assert_eq!(
-            versions(conditional, "/conditions/0/status"),
-            ["Unknown", "True"]
-        );
+        assert_eq!(versions(conditional, "/release/version"), ["4.17.10", "4.17.9"]);
+        assert_eq!(versions(conditional, "/conditions/0/status"), ["Unknown", "True"]);
         assert_eq!(
             versions(conditional, "/conditions/0/reason"),
             ["EvaluationFailed", "NotExposedToRisks"]
         );
         let available = versions(&v["status"]["availableUpdates"], "/version");
-        assert_eq!(
-            available,
-            ["4.17.12", "4.17.11", "4.17.9", "4.16.25", "4.16.23"]
-        );
+        assert_eq!(available, ["4.17.12", "4.17.11", "4.17.9", "4.16.25", "4.16.23"]);
     }
 
     /// upstream: no-plain-updates-is-null
@@ -347,14 +269,7 @@ mod tests {
         );
         assert_eq!(
             versions(&v["status"]["conditionalUpdates"], "/conditions/0/reason"),
-            [
-                "SlowBoot",
-                "SlowBoot",
-                "MultipleReasons",
-                "SlowBoot",
-                "SlowBoot",
-                "SlowBoot"
-            ]
+            ["SlowBoot", "SlowBoot", "MultipleReasons", "SlowBoot", "SlowBoot", "SlowBoot"]
         );
     }
 
@@ -369,11 +284,7 @@ mod tests {
                 url: String::new(),
                 applies: Applies::Yes,
             };
-            Edge {
-                from: "4.16.21".into(),
-                to: to.into(),
-                risks: vec![risk],
-            }
+            Edge { from: "4.16.21".into(), to: to.into(), risks: vec![risk] }
         };
         graph.edges.extend([
             risky("4.16.25", "SlowBoot"),
@@ -383,9 +294,6 @@ mod tests {
         let mut v = version("stable-4.16");
         retrieve(&mut v, &graph, false, DateTime::UNIX_EPOCH);
         assert!(v["status"]["availableUpdates"].is_null());
-        assert_eq!(
-            versions(&v["status"]["conditionalUpdates"], "/release/version"),
-            ["4.16.25"]
-        );
+        assert_eq!(versions(&v["status"]["conditionalUpdates"], "/release/version"), ["4.16.25"]);
     }
 }

@@ -18,13 +18,9 @@ pub const STATIC_REVISION: u64 = 11;
 
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
     let version = ObjectDraft::new(CLUSTERVERSIONS, cluster_version(plan));
-    let operators = OPERATORS
-        .iter()
-        .map(|op| ObjectDraft::new(CLUSTEROPERATORS, cluster_operator(plan, op)));
-    let foreign = plan
-        .shape
-        .has(Extra::Aro)
-        .then(|| ObjectDraft::new(CLUSTEROPERATORS, aro(plan)));
+    let operators =
+        OPERATORS.iter().map(|op| ObjectDraft::new(CLUSTEROPERATORS, cluster_operator(plan, op)));
+    let foreign = plan.shape.has(Extra::Aro).then(|| ObjectDraft::new(CLUSTEROPERATORS, aro(plan)));
     std::iter::once(version)
         .chain(operators.map(|d| d.owned_by(&CLUSTERVERSIONS, "", "version")))
         .chain(foreign)
@@ -153,11 +149,7 @@ fn history(plan: &BuildContext<'_>) -> Value {
         r.semver() < plan.release.semver() && r.semver().minor == plan.release.semver().minor
     });
     let mut all = vec![entry(&plan.release, RELEASE_AGE, true)];
-    all.extend(
-        older
-            .max_by_key(|r| r.semver())
-            .map(|first| entry(first, CLUSTER_AGE, false)),
-    );
+    all.extend(older.max_by_key(|r| r.semver()).map(|first| entry(first, CLUSTER_AGE, false)));
     Value::Array(all)
 }
 
@@ -169,11 +161,7 @@ fn aro(plan: &BuildContext<'_>) -> Value {
         "spec": {},
         "status": { "versions": [{ "name": "operator", "version": commit }] },
     });
-    for (kind, status) in [
-        ("Available", "True"),
-        ("Progressing", "False"),
-        ("Degraded", "False"),
-    ] {
+    for (kind, status) in [("Available", "True"), ("Progressing", "False"), ("Degraded", "False")] {
         set_condition(
             &mut object,
             kind,
@@ -201,28 +189,15 @@ fn cluster_operator(plan: &BuildContext<'_>, op: &PayloadOperator) -> Value {
             "versions": op.versions(version, &plan.release.kubelet()),
         },
     });
-    let objection = plan
-        .shape
-        .not_upgradeable
-        .iter()
-        .find(|o| o.operator == op.name);
+    let objection = plan.shape.not_upgradeable.iter().find(|o| o.operator == op.name);
     let upgradeable = match objection {
         Some(o) => ConditionValue::new("False", &o.reason, &o.message),
         None => ConditionValue::new("True", "AsExpected", "All is well"),
     };
     for (kind, value) in [
-        (
-            "Degraded",
-            ConditionValue::new("False", "AsExpected", degraded),
-        ),
-        (
-            "Progressing",
-            ConditionValue::new("False", "AsExpected", progressing),
-        ),
-        (
-            "Available",
-            ConditionValue::new("True", "AsExpected", available),
-        ),
+        ("Degraded", ConditionValue::new("False", "AsExpected", degraded)),
+        ("Progressing", ConditionValue::new("False", "AsExpected", progressing)),
+        ("Available", ConditionValue::new("True", "AsExpected", available)),
         ("Upgradeable", upgradeable),
     ] {
         set_condition(&mut object, kind, &value, plan.now - RELEASE_AGE);

@@ -159,9 +159,7 @@ pub fn refuse_eviction(store: &Store, pod: &Value, dry_run: bool) -> Option<Stri
             m["status"]["evacuationNodeName"] = json!(node);
         });
         if let Err(error) = marked {
-            return Some(format!(
-                "kubevirt failed marking the vmi for eviction: {error}"
-            ));
+            return Some(format!("kubevirt failed marking the vmi for eviction: {error}"));
         }
     }
     Some(evacuation)

@@ -9,9 +9,7 @@ use super::{BuildContext, ObjectDraft};
 use crate::store::resources::NODES;
 
 pub(super) fn drafts(plan: &mut BuildContext<'_>) -> Vec<ObjectDraft> {
-    (0..plan.shape.add_ons.windows_nodes)
-        .map(|index| node(plan, index))
-        .collect()
+    (0..plan.shape.add_ons.windows_nodes).map(|index| node(plan, index)).collect()
 }
 
 fn node(plan: &mut BuildContext<'_>, index: usize) -> ObjectDraft {

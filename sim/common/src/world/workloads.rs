@@ -26,10 +26,7 @@ pub(super) fn daemons(plugin: NetworkPlugin) -> impl Iterator<Item = (&'static s
 pub(crate) const STATIC_PODS: [(&str, &str); 4] = [
     ("openshift-etcd", "etcd"),
     ("openshift-kube-apiserver", "kube-apiserver"),
-    (
-        "openshift-kube-controller-manager",
-        "kube-controller-manager",
-    ),
+    ("openshift-kube-controller-manager", "kube-controller-manager"),
     ("openshift-kube-scheduler", "openshift-kube-scheduler"),
 ];
 
@@ -57,22 +54,12 @@ pub(super) fn nodes_by_role(plan: &BuildContext<'_>) -> Vec<(String, Vec<String>
     let master = ("master".to_owned(), plan.shape.control_plane);
     let pools =
         std::iter::once(master).chain(plan.shape.pools.iter().map(|p| (p.name.clone(), p.nodes)));
-    pools
-        .map(|(pool, n)| {
-            (
-                pool.clone(),
-                (0..n).map(|i| format!("{pool}-{i}")).collect(),
-            )
-        })
-        .collect()
+    pools.map(|(pool, n)| (pool.clone(), (0..n).map(|i| format!("{pool}-{i}")).collect())).collect()
 }
 
 pub(super) fn workloads(plan: &BuildContext<'_>) -> Vec<Workload> {
-    let workers = if plan.shape.workers() == 0 {
-        plan.shape.control_plane
-    } else {
-        plan.shape.workers()
-    };
+    let workers =
+        if plan.shape.workers() == 0 { plan.shape.control_plane } else { plan.shape.workers() };
     let mut all = control_plane_workloads(plan.shape.control_plane);
     all.extend(infra_workloads(plan, workers));
     // Add applications of four replicas, two of them with a budget, up to the shape's pod count.
@@ -119,14 +106,7 @@ fn platform(
 fn control_plane_workloads(masters: usize) -> Vec<Workload> {
     let one_away = || Some(json!({ "maxUnavailable": 1 }));
     vec![
-        platform(
-            "openshift-console",
-            "console",
-            masters.min(2),
-            "master",
-            20,
-            one_away(),
-        ),
+        platform("openshift-console", "console", masters.min(2), "master", 20, one_away()),
         platform(
             "openshift-authentication",
             "oauth-openshift",
@@ -135,24 +115,13 @@ fn control_plane_workloads(masters: usize) -> Vec<Workload> {
             25,
             one_away(),
         ),
-        platform(
-            "openshift-apiserver",
-            "apiserver",
-            masters.min(2),
-            "master",
-            30,
-            one_away(),
-        ),
+        platform("openshift-apiserver", "apiserver", masters.min(2), "master", 30, one_away()),
     ]
 }
 
 /// Platform workloads that run on infra nodes, or on workers if there are too few.
 fn infra_workloads(plan: &BuildContext<'_>, workers: usize) -> Vec<Workload> {
-    let has_infra = plan
-        .shape
-        .pools
-        .iter()
-        .any(|p| p.name == "infra" && p.nodes > 1);
+    let has_infra = plan.shape.pools.iter().any(|p| p.name == "infra" && p.nodes > 1);
     let infra = if has_infra { "infra" } else { "worker" };
     let two = workers.min(2);
     vec![
@@ -240,20 +209,13 @@ pub(super) fn daemon_pod(
     name: &str,
     node: &str,
 ) -> ObjectDraft {
-    let mut pod = pod_object(
-        ns,
-        &format!("{name}-{}", plan.suffix()),
-        &json!({ "app": name }),
-        name,
-        30,
-    );
+    let mut pod =
+        pod_object(ns, &format!("{name}-{}", plan.suffix()), &json!({ "app": name }), name, 30);
     pod["metadata"]["labels"][REVISION_HASH] = json!(template_hash(&daemon_template(name)));
     pod["spec"]["tolerations"] = json!([{ "operator": "Exists" }]);
     pod["spec"]["hostNetwork"] = json!(true);
     start(&mut pod, node, &plan.ago(POD_AGE));
-    ObjectDraft::new(PODS, pod)
-        .owned_by(&DAEMONSETS, ns, name)
-        .aged(POD_AGE)
+    ObjectDraft::new(PODS, pod).owned_by(&DAEMONSETS, ns, name).aged(POD_AGE)
 }
 
 /// A daemon set's pod on a node that joined.
@@ -271,13 +233,7 @@ pub(crate) fn daemon_pods(node: &str, plugin: NetworkPlugin) -> Vec<(&'static st
 }
 
 pub(super) fn static_pod(plan: &BuildContext<'_>, ns: &str, name: &str, node: &str) -> ObjectDraft {
-    let mut pod = pod_object(
-        ns,
-        &format!("{name}-{node}"),
-        &json!({ "app": name }),
-        name,
-        30,
-    );
+    let mut pod = pod_object(ns, &format!("{name}-{node}"), &json!({ "app": name }), name, 30);
     pod["metadata"]["annotations"] =
         json!({ "kubernetes.io/config.mirror": "", "kubernetes.io/config.source": "file" });
     start(&mut pod, node, &plan.ago(POD_AGE));
@@ -305,17 +261,9 @@ pub(super) fn deployment_drafts(
         let mut pod = pod_of(&template, ns, &format!("{set_name}-{}", plan.suffix()));
         pod["metadata"]["generateName"] = json!(format!("{set_name}-"));
         if !nodes.is_empty() {
-            start(
-                &mut pod,
-                nodes[(offset + i) % nodes.len()],
-                &plan.ago(POD_AGE),
-            );
+            start(&mut pod, nodes[(offset + i) % nodes.len()], &plan.ago(POD_AGE));
         }
-        all.push(
-            ObjectDraft::new(PODS, pod)
-                .owned_by(&REPLICASETS, ns, &set_name)
-                .aged(POD_AGE),
-        );
+        all.push(ObjectDraft::new(PODS, pod).owned_by(&REPLICASETS, ns, &set_name).aged(POD_AGE));
     }
     all.extend(budget_object(workload, plan.now).map(|b| ObjectDraft::new(PDBS, b)));
     all
@@ -323,15 +271,7 @@ pub(super) fn deployment_drafts(
 
 /// A deployment and its replica set, all replicas available.
 pub fn deployment_objects(workload: &Workload) -> (Value, Value) {
-    let Workload {
-        namespace,
-        name,
-        replicas,
-        role,
-        grace,
-        requests,
-        ..
-    } = workload;
+    let Workload { namespace, name, replicas, role, grace, requests, .. } = workload;
     let labels = json!({ "app": name });
     let mut spec = json!({
         "containers": containers(name, *requests),
@@ -501,10 +441,7 @@ pub fn start(pod: &mut Value, node: &str, at: &str) {
     pod["spec"]["nodeName"] = json!(node);
     let name = pod["spec"]["containers"][0]["name"].clone();
     // A snapshot has no images.
-    let image = pod["spec"]["containers"][0]["image"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
+    let image = pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default().to_owned();
     let condition =
         |kind: &str| json!({ "type": kind, "status": "True", "lastTransitionTime": at });
     let conditions = ["Initialized", "Ready", "ContainersReady", "PodScheduled"].map(condition);
@@ -541,25 +478,15 @@ pub fn is_probed(pod: &Value) -> bool {
 /// Sets a pod's readiness, with `at` as the transition time.
 pub fn mark_ready(pod: &mut Value, ready: bool, at: DateTime<Utc>) {
     let status = if ready { "True" } else { "False" };
-    for condition in pod["status"]["conditions"]
-        .as_array_mut()
-        .into_iter()
-        .flatten()
-    {
-        if matches!(
-            condition["type"].as_str(),
-            Some("Ready" | "ContainersReady")
-        ) && condition["status"] != status
+    for condition in pod["status"]["conditions"].as_array_mut().into_iter().flatten() {
+        if matches!(condition["type"].as_str(), Some("Ready" | "ContainersReady"))
+            && condition["status"] != status
         {
             condition["status"] = json!(status);
             condition["lastTransitionTime"] = json!(rfc3339(at));
         }
     }
-    for container in pod["status"]["containerStatuses"]
-        .as_array_mut()
-        .into_iter()
-        .flatten()
-    {
+    for container in pod["status"]["containerStatuses"].as_array_mut().into_iter().flatten() {
         if ready && container["ready"] == false {
             container["restartCount"] = json!(container["restartCount"].as_u64().unwrap_or(0) + 1);
         }

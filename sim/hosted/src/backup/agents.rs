@@ -23,14 +23,9 @@ pub(super) struct AgentBindings;
 
 impl HostedController for AgentBindings {
     fn concerns(&self, changes: &HostedChanges) -> bool {
-        [
-            &AGENTCLUSTERS,
-            &AGENTMACHINES,
-            &CAPI_MACHINES,
-            &CLUSTERDEPLOYMENTS,
-        ]
-        .iter()
-        .any(|r| changes.of(r))
+        [&AGENTCLUSTERS, &AGENTMACHINES, &CAPI_MACHINES, &CLUSTERDEPLOYMENTS]
+            .iter()
+            .any(|r| changes.of(r))
     }
 
     fn reconcile(&mut self, cx: &HostedContext<'_>) -> Option<DateTime<Utc>> {

@@ -88,12 +88,7 @@ impl HostedController for VeleroBackups {
 
 impl VeleroBackups {
     pub(super) fn new(bucket: Bucket, etcd: EtcdClusters) -> Self {
-        Self {
-            bucket,
-            etcd,
-            running: None,
-            faults_spent: false,
-        }
+        Self { bucket, etcd, running: None, faults_spent: false }
     }
 
     /// Runs a new Backup from start to end at once.
@@ -135,10 +130,7 @@ impl VeleroBackups {
         plugin::set_paused(cx, spec, true);
         let mut running = RunningBackup {
             backup,
-            archive: BackupArchive {
-                items,
-                ..BackupArchive::default()
-            },
+            archive: BackupArchive { items, ..BackupArchive::default() },
             uploads: vec![],
             errors,
             meets_faults: name != NIGHTLY && !std::mem::replace(&mut self.faults_spent, true),
@@ -168,12 +160,8 @@ impl VeleroBackups {
             if volume.is_none_or(|volume| volume["spec"]["csi"].is_null()) {
                 continue;
             }
-            let image = self
-                .etcd
-                .copy_volume(cx.site, namespace(claim), name(claim));
-            let bytes = image
-                .as_ref()
-                .map_or(OTHER_VOLUME_BYTES, VolumeImage::bytes);
+            let image = self.etcd.copy_volume(cx.site, namespace(claim), name(claim));
+            let bytes = image.as_ref().map_or(OTHER_VOLUME_BYTES, VolumeImage::bytes);
             let mut place = VolumePlace::Snapshot(cx.site);
             if spec["snapshotMoveData"] == true {
                 place = VolumePlace::Nowhere;
@@ -200,11 +188,7 @@ impl VeleroBackups {
                 for upload in &running.uploads {
                     end_upload(cx, upload, &json!({ "phase": "Canceled" }));
                 }
-                fail(
-                    cx,
-                    name,
-                    "the server restarted while the backup was InProgress",
-                );
+                fail(cx, name, "the server restarted while the backup was InProgress");
                 return None;
             }
             BackupStep::Items => running.end_items(cx),
@@ -214,11 +198,7 @@ impl VeleroBackups {
                 return None;
             }
         };
-        let suffix = if running.errors > 0 {
-            "PartiallyFailed"
-        } else {
-            ""
-        };
+        let suffix = if running.errors > 0 { "PartiallyFailed" } else { "" };
         status["phase"] = json!(format!("{phase}{suffix}"));
         status["errors"] = json!(running.errors);
         report(cx, &VELERO_BACKUPS, name, &status);
@@ -227,11 +207,7 @@ impl VeleroBackups {
 
     fn persist(&self, cx: &HostedContext<'_>, mut running: RunningBackup) {
         let name = name(&running.backup);
-        let phase = if running.errors > 0 {
-            "PartiallyFailed"
-        } else {
-            "Completed"
-        };
+        let phase = if running.errors > 0 { "PartiallyFailed" } else { "Completed" };
         let status = json!({ "phase": phase, "completionTimestamp": rfc3339(cx.now) });
         report(cx, &VELERO_BACKUPS, name, &status);
         if let Some(ended) = cx.get(&VELERO_BACKUPS, OADP, name) {
@@ -276,11 +252,7 @@ impl RunningBackup {
             let claim = text(upload, "/spec/sourcePVC");
             if claim == "data-etcd-1" && self.meets(cx, BackupFault::UploadFails) {
                 let message = "data path backup failed: connection reset by the object store";
-                end_upload(
-                    cx,
-                    upload,
-                    &json!({ "phase": "Failed", "message": message }),
-                );
+                end_upload(cx, upload, &json!({ "phase": "Failed", "message": message }));
                 failed += 1;
                 continue;
             }

@@ -28,9 +28,7 @@ impl ItemFilter<'_> {
             }
         }
         if !self.0["labelSelector"].is_null() && !self.0["orLabelSelectors"].is_null() {
-            errors.push(format!(
-                "the {kind} has both labelSelector and orLabelSelectors"
-            ));
+            errors.push(format!("the {kind} has both labelSelector and orLabelSelectors"));
         }
         errors
     }
@@ -78,9 +76,7 @@ pub(super) fn extend(list: &mut Value, items: &[&str]) {
 
 fn matches_glob(pattern: &str, name: &str) -> bool {
     match pattern.split_once('*') {
-        Some((start, end)) => name
-            .strip_prefix(start)
-            .is_some_and(|rest| rest.ends_with(end)),
+        Some((start, end)) => name.strip_prefix(start).is_some_and(|rest| rest.ends_with(end)),
         None => pattern == name,
     }
 }

@@ -47,9 +47,6 @@ pub(super) fn delete_where(
 }
 
 pub(super) fn is_owned_by(object: &Value, owner: &Value) -> bool {
-    let mut owners = object["metadata"]["ownerReferences"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let mut owners = object["metadata"]["ownerReferences"].as_array().into_iter().flatten();
     owners.any(|one| one["uid"] == owner["metadata"]["uid"])
 }

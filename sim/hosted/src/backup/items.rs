@@ -100,10 +100,8 @@ impl ItemRestorer<'_> {
         }
         let mut items = self.archive.items.iter();
         let archived = items.find(|item| *item.resource == NAMESPACES && name(&item.object) == ns);
-        let mut object = archived.map_or_else(
-            || json!({ "metadata": { "name": ns } }),
-            |item| reset(&item.object),
-        );
+        let mut object = archived
+            .map_or_else(|| json!({ "metadata": { "name": ns } }), |item| reset(&item.object));
         object["status"] = json!({ "phase": "Active" });
         self.cx.create(&NAMESPACES, object).is_some()
     }
@@ -229,15 +227,10 @@ impl ItemRestorer<'_> {
             self.note_bystander(r, &wanted, "overwrote");
         }
         for field in RESET {
-            put(
-                &mut wanted["metadata"],
-                field,
-                live["metadata"][field].clone(),
-            );
+            put(&mut wanted["metadata"], field, live["metadata"][field].clone());
         }
         put(&mut wanted, "status", live["status"].clone());
-        self.cx
-            .modify(r, namespace(live), name(live), |live| *live = wanted);
+        self.cx.modify(r, namespace(live), name(live), |live| *live = wanted);
     }
 
     /// Records a write to a hosted cluster whose control plane is not in the backup.
@@ -249,10 +242,7 @@ impl ItemRestorer<'_> {
         } else {
             return;
         };
-        let key = ClusterKey {
-            namespace: namespace(object).to_owned(),
-            name: cluster.to_owned(),
-        };
+        let key = ClusterKey { namespace: namespace(object).to_owned(), name: cluster.to_owned() };
         if !ItemFilter(&self.archive.backup["spec"]).namespace(&key.control_plane()) {
             self.records.violation(format!(
                 "restore {} {verb} {} {} of another hosted cluster, {}/{cluster}",

@@ -60,9 +60,7 @@ impl RestoreModifiers {
         }
         let name = text(spec, "/resourceModifier/name");
         let invalid = |why: &str| format!("resource modifiers in configmap {OADP}/{name}: {why}");
-        let map = cx
-            .get(&CONFIGMAPS, OADP, name)
-            .ok_or_else(|| invalid("not found"))?;
+        let map = cx.get(&CONFIGMAPS, OADP, name).ok_or_else(|| invalid("not found"))?;
         let rules = map["data"]
             .as_object()
             .filter(|data| data.len() == 1)
@@ -76,9 +74,7 @@ impl RestoreModifiers {
         for rule in &all.resource_modifier_rules {
             let has_both = !rule.patches.is_empty() && !rule.merge_patches.is_empty();
             if has_both || rule.conditions.group_resource.is_empty() {
-                return Err(invalid(
-                    "a rule needs a groupResource and one kind of patch",
-                ));
+                return Err(invalid("a rule needs a groupResource and one kind of patch"));
             }
         }
         Ok(all)

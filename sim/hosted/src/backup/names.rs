@@ -90,11 +90,7 @@ pub(super) struct ApiNames {
 
 impl ApiNames {
     pub(super) fn new(records: RecoveryRecords) -> Self {
-        Self {
-            records,
-            switch_at: BTreeMap::new(),
-            stranded: BTreeMap::new(),
-        }
+        Self { records, switch_at: BTreeMap::new(), stranded: BTreeMap::new() }
     }
 
     /// Moves the name once the other management cluster has been its only claimant for a while.
@@ -113,9 +109,7 @@ impl ApiNames {
                 return guest.is_up_on(site);
             }
             let store = cx.state.sites[site].store();
-            store
-                .get(&ROUTES, Some(&key.control_plane()), API_ROUTE)
-                .is_some()
+            store.get(&ROUTES, Some(&key.control_plane()), API_ROUTE).is_some()
         };
         if claims(current) || !claims(other) {
             return current;
@@ -168,11 +162,7 @@ impl HostedController for ApiNames {
 }
 
 fn has_name(strategy: &Value) -> bool {
-    let fields = [
-        "/route/hostname",
-        "/loadBalancer/hostname",
-        "/nodePort/address",
-    ];
+    let fields = ["/route/hostname", "/loadBalancer/hostname", "/nodePort/address"];
     let mut hosts = fields.iter().map(|at| text(strategy, at));
     hosts.any(|host| !host.is_empty() && host.parse::<IpAddr>().is_err())
 }

@@ -80,12 +80,7 @@ impl HostedController for VeleroRestores {
 
 impl VeleroRestores {
     pub(super) fn new(bucket: Bucket, etcd: EtcdClusters, records: RecoveryRecords) -> Self {
-        Self {
-            bucket,
-            etcd,
-            records,
-            running: None,
-        }
+        Self { bucket, etcd, records, running: None }
     }
 
     fn start(&self, cx: &HostedContext<'_>, name: &str) -> Option<RunningRestore> {
@@ -132,11 +127,7 @@ impl VeleroRestores {
             RestoreStep::Items => self.restore_items(cx, &mut running),
             RestoreStep::Downloads => end_downloads(cx, &mut running),
             RestoreStep::Finalizing => {
-                let phase = if running.tally.errors > 0 {
-                    "PartiallyFailed"
-                } else {
-                    "Completed"
-                };
+                let phase = if running.tally.errors > 0 { "PartiallyFailed" } else { "Completed" };
                 let status = json!({ "phase": phase, "completionTimestamp": rfc3339(cx.now) });
                 report(cx, &VELERO_RESTORES, name(&running.restore), &status);
                 return None;
@@ -187,9 +178,8 @@ fn end_downloads(cx: &HostedContext<'_>, running: &mut RunningRestore) -> Value 
         let ns = text(target, "/namespace");
         let claim = text(target, "/pvc");
         let began = time(object, "/metadata/creationTimestamp").unwrap_or(cx.now);
-        let bound = cx
-            .get(&PERSISTENTVOLUMECLAIMS, ns, claim)
-            .filter(|claim| storage::is_bound(claim));
+        let bound =
+            cx.get(&PERSISTENTVOLUMECLAIMS, ns, claim).filter(|claim| storage::is_bound(claim));
         let status = if let Some(claim) = bound {
             storage::note_copy(cx, &claim, &download.source);
             tally.completed_downloads += 1;
@@ -228,9 +218,9 @@ fn validate(cx: &HostedContext<'_>, spec: &Value) -> Vec<String> {
     let name = text(spec, "/backupName");
     match cx.get(&VELERO_BACKUPS, OADP, name) {
         Some(backup) => errors.extend(location_error(cx, text(&backup, "/spec/storageLocation"))),
-        None => errors.push(format!(
-            "Error retrieving backup: backups.velero.io {name:?} not found"
-        )),
+        None => {
+            errors.push(format!("Error retrieving backup: backups.velero.io {name:?} not found"))
+        }
     }
     errors
 }

@@ -79,11 +79,7 @@ pub(super) struct BackupStaging {
 
 impl BackupStaging {
     pub(super) fn new(velero: VeleroBackups, bucket: Bucket) -> Self {
-        Self {
-            initial: Some(velero),
-            bucket,
-            has_scheduled: false,
-        }
+        Self { initial: Some(velero), bucket, has_scheduled: false }
     }
 
     fn stage(&self, cx: &HostedContext<'_>, mut velero: VeleroBackups, cluster: &Value) {

@@ -21,10 +21,7 @@ pub(super) struct BucketSync {
 
 impl BucketSync {
     pub(super) fn new(bucket: Bucket) -> Self {
-        Self {
-            bucket,
-            sync_at: None,
-        }
+        Self { bucket, sync_at: None }
     }
 
     /// Creates the Backups that only the bucket has. Their DataUploads don't come along.

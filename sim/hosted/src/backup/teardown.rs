@@ -34,22 +34,12 @@ const CAPI_DEPLOYMENTS: [&str; 2] = ["cluster-api", "capi-provider"];
 const MACHINERY: [&ResourceType; 3] = [&CAPI_MACHINEDEPLOYMENTS, &CAPI_MACHINESETS, &CAPI_MACHINES];
 const PLATFORM_CLUSTERS: [(&ResourceType, &str); 3] = [
     (&AWSCLUSTERS, "awscluster.infrastructure.cluster.x-k8s.io"),
-    (
-        &KUBEVIRTCLUSTERS,
-        "kubevirtcluster.infrastructure.cluster.x-k8s.io",
-    ),
-    (
-        &AGENTCLUSTERS,
-        "agentclustercapi-provider.agent-install.openshift.io/deprovision",
-    ),
+    (&KUBEVIRTCLUSTERS, "kubevirtcluster.infrastructure.cluster.x-k8s.io"),
+    (&AGENTCLUSTERS, "agentclustercapi-provider.agent-install.openshift.io/deprovision"),
 ];
 /// The kinds whose dependents are collected here.
-const OWNERS: [&ResourceType; 4] = [
-    &HOSTEDCLUSTERS,
-    &HOSTEDCONTROLPLANES,
-    &CAPI_CLUSTERS,
-    &AGENTCLUSTERS,
-];
+const OWNERS: [&ResourceType; 4] =
+    [&HOSTEDCLUSTERS, &HOSTEDCONTROLPLANES, &CAPI_CLUSTERS, &AGENTCLUSTERS];
 
 pub(super) struct ClusterTeardown {
     records: RecoveryRecords,
@@ -59,10 +49,7 @@ pub(super) struct ClusterTeardown {
 
 impl ClusterTeardown {
     pub(super) fn new(records: RecoveryRecords) -> Self {
-        Self {
-            records,
-            owners: vec![],
-        }
+        Self { records, owners: vec![] }
     }
 
     /// The HyperShift operator's clean-up. Each step waits until the one before has left nothing.
@@ -149,12 +136,7 @@ impl HostedController for ClusterTeardown {
                 finalize_capi_cluster(cx, &capi);
             }
         }
-        finalize(
-            cx,
-            &HOSTEDCONTROLPLANES,
-            FINALIZER,
-            "control-plane-operator",
-        );
+        finalize(cx, &HOSTEDCONTROLPLANES, FINALIZER, "control-plane-operator");
         for (r, finalizer) in PLATFORM_CLUSTERS {
             finalize(cx, r, finalizer, "capi-provider");
         }

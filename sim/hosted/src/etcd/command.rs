@@ -51,12 +51,7 @@ const VERBS: [(EtcdVerb, &str, usize, &str); 14] = [
         "bump-revision= data-dir= initial-advertise-peer-urls= initial-cluster= \
          initial-cluster-token= mark-compacted name= skip-hash-check",
     ),
-    (
-        EtcdVerb::Get,
-        "get",
-        1,
-        "consistency= keys-only limit= prefix print-value-only",
-    ),
+    (EtcdVerb::Get, "get", 1, "consistency= keys-only limit= prefix print-value-only"),
     (EtcdVerb::Put, "put", 2, ""),
 ];
 
@@ -66,9 +61,7 @@ const CLIENT_FLAGS: &str = "cacert= cert= command-timeout= dial-timeout= endpoin
 impl EtcdVerb {
     fn row(self) -> (&'static str, usize, &'static str) {
         let row = VERBS.iter().find(|(verb, ..)| *verb == self);
-        row.map_or(("", 0, ""), |(_, words, count, flags)| {
-            (words, *count, flags)
-        })
+        row.map_or(("", 0, ""), |(_, words, count, flags)| (words, *count, flags))
     }
 
     pub(super) fn words(self) -> impl Iterator<Item = &'static str> {
@@ -122,9 +115,7 @@ pub(super) fn tool_error(code: i32, error: impl Display) -> Output {
 }
 
 fn takes_value(flag: &str) -> bool {
-    let own = VERBS
-        .iter()
-        .flat_map(|(.., flags)| flags.split_whitespace());
+    let own = VERBS.iter().flat_map(|(.., flags)| flags.split_whitespace());
     let mut all = own.chain(CLIENT_FLAGS.split(' ')).chain(["write-out="]);
     all.any(|known| known.strip_suffix('=') == Some(flag))
 }
@@ -185,10 +176,7 @@ impl EtcdCommand {
         let is_client = tool == "etcdctl";
         let verb = verb_of(&plain).filter(|verb| is_client || verb.is_offline());
         let verb = verb.ok_or_else(|| {
-            Output::failed(
-                126,
-                format!("the simulated {tool} does not support this command\n"),
-            )
+            Output::failed(126, format!("the simulated {tool} does not support this command\n"))
         })?;
         let reads_snapshot = matches!(verb, EtcdVerb::Inspect | EtcdVerb::Restore);
         let moved = is_client && reads_snapshot && version.has_etcdutl();
@@ -246,18 +234,11 @@ impl EtcdCommand {
     /// How long it waits for a server that does not answer. By default `snapshot save` waits
     /// indefinitely, for which an hour stands here.
     pub(super) fn timeout(&self) -> Duration {
-        let default = if self.verb == EtcdVerb::Save {
-            "1h"
-        } else {
-            "5s"
-        };
+        let default = if self.verb == EtcdVerb::Save { "1h" } else { "5s" };
         let text = self.flag("command-timeout").unwrap_or(default);
         let units = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
         let millis = units.iter().find_map(|(unit, millis)| {
-            text.strip_suffix(unit)?
-                .parse::<u64>()
-                .ok()?
-                .checked_mul(*millis)
+            text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(*millis)
         });
         Duration::from_millis(millis.unwrap_or(5000))
     }

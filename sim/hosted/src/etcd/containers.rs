@@ -107,11 +107,7 @@ impl Containers for EtcdContainers {
     }
 
     fn is_act(&self, command: &[String]) -> bool {
-        let other = || {
-            self.others
-                .as_ref()
-                .is_none_or(|others| others.is_act(command))
-        };
+        let other = || self.others.as_ref().is_none_or(|others| others.is_act(command));
         changes_state(&unwrap_command(command).1).unwrap_or_else(other)
     }
 }

@@ -27,11 +27,7 @@ pub(super) struct EtcdController {
 
 impl EtcdController {
     pub(super) fn new(key: &ClusterKey, plane: &Arc<Mutex<EtcdPlane>>) -> Self {
-        Self {
-            key: key.clone(),
-            namespace: key.control_plane(),
-            plane: Arc::clone(plane),
-        }
+        Self { key: key.clone(), namespace: key.control_plane(), plane: Arc::clone(plane) }
     }
 
     fn step(

@@ -9,17 +9,8 @@ use windlass_sim_common::machine_daemon::frame;
 use super::disks::{ContainerFiles, MountedPath, quantity, strerror, usage};
 
 /// Programs that change no file.
-pub(super) const READERS: [&str; 9] = [
-    "cat",
-    "df",
-    "du",
-    "ls",
-    "sha256sum",
-    "sleep",
-    "stat",
-    "sync",
-    "test",
-];
+pub(super) const READERS: [&str; 9] =
+    ["cat", "df", "du", "ls", "sha256sum", "sleep", "stat", "sync", "test"];
 
 /// The most that one read from an exec stream returns.
 const READ_BYTES: u64 = 32 << 10;
@@ -89,9 +80,7 @@ pub(super) fn run(words: &[&str], input: &[u8], files: &ContainerFiles) -> Optio
         }
         "ls" => {
             let arguments = parse("1A").filter(|arguments| arguments.paths.len() == 1)?;
-            arguments.each(2, "ls: cannot access '{}'", |path| {
-                ls(path, arguments.has('A'))
-            })
+            arguments.each(2, "ls: cannot access '{}'", |path| ls(path, arguments.has('A')))
         }
         "mkdir" => {
             let arguments = parse("p")?;
@@ -105,9 +94,8 @@ pub(super) fn run(words: &[&str], input: &[u8], files: &ContainerFiles) -> Optio
             arguments.each(1, "rm: cannot remove '{}'", |path| rm(path, &arguments))
         }
         "stat" => stat(words, files)?,
-        "sync" => parse("f")?.each(1, "sync: error opening '{}'", |path| {
-            fs::metadata(&path.local).map(|_| vec![])
-        }),
+        "sync" => parse("f")?
+            .each(1, "sync: error opening '{}'", |path| fs::metadata(&path.local).map(|_| vec![])),
         "test" => Output::failed(i32::from(!test(words, files)?), ""),
         "touch" => parse("")?.each(1, "touch: cannot touch '{}'", touch),
         _ => return None,
@@ -134,11 +122,7 @@ pub(super) fn dd_limit(words: &[&str]) -> u64 {
     };
     let block = operand(words, "bs").map_or(512, quantity).max(1);
     let flags = operand(words, "iflag").unwrap_or_default();
-    let read = if flags.contains("fullblock") {
-        block
-    } else {
-        block.min(READ_BYTES)
-    };
+    let read = if flags.contains("fullblock") { block } else { block.min(READ_BYTES) };
     if flags.contains("count_bytes") {
         count / block * read + (count % block).min(read)
     } else {
@@ -211,9 +195,7 @@ fn mkdir(path: &MountedPath, parents: bool) -> io::Result<Vec<u8>> {
     if !path.local.exists() {
         path.admit(0)?;
     }
-    fs::DirBuilder::new()
-        .recursive(parents)
-        .create(&path.local)?;
+    fs::DirBuilder::new().recursive(parents).create(&path.local)?;
     Ok(vec![])
 }
 
@@ -268,12 +250,10 @@ fn mv(arguments: &FileArguments) -> Option<Output> {
         return Some(Output::default());
     }
     let allowed = may_unlink(from).and_then(|()| to.admit(bytes));
-    Some(
-        match allowed.and_then(|()| fs::rename(&from.local, target)) {
-            Ok(()) => Output::default(),
-            Err(error) => failed(format!("move '{}' to '{}'", from.shown, to.shown), error),
-        },
-    )
+    Some(match allowed.and_then(|()| fs::rename(&from.local, target)) {
+        Ok(()) => Output::default(),
+        Err(error) => failed(format!("move '{}' to '{}'", from.shown, to.shown), error),
+    })
 }
 
 fn stat(words: &[&str], files: &ContainerFiles) -> Option<Output> {

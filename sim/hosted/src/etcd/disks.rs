@@ -34,9 +34,7 @@ pub struct VolumeImage(Arc<Vec<(PathBuf, Vec<u8>)>>);
 impl VolumeImage {
     pub(super) fn of(root: &Path) -> io::Result<Self> {
         let read = |path: PathBuf| fs::read(root.join(&path)).map(|bytes| (path, bytes));
-        let files = tree(root)?
-            .into_iter()
-            .filter(|path| root.join(path).is_file());
+        let files = tree(root)?.into_iter().filter(|path| root.join(path).is_file());
         Ok(Self(Arc::new(files.map(read).collect::<io::Result<_>>()?)))
     }
 
@@ -150,11 +148,7 @@ impl ContainerFiles {
         let mount = covering.max_by_key(|m| m.at.len()).unwrap_or(&self.root);
         let mut local = mount.root.clone();
         local.extend(path.iter().skip(Path::new(&mount.at).iter().count()));
-        MountedPath {
-            shown: shown.to_owned(),
-            local,
-            mount: mount.clone(),
-        }
+        MountedPath { shown: shown.to_owned(), local, mount: mount.clone() }
     }
 }
 
@@ -214,11 +208,7 @@ impl EtcdDisks {
         }
         let wanted = container["volumeMounts"].as_array().into_iter().flatten();
         let mounts = wanted.map(|mount| self.mount(pod, mount));
-        Ok(ContainerFiles {
-            tools,
-            root,
-            mounts: mounts.collect::<io::Result<_>>()?,
-        })
+        Ok(ContainerFiles { tools, root, mounts: mounts.collect::<io::Result<_>>()? })
     }
 
     fn mount(&self, pod: &Value, mount: &Value) -> io::Result<ContainerMount> {
@@ -229,20 +219,13 @@ impl EtcdDisks {
         let writable = mount["readOnly"] != true;
         if let Some(claim) = source["persistentVolumeClaim"]["claimName"].as_str() {
             let volume = self.volume(namespace(pod), claim)?;
-            return Ok(ContainerMount {
-                at,
-                writable,
-                ..volume
-            });
+            return Ok(ContainerMount { at, writable, ..volume });
         }
         let own = blake3::hash(format!("volume {name}").as_bytes());
         let root = self.directory(pod).join(&own.to_hex()[..16]);
         if !root.exists() {
             fs::create_dir_all(&root)?;
-            let object = [
-                text(source, "/secret/secretName"),
-                text(source, "/configMap/name"),
-            ];
+            let object = [text(source, "/secret/secretName"), text(source, "/configMap/name")];
             let known = CERTIFICATES.iter().filter(|(of, _)| object.contains(of));
             for file in known.flat_map(|(_, files)| *files) {
                 fs::write(root.join(file), "simulated\n")?;

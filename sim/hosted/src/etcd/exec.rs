@@ -21,9 +21,7 @@ const TLS_FLAGS: [&str; 3] = ["cacert", "cert", "key"];
 type ToolVariables = BTreeMap<String, String>;
 
 fn as_flag(variable: &str) -> Option<String> {
-    let flag = variable
-        .strip_prefix("ETCDCTL_")
-        .filter(|flag| *flag != "API")?;
+    let flag = variable.strip_prefix("ETCDCTL_").filter(|flag| *flag != "API")?;
     Some(flag.to_lowercase().replace('_', "-"))
 }
 
@@ -46,9 +44,7 @@ pub(super) fn unwrap_command(command: &[String]) -> (ToolVariables, Vec<&str>) {
         words.drain(..=assigned.len());
     }
     if let Some(program) = words.first_mut() {
-        *program = program
-            .trim_start_matches("/usr")
-            .trim_start_matches("/bin/");
+        *program = program.trim_start_matches("/usr").trim_start_matches("/bin/");
     }
     (variables, words)
 }
@@ -82,11 +78,7 @@ impl EtcdPlane {
         let files = self.files(pod, container)?;
         let (mut variables, words) = unwrap_command(command);
         let spec = named(&pod["spec"]["containers"], container);
-        for entry in spec
-            .and_then(|spec| spec["env"].as_array())
-            .into_iter()
-            .flatten()
-        {
+        for entry in spec.and_then(|spec| spec["env"].as_array()).into_iter().flatten() {
             if let Some(flag) = as_flag(text(entry, "/name")) {
                 let value = text(entry, "/value").to_owned();
                 variables.entry(flag).or_insert(value);
@@ -233,11 +225,7 @@ impl EtcdPlane {
             "--cert=/etc/etcd/tls/client/etcd-client.crt",
             "--key=/etc/etcd/tls/client/etcd-client.key",
         ];
-        succeeded(
-            &self
-                .run_tool(Some(member), &files, &words, ToolVariables::new())?
-                .0,
-        )?;
+        succeeded(&self.run_tool(Some(member), &files, &words, ToolVariables::new())?.0)?;
         let snapshot = fs::read(&path.local)?;
         fs::remove_file(&path.local)?;
         Ok(snapshot)
@@ -259,14 +247,7 @@ impl EtcdPlane {
         }
         let has_etcdutl = self.version(member).has_etcdutl();
         let tool = if has_etcdutl { "etcdutl" } else { "etcdctl" };
-        let start = [
-            tool,
-            "snapshot",
-            "restore",
-            &file.shown,
-            "--data-dir",
-            &staging.shown,
-        ];
+        let start = [tool, "snapshot", "restore", &file.shown, "--data-dir", &staging.shown];
         let words = [&start, flags].concat();
         let (output, _) = self.run_tool(None, &files, &words, ToolVariables::new())?;
         fs::remove_file(&file.local)?;

@@ -44,9 +44,7 @@ impl EtcdPlane {
         let words = ["get", "", "--prefix", "--consistency", consistency];
         let answer = self.etcdctl_json(member, &words)?;
         let decode = |entry: &Value, field: &str| {
-            let bytes = STANDARD
-                .decode(text(entry, field))
-                .map_err(io::Error::other)?;
+            let bytes = STANDARD.decode(text(entry, field)).map_err(io::Error::other)?;
             io::Result::Ok(String::from_utf8_lossy(&bytes).into_owned())
         };
         entries(&answer["kvs"])
@@ -98,10 +96,7 @@ impl EtcdPlane {
                 .map(|volume| text(volume, "/persistentVolumeClaim/claimName"));
             let stays = !is_member(&pod) && pod["metadata"]["deletionTimestamp"].is_null();
             if let Some(claim) = claims.find(|claim| stays && claim.starts_with("data-etcd-")) {
-                found.push(format!(
-                    "etcd in {ns}: pod {} still mounts {claim}",
-                    name(&pod)
-                ));
+                found.push(format!("etcd in {ns}: pod {} still mounts {claim}", name(&pod)));
             }
         }
         // A difference that the shape set up is no violation.

@@ -60,10 +60,7 @@ impl HostedEtcd {
         self.read(|plane| {
             plane.backend.flush()?;
             let paths = tree(&plane.volume_root(member)?)?;
-            Ok(paths
-                .iter()
-                .map(|path| path.display().to_string())
-                .collect())
+            Ok(paths.iter().map(|path| path.display().to_string()).collect())
         })
     }
 

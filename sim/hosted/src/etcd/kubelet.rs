@@ -105,11 +105,8 @@ impl EtcdPod {
             json!({ "running": { "startedAt": at } })
         };
         let is_running = state["running"].is_object();
-        let ready = if is_init {
-            name != failing
-        } else {
-            is_running && (self.ready || name != ETCD)
-        };
+        let ready =
+            if is_init { name != failing } else { is_running && (self.ready || name != ETCD) };
         let restarts = match name {
             ETCD => self.restarts,
             _ if name == failing => self.failures - 1,
@@ -133,10 +130,7 @@ impl EtcdPod {
 
     fn report(&self, pod: &mut Value, now: DateTime<Utc>) {
         for (list, is_init) in [("initContainer", true), ("container", false)] {
-            let containers = pod["spec"][format!("{list}s")]
-                .as_array()
-                .into_iter()
-                .flatten();
+            let containers = pod["spec"][format!("{list}s")].as_array().into_iter().flatten();
             let statuses = containers.map(|container| self.container_status(container, is_init));
             pod["status"][format!("{list}Statuses")] = statuses.collect();
         }
@@ -148,11 +142,7 @@ impl EtcdPod {
             ("Ready", self.ready, "ContainersNotReady"),
         ] {
             let failed = || ConditionValue::new("False", reason, "");
-            let value = if holds {
-                ConditionValue::yes()
-            } else {
-                failed()
-            };
+            let value = if holds { ConditionValue::yes() } else { failed() };
             set_condition(pod, kind, &value, now);
         }
     }
@@ -181,20 +171,15 @@ impl EtcdPlane {
                     EtcdHealth::Unready => pod.probe(false, now, at_once),
                 }
             }
-            let has_kubelet = self
-                .store
-                .reach
-                .outage(text(&pod.object, "/spec/nodeName"))
-                .is_none();
+            let has_kubelet =
+                self.store.reach.outage(text(&pod.object, "/spec/nodeName")).is_none();
             let is_silent =
                 !has_kubelet || (pod.stage == EtcdPodStage::Stopped && !is_deleting(&pod.object));
             let is_shown = pod.reported && condition_is(&pod.object, "Ready", "True") == pod.ready;
             if !is_silent && !is_shown {
                 let report = |object: &mut Value| pod.report(object, now);
                 // A client may have deleted the pod in the meantime.
-                if let Ok(object) = self
-                    .store
-                    .modify(&PODS, Some(&self.namespace), member, report)
+                if let Ok(object) = self.store.modify(&PODS, Some(&self.namespace), member, report)
                 {
                     pod.object = object;
                     pod.reported = true;
@@ -255,9 +240,7 @@ impl EtcdPlane {
         let had_quorum = is_deleted && is_needed && !self.healthy().is_empty();
         self.backend.stop(member)?;
         if had_quorum && self.healthy().is_empty() {
-            self.violate(&format!(
-                "deleting pod {member} cost the quorum while it was in use"
-            ));
+            self.violate(&format!("deleting pod {member} cost the quorum while it was in use"));
         }
         Ok(())
     }
@@ -301,14 +284,11 @@ impl EtcdPlane {
         member: &str,
         now: DateTime<Utc>,
     ) -> Result<bool, (&'static str, io::Error)> {
-        let joins = self
-            .reset_member(member)
-            .map_err(|error| ("reset-member", error))?;
+        let joins = self.reset_member(member).map_err(|error| ("reset-member", error))?;
         let pod = Arc::clone(&self.pods[member].object);
         let restore = named(&pod["spec"]["initContainers"], "etcd-init");
         if let Some(url) = restore.and_then(|container| variable(container, RESTORE_URL)) {
-            self.restore_from(member, url, now)
-                .map_err(|error| ("etcd-init", error))?;
+            self.restore_from(member, url, now).map_err(|error| ("etcd-init", error))?;
         }
         Ok(joins)
     }

@@ -70,9 +70,7 @@ fn prepare(
         Box::new(model::EtcdModel::new(&ns, store.clock().clone()))
     };
     let mut plane = EtcdPlane::new(store, &ns, shape, backend, Arc::clone(urls))?;
-    plane.guest = state
-        .guest(&key)
-        .map(|guest| (guest.api.store().clone(), 0));
+    plane.guest = state.guest(&key).map(|guest| (guest.api.store().clone(), 0));
     // The API servers own this through their containers, and the state owns them.
     let state = Arc::downgrade(state);
     Ok(HostedEtcd {

@@ -34,12 +34,8 @@ pub(super) fn member_at<'a>(url: &'a str, ns: &str) -> Option<&'a str> {
 
 /// Parses `name=url,name=url`.
 pub(super) fn parse_peers(list: &str) -> Vec<(String, String)> {
-    let pairs = list
-        .split(',')
-        .map(|pair| pair.split_once('=').unwrap_or((pair, "")));
-    pairs
-        .map(|(name, url)| (name.to_owned(), url.to_owned()))
-        .collect()
+    let pairs = list.split(',').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    pairs.map(|(name, url)| (name.to_owned(), url.to_owned())).collect()
 }
 
 pub(super) fn is_member(pod: &Value) -> bool {
@@ -69,9 +65,7 @@ fn image_prefix(content: &str) -> String {
 
 /// The etcd in an image, if it has one.
 pub(super) fn version_in(image: &str) -> Option<EtcdVersion> {
-    EtcdVersion::ALL
-        .into_iter()
-        .find(|version| image.starts_with(&image_prefix(version.release())))
+    EtcdVersion::ALL.into_iter().find(|version| image.starts_with(&image_prefix(version.release())))
 }
 
 fn etcd_image(release: &Release) -> String {
@@ -145,10 +139,8 @@ pub(crate) fn pod_template(hcp: &Value, release: &Release) -> Value {
         containers.push(sidecar("etcd-defrag", &operator, "client-tls"));
     }
     let reset = ["data", "server-tls", "etcd-ca", "cluster-state"];
-    let mut init = vec![
-        container("ensure-dns", &operator, &[]),
-        container("reset-member", &etcd, &reset),
-    ];
+    let mut init =
+        vec![container("ensure-dns", &operator, &[]), container("reset-member", &etcd, &reset)];
     let url = text(hcp, "/spec/etcd/managed/storage/restoreSnapshotURL/0");
     if !url.is_empty() && !condition_is(hcp, SNAPSHOT_RESTORED, "True") {
         let mut restore = container("etcd-init", &etcd, &["data"]);

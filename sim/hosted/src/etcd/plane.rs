@@ -101,11 +101,7 @@ fn key_of(resource: &ResourceType, object: &Value) -> String {
     let parts = [
         "/kubernetes.io",
         if is_custom { resource.group } else { "" },
-        if *resource == NODES {
-            "minions"
-        } else {
-            resource.plural
-        },
+        if *resource == NODES { "minions" } else { resource.plural },
         namespace(object),
         name(object),
     ];
@@ -196,9 +192,7 @@ impl EtcdPlane {
     }
 
     pub(super) fn volume_root(&self, member: &str) -> io::Result<PathBuf> {
-        let volume = self
-            .disks
-            .volume(&self.namespace, &format!("data-{member}"));
+        let volume = self.disks.volume(&self.namespace, &format!("data-{member}"));
         Ok(volume?.root)
     }
 
@@ -227,9 +221,7 @@ impl EtcdPlane {
         let mut ready = self.names();
         ready.retain(|member| self.pods[member].ready);
         self.connections += 1;
-        ready
-            .get(self.connections.checked_rem(ready.len())?)
-            .cloned()
+        ready.get(self.connections.checked_rem(ready.len())?).cloned()
     }
 
     /// Runs `etcdctl` against a member, as a client that has certificates.

@@ -48,10 +48,7 @@ fn end_job(job: &mut Value, kind: &str, reason: &str, now: DateTime<Utc>) {
 impl EtcdPlane {
     fn delete(&self, resource: &ResourceType, name: &str) {
         let any = Preconditions::default();
-        if let Err(error) = self
-            .store
-            .delete(resource, Some(&self.namespace), name, &any)
-        {
+        if let Err(error) = self.store.delete(resource, Some(&self.namespace), name, &any) {
             tracing::debug!(%error, "the etcd recovery deleted nothing");
         }
     }
@@ -70,10 +67,7 @@ impl EtcdPlane {
             named(&pod["status"]["containerStatuses"], ETCD)
                 .is_some_and(|c| c["state"]["waiting"].is_object() && c["restartCount"] != 0)
         });
-        (
-            failing.map(|pod| name(pod).to_owned()).collect(),
-            pods.len(),
-        )
+        (failing.map(|pod| name(pod).to_owned()).collect(), pods.len())
     }
 
     fn report_recovery(&self, cluster: &Value, value: &ConditionValue) -> io::Result<()> {
@@ -84,9 +78,7 @@ impl EtcdPlane {
         let now = self.store.clock().now();
         let report = |cluster: &mut Value| stamp(cluster, CONDITION, value, now);
         let ns = Some(namespace(cluster));
-        let modified = self
-            .store
-            .modify(&HOSTEDCLUSTERS, ns, name(cluster), report);
+        let modified = self.store.modify(&HOSTEDCLUSTERS, ns, name(cluster), report);
         modified.map(drop).map_err(io::Error::other)
     }
 
@@ -111,10 +103,7 @@ impl EtcdPlane {
             },
             "status": { "startTime": rfc3339(now), "active": 1 },
         });
-        self.store
-            .create(&JOBS, job)
-            .map(drop)
-            .map_err(io::Error::other)
+        self.store.create(&JOBS, job).map(drop).map_err(io::Error::other)
     }
 
     /// Leaves a Job that has used up its retries.
@@ -175,9 +164,7 @@ impl EtcdPlane {
     /// The Job's part, which no pause stops; returns when it acts next.
     pub(super) fn run_recovery_job(&mut self, now: DateTime<Utc>) -> Option<DateTime<Utc>> {
         let known = self.attempt.take();
-        let job = self
-            .get(&JOBS, JOB)
-            .filter(|job| job["status"]["active"] == 1)?;
+        let job = self.get(&JOBS, JOB).filter(|job| job["status"]["active"] == 1)?;
         let job_uid = text(&job, "/metadata/uid");
         let known = known.filter(|attempt| attempt.job_uid == job_uid);
         let mut attempt = known.unwrap_or_else(|| RecoveryAttempt {
@@ -265,8 +252,6 @@ impl EtcdPlane {
         if broken.len() > 1 {
             return refuse("more than one member is broken");
         }
-        Ok(broken
-            .pop()
-            .map(|member| RecoveryTarget { member, is_missing }))
+        Ok(broken.pop().map(|member| RecoveryTarget { member, is_missing }))
     }
 }

@@ -20,8 +20,7 @@ impl EtcdPlane {
             return Ok(());
         }
         self.load_guest()?;
-        self.backend
-            .age(self.shape.database_mib.saturating_mul(1 << 20));
+        self.backend.age(self.shape.database_mib.saturating_mul(1 << 20));
         let members = self.names();
         let state = self.shape.state;
         let broken = match state {
@@ -50,9 +49,7 @@ impl EtcdPlane {
         }
         self.run_pods(now, true)?;
         if state == EtcdState::Split {
-            members
-                .iter()
-                .try_for_each(|member| self.write_heartbeat(member))?;
+            members.iter().try_for_each(|member| self.write_heartbeat(member))?;
         }
         self.restarted = false;
         let has_given_up = match self.shape.recovery {

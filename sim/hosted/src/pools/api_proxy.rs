@@ -47,8 +47,5 @@ fn is_behind_proxy(spec: &Value, host: Option<&str>) -> bool {
     let exceptions = text(spec, "/configuration/proxy/noProxy");
     !text(spec, "/configuration/proxy/httpsProxy").is_empty()
         && matches!(text(spec, "/platform/aws/endpointAccess"), "" | "Public")
-        && !direct
-            .into_iter()
-            .chain(host)
-            .any(|one| exceptions.contains(one))
+        && !direct.into_iter().chain(host).any(|one| exceptions.contains(one))
 }

@@ -66,9 +66,7 @@ pub(super) fn of_pool(
 
 /// The namespace and name of an object's NodePool.
 pub(super) fn pool_of(object: &Value) -> (&str, &str) {
-    annotation(object, NODE_POOL)
-        .split_once('/')
-        .unwrap_or_default()
+    annotation(object, NODE_POOL).split_once('/').unwrap_or_default()
 }
 
 /// The resource of a Machine's counterpart on its platform.
@@ -118,15 +116,10 @@ pub(super) fn delete_machine(
 
 /// A number, or a percentage of `whole`.
 pub(super) fn scaled(value: &Value, whole: usize, round_up: bool) -> usize {
-    let percent = value
-        .as_str()
-        .and_then(|text| text.trim_end_matches('%').parse::<usize>().ok());
+    let percent = value.as_str().and_then(|text| text.trim_end_matches('%').parse::<usize>().ok());
     match percent {
         Some(percent) if round_up => (whole * percent).div_ceil(100),
         Some(percent) => whole * percent / 100,
-        None => value
-            .as_u64()
-            .and_then(|n| usize::try_from(n).ok())
-            .unwrap_or(0),
+        None => value.as_u64().and_then(|n| usize::try_from(n).ok()).unwrap_or(0),
     }
 }

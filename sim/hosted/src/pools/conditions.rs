@@ -44,23 +44,14 @@ pub(super) fn release<'a>(
 }
 
 fn history(cluster: &Value) -> impl Iterator<Item = &Value> {
-    cluster["status"]["version"]["history"]
-        .as_array()
-        .into_iter()
-        .flatten()
+    cluster["status"]["version"]["history"].as_array().into_iter().flatten()
 }
 
 /// The conditions that are judged before the release.
 pub(super) fn early(pool: &Value) -> PoolConditions {
-    let scaling = if pool["spec"]["autoScaling"].is_null() {
-        no("AsExpected", "")
-    } else {
-        yes("")
-    };
-    vec![
-        ("AutoscalingEnabled", scaling),
-        ("UpdateManagementEnabled", yes("")),
-    ]
+    let scaling =
+        if pool["spec"]["autoScaling"].is_null() { no("AsExpected", "") } else { yes("") };
+    vec![("AutoscalingEnabled", scaling), ("UpdateManagementEnabled", yes(""))]
 }
 
 /// The conditions that are judged only with valid input, and otherwise stay as they were.
@@ -76,31 +67,19 @@ pub(super) fn late(
     let version = text(pool, "/status/version");
     let [payload, reached] = ignition(cx, pool, target, group, machines);
     let mut all = vec![
-        (
-            "UpdatingConfig",
-            updating("config", config, &target.config, group),
-        ),
-        (
-            "UpdatingVersion",
-            updating("version", version, &target.version, group),
-        ),
+        ("UpdatingConfig", updating("config", config, &target.config, group)),
+        ("UpdatingVersion", updating("version", version, &target.version, group)),
         ("ValidGeneratedPayload", payload),
         ("ReachedIgnitionEndpoint", reached),
         ("AllMachinesReady", summed(pool, machines, "Ready", "ready")),
-        (
-            "AllNodesHealthy",
-            summed(pool, machines, "NodeHealthy", "healthy"),
-        ),
+        ("AllNodesHealthy", summed(pool, machines, "NodeHealthy", "healthy")),
         ("ValidPlatformConfig", yes("All is well")),
     ];
     if cx.state.operator_release(cx.site) >= REPORTS_SKEW_SINCE {
         all.push(("SupportedVersionSkew", skew(cluster, &target.version)));
     }
     if pool["spec"]["platform"]["type"] == "KubeVirt" {
-        all.push((
-            "KubeVirtNodesLiveMigratable",
-            live_migratable(cx, cluster, pool),
-        ));
+        all.push(("KubeVirtNodesLiveMigratable", live_migratable(cx, cluster, pool)));
     }
     all
 }
@@ -115,9 +94,7 @@ fn ignition(
     machines: &[Arc<Value>],
 ) -> [ConditionValue; 2] {
     let has_booted = condition_is(pool, "ReachedIgnitionEndpoint", "True")
-        || machines
-            .iter()
-            .any(|machine| !machine["status"]["nodeRef"].is_null());
+        || machines.iter().any(|machine| !machine["status"]["nodeRef"].is_null());
     let in_use = group["spec"]["template"]["spec"]["bootstrap"]["dataSecretName"].as_str();
     let is_pending = in_use.is_some_and(|in_use| in_use != target.user_data(pool));
     let (payload, unreached) = if is_pending && is_paused(pool, cx.now) {
@@ -141,30 +118,19 @@ fn updating(what: &str, current: &str, wanted: &str, in_place_set: &Value) -> Co
     if current == wanted {
         no("AsExpected", "")
     } else if has_annotation(in_place_set, UPGRADE_FAILED) {
-        no(
-            "InplaceUpgradeFailed",
-            annotation(in_place_set, UPGRADE_FAILED),
-        )
+        no("InplaceUpgradeFailed", annotation(in_place_set, UPGRADE_FAILED))
     } else if has_annotation(in_place_set, UPGRADE_GOES_ON) {
         yes(annotation(in_place_set, UPGRADE_GOES_ON))
     } else {
-        yes(format!(
-            "Updating {what} in progress. Target {what}: {wanted}"
-        ))
+        yes(format!("Updating {what} in progress. Target {what}: {wanted}"))
     }
 }
 
 fn live_migratable(cx: &HostedContext<'_>, cluster: &Value, pool: &Value) -> ConditionValue {
-    let mut shapes = cx
-        .state
-        .cluster_shape(name(cluster))
-        .into_iter()
-        .flat_map(|shape| &shape.pools);
+    let mut shapes =
+        cx.state.cluster_shape(name(cluster)).into_iter().flat_map(|shape| &shape.pools);
     if shapes.any(|shape| shape.name == name(pool) && !shape.live_migratable) {
-        no(
-            "DisksNotLiveMigratable",
-            "The machines have disks that are not shared",
-        )
+        no("DisksNotLiveMigratable", "The machines have disks that are not shared")
     } else {
         yes("All is well")
     }
@@ -173,9 +139,8 @@ fn live_migratable(cx: &HostedContext<'_>, cluster: &Value, pool: &Value) -> Con
 /// Only reports; the pool rolls regardless.
 fn skew(cluster: &Value, version: &str) -> ConditionValue {
     let completed = history(cluster).find(|entry| entry["state"] == "Completed");
-    let own = completed
-        .or_else(|| history(cluster).next())
-        .map_or("", |entry| text(entry, "/version"));
+    let own =
+        completed.or_else(|| history(cluster).next()).map_or("", |entry| text(entry, "/version"));
     if own.is_empty() {
         return ConditionValue::new(
             "Unknown",
@@ -223,10 +188,8 @@ fn summed(pool: &Value, machines: &[Arc<Value>], kind: &str, state: &str) -> Con
     let Some((_, reason)) = failing.first() else {
         return yes("All is well");
     };
-    let lines: Vec<String> = failing
-        .iter()
-        .map(|(machine, reason)| format!("Machine {machine}: {reason}"))
-        .collect();
+    let lines: Vec<String> =
+        failing.iter().map(|(machine, reason)| format!("Machine {machine}: {reason}")).collect();
     no(
         reason,
         format!(
@@ -241,10 +204,7 @@ fn summed(pool: &Value, machines: &[Arc<Value>], kind: &str, state: &str) -> Con
 /// `status.nodesInfo`.
 pub(super) fn nodes_info(cx: &HostedContext<'_>, pool: &Value, machines: &[Arc<Value>]) -> Value {
     let mut counts: BTreeMap<(&str, &str), [usize; 2]> = BTreeMap::new();
-    for machine in machines
-        .iter()
-        .filter(|machine| !machine["status"]["nodeInfo"].is_null())
-    {
+    for machine in machines.iter().filter(|machine| !machine["status"]["nodeInfo"].is_null()) {
         let release = match annotation(machine, RELEASE_VERSION) {
             "" => text(pool, "/status/version"),
             own => own,

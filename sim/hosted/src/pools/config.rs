@@ -24,9 +24,8 @@ const KINDS: [(&str, &str); 6] = [
     ("config.openshift.io/v1", "ImageDigestMirrorSet"),
     ("config.openshift.io/v1alpha1", "ClusterImagePolicy"),
 ];
-const IGNITION_VERSIONS: [&str; 7] = [
-    "2.2.0", "3.0.0", "3.1.0", "3.2.0", "3.3.0", "3.4.0", "3.5.0",
-];
+const IGNITION_VERSIONS: [&str; 7] =
+    ["2.2.0", "3.0.0", "3.1.0", "3.2.0", "3.3.0", "3.4.0", "3.5.0"];
 /// The core configurations that every control plane has: FIPS and the SSH key.
 const ALWAYS_CORE: usize = 2;
 /// The first release of the operator that refuses a second KubeletConfig.
@@ -49,9 +48,7 @@ impl PoolManifests {
         let expected = ALWAYS_CORE + usize::from(sources.is_some_and(|all| !all.is_empty()));
         let found = ALWAYS_CORE + usize::from(cx.get(&CONFIGMAPS, &ns, MIRRORS).is_some());
         if found != expected {
-            return Err(format!(
-                "expected {expected} core ignition configs, found {found}"
-            ));
+            return Err(format!("expected {expected} core ignition configs, found {found}"));
         }
         let mut maps = referenced(cx, pool, "config")?;
         let generated = [MIRRORS, SSH_KEY, &generated_name(pool)];

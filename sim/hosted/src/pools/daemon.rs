@@ -64,21 +64,13 @@ impl NodeDaemons<'_> {
         let drain = format!("drain-{config}");
         if noted(node, "desiredDrain") != drain {
             self.note_disruption(Kind::Drain, node);
-            note(
-                &self.inside,
-                node,
-                &[("state", "Working"), ("desiredDrain", &drain)],
-            );
+            note(&self.inside, node, &[("state", "Working"), ("desiredDrain", &drain)]);
         } else if self.shape.is_some_and(|shape| shape.degrades)
             && self.cx.once(format!("degraded {}", name(self.set)))
         {
             let reason = "unexpected on-disk state: content mismatch for file \
                  \"/etc/kubernetes/kubelet.conf\"";
-            note(
-                &self.inside,
-                node,
-                &[("state", "Degraded"), ("reason", reason)],
-            );
+            note(&self.inside, node, &[("state", "Degraded"), ("reason", reason)]);
         } else {
             self.reboot(node, &release);
         }

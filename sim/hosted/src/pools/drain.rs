@@ -19,9 +19,7 @@ pub(super) fn attempt(inside: &HostedContext<'_>, node: &Value) -> Vec<String> {
             node["spec"]["unschedulable"] = json!(true);
         });
     }
-    let (_, pods) = inside
-        .store
-        .among(&PODS, IndexFilter::OnNode(None, name(node)));
+    let (_, pods) = inside.store.among(&PODS, IndexFilter::OnNode(None, name(node)));
     let mut left = vec![];
     for pod in pods {
         // A silent kubelet never confirms that a pod has ended.

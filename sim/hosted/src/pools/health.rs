@@ -28,10 +28,8 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
 fn examine(cx: &HostedContext<'_>, inside: &HostedContext<'_>, check: &Value) {
     let mut machines = cx.store.list_in(&CAPI_MACHINES, namespace(check));
     machines.retain(|machine| selects(&check["spec"]["selector"], &machine["metadata"]["labels"]));
-    let healthy = machines
-        .iter()
-        .filter(|machine| condition_is(machine, "NodeHealthy", "True"))
-        .count();
+    let healthy =
+        machines.iter().filter(|machine| condition_is(machine, "NodeHealthy", "True")).count();
     let unhealthy = machines.len() - healthy;
     let limit = scaled(&check["spec"]["maxUnhealthy"], machines.len(), false);
     for machine in machines.iter().filter(|machine| !is_deleting(machine)) {
@@ -46,12 +44,7 @@ fn examine(cx: &HostedContext<'_>, inside: &HostedContext<'_>, check: &Value) {
         cx.edit(&CAPI_MACHINES, machine, |machine| {
             set_condition(machine, "HealthCheckSucceeded", &verdict, cx.now);
             if marks {
-                set_condition(
-                    machine,
-                    "OwnerRemediated",
-                    &no("WaitingForRemediation", ""),
-                    cx.now,
-                );
+                set_condition(machine, "OwnerRemediated", &no("WaitingForRemediation", ""), cx.now);
             } else {
                 drop_condition(machine, "OwnerRemediated");
             }

@@ -26,10 +26,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
     if !guest.is_up_on(cx.site) {
         return;
     }
-    let pools = cx
-        .state
-        .cluster_shape(&key.name)
-        .map_or(&[][..], |shape| &shape.pools);
+    let pools = cx.state.cluster_shape(&key.name).map_or(&[][..], |shape| &shape.pools);
     for set in cx.store.list_in(&CAPI_MACHINESETS, &ns) {
         if has_annotation(&set, TARGET_CONFIG_VERSION) {
             InPlaceUpdate {
@@ -67,9 +64,7 @@ impl InPlaceUpdate<'_> {
         };
         let mut nodes = vec![];
         for machine in self.cx.store.list_in(&CAPI_MACHINES, namespace(self.set)) {
-            let node = self
-                .inside
-                .get(&NODES, "", text(&machine, "/status/nodeRef/name"));
+            let node = self.inside.get(&NODES, "", text(&machine, "/status/nodeRef/name"));
             let Some(node) = node.filter(|_| label(&machine, SET_NAME) == Some(name(self.set)))
             else {
                 continue;
@@ -115,11 +110,7 @@ impl InPlaceUpdate<'_> {
         let (key, value) = match degraded {
             Some(node) => (
                 UPGRADE_FAILED,
-                format!(
-                    "Node {} in nodepool degraded: {}",
-                    name(node),
-                    noted(node, "reason")
-                ),
+                format!("Node {} in nodepool degraded: {}", name(node), noted(node, "reason")),
             ),
             None if done == nodes.len() => (CURRENT_CONFIG_VERSION, target.to_owned()),
             None => (
@@ -156,11 +147,8 @@ impl InPlaceUpdate<'_> {
             room += 1;
         }
         let is_behind = |node: &&Arc<Value>| noted(node, "desiredConfig") != self.target;
-        for node in idle
-            .into_iter()
-            .filter(is_behind)
-            .take(room)
-            .chain(busy.into_iter().filter(is_behind))
+        for node in
+            idle.into_iter().filter(is_behind).take(room).chain(busy.into_iter().filter(is_behind))
         {
             note(&self.inside, node, &[("desiredConfig", self.target)]);
         }

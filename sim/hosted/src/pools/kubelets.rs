@@ -46,9 +46,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
             && !guest.lock().silent.contains(&instance.node);
         match instance.shown_ready {
             None if is_ready && cx.reached(instance.joins_at) => {
-                let pool = cx
-                    .get(&NODEPOOLS, &key.namespace, &instance.pool)
-                    .unwrap_or_default();
+                let pool = cx.get(&NODEPOOLS, &key.namespace, &instance.pool).unwrap_or_default();
                 // A host that is installed again comes back under its old name.
                 inside.delete(&NODES, "", &instance.node);
                 inside.create(&NODES, node(cx, key, id, instance, &pool));
@@ -97,10 +95,7 @@ pub(super) fn show(inside: &HostedContext<'_>, node: &str, ready: bool) {
 
 /// A boot id that differs for each node and time.
 pub(super) fn boot_id(cx: &HostedContext<'_>, node: &str) -> String {
-    Rng::new(cx.state.seed)
-        .fork(&format!("{node} {}", cx.now))
-        .uuid()
-        .to_string()
+    Rng::new(cx.state.seed).fork(&format!("{node} {}", cx.now)).uuid().to_string()
 }
 
 /// A node that has just joined. It has no machine config annotations before its first in-place

@@ -32,12 +32,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
         }
         let counterpart = cx.get(infrastructure_of(&machine), &ns, name(&machine));
         if !is_deleting(&machine) {
-            report(
-                cx,
-                inside.as_ref(),
-                &machine,
-                &counterpart.unwrap_or_default(),
-            );
+            report(cx, inside.as_ref(), &machine, &counterpart.unwrap_or_default());
         } else if machine["status"]["phase"] != "Deleting" {
             guest.note_deletion(text(&machine, "/spec/providerID"), other_cause(cx, key));
             cx.edit(&CAPI_MACHINES, &machine, |machine| {
@@ -128,9 +123,7 @@ fn is_drained(cx: &HostedContext<'_>, inside: Option<&HostedContext<'_>>, machin
         return true;
     }
     let left = inside.map(|inside| {
-        inside
-            .get(&NODES, "", node)
-            .map_or_default(|node| drain::attempt(inside, &node))
+        inside.get(&NODES, "", node).map_or_default(|node| drain::attempt(inside, &node))
     });
     let drained = match left {
         None => no("DrainingFailed", "failed to connect to the cluster"),
@@ -173,10 +166,7 @@ fn is_detached(
         !node["status"]["volumesAttached"][0].is_null() && !condition_is(&node, "Ready", "Unknown")
     });
     let detached = if waits {
-        no(
-            "WaitingForVolumeDetach",
-            "Waiting for node volumes to be detached",
-        )
+        no("WaitingForVolumeDetach", "Waiting for node volumes to be detached")
     } else {
         ConditionValue::yes()
     };
@@ -188,16 +178,9 @@ fn is_detached(
 }
 
 fn waits_for_hook(cx: &HostedContext<'_>, machine: &Value) -> bool {
-    let mut annotations = machine["metadata"]["annotations"]
-        .as_object()
-        .into_iter()
-        .flatten();
+    let mut annotations = machine["metadata"]["annotations"].as_object().into_iter().flatten();
     let waits = annotations.any(|(key, _)| key.starts_with(PRE_TERMINATE_HOOK));
-    let passed = if waits {
-        no("WaitingExternalHook", "")
-    } else {
-        ConditionValue::yes()
-    };
+    let passed = if waits { no("WaitingExternalHook", "") } else { ConditionValue::yes() };
     cx.edit(&CAPI_MACHINES, machine, |machine| {
         set_condition(machine, "PreTerminateDeleteHookSucceeded", &passed, cx.now);
     });

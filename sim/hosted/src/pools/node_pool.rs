@@ -59,11 +59,7 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
 /// Deletes what belongs to a pool, and lets the pool go once its machines are gone.
 fn delete(cx: &HostedContext<'_>, key: &ClusterKey, pool: &Value, cause: DestructionCause) {
     let ns = key.control_plane();
-    for r in [
-        &CAPI_MACHINEDEPLOYMENTS,
-        &CAPI_MACHINESETS,
-        &CAPI_MACHINEHEALTHCHECKS,
-    ] {
+    for r in [&CAPI_MACHINEDEPLOYMENTS, &CAPI_MACHINESETS, &CAPI_MACHINEHEALTHCHECKS] {
         for object in of_pool(cx, r, &ns, pool) {
             cx.delete(r, &ns, name(&object));
         }
@@ -102,11 +98,7 @@ impl NodePoolRound<'_> {
             for (kind, value) in &found {
                 stamp(pool, kind, value, cx.now);
             }
-            put(
-                &mut pool["status"],
-                "nodesInfo",
-                conditions::nodes_info(cx, self.pool, &machines),
-            );
+            put(&mut pool["status"], "nodesInfo", conditions::nodes_info(cx, self.pool, &machines));
             if let Some((group, target)) = &rolled {
                 report_rollout(pool, group, target);
             }
@@ -115,10 +107,7 @@ impl NodePoolRound<'_> {
 
     fn adopt(&self, pool: &mut Value) {
         let metadata = &mut pool["metadata"];
-        let mut finalizers = metadata["finalizers"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default();
+        let mut finalizers = metadata["finalizers"].as_array().cloned().unwrap_or_default();
         if !finalizers.iter().any(|finalizer| finalizer == FINALIZER) {
             finalizers.push(json!(FINALIZER));
             metadata["finalizers"] = json!(finalizers);
@@ -137,19 +126,14 @@ impl NodePoolRound<'_> {
         machines: &[Arc<Value>],
         found: &mut PoolConditions,
     ) -> Option<(Arc<Value>, WantedNodes)> {
-        let Self {
-            cx, cluster, pool, ..
-        } = *self;
+        let Self { cx, cluster, pool, .. } = *self;
         let image = text(pool, "/spec/release/image");
         let release = conditions::release(cx, cluster, pool)
             .map_err(|why| format!("Failed to get release image: {why}"));
         let using = format!("Using release image: {image}");
         let release = validate(found, "ValidReleaseImage", &using, release)?;
         let active = reconciliation_active(pool, "ReconciliationActive", cx.now);
-        found.extend([
-            ("ValidArchPlatform", yes("")),
-            ("ReconciliationActive", active),
-        ]);
+        found.extend([("ValidArchPlatform", yes("")), ("ReconciliationActive", active)]);
         let manifests = PoolManifests::read(cx, cluster, pool);
         let manifests = validate(found, "ValidMachineConfig", "", manifests)?;
         let target = manifests.wanted(cx, cluster, pool, release);
@@ -173,11 +157,7 @@ impl NodePoolRound<'_> {
     }
 
     fn group_type(&self) -> &'static ResourceType {
-        if self.is_in_place() {
-            &CAPI_MACHINESETS
-        } else {
-            &CAPI_MACHINEDEPLOYMENTS
-        }
+        if self.is_in_place() { &CAPI_MACHINESETS } else { &CAPI_MACHINEDEPLOYMENTS }
     }
 
     fn is_in_place(&self) -> bool {
@@ -293,11 +273,7 @@ impl NodePoolRound<'_> {
         } else {
             let replace = &spec["management"]["replace"];
             group["spec"]["strategy"] = json!({ "type": replace["strategy"] });
-            put(
-                &mut group["spec"]["strategy"],
-                "rollingUpdate",
-                replace["rollingUpdate"].clone(),
-            );
+            put(&mut group["spec"]["strategy"], "rollingUpdate", replace["rollingUpdate"].clone());
         }
     }
 
@@ -343,11 +319,8 @@ impl NodePoolRound<'_> {
             return;
         }
         cx.ensure(&CAPI_MACHINEHEALTHCHECKS, &self.ns, name(pool), || {
-            let timeout = if pool["spec"]["platform"]["type"] == "Agent" {
-                "16m0s"
-            } else {
-                "8m0s"
-            };
+            let timeout =
+                if pool["spec"]["platform"]["type"] == "Agent" { "16m0s" } else { "8m0s" };
             let unready = ["False", "Unknown"]
                 .map(|status| json!({ "type": "Ready", "status": status, "timeout": timeout }));
             let mut check = self.fields();
@@ -381,15 +354,9 @@ fn report_rollout(pool: &mut Value, group: &Value, target: &WantedNodes) {
     let is_complete = if group["kind"] == CAPI_MACHINESETS.kind {
         annotation(group, CURRENT_CONFIG_VERSION) == target.config_version
     } else {
-        let counts = [
-            "/status/replicas",
-            "/status/updatedReplicas",
-            "/status/availableReplicas",
-        ];
+        let counts = ["/status/replicas", "/status/updatedReplicas", "/status/availableReplicas"];
         group["status"]["observedGeneration"] == group["metadata"]["generation"]
-            && counts
-                .iter()
-                .all(|at| count(group, at) == count(group, "/spec/replicas"))
+            && counts.iter().all(|at| count(group, at) == count(group, "/spec/replicas"))
     };
     if is_complete {
         pool["status"]["version"] = json!(target.version);

@@ -27,16 +27,8 @@ const AGENT_FINALIZER: &str = "agentmachine.agent-install.openshift.io/deprovisi
 
 /// The platforms that start machines on demand: resource, finalizer and seconds to a new node.
 const CLOUDS: [(&ResourceType, &str, f64); 2] = [
-    (
-        &AWSMACHINES,
-        "awsmachine.infrastructure.cluster.x-k8s.io",
-        360.0,
-    ),
-    (
-        &KUBEVIRTMACHINES,
-        "kubevirtmachine.infrastructure.cluster.x-k8s.io",
-        600.0,
-    ),
+    (&AWSMACHINES, "awsmachine.infrastructure.cluster.x-k8s.io", 360.0),
+    (&KUBEVIRTMACHINES, "kubevirtmachine.infrastructure.cluster.x-k8s.io", 600.0),
 ];
 const INSTALL_SECONDS: f64 = 900.0;
 /// How long a machine waits for an ignition that does not come.
@@ -93,10 +85,7 @@ fn cloud_machine(
         );
         (id, format!("ip-10-0-{}-{}", number / 250, 4 + number % 250))
     } else {
-        (
-            format!("kubevirt://{}", name(counterpart)),
-            name(counterpart).to_owned(),
-        )
+        (format!("kubevirt://{}", name(counterpart)), name(counterpart).to_owned())
     };
     // A virtual machine that is gone is made again; an instance is not.
     let starts = known.is_empty() || (*r == KUBEVIRTMACHINES && guest.instance(&id).is_none());
@@ -113,9 +102,8 @@ fn waits_for_user_data(
     r: &ResourceType,
     counterpart: &Value,
 ) -> bool {
-    let machine = cx
-        .get(&CAPI_MACHINES, namespace(counterpart), name(counterpart))
-        .unwrap_or_default();
+    let machine =
+        cx.get(&CAPI_MACHINES, namespace(counterpart), name(counterpart)).unwrap_or_default();
     let secret = text(&machine, "/spec/bootstrap/dataSecretName");
     if !user_data::is_lost(cx, guest, secret) {
         return false;
@@ -123,12 +111,7 @@ fn waits_for_user_data(
     let why = format!("failed to retrieve bootstrap data secret: Secret \"{secret}\" not found");
     cx.edit(r, counterpart, |counterpart| {
         counterpart["status"]["ready"] = json!(false);
-        set_condition(
-            counterpart,
-            "Ready",
-            &no("InstanceProvisionFailed", why),
-            cx.now,
-        );
+        set_condition(counterpart, "Ready", &no("InstanceProvisionFailed", why), cx.now);
     });
     true
 }
@@ -142,20 +125,16 @@ fn start(
     node: &str,
     seconds: f64,
 ) -> bool {
-    let machine = cx
-        .living(&CAPI_MACHINES, namespace(counterpart), name(counterpart))
-        .unwrap_or_default();
+    let machine =
+        cx.living(&CAPI_MACHINES, namespace(counterpart), name(counterpart)).unwrap_or_default();
     let Some(release) = cx.state.release_of(text(&machine, "/spec/version")) else {
         return false;
     };
     let api_address = bare_address(cx, key);
     let mut inner = cx.state.guests[key].lock();
     let user_data = text(&machine, "/spec/bootstrap/dataSecretName");
-    let seconds = if inner.unserved.contains(user_data) {
-        NEVER_SECONDS
-    } else {
-        cx.paced(seconds)
-    };
+    let seconds =
+        if inner.unserved.contains(user_data) { NEVER_SECONDS } else { cx.paced(seconds) };
     let instance = Instance {
         machine: name(&machine).to_owned(),
         pool: pool_of(&machine).1.to_owned(),
@@ -198,11 +177,7 @@ fn report(
         counterpart["spec"]["providerID"] = json!(id);
         counterpart["status"]["ready"] = json!(is_ready);
         put(&mut counterpart["status"], "failureReason", failure);
-        let ready = if is_ready {
-            ConditionValue::yes()
-        } else {
-            no("InstanceNotReady", "")
-        };
+        let ready = if is_ready { ConditionValue::yes() } else { no("InstanceNotReady", "") };
         set_condition(counterpart, "Ready", &ready, cx.now);
         if let Some(agent) = id.strip_prefix(AGENT_SCHEME) {
             counterpart["status"]["agentRef"] =
@@ -220,9 +195,7 @@ fn report(
 fn agent_machine(cx: &HostedContext<'_>, key: &ClusterKey, counterpart: &Value) {
     let guest = &cx.state.guests[key];
     let agents = cx.store.list_in(&AGENTS, AGENT_NAMESPACE);
-    let own = agents
-        .iter()
-        .find(|agent| label(agent, AGENT_MACHINE) == Some(name(counterpart)));
+    let own = agents.iter().find(|agent| label(agent, AGENT_MACHINE) == Some(name(counterpart)));
     let is_paused = annotation(counterpart, CAPI_PAUSED) == "true";
     if is_deleting(counterpart) {
         if let Some(agent) = own.filter(|_| !is_paused) {
@@ -272,28 +245,14 @@ fn reserve(
     let free = agents.iter().filter(|agent| {
         agent["spec"]["approved"] == true
             && label(agent, AGENT_MACHINE).is_none()
-            && selects(
-                &counterpart["spec"]["agentLabelSelector"],
-                &agent["metadata"]["labels"],
-            )
-            && [
-                ("Bound", "False"),
-                ("Connected", "True"),
-                ("Validated", "True"),
-            ]
-            .iter()
-            .all(|(kind, status)| condition_is(agent, kind, status))
+            && selects(&counterpart["spec"]["agentLabelSelector"], &agent["metadata"]["labels"])
+            && [("Bound", "False"), ("Connected", "True"), ("Validated", "True")]
+                .iter()
+                .all(|(kind, status)| condition_is(agent, kind, status))
     });
     let agent = free.min_by_key(|agent| text(agent, "/spec/hostname"))?;
     let id = provider_id(agent);
-    if !start(
-        cx,
-        key,
-        counterpart,
-        &id,
-        text(agent, "/spec/hostname"),
-        INSTALL_SECONDS,
-    ) {
+    if !start(cx, key, counterpart, &id, text(agent, "/spec/hostname"), INSTALL_SECONDS) {
         return None;
     }
     cx.edit(&AGENTS, agent, |agent| {
@@ -318,24 +277,16 @@ fn follow_agent(cx: &HostedContext<'_>, key: &ClusterKey, agent: &Value) {
             }
         }
         let is_back = !condition_is(agent, "Bound", "True")
-            || cx.elapsed(
-                format!("reclaim {}", spec_id(agent)),
-                cx.paced(RECLAIM_SECONDS),
-            );
+            || cx.elapsed(format!("reclaim {}", spec_id(agent)), cx.paced(RECLAIM_SECONDS));
         if is_back {
             ("known-unbound", no("Unbound", ""))
         } else {
             ("unbinding", ConditionValue::new("True", "Unbinding", ""))
         }
     } else if bound_to == key.control_plane() {
-        let is_installed = guest
-            .instance(&id)
-            .is_none_or(|instance| cx.reached(instance.joins_at));
-        let state = if is_installed {
-            "added-to-existing-cluster"
-        } else {
-            "installing-in-progress"
-        };
+        let is_installed = guest.instance(&id).is_none_or(|instance| cx.reached(instance.joins_at));
+        let state =
+            if is_installed { "added-to-existing-cluster" } else { "installing-in-progress" };
         (state, ConditionValue::new("True", "Bound", ""))
     } else {
         return;

@@ -33,21 +33,12 @@ pub(crate) fn reconcile(cx: &HostedContext<'_>, key: &ClusterKey) {
     }
     let is_active =
         |object: &Arc<Value>| !is_deleting(object) && !has_annotation(object, CAPI_PAUSED);
-    for deployment in cx
-        .store
-        .list_in(&CAPI_MACHINEDEPLOYMENTS, &ns)
-        .into_iter()
-        .filter(is_active)
+    for deployment in cx.store.list_in(&CAPI_MACHINEDEPLOYMENTS, &ns).into_iter().filter(is_active)
     {
         roll(cx, &deployment);
     }
     // The sets of a paused deployment are not paused.
-    for set in cx
-        .store
-        .list_in(&CAPI_MACHINESETS, &ns)
-        .into_iter()
-        .filter(is_active)
-    {
+    for set in cx.store.list_in(&CAPI_MACHINESETS, &ns).into_iter().filter(is_active) {
         fill(cx, &cx.state.guests[key], &set);
     }
 }
@@ -67,14 +58,8 @@ impl SetSize {
         Self {
             wanted: count(&set, "/spec/replicas"),
             existing: machines.len(),
-            deleting: machines
-                .iter()
-                .filter(|machine| is_deleting(machine))
-                .count(),
-            available: machines
-                .iter()
-                .filter(|machine| is_available(machine))
-                .count(),
+            deleting: machines.iter().filter(|machine| is_deleting(machine)).count(),
+            available: machines.iter().filter(|machine| is_available(machine)).count(),
             set,
         }
     }
@@ -98,10 +83,7 @@ fn is_available(machine: &Value) -> bool {
 fn roll(cx: &HostedContext<'_>, deployment: &Value) {
     let ns = namespace(deployment);
     let template = &deployment["spec"]["template"]["spec"];
-    let hash = short_hash(&json!([
-        template["bootstrap"],
-        template["infrastructureRef"]["name"]
-    ]));
+    let hash = short_hash(&json!([template["bootstrap"], template["infrastructureRef"]["name"]]));
     let current = format!("{}-{}", name(deployment), &hash[..5]);
     let Some(set) = cx.ensure(&CAPI_MACHINESETS, ns, &current, || new_set(deployment)) else {
         return;
@@ -111,19 +93,12 @@ fn roll(cx: &HostedContext<'_>, deployment: &Value) {
     let is_old = |set: &Arc<Value>| {
         label(set, DEPLOYMENT_NAME) == Some(name(deployment)) && name(set) != current
     };
-    let mut old: Vec<SetSize> = sets
-        .filter(is_old)
-        .map(|set| SetSize::of(cx, set))
-        .collect();
+    let mut old: Vec<SetSize> = sets.filter(is_old).map(|set| SetSize::of(cx, set)).collect();
     let replicas = count(deployment, "/spec/replicas");
     let strategy = &deployment["spec"]["strategy"];
     let surge = scaled(&strategy["rollingUpdate"]["maxSurge"], replicas, true);
-    let unavailable = scaled(
-        &strategy["rollingUpdate"]["maxUnavailable"],
-        replicas,
-        false,
-    )
-    .max(usize::from(surge == 0));
+    let unavailable = scaled(&strategy["rollingUpdate"]["maxUnavailable"], replicas, false)
+        .max(usize::from(surge == 0));
     let least = replicas.saturating_sub(unavailable);
     let used = new.footprint() + old.iter().map(SetSize::footprint).sum::<usize>();
     new.wanted = replicas.min(new.wanted + (replicas + surge).saturating_sub(used));
@@ -243,10 +218,7 @@ fn fill(cx: &HostedContext<'_>, guest: &Guest, set: &Value) {
         if condition_is(machine, "OwnerRemediated", "False") {
             delete_machine(cx, guest, machine, DestructionCause::HealthCheck);
         }
-        if TIMEOUTS
-            .iter()
-            .any(|at| machine["spec"][at] != template[at])
-        {
+        if TIMEOUTS.iter().any(|at| machine["spec"][at] != template[at]) {
             cx.edit(&CAPI_MACHINES, machine, |machine| {
                 copy_timeouts(template, &mut machine["spec"]);
             });
@@ -267,24 +239,13 @@ fn fill(cx: &HostedContext<'_>, guest: &Guest, set: &Value) {
         create_machine(cx, set);
     }
     machines.sort_by_key(|machine| {
-        (
-            !is_deleting(machine),
-            !has_annotation(machine, DELETE_MACHINE),
-            is_available(machine),
-        )
+        (!is_deleting(machine), !has_annotation(machine, DELETE_MACHINE), is_available(machine))
     });
-    let cause = if is_outdated {
-        DestructionCause::Rollout
-    } else {
-        DestructionCause::ScaleDown
-    };
+    let cause = if is_outdated { DestructionCause::Rollout } else { DestructionCause::ScaleDown };
     for machine in &machines[..machines.len().saturating_sub(wanted)] {
         delete_machine(cx, guest, machine, cause);
     }
-    let available = machines
-        .iter()
-        .filter(|machine| is_available(machine))
-        .count();
+    let available = machines.iter().filter(|machine| is_available(machine)).count();
     cx.edit(&CAPI_MACHINESETS, set, |stored| {
         report(cx, stored, machines.len(), available, wanted);
         stored["status"]["observedGeneration"] = set["metadata"]["generation"].clone();
@@ -301,9 +262,8 @@ fn create_machine(cx: &HostedContext<'_>, set: &Value) {
     metadata["labels"][SET_NAME] = json!(name(set));
     metadata["ownerReferences"] = owned_by(set);
     metadata["finalizers"] = json!([MACHINE_FINALIZER]);
-    let kind = text(&machine, "/spec/infrastructureRef/kind")
-        .trim_end_matches("Template")
-        .to_owned();
+    let kind =
+        text(&machine, "/spec/infrastructureRef/kind").trim_end_matches("Template").to_owned();
     machine["spec"]["infrastructureRef"]["kind"] = json!(kind);
     let Some(machine) = cx.create(&CAPI_MACHINES, machine) else {
         return;
@@ -324,11 +284,7 @@ fn create_machine(cx: &HostedContext<'_>, set: &Value) {
             "agentLabelSelector",
             platform["agent"]["agentLabelSelector"].clone(),
         );
-        put(
-            &mut counterpart["spec"],
-            "instanceType",
-            platform["aws"]["instanceType"].clone(),
-        );
+        put(&mut counterpart["spec"], "instanceType", platform["aws"]["instanceType"].clone());
         counterpart
     });
 }

@@ -8,10 +8,8 @@ use super::config::{documents, generated_name, referenced};
 use crate::context::{HostedContext, is_paused, short_hash, spec_id};
 use crate::core_config::publish;
 
-const KINDS: [(&str, &str); 2] = [
-    ("tuned.openshift.io/v1", "Tuned"),
-    ("performance.openshift.io/v2", "PerformanceProfile"),
-];
+const KINDS: [(&str, &str); 2] =
+    [("tuned.openshift.io/v1", "Tuned"), ("performance.openshift.io/v2", "PerformanceProfile")];
 const GENERATED: &str = "hypershift.openshift.io/nto-generated-machine-config";
 /// How long the nodes take to apply a profile and to agree on its kernel arguments.
 const PROFILE_SECONDS: f64 = 90.0;

@@ -21,11 +21,7 @@ const SPARES_KUBEVIRT_SINCE: u64 = 23;
 pub(super) fn hold(cx: &HostedContext<'_>, guest: &Guest, group: &Value, wanted: &str) {
     let in_use = text(group, "/spec/template/spec/bootstrap/dataSecretName");
     if in_use != wanted {
-        guest
-            .lock()
-            .outdated
-            .entry(in_use.to_owned())
-            .or_insert(cx.now);
+        guest.lock().outdated.entry(in_use.to_owned()).or_insert(cx.now);
     } else if !is_lost(cx, guest, in_use) {
         guest.lock().outdated.remove(in_use);
     }
@@ -44,9 +40,7 @@ pub(super) fn is_lost(cx: &HostedContext<'_>, guest: &Guest, user_data: &str) ->
         return false;
     };
     let operators = cx.store.list_in(&PODS, OPERATOR_NAMESPACE);
-    let starts = operators
-        .iter()
-        .filter_map(|pod| time(pod, "/metadata/creationTimestamp"));
+    let starts = operators.iter().filter_map(|pod| time(pod, "/metadata/creationTimestamp"));
     let has_restarted = starts.min().is_some_and(|oldest| oldest > since);
     has_restarted || cx.now >= since + minutes(cx.state.shape.user_data_minutes)
 }

@@ -94,10 +94,8 @@ impl Judge<'_, '_> {
         let switch = all.rfind(|one| one.kind == Kind::NetworkSwitch && one.at <= at);
         let since = (self.run.gates.approved_at(gate, at)).max(switch.map(|one| one.at));
         let first = self.targets.entry((pool.to_owned(), since));
-        let first = first.or_insert_with(|| ApprovedTarget {
-            config: target.to_owned(),
-            image: None,
-        });
+        let first =
+            first.or_insert_with(|| ApprovedTarget { config: target.to_owned(), image: None });
         if first.config != target {
             return Err(format!("is not for the approved {}", first.config));
         }
@@ -136,11 +134,7 @@ impl Judge<'_, '_> {
         let opening = self.causes.last_unpause(disruption);
         // The pool takes seconds to choose, and a stop can't be faster.
         let is_prompt = opening.is_some_and(|opened| chosen - opened.at <= REACTION);
-        let began = if is_prompt {
-            opening
-        } else {
-            Some(chosen.into())
-        };
+        let began = if is_prompt { opening } else { Some(chosen.into()) };
         let word = self.run.may_cause(began, Some(&gate))?;
         let word = word.and(self.is_not_held(disruption, began)?);
         let window = self.window_of_pool(pool, &gate, chosen, began);

@@ -24,26 +24,21 @@ pub(super) fn answer(
     match (path, request.method) {
         ([], &Method::GET) => list(state, request, brief),
         (["detail"], &Method::GET) => list(state, request, whole),
-        ([id], &Method::GET) => Ok(ServiceResponse::new(
-            200,
-            json!({ "server": whole(known(state, id)?, request) }),
-        )),
+        ([id], &Method::GET) => {
+            Ok(ServiceResponse::new(200, json!({ "server": whole(known(state, id)?, request) })))
+        }
         ([id, "action"], &Method::POST) => act(state, id, request),
         ([id, "os-instance-actions"], &Method::GET) => {
             known(state, id)?;
             let actions = state.actions.get(*id).cloned().unwrap_or_default();
-            Ok(ServiceResponse::new(
-                200,
-                json!({ "instanceActions": actions.0 }),
-            ))
+            Ok(ServiceResponse::new(200, json!({ "instanceActions": actions.0 })))
         }
         ([id, "os-instance-actions", request_id], &Method::GET) => {
             known(state, id)?;
-            let found = state.actions.get(*id).and_then(|all| {
-                all.0
-                    .iter()
-                    .find(|action| action["request_id"] == *request_id)
-            });
+            let found = state
+                .actions
+                .get(*id)
+                .and_then(|all| all.0.iter().find(|action| action["request_id"] == *request_id));
             let missing = || {
                 ServiceError::new(
                     404,
@@ -51,10 +46,7 @@ pub(super) fn answer(
                     format!("Action for request_id {request_id} on instance {id} not found"),
                 )
             };
-            Ok(ServiceResponse::new(
-                200,
-                json!({ "instanceAction": found.ok_or_else(missing)? }),
-            ))
+            Ok(ServiceResponse::new(200, json!({ "instanceAction": found.ok_or_else(missing)? })))
         }
         _ => Err(no_such_path()),
     }
@@ -65,13 +57,8 @@ fn no_such_path() -> ServiceError {
 }
 
 fn known<'s>(state: &'s CloudState, id: &str) -> Result<&'s Value, ServiceError> {
-    let missing = || {
-        ServiceError::new(
-            404,
-            "itemNotFound",
-            format!("Instance {id} could not be found."),
-        )
-    };
+    let missing =
+        || ServiceError::new(404, "itemNotFound", format!("Instance {id} could not be found."));
     state.get(CloudKind::Server, id).ok_or_else(missing)
 }
 
@@ -90,15 +77,10 @@ fn list(
     if let Some(marker) = request.value("marker") {
         let missing =
             || ServiceError::new(400, "badRequest", format!("marker [{marker}] not found"));
-        let at = found
-            .iter()
-            .position(|server| server["id"] == marker)
-            .ok_or_else(missing)?;
+        let at = found.iter().position(|server| server["id"] == marker).ok_or_else(missing)?;
         found.drain(..=at);
     }
-    let limit = request
-        .value("limit")
-        .and_then(|limit| limit.parse::<usize>().ok());
+    let limit = request.value("limit").and_then(|limit| limit.parse::<usize>().ok());
     let more = limit.is_some_and(|limit| found.len() > limit);
     found.truncate(limit.unwrap_or(usize::MAX));
     let mut body =
@@ -117,12 +99,9 @@ fn list(
 
 /// Matches a name against a regular expression. Supports only `^`, `$`, `.*` and literals.
 fn matches(pattern: &str, name: &str) -> bool {
-    let (pattern, from_start) = pattern
-        .strip_prefix('^')
-        .map_or((pattern, false), |rest| (rest, true));
-    let (pattern, to_end) = pattern
-        .strip_suffix('$')
-        .map_or((pattern, false), |rest| (rest, true));
+    let (pattern, from_start) =
+        pattern.strip_prefix('^').map_or((pattern, false), |rest| (rest, true));
+    let (pattern, to_end) = pattern.strip_suffix('$').map_or((pattern, false), |rest| (rest, true));
     let pattern = pattern.replace('\\', "");
     let mut rest = name;
     for (nth, part) in pattern.split(".*").enumerate() {
@@ -189,12 +168,7 @@ fn act(
         server["status"] = json!(status);
         server["updated"] = json!(seconds(request.now));
     }
-    state.rebooting.insert(
-        id.to_owned(),
-        Rebooting {
-            until: request.now + takes,
-        },
-    );
+    state.rebooting.insert(id.to_owned(), Rebooting { until: request.now + takes });
     let action = json!({
         "action": "reboot",
         "instance_uuid": id,
@@ -204,17 +178,9 @@ fn act(
         "project_id": state.account.project_id,
         "start_time": request.now.format("%Y-%m-%dT%H:%M:%S%.6f").to_string(),
     });
-    state
-        .actions
-        .entry(id.to_owned())
-        .or_default()
-        .0
-        .insert(0, action);
+    state.actions.entry(id.to_owned()).or_default().0.insert(0, action);
     if state.owner(id) == Some(&CloudOwner::Cluster) {
-        state.power_cycles.push(PowerCycle {
-            node,
-            hard: !is_soft,
-        });
+        state.power_cycles.push(PowerCycle { node, hard: !is_soft });
     }
     Ok(ServiceResponse::empty(202))
 }

@@ -42,12 +42,7 @@ pub(super) struct CloudFaults {
 
 impl OpenStack {
     pub(crate) fn new(state: CloudState, clock: SimClock, machines: Arc<Units>) -> Self {
-        Self {
-            state: Arc::new(Mutex::new(state)),
-            clock,
-            machines,
-            faults: Arc::default(),
-        }
+        Self { state: Arc::new(Mutex::new(state)), clock, machines, faults: Arc::default() }
     }
 
     /// The state, with all due transitions applied.
@@ -81,9 +76,7 @@ impl OpenStack {
     /// Makes all services return 503 for the next `minutes`.
     pub fn be_unavailable(&self, minutes: i64) {
         let now = self.clock.now();
-        self.faults()
-            .away
-            .push((None, now, now + TimeDelta::minutes(minutes)));
+        self.faults().away.push((None, now, now + TimeDelta::minutes(minutes)));
     }
 
     /// Changes an object directly, bypassing the services, as if it had happened long ago.
@@ -99,9 +92,7 @@ impl OpenStack {
         let mut state = self.lock();
         if let Some(balancer) = state.get_mut(CloudKind::LoadBalancer, id) {
             balancer["provisioning_status"] = json!("PENDING_UPDATE");
-            state
-                .transitions
-                .insert(id.to_owned(), Transition::active(until));
+            state.transitions.insert(id.to_owned(), Transition::active(until));
         }
     }
 

@@ -37,14 +37,8 @@ pub(super) fn answer(
     if !is_authorized(state, headers, request.now) {
         return Err(ServiceError::unauthorized());
     }
-    let subject = token_in(headers, "x-subject-token")
-        .unwrap_or_default()
-        .to_owned();
-    let end = state
-        .tokens
-        .get(&subject)
-        .copied()
-        .filter(|end| request.now < *end);
+    let subject = token_in(headers, "x-subject-token").unwrap_or_default().to_owned();
+    let end = state.tokens.get(&subject).copied().filter(|end| request.now < *end);
     let gone = || ServiceError::new(404, "", "Could not recognize Fernet token");
     let end = end.ok_or_else(gone)?;
     match *request.method {
@@ -100,12 +94,7 @@ fn issue(
 fn knows_password(account: &Account, auth: &Value) -> bool {
     let user = &auth["identity"]["password"]["user"];
     let project = &auth["scope"]["project"];
-    let fits_project = names(
-        project,
-        &account.project_id,
-        account.project,
-        account.domain,
-    );
+    let fits_project = names(project, &account.project_id, account.project, account.domain);
     names(user, &account.user_id, account.username, account.domain)
         && text(user, "/password") == account.password
         && fits_project
@@ -115,12 +104,7 @@ fn knows_password(account: &Account, auth: &Value) -> bool {
 fn knows_secret(account: &Account, given: &Value) -> bool {
     let by_id = text(given, "/id") == account.application_credential_id;
     let by_name = text(given, "/name") == account.application_credential_name
-        && names(
-            &given["user"],
-            &account.user_id,
-            account.username,
-            account.domain,
-        );
+        && names(&given["user"], &account.user_id, account.username, account.domain);
     (by_id || by_name) && text(given, "/secret") == account.application_credential_secret
 }
 

@@ -14,10 +14,7 @@ const DELETION: TimeDelta = TimeDelta::seconds(12);
 impl Transition {
     /// Becomes active again at this time.
     pub(super) fn active(at: DateTime<Utc>) -> Self {
-        Self {
-            at,
-            to: TransitionTarget::Active,
-        }
+        Self { at, to: TransitionTarget::Active }
     }
 }
 
@@ -105,16 +102,8 @@ const ATTRIBUTES: [&str; 8] = [
     "operating_status",
 ];
 /// Other supported query parameters.
-const WORDS: [&str; 8] = [
-    "tags",
-    "tags-any",
-    "not-tags",
-    "not-tags-any",
-    "limit",
-    "marker",
-    "sort",
-    "fields",
-];
+const WORDS: [&str; 8] =
+    ["tags", "tags-any", "not-tags", "not-tags-any", "limit", "marker", "sort", "fields"];
 
 fn list(state: &CloudState, request: &ServiceRequest<'_>) -> Result<ServiceResponse, ServiceError> {
     if request
@@ -129,28 +118,21 @@ fn list(state: &CloudState, request: &ServiceRequest<'_>) -> Result<ServiceRespo
         ));
     }
     let tags = |key: &'static str| {
-        request
-            .values(key)
-            .flat_map(|tags| tags.split(','))
-            .collect::<Vec<_>>()
+        request.values(key).flat_map(|tags| tags.split(',')).collect::<Vec<_>>()
     };
     let all = tags("tags");
     let any = tags("tags-any");
     let not = tags("not-tags-any");
     let fits = |balancer: &&Value| {
         let has = |tag: &&str| {
-            balancer["tags"]
-                .as_array()
-                .is_some_and(|known| known.iter().any(|known| known == *tag))
+            balancer["tags"].as_array().is_some_and(|known| known.iter().any(|known| known == *tag))
         };
         all.iter().all(has)
             && (any.is_empty() || any.iter().any(has))
             && !not.iter().any(has)
-            && ATTRIBUTES.iter().all(|key| {
-                request
-                    .value(key)
-                    .is_none_or(|value| balancer[*key] == value)
-            })
+            && ATTRIBUTES
+                .iter()
+                .all(|key| request.value(key).is_none_or(|value| balancer[*key] == value))
     };
     let mut found: Vec<&Value> = state.all(CloudKind::LoadBalancer).filter(fits).collect();
     if let Some(marker) = request.value("marker") {
@@ -161,10 +143,8 @@ fn list(state: &CloudState, request: &ServiceRequest<'_>) -> Result<ServiceRespo
         .and_then(|limit| limit.parse::<usize>().ok())
         .filter(|limit| *limit > 0);
     found.truncate(limit.unwrap_or(usize::MAX));
-    let next = limit
-        .filter(|limit| found.len() >= *limit)
-        .zip(found.last())
-        .map(|(limit, last)| {
+    let next =
+        limit.filter(|limit| found.len() >= *limit).zip(found.last()).map(|(limit, last)| {
             let href = format!(
                 "{}{}?limit={limit}&marker={}",
                 request.base,
@@ -174,10 +154,7 @@ fn list(state: &CloudState, request: &ServiceRequest<'_>) -> Result<ServiceRespo
             json!({ "rel": "next", "href": href })
         });
     let links: Vec<Value> = next.into_iter().collect();
-    Ok(ServiceResponse::new(
-        200,
-        json!({ "loadbalancers": found, "loadbalancers_links": links }),
-    ))
+    Ok(ServiceResponse::new(200, json!({ "loadbalancers": found, "loadbalancers_links": links })))
 }
 
 /// How long creating or updating a load balancer takes.
@@ -201,12 +178,8 @@ fn create(
         .get(CloudKind::Subnet, subnet)
         .map_or("", |subnet| text(subnet, "/network_id"))
         .to_owned();
-    let tags: Vec<&str> = asked["tags"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
-        .collect();
+    let tags: Vec<&str> =
+        asked["tags"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let vip = [network.as_str(), subnet, port.as_str(), ""];
     let mut made = balancer(&id, text(asked, "/name"), &project, vip, &tags, request.now);
     for (key, value) in [
@@ -217,9 +190,7 @@ fn create(
         made[key] = value;
     }
     state.put(CloudKind::LoadBalancer, None, made.clone());
-    state
-        .transitions
-        .insert(id, Transition::active(request.now + CHANGE));
+    state.transitions.insert(id, Transition::active(request.now + CHANGE));
     Ok(ServiceResponse::new(201, json!({ "loadbalancer": made })))
 }
 
@@ -241,9 +212,7 @@ fn add_listener(
         listeners.push(json!({ "id": id }));
     }
     set_status(state, &balancer, "PENDING_UPDATE");
-    state
-        .transitions
-        .insert(balancer.clone(), Transition::active(request.now + CHANGE));
+    state.transitions.insert(balancer.clone(), Transition::active(request.now + CHANGE));
     let mut listener = request.body["listener"].clone();
     listener["id"] = json!(id);
     listener["loadbalancers"] = json!([{ "id": balancer }]);
@@ -275,18 +244,9 @@ fn delete(
         ));
     }
     set_status(state, id, "PENDING_DELETE");
-    let to = if state.stubborn.remove(id) {
-        TransitionTarget::Error
-    } else {
-        TransitionTarget::Gone
-    };
-    state.transitions.insert(
-        id.to_owned(),
-        Transition {
-            at: request.now + DELETION,
-            to,
-        },
-    );
+    let to =
+        if state.stubborn.remove(id) { TransitionTarget::Error } else { TransitionTarget::Gone };
+    state.transitions.insert(id.to_owned(), Transition { at: request.now + DELETION, to });
     Ok(ServiceResponse::empty(204))
 }
 
@@ -303,9 +263,7 @@ pub(crate) fn balancer(
     let child = |what: &str| {
         let hash = blake3::hash(format!("{id}/{what}").as_bytes());
         let bytes: [u8; 16] = std::array::from_fn(|i| hash.as_bytes()[i]);
-        uuid::Builder::from_random_bytes(bytes)
-            .into_uuid()
-            .to_string()
+        uuid::Builder::from_random_bytes(bytes).into_uuid().to_string()
     };
     let since = at.format("%Y-%m-%dT%H:%M:%S").to_string();
     json!({

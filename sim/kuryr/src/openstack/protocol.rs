@@ -23,18 +23,12 @@ pub(super) struct ServiceRequest<'a> {
 impl ServiceRequest<'_> {
     /// All values of a query parameter.
     pub(super) fn values<'q>(&'q self, key: &'q str) -> impl Iterator<Item = &'q str> {
-        self.query
-            .iter()
-            .filter(move |(known, _)| known == key)
-            .map(|(_, value)| value.as_str())
+        self.query.iter().filter(move |(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 
     /// The first value of a query parameter.
     pub(super) fn value(&self, key: &str) -> Option<&str> {
-        self.query
-            .iter()
-            .find(|(known, _)| known == key)
-            .map(|(_, value)| value.as_str())
+        self.query.iter().find(|(known, _)| known == key).map(|(_, value)| value.as_str())
     }
 }
 
@@ -49,11 +43,7 @@ pub(super) struct ServiceResponse {
 
 impl ServiceResponse {
     pub(super) fn new(code: u16, body: Value) -> Self {
-        Self {
-            code,
-            body,
-            headers: vec![],
-        }
+        Self { code, body, headers: vec![] }
     }
 
     /// A response without a body.
@@ -73,20 +63,12 @@ pub(super) struct ServiceError {
 
 impl ServiceError {
     pub(super) fn new(code: u16, kind: &'static str, message: impl Into<String>) -> Self {
-        Self {
-            code,
-            kind,
-            message: message.into(),
-        }
+        Self { code, kind, message: message.into() }
     }
 
     /// The token is missing, unknown or expired.
     pub(super) fn unauthorized() -> Self {
-        Self::new(
-            401,
-            "Unauthorized",
-            "The request you have made requires authentication.",
-        )
+        Self::new(401, "Unauthorized", "The request you have made requires authentication.")
     }
 
     /// No service handles this path.
@@ -96,11 +78,7 @@ impl ServiceError {
 
     /// The path does not support this method.
     pub(super) fn no_such_method() -> Self {
-        Self::new(
-            405,
-            "HTTPMethodNotAllowed",
-            "The method is not allowed for this resource.",
-        )
+        Self::new(405, "HTTPMethodNotAllowed", "The method is not allowed for this resource.")
     }
 }
 
@@ -114,12 +92,8 @@ pub(super) enum CloudApi {
 }
 
 impl CloudApi {
-    pub(super) const ALL: [Self; 4] = [
-        Self::Identity,
-        Self::Network,
-        Self::LoadBalancer,
-        Self::Compute,
-    ];
+    pub(super) const ALL: [Self; 4] =
+        [Self::Identity, Self::Network, Self::LoadBalancer, Self::Compute];
 
     /// Its path prefix.
     pub(super) fn prefix(self) -> &'static str {
@@ -134,11 +108,7 @@ impl CloudApi {
     /// Renders an error in this service's format. Token errors come from the auth middleware, in
     /// Keystone's format.
     pub(super) fn render(self, refusal: &ServiceError) -> Value {
-        let ServiceError {
-            code,
-            kind,
-            message,
-        } = refusal;
+        let ServiceError { code, kind, message } = refusal;
         if *code == 401 || self == Self::Identity {
             return json!({ "error": { "code": code, "message": message, "title": title(*code) } });
         }

@@ -14,9 +14,7 @@ use super::{catalog, compute, identity, load_balancer, network};
 
 fn service_of(path: &str) -> Option<CloudApi> {
     let first = path.split('/').nth(1)?;
-    CloudApi::ALL
-        .into_iter()
-        .find(|service| service.prefix() == first)
+    CloudApi::ALL.into_iter().find(|service| service.prefix() == first)
 }
 
 /// The base URL for requests without a host.
@@ -64,10 +62,8 @@ impl CloudServices for OpenStack {
             self.machines.power_cycle(&cycle, now);
         }
         if mutating {
-            let path = parts
-                .uri
-                .path_and_query()
-                .map_or_else(|| path.to_owned(), ToString::to_string);
+            let path =
+                parts.uri.path_and_query().map_or_else(|| path.to_owned(), ToString::to_string);
             let method = parts.method.to_string();
             state.audit.push(CloudRecord {
                 at: now,
@@ -99,11 +95,8 @@ impl OpenStack {
         request_id: &str,
     ) -> ServiceResponse {
         let whole_path = parts.uri.path();
-        let segments: Vec<&str> = whole_path
-            .split('/')
-            .filter(|part| !part.is_empty())
-            .skip(1)
-            .collect();
+        let segments: Vec<&str> =
+            whole_path.split('/').filter(|part| !part.is_empty()).skip(1).collect();
         let query = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes())
             .into_owned()
             .collect::<Vec<_>>();
@@ -112,16 +105,8 @@ impl OpenStack {
         let method = &parts.method;
         let path = segments.as_slice();
         let query = query.as_slice();
-        let request = ServiceRequest {
-            method,
-            path,
-            query,
-            body,
-            base: &base,
-            whole_path,
-            request_id,
-            now,
-        };
+        let request =
+            ServiceRequest { method, path, query, body, base: &base, whole_path, request_id, now };
         let answered = if let Some(versions) = catalog::versions(service, &request) {
             Ok(versions)
         } else if service == CloudApi::Identity {
@@ -139,10 +124,9 @@ impl OpenStack {
         answered.unwrap_or_else(|refusal| {
             let mut answer = ServiceResponse::new(refusal.code, service.render(&refusal));
             if refusal.code == 401 && service != CloudApi::Identity {
-                answer.headers.push((
-                    "www-authenticate",
-                    format!("Keystone uri=\"{base}/identity\""),
-                ));
+                answer
+                    .headers
+                    .push(("www-authenticate", format!("Keystone uri=\"{base}/identity\"")));
             }
             answer
         })
@@ -154,25 +138,16 @@ fn base(parts: &Parts) -> String {
     if let (Some(scheme), Some(authority)) = (parts.uri.scheme_str(), parts.uri.authority()) {
         return format!("{scheme}://{authority}");
     }
-    let host = parts
-        .headers
-        .get(header::HOST)
-        .and_then(|host| host.to_str().ok());
+    let host = parts.headers.get(header::HOST).and_then(|host| host.to_str().ok());
     host.map_or_else(|| NAMELESS.to_owned(), |host| format!("https://{host}"))
 }
 
 fn render(answer: &ServiceResponse) -> Response<ResponseBody> {
-    let body = if answer.body.is_null() {
-        vec![]
-    } else {
-        answer.body.to_string().into_bytes()
-    };
+    let body = if answer.body.is_null() { vec![] } else { answer.body.to_string().into_bytes() };
     let mut reply = plain(answer.code, body, "application/json");
     for (name, value) in &answer.headers {
         if let Ok(value) = HeaderValue::from_str(value) {
-            reply
-                .headers_mut()
-                .insert(HeaderName::from_static(name), value);
+            reply.headers_mut().insert(HeaderName::from_static(name), value);
         }
     }
     reply
@@ -190,9 +165,7 @@ fn plain(code: u16, body: Vec<u8>, media: &'static str) -> Response<ResponseBody
     let mut reply = Response::new(ResponseBody::whole(body));
     *reply.status_mut() = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     if !empty {
-        reply
-            .headers_mut()
-            .insert(header::CONTENT_TYPE, HeaderValue::from_static(media));
+        reply.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(media));
     }
     reply
 }

@@ -162,10 +162,7 @@ impl CloudState {
         if let Some(owner) = owner {
             self.owners.insert(id.clone(), owner.clone());
         }
-        self.tables
-            .entry(kind)
-            .or_default()
-            .insert(id.clone(), object);
+        self.tables.entry(kind).or_default().insert(id.clone(), object);
         id
     }
 
@@ -175,11 +172,7 @@ impl CloudState {
 
     pub(crate) fn remove(&mut self, kind: CloudKind, id: &str) -> Option<Value> {
         let object = self.tables.get_mut(&kind)?.remove(id)?;
-        if let Some(owner) = self
-            .owners
-            .remove(id)
-            .filter(|owner| *owner != CloudOwner::Kuryr)
-        {
+        if let Some(owner) = self.owners.remove(id).filter(|owner| *owner != CloudOwner::Kuryr) {
             self.lost.push(CloudObject {
                 kind,
                 id: id.to_owned(),
@@ -209,10 +202,7 @@ impl CloudState {
 
     /// All objects of a kind, by id.
     pub(crate) fn all(&self, kind: CloudKind) -> impl Iterator<Item = &Value> {
-        self.tables
-            .get(&kind)
-            .into_iter()
-            .flat_map(BTreeMap::values)
+        self.tables.get(&kind).into_iter().flat_map(BTreeMap::values)
     }
 
     /// All objects of every kind.

@@ -11,14 +11,8 @@ use windlass_sim_common::world::operators::PayloadOperator;
 /// Seconds that operators take to recover once all pods are connected again.
 const RECOVERS_IN: std::ops::Range<u64> = 120..360;
 /// Operators whose pods on several nodes have to reach one another.
-const AFFECTED: [&str; 6] = [
-    "authentication",
-    "console",
-    "image-registry",
-    "ingress",
-    "monitoring",
-    "openshift-apiserver",
-];
+const AFFECTED: [&str; 6] =
+    ["authentication", "console", "image-registry", "ingress", "monitoring", "openshift-apiserver"];
 
 /// Pod connectivity between nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,11 +48,7 @@ impl Connectivity {
             }
         }
         *self = next;
-        if let Self::Recovering(at) = next {
-            Some(at)
-        } else {
-            None
-        }
+        if let Self::Recovering(at) = next { Some(at) } else { None }
     }
 }
 
@@ -77,10 +67,7 @@ fn set_health(cx: &ReconcileContext<'_>, name: &str, well: bool) {
             .find(|v| v["name"] == "operator");
         let [available, _, _] = operator.healthy(version.map_or("", |v| text(v, "/version")), 0, 0);
         let (available, degraded) = if well {
-            (
-                ConditionValue::new("True", "AsExpected", available),
-                ConditionValue::no(),
-            )
+            (ConditionValue::new("True", "AsExpected", available), ConditionValue::no())
         } else {
             let why = "pods on other nodes can't be reached";
             (

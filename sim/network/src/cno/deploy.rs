@@ -24,16 +24,11 @@ fn sets(plugin: NetworkPlugin) -> impl Iterator<Item = (&'static str, &'static s
         NetworkPlugin::Sdn => Some("sdn-controller"),
         NetworkPlugin::Kuryr => None,
     };
-    std::iter::once(on_nodes)
-        .chain(control_plane)
-        .map(move |set| (namespace, set))
+    std::iter::once(on_nodes).chain(control_plane).map(move |set| (namespace, set))
 }
 
 fn all_sets() -> impl Iterator<Item = (&'static str, &'static str)> {
-    NetworkPlugin::ALL
-        .into_iter()
-        .flat_map(sets)
-        .chain([MULTUS])
+    NetworkPlugin::ALL.into_iter().flat_map(sets).chain([MULTUS])
 }
 
 /// Deploys the plugins that are needed and removes the others; their namespaces stay.
@@ -47,13 +42,10 @@ pub(super) fn apply(
     if previous.plugin() != spec.plugin() {
         cx.shared.switched = Some(cx.now);
         cx.shared.switched_to = spec.plugin();
-        cx.store
-            .note_disruption(Kind::NetworkSwitch, "", "", Cause::Client);
+        cx.store.note_disruption(Kind::NetworkSwitch, "", "", Cause::Client);
         cx.shared.wake("disruptions");
     }
-    if NetworkPlugin::ALL
-        .into_iter()
-        .all(|plugin| previous.deploys(plugin) == spec.deploys(plugin))
+    if NetworkPlugin::ALL.into_iter().all(|plugin| previous.deploys(plugin) == spec.deploys(plugin))
     {
         return;
     }
@@ -81,27 +73,15 @@ pub(super) fn apply(
                 .delete(&DAEMONSETS, Some(namespace), set, &Preconditions::default())
                 .is_err()
             {
-                tracing::debug!(
-                    namespace,
-                    set,
-                    "an unused plugin's daemons were already gone"
-                );
+                tracing::debug!(namespace, set, "an unused plugin's daemons were already gone");
             }
         }
     }
     // The daemons' arguments depend on which plugins are deployed.
-    let deployed = if spec.is_live() {
-        "both"
-    } else {
-        spec.network_type()
-    };
+    let deployed = if spec.is_live() { "both" } else { spec.network_type() };
     for (namespace, set) in all_sets().filter(|set| !(keeps_multus && *set == MULTUS)) {
         cx.modify(&DAEMONSETS, Some(namespace), set, |s| {
-            annotate(
-                &mut s["spec"]["template"],
-                "network.operator.openshift.io/plugin",
-                deployed,
-            );
+            annotate(&mut s["spec"]["template"], "network.operator.openshift.io/plugin", deployed);
         });
     }
 }

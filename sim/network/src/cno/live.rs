@@ -59,10 +59,7 @@ pub(super) fn validate(
         return Ok(());
     }
     let refuse = |why: &str| Err(format!("network type live migration is {why}"));
-    if !matches!(
-        NetworkPlugin::named(text(config, "/spec/networkType")),
-        Some(Ovn | Sdn)
-    ) {
+    if !matches!(NetworkPlugin::named(text(config, "/spec/networkType")), Some(Ovn | Sdn)) {
         return refuse("only supported for OVNKubernetes and OpenShiftSDN CNI");
     }
     if release(cx) < SELF_MANAGED_SINCE {
@@ -82,12 +79,7 @@ pub(super) fn validate(
         return refuse("not supported on SDN Multitenant clusters");
     }
     subnets::validate_disjoint(&config["spec"], spec.settings(Ovn))?;
-    if cx
-        .store
-        .list(&PODS)
-        .iter()
-        .any(|pod| has_annotation(pod, EGRESS_ROUTER))
-    {
+    if cx.store.list(&PODS).iter().any(|pod| has_annotation(pod, EGRESS_ROUTER)) {
         return refuse(&format!(
             "not supported for pods with {EGRESS_ROUTER:?} annotation. Please remove all egress \
              router pods"
@@ -139,21 +131,18 @@ pub(super) fn advance(
 
 /// The MTU that fits both overlays.
 fn routable_mtu(cx: &ReconcileContext<'_>, status: &Value) -> Value {
-    status
-        .pointer("/migration/mtu")
-        .cloned()
-        .unwrap_or_else(|| {
-            let from = status["clusterNetworkMTU"].as_u64().unwrap_or(0);
-            let to = if status["networkType"] == Ovn.name() {
-                from
-            } else {
-                from.saturating_sub(overhead(Ovn) - overhead(Sdn))
-            };
-            json!({
-                "network": { "from": from, "to": to },
-                "machine": { "to": deploy::probed_mtu(cx) },
-            })
+    status.pointer("/migration/mtu").cloned().unwrap_or_else(|| {
+        let from = status["clusterNetworkMTU"].as_u64().unwrap_or(0);
+        let to = if status["networkType"] == Ovn.name() {
+            from
+        } else {
+            from.saturating_sub(overhead(Ovn) - overhead(Sdn))
+        };
+        json!({
+            "network": { "from": from, "to": to },
+            "machine": { "to": deploy::probed_mtu(cx) },
         })
+    })
 }
 
 /// The conditions to set now, or why the migration can't start.
@@ -176,9 +165,8 @@ pub(super) fn conditions(
                 "network operator initialize network type migration status",
             ),
         )
-    } else if let Some(progress) = is_in_progress(config)
-        .then(|| progress(cx, config, spec))
-        .flatten()
+    } else if let Some(progress) =
+        is_in_progress(config).then(|| progress(cx, config, spec)).flatten()
     {
         return Ok(progress);
     } else {
@@ -209,16 +197,9 @@ fn progress(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Option<Co
     // A paused pool is not updating, and no condition names it.
     let applied = |matches: &dyn Fn(&Value) -> bool| {
         let current = |pool: &Value| {
-            cx.store.get(
-                &MACHINECONFIGS,
-                None,
-                text(pool, "/status/configuration/name"),
-            )
+            cx.store.get(&MACHINECONFIGS, None, text(pool, "/status/configuration/name"))
         };
-        if pools
-            .iter()
-            .all(|pool| current(pool).is_some_and(|rendered| matches(&rendered)))
-        {
+        if pools.iter().all(|pool| current(pool).is_some_and(|rendered| matches(&rendered))) {
             ConditionValue::new(
                 "True",
                 "MachineConfigApplied",
@@ -232,21 +213,13 @@ fn progress(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Option<Co
             )
         }
     };
-    let (target, original) = if config["spec"]["networkType"] == Sdn.name() {
-        (Sdn, Ovn)
-    } else {
-        (Ovn, Sdn)
-    };
+    let (target, original) =
+        if config["spec"]["networkType"] == Sdn.name() { (Sdn, Ovn) } else { (Ovn, Sdn) };
     let sets = cx.store.list(&DAEMONSETS);
-    let mut needed = [Ovn, Sdn]
-        .into_iter()
-        .filter(|plugin| *plugin == target || !spec.target().is_empty());
+    let mut needed =
+        [Ovn, Sdn].into_iter().filter(|plugin| *plugin == target || !spec.target().is_empty());
     let deployed = || {
-        ConditionValue::new(
-            "True",
-            "TargetCNIDeployed",
-            format!("{} is deployed", target.name()),
-        )
+        ConditionValue::new("True", "TargetCNIDeployed", format!("{} is deployed", target.name()))
     };
     let purged = purge_condition(&sets, original);
     let steps = vec![
@@ -257,28 +230,16 @@ fn progress(cx: &ReconcileContext<'_>, config: &Value, spec: &Spec) -> Option<Co
             }),
         ),
         (MTU_READY, applied(&has_routable_mtu)),
-        (
-            AVAILABLE,
-            needed
-                .find_map(|plugin| unavailable(&sets, plugin))
-                .unwrap_or_else(deployed),
-        ),
+        (AVAILABLE, needed.find_map(|plugin| unavailable(&sets, plugin)).unwrap_or_else(deployed)),
         (PURGED, purged),
     ];
-    steps
-        .iter()
-        .any(|(kind, step)| *kind != MTU_READY && step.status != "True")
-        .then_some(steps)
+    steps.iter().any(|(kind, step)| *kind != MTU_READY && step.status != "True").then_some(steps)
 }
 
 /// The condition for the first degraded pool, or else the first updating one.
 fn unstable_pool(pools: &[Arc<Value>]) -> Option<ConditionValue> {
-    let first = |kind| {
-        pools
-            .iter()
-            .find(|pool| condition_is(pool, kind, "True"))
-            .map(|pool| name(pool))
-    };
+    let first =
+        |kind| pools.iter().find(|pool| condition_is(pool, kind, "True")).map(|pool| name(pool));
     let degraded = |pool| {
         ConditionValue::new(
             "False",
@@ -293,9 +254,7 @@ fn unstable_pool(pools: &[Arc<Value>]) -> Option<ConditionValue> {
             format!("MachineConfigPools {pool} is updating"),
         )
     };
-    first("Degraded")
-        .map(degraded)
-        .or_else(|| first("Updating").map(updating))
+    first("Degraded").map(degraded).or_else(|| first("Updating").map(updating))
 }
 
 /// Whether the original plugin has been removed.
@@ -322,11 +281,7 @@ fn absent(sets: &[Arc<Value>], plugin: NetworkPlugin) -> Option<String> {
 
 fn unavailable(sets: &[Arc<Value>], plugin: NetworkPlugin) -> Option<ConditionValue> {
     if let Some(message) = absent(sets, plugin) {
-        return Some(ConditionValue::new(
-            "False",
-            "TargetCNINotDeployed",
-            message,
-        ));
+        return Some(ConditionValue::new("False", "TargetCNINotDeployed", message));
     }
     let set = sets
         .iter()

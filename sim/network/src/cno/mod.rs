@@ -157,9 +157,7 @@ impl Cno {
     /// Whether a ConfigMap that the operator watches cuts its back-off short.
     fn is_prompted(&self, change_set: &ChangeSet) -> bool {
         self.failing_since.is_some()
-            && change_set
-                .keys(&CONFIGMAPS)
-                .any(|(ns, _)| ns == OWN_NAMESPACE)
+            && change_set.keys(&CONFIGMAPS).any(|(ns, _)| ns == OWN_NAMESPACE)
     }
 
     fn apply(
@@ -186,9 +184,7 @@ impl Cno {
         self.failing_since = None;
         let mut updated = config.clone();
         spec.write_status(previous, &mut updated["status"]);
-        let rollout = live::is_in_progress(config)
-            .then(|| deploy::rollout(cx))
-            .flatten();
+        let rollout = live::is_in_progress(config).then(|| deploy::rollout(cx)).flatten();
         if live::is_requested(cx, config) && rollout.is_none() {
             let conditions = live::conditions(cx, config, spec).map_err(|why| {
                 ConditionValue::new(
@@ -254,37 +250,22 @@ fn release(cx: &ReconcileContext<'_>) -> Version {
     parse(
         version
             .as_deref()
-            .map_or(cx.shared.shape.version.as_str(), |v| {
-                text(v, "/status/desired/version")
-            }),
+            .map_or(cx.shared.shape.version.as_str(), |v| text(v, "/status/desired/version")),
     )
 }
 
 /// Copies `network.config` into the operator's spec; a live migration does so step by step.
 fn merge(cx: &ReconcileContext<'_>, config: &Value, spec: &mut Spec) -> Result<(), ConditionValue> {
     let failed = |reason, what: &str, why: &str| {
-        ConditionValue::new(
-            "True",
-            reason,
-            format!("{what} ({why}). {EDIT_CONFIG} to fix."),
-        )
+        ConditionValue::new("True", reason, format!("{what} ({why}). {EDIT_CONFIG} to fix."))
     };
-    let invalid = |why: String| {
-        failed(
-            "InvalidClusterConfig",
-            "The cluster configuration is invalid",
-            &why,
-        )
-    };
+    let invalid =
+        |why: String| failed("InvalidClusterConfig", "The cluster configuration is invalid", &why);
     subnets::validate_cluster(&config["spec"]).map_err(invalid)?;
     if live::is_requested(cx, config) {
         live::validate(cx, config, spec).map_err(invalid)?;
         live::advance(cx, config, spec).map_err(|why| {
-            failed(
-                "NetworkTypeMigrationFailed",
-                "Failed to process SDN live migration",
-                why,
-            )
+            failed("NetworkTypeMigrationFailed", "Failed to process SDN live migration", why)
         })?;
     } else {
         spec.set_type(text(config, "/spec/networkType"));
@@ -308,24 +289,16 @@ fn accept(
     let list = |errors: Vec<String>| {
         (!errors.is_empty()).then(|| format!("invalid configuration: [{}]", errors.join(" ")))
     };
-    let refuse = |message: String| {
-        Err(ConditionValue::new(
-            "True",
-            "InvalidOperatorConfig",
-            message,
-        ))
-    };
+    let refuse =
+        |message: String| Err(ConditionValue::new("True", "InvalidOperatorConfig", message));
     if let Some(why) = list(validate::settings(spec, minor)) {
         return refuse(format!(
             "The operator configuration is invalid ({why}). {EDIT_OPERATOR} to fix."
         ));
     }
     let mut filled = spec.clone();
-    if let Some(migration) = filled
-        .0
-        .get_mut("migration")
-        .and_then(Value::as_object_mut)
-        .filter(|_| minor < live::SINCE)
+    if let Some(migration) =
+        filled.0.get_mut("migration").and_then(Value::as_object_mut).filter(|_| minor < live::SINCE)
     {
         // The CRD of these releases has no such field.
         migration.remove("mode");
@@ -351,12 +324,8 @@ fn convert_egress(cx: &ReconcileContext<'_>, previous: &Spec, spec: &Spec) -> Re
     }
     let minor = ordinal(&release(cx));
     let features = &spec.0["migration"]["features"];
-    let conversion = Conversion {
-        store: cx.store,
-        features,
-        minor,
-        platform: cx.shared.shape.platform,
-    };
+    let conversion =
+        Conversion { store: cx.store, features, minor, platform: cx.shared.shape.platform };
     let converted = match NetworkPlugin::named(spec.target()) {
         Some(NetworkPlugin::Kuryr) | None => {
             return Err(format!("{} is not a target of a migration", spec.target()));

@@ -39,10 +39,7 @@ pub(super) struct MultusRestarts {
 
 impl MultusRestarts {
     pub(super) fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            due: BTreeMap::new(),
-        }
+        Self { rng, due: BTreeMap::new() }
     }
 
     pub(super) fn begin(&mut self, cx: &ReconcileContext<'_>) {

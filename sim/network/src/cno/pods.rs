@@ -29,11 +29,7 @@ impl DaemonPods {
             cx.shared.wake("cvo");
         }
         if (nodes, missing) != (self.nodes, self.missing) {
-            *self = Self {
-                nodes,
-                missing,
-                changed_at: cx.now,
-            };
+            *self = Self { nodes, missing, changed_at: cx.now };
         }
         let limit = self.changed_at + PROGRESS_TIMEOUT;
         (self.are_missing() && limit > cx.now).then_some(limit)

@@ -49,14 +49,8 @@ pub(super) struct ProxyExceptions(Vec<String>);
 
 impl ProxyExceptions {
     pub(super) fn sync(&mut self, cx: &ReconcileContext<'_>) {
-        let config = cx
-            .store
-            .get(&NETWORKS_CONFIG, None, CLUSTER)
-            .unwrap_or_default();
-        let ranges = config["status"]["clusterNetwork"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let config = cx.store.get(&NETWORKS_CONFIG, None, CLUSTER).unwrap_or_default();
+        let ranges = config["status"]["clusterNetwork"].as_array().into_iter().flatten();
         let ranges = ranges.map(|it| text(it, "/cidr").to_owned()).collect();
         let old = std::mem::replace(&mut self.0, ranges);
         let proxy = cx.store.get(&PROXIES, None, CLUSTER).unwrap_or_default();

@@ -25,11 +25,7 @@ impl Spec {
         applied.set_type(text(status, "/networkType"));
         applied.copy_ranges(status);
         if applied.0["migration"].is_null() && !status["migration"].is_null() {
-            let source = if desired.is_live() {
-                &desired.0
-            } else {
-                status
-            };
+            let source = if desired.is_live() { &desired.0 } else { status };
             applied.0["migration"] = source["migration"].clone();
         }
         applied
@@ -73,11 +69,7 @@ impl Spec {
 
     /// Replaces the operator's part of `migration`; `features` belong to the administrator.
     pub(super) fn set_migration(&mut self, mut migration: Value) {
-        put(
-            &mut migration,
-            "features",
-            self.0["migration"]["features"].clone(),
-        );
+        put(&mut migration, "features", self.0["migration"]["features"].clone());
         put(&mut self.0, "migration", migration);
     }
 
@@ -85,10 +77,7 @@ impl Spec {
     pub(super) fn fill_defaults(&mut self, previous: &Self, host_mtu: u64) {
         for (plugin, mut settings) in [
             (NetworkPlugin::Ovn, json!({ "genevePort": 6081 })),
-            (
-                NetworkPlugin::Sdn,
-                json!({ "vxlanPort": 4789, "mode": "NetworkPolicy" }),
-            ),
+            (NetworkPlugin::Sdn, json!({ "vxlanPort": 4789, "mode": "NetworkPolicy" })),
         ] {
             if !self.deploys(plugin) {
                 continue;
@@ -97,15 +86,11 @@ impl Spec {
             let encrypts = given["ipsecConfig"].is_object()
                 && matches!(text(given, "/ipsecConfig/mode"), "" | "Full");
             let overhead = overhead(plugin) + if encrypts { IPSEC_OVERHEAD } else { 0 };
-            let kept = previous.settings(plugin)["mtu"]
-                .as_u64()
-                .filter(|_| previous.deploys(plugin));
+            let kept =
+                previous.settings(plugin)["mtu"].as_u64().filter(|_| previous.deploys(plugin));
             settings["mtu"] = json!(kept.unwrap_or(host_mtu.saturating_sub(overhead)));
-            for (key, value) in given
-                .as_object()
-                .into_iter()
-                .flatten()
-                .filter(|(_, value)| !value.is_null())
+            for (key, value) in
+                given.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null())
             {
                 settings[key] = value.clone();
             }
@@ -119,24 +104,16 @@ impl Spec {
             put(status, key, self.0[key].clone());
         }
         let mtu = |spec: &Self| {
-            spec.plugin()
-                .and_then(|plugin| Some((plugin, spec.settings(plugin)["mtu"].as_u64()?)))
+            spec.plugin().and_then(|plugin| Some((plugin, spec.settings(plugin)["mtu"].as_u64()?)))
         };
         if let Some((_, changed)) = mtu(self).filter(|now| Some(*now) != mtu(previous)) {
             status["clusterNetworkMTU"] = json!(changed);
         }
         // Hosts are configured from this. In a live migration they follow the default plugin, not
         // the target.
-        let hosts = if self.is_live() {
-            self.network_type()
-        } else {
-            self.target()
-        };
-        let mut migration = if hosts.is_empty() {
-            Value::Null
-        } else {
-            json!({ "networkType": hosts })
-        };
+        let hosts = if self.is_live() { self.network_type() } else { self.target() };
+        let mut migration =
+            if hosts.is_empty() { Value::Null } else { json!({ "networkType": hosts }) };
         put(&mut migration, "mtu", self.0["migration"]["mtu"].clone());
         put(status, "migration", migration);
     }

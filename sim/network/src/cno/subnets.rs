@@ -24,12 +24,7 @@ const INTERNAL: [(&str, &str, &str); 6] = [
 
 fn pod_entries(spec: &Value) -> impl Iterator<Item = (&str, u64)> {
     let entries = spec["clusterNetwork"].as_array().into_iter().flatten();
-    entries.map(|entry| {
-        (
-            text(entry, "/cidr"),
-            entry["hostPrefix"].as_u64().unwrap_or(0),
-        )
-    })
+    entries.map(|entry| (text(entry, "/cidr"), entry["hostPrefix"].as_u64().unwrap_or(0)))
 }
 
 pub(super) fn pod_ranges(spec: &Value) -> impl Iterator<Item = &str> {
@@ -37,11 +32,7 @@ pub(super) fn pod_ranges(spec: &Value) -> impl Iterator<Item = &str> {
 }
 
 pub(super) fn service_ranges(spec: &Value) -> impl Iterator<Item = &str> {
-    spec["serviceNetwork"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str)
+    spec["serviceNetwork"].as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
 pub(super) fn is_v6(range: &str) -> bool {
@@ -77,9 +68,7 @@ pub(super) fn validate_cluster(spec: &Value) -> Result<(), String> {
         let longest = net.max_prefix_len() - 2;
         let is_unused = host_prefix == 0 && spec["networkType"] == "Kuryr";
         if host_prefix < net.prefix_len().into() && !is_unused {
-            return Err(format!(
-                "hostPrefix {host_prefix} is larger than its cidr {range}"
-            ));
+            return Err(format!("hostPrefix {host_prefix} is larger than its cidr {range}"));
         }
         if host_prefix > longest.into() {
             return Err(format!(
@@ -88,11 +77,8 @@ pub(super) fn validate_cluster(spec: &Value) -> Result<(), String> {
         }
         reserve(&mut used, range)?;
     }
-    let services = [false, true].map(|v6| {
-        service_ranges(spec)
-            .filter(|range| is_v6(range) == v6)
-            .count()
-    });
+    let services =
+        [false, true].map(|v6| service_ranges(spec).filter(|range| is_v6(range) == v6).count());
     let pods = [false, true].map(|v6| pod_ranges(spec).any(|range| is_v6(range) == v6));
     let why = if services == [0, 0] {
         "spec.serviceNetwork must have at least 1 entry"
@@ -109,17 +95,11 @@ pub(super) fn validate_cluster(spec: &Value) -> Result<(), String> {
 
 /// The older setting for the join subnet.
 fn legacy_join<'a>(settings: &'a Value, family: &str) -> Option<&'a str> {
-    settings[format!("{family}InternalSubnet")]
-        .as_str()
-        .filter(|range| !range.is_empty())
+    settings[format!("{family}InternalSubnet")].as_str().filter(|range| !range.is_empty())
 }
 
 fn configured<'a>(settings: &'a Value, family: &str, purpose: &str) -> Option<&'a str> {
-    let parent = if purpose == MASQUERADE {
-        &settings["gatewayConfig"]
-    } else {
-        settings
-    };
+    let parent = if purpose == MASQUERADE { &settings["gatewayConfig"] } else { settings };
     let range = parent[format!("ip{family}")][format!("internal{purpose}Subnet")]
         .as_str()
         .filter(|range| !range.is_empty());
@@ -138,11 +118,7 @@ fn fits_all_nodes(spec: &Value, subnet: IpNet) -> bool {
     });
     let needed = nodes.fold(3, u128::saturating_add);
     let addresses = size((subnet.max_prefix_len() - subnet.prefix_len()).into());
-    if subnet.addr().is_ipv6() {
-        needed <= addresses
-    } else {
-        needed < addresses
-    }
+    if subnet.addr().is_ipv6() { needed <= addresses } else { needed < addresses }
 }
 
 fn has_family(spec: &Value, family: &str) -> bool {
@@ -214,28 +190,19 @@ fn validate_legacy(spec: &Value, settings: &Value) -> Vec<String> {
 
 /// Before a live migration, all ranges are compared, the defaults included.
 pub(super) fn validate_disjoint(spec: &Value, settings: &Value) -> Result<(), String> {
-    let mut all: Vec<_> = pod_ranges(spec)
-        .map(|range| ("clusterNetwork".to_owned(), range))
-        .collect();
+    let mut all: Vec<_> =
+        pod_ranges(spec).map(|range| ("clusterNetwork".to_owned(), range)).collect();
     all.extend(service_ranges(spec).map(|range| ("serviceNetwork".to_owned(), range)));
     all.extend(INTERNAL.map(|(family, purpose, default)| {
-        let name = format!(
-            "{family}Internal{}Subnet",
-            if purpose == JOIN { "" } else { purpose }
-        );
-        (
-            name,
-            configured(settings, family, purpose).unwrap_or(default),
-        )
+        let name = format!("{family}Internal{}Subnet", if purpose == JOIN { "" } else { purpose });
+        (name, configured(settings, family, purpose).unwrap_or(default))
     }));
     for (position, (name, range)) in all.iter().enumerate() {
         range
             .parse::<IpNet>()
             .map_err(|error| format!("could not parse {name}:{range}: {error}"))?;
-        if let Some((other_name, other)) = all
-            .iter()
-            .skip(position + 1)
-            .find(|(_, other)| overlap(range, other))
+        if let Some((other_name, other)) =
+            all.iter().skip(position + 1).find(|(_, other)| overlap(range, other))
         {
             return Err(format!(
                 "network {name}({range}) overlaps with network {other_name}({other})"

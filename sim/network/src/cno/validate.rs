@@ -23,11 +23,7 @@ pub(super) fn settings(spec: &Spec, minor: u64) -> Vec<String> {
     let mut errors = vec![];
     match plugin {
         NetworkPlugin::Ovn => {
-            let least = if subnets::pod_ranges(&spec.0).any(subnets::is_v6) {
-                1280
-            } else {
-                576
-            };
+            let least = if subnets::pod_ranges(&spec.0).any(subnets::is_v6) { 1280 } else { 576 };
             errors.extend(bounded("mtu", "MTU", least, 65536));
             errors.extend(bounded("genevePort", "GenevePort", 1, 65535));
             errors.extend(subnets::validate_internal(&spec.0, settings, minor));
@@ -69,40 +65,22 @@ pub(super) fn change(previous: &Spec, next: &Spec, status: &Value, minor: u64) -
     let redirected = previous.target() != next.target() || previous.is_live() != next.is_live();
     let switched = previous.network_type() != next.network_type();
     let rules = [
-        (
-            migrating && differs("serviceNetwork"),
-            "cannot change ServiceNetwork during migration",
-        ),
-        (
-            !migrating && differs("serviceNetwork"),
-            "unsupported change to ServiceNetwork",
-        ),
-        (
-            !migrating && differs("clusterNetwork"),
-            "cannot change ClusterNetwork",
-        ),
+        (migrating && differs("serviceNetwork"), "cannot change ServiceNetwork during migration"),
+        (!migrating && differs("serviceNetwork"), "unsupported change to ServiceNetwork"),
+        (!migrating && differs("clusterNetwork"), "cannot change ClusterNetwork"),
         (
             both_migrate && redirected,
             "cannot change migration network type after migration has started",
         ),
-        (
-            switched && !migrating,
-            "cannot change default network type when not doing migration",
-        ),
+        (switched && !migrating, "cannot change default network type when not doing migration"),
         (
             switched && migrating && previous.target() != next.network_type(),
             "can only change default network type to the target migration network type",
         ),
     ];
-    let mut errors: Vec<String> = rules
-        .iter()
-        .filter(|(broken, _)| *broken)
-        .map(|(_, why)| (*why).to_owned())
-        .collect();
-    let Some(plugin) = next
-        .plugin()
-        .filter(|_| !switched && previous.target().is_empty())
-    else {
+    let mut errors: Vec<String> =
+        rules.iter().filter(|(broken, _)| *broken).map(|(_, why)| (*why).to_owned()).collect();
+    let Some(plugin) = next.plugin().filter(|_| !switched && previous.target().is_empty()) else {
         return errors;
     };
     let (name, mtu, fixed): (_, _, &[&str]) = match plugin {
@@ -114,14 +92,9 @@ pub(super) fn change(previous: &Spec, next: &Spec, status: &Value, minor: u64) -
     let new = next.settings(plugin);
     let changed = |key: &str| !old[key].is_null() && old[key] != new[key];
     errors.extend(
-        fixed
-            .iter()
-            .filter(|key| changed(key))
-            .map(|key| format!("cannot change {name} {key}")),
+        fixed.iter().filter(|key| changed(key)).map(|key| format!("cannot change {name} {key}")),
     );
-    let migrates_mtu = [previous, next]
-        .iter()
-        .any(|spec| !spec.0["migration"]["mtu"].is_null());
+    let migrates_mtu = [previous, next].iter().any(|spec| !spec.0["migration"]["mtu"].is_null());
     if changed("mtu") && new["mtu"] != status["clusterNetworkMTU"] && !migrates_mtu {
         errors.push(format!("cannot change {name} {mtu} without migration"));
     }

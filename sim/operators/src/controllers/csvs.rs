@@ -105,12 +105,7 @@ impl CsvStep<'_, '_> {
     fn begin(&self) {
         let newer = (self.siblings.iter()).filter(|one| version(one) > version(self.csv));
         let downgrades = newer.map(|one| self.pair(one));
-        self.cx
-            .shared
-            .ledger()
-            .operators
-            .downgrades
-            .extend(downgrades);
+        self.cx.shared.ledger().operators.downgrades.extend(downgrades);
         (self.cx).create(&OPERATORCONDITIONS, objects::operator_condition(self.csv));
         let message = "requirements not yet checked";
         self.enter(("Pending", "RequirementsUnknown", message));
@@ -168,11 +163,7 @@ impl CsvStep<'_, '_> {
         delete(self.cx, &OPERATORCONDITIONS, self.csv);
         delete(self.cx, &CLUSTERSERVICEVERSIONS, self.csv);
         if namespace(self.csv) == SHARED {
-            delete(
-                self.cx,
-                &CLUSTERSERVICEVERSIONS,
-                &objects::csv_copy(self.csv),
-            );
+            delete(self.cx, &CLUSTERSERVICEVERSIONS, &objects::csv_copy(self.csv));
         }
         self.record("Deleted");
     }
@@ -217,9 +208,7 @@ impl CsvStep<'_, '_> {
 
     fn count(&self, field: &str) -> u64 {
         let deployment = self.deployment.as_deref();
-        deployment
-            .and_then(|one| one["status"][field].as_u64())
-            .unwrap_or(0)
+        deployment.and_then(|one| one["status"][field].as_u64()).unwrap_or(0)
     }
 
     fn is_observed(&self) -> bool {

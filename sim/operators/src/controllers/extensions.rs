@@ -95,11 +95,7 @@ impl ExtensionController {
             let is_observed = condition(extension, "Progressing").is_some_and(|one| {
                 one["observedGeneration"] == extension["metadata"]["generation"]
             });
-            let cause = if is_changed && !is_observed {
-                Cause::Client
-            } else {
-                Cause::Automatic
-            };
+            let cause = if is_changed && !is_observed { Cause::Client } else { Cause::Automatic };
             install(cx, extension, bundle, cause);
         }
         change(cx, &CLUSTEREXTENSIONS, extension, |object| {
@@ -111,9 +107,7 @@ impl ExtensionController {
 /// The newest bundle that the spec allows, and that is installed or one edge from there.
 fn choose<'a>(packages: &'a [Package], extension: &Value) -> Option<&'a Bundle> {
     let wanted = &extension["spec"]["source"]["catalog"];
-    let package = packages
-        .iter()
-        .find(|one| wanted["packageName"] == one.name)?;
+    let package = packages.iter().find(|one| wanted["packageName"] == one.name)?;
     let names = wanted["channels"].as_array().filter(|all| !all.is_empty());
     let range = wanted["version"].as_str().filter(|one| !one.is_empty());
     let installed = text(extension, "/status/install/bundle/name");
@@ -142,10 +136,7 @@ fn install(cx: &ReconcileContext<'_>, extension: &Value, bundle: &Bundle, cause:
     cx.store.note_disruption(kind, "", "", cause);
     let ns = text(extension, "/spec/namespace");
     let spec = objects::deployment_spec(bundle);
-    deploy(
-        cx,
-        &objects::deployment(ns, bundle.package, &bundle.name, &spec),
-    );
+    deploy(cx, &objects::deployment(ns, bundle.package, &bundle.name, &spec));
     let mut ledger = cx.shared.ledger();
     ledger.operators.changes.push(CsvChange {
         namespace: String::new(),
@@ -170,12 +161,8 @@ fn upgradeable(cx: &ReconcileContext<'_>, packages: &[Package], release: &str) -
         let installed = text(extension, "/status/install/bundle/name");
         let mut bundles = packages.iter().flat_map(Package::bundles);
         let limit = bundles.find(|one| one.name == installed)?.limit.as_ref()?;
-        (ordinal(&parse(&format!("{limit}.0"))) <= ordinal(&running)).then(|| {
-            format!(
-                "bundle {installed:?} for ClusterExtension {:?}",
-                name(extension)
-            )
-        })
+        (ordinal(&parse(&format!("{limit}.0"))) <= ordinal(&running))
+            .then(|| format!("bundle {installed:?} for ClusterExtension {:?}", name(extension)))
     };
     let all = cx.store.list(&CLUSTEREXTENSIONS);
     let blocking: Vec<String> = all.iter().filter_map(|one| blocks(one)).collect();

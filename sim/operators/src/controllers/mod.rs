@@ -84,10 +84,7 @@ impl Olm {
     fn notice(&mut self, cx: &ReconcileContext<'_>) {
         let changes = cx.change_set;
         let queue = &mut self.queue;
-        for (ns, _) in changes
-            .keys(&SUBSCRIPTIONS)
-            .chain(changes.keys(&INSTALLPLANS))
-        {
+        for (ns, _) in changes.keys(&SUBSCRIPTIONS).chain(changes.keys(&INSTALLPLANS)) {
             queue.soon(OlmTask::Resolve(ns.clone()));
             queue.soon(OlmTask::Plans(ns.clone()));
             queue.soon(OlmTask::Products);
@@ -101,10 +98,7 @@ impl Olm {
         if changes.keys(&JOBS).any(|(ns, _)| self.catalogs.are_in(ns)) {
             catalogs::resync_all(cx, queue);
         }
-        for (ns, _) in changes
-            .keys(&DEPLOYMENTS)
-            .chain(changes.keys(&OPERATORCONDITIONS))
-        {
+        for (ns, _) in changes.keys(&DEPLOYMENTS).chain(changes.keys(&OPERATORCONDITIONS)) {
             if !cx.store.list_in(&CLUSTERSERVICEVERSIONS, ns).is_empty() {
                 queue.soon(OlmTask::Csvs(ns.clone()));
             }

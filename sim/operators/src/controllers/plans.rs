@@ -111,11 +111,7 @@ fn csv_names(plan: &Value) -> Vec<String> {
 
 /// The CSVs come from the plan, so the catalog need not have them any more.
 fn create_csvs(cx: &ReconcileContext<'_>, causes: &PlanCauses, plan: &Value) {
-    let cause = if causes.is_by_client(plan) {
-        Cause::Client
-    } else {
-        Cause::Automatic
-    };
+    let cause = if causes.is_by_client(plan) { Cause::Client } else { Cause::Automatic };
     let kind = Kind::OperatorUpdate(csv_names(plan).join(", "));
     cx.store.note_disruption(kind, "", "", cause);
     let mut steps = plan["status"]["plan"].clone();

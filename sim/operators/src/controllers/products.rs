@@ -121,12 +121,7 @@ impl ProductOperators {
             change(cx, &HYPERCONVERGEDS, &object, |object| {
                 products::report_virtualization(object, product.version, is_done, cx.now);
             });
-            for machine in cx
-                .store
-                .list(&VIRTUALMACHINEINSTANCES)
-                .iter()
-                .filter(|_| is_done)
-            {
+            for machine in cx.store.list(&VIRTUALMACHINEINSTANCES).iter().filter(|_| is_done) {
                 change(cx, &VIRTUALMACHINEINSTANCES, machine, |machine| {
                     machine["metadata"]["labels"][OUTDATED] = json!("");
                 });
@@ -136,13 +131,8 @@ impl ProductOperators {
             object["spec"]["workloadUpdateStrategy"]["workloadUpdateMethods"] == json!([]);
         let was_held = std::mem::replace(&mut self.are_machines_held, is_held);
         if !is_held && migrate_outdated(cx) {
-            let cause = if was_held {
-                Cause::Client
-            } else {
-                Cause::Automatic
-            };
-            cx.store
-                .note_disruption(Kind::WorkloadUpdate, "", "", cause);
+            let cause = if was_held { Cause::Client } else { Cause::Automatic };
+            cx.store.note_disruption(Kind::WorkloadUpdate, "", "", cause);
         }
     }
 
@@ -247,14 +237,9 @@ impl ProductOperators {
 impl RunningProduct<'_> {
     fn veto(&self, cx: &ReconcileContext<'_>, is_busy: bool) {
         let why = format!("the update to {} is in progress", self.version);
-        cx.modify(
-            &OPERATORCONDITIONS,
-            Some(self.namespace),
-            self.csv,
-            |object| {
-                declare_upgradeable(object, is_busy.then_some(why.as_str()), cx.now);
-            },
-        );
+        cx.modify(&OPERATORCONDITIONS, Some(self.namespace), self.csv, |object| {
+            declare_upgradeable(object, is_busy.then_some(why.as_str()), cx.now);
+        });
     }
 }
 
@@ -290,11 +275,7 @@ fn lead_dependents(cx: &ReconcileContext<'_>, causes: &mut PlanCauses, odf: &Run
             causes.expect_channel(&subscription, &channel);
         }
         let wanted = format!("{}.v{version}", listing.package);
-        if cx
-            .store
-            .get(&CLUSTERSERVICEVERSIONS, Some(STORAGE), &wanted)
-            .is_some()
-        {
+        if cx.store.get(&CLUSTERSERVICEVERSIONS, Some(STORAGE), &wanted).is_some() {
             continue;
         }
         for plan in cx.store.list_in(&INSTALLPLANS, STORAGE) {
@@ -337,9 +318,7 @@ fn update_hypershift(cx: &ReconcileContext<'_>, engine: &str, release: &str) {
     });
     cx.modify(&DEPLOYMENTS, ns, "operator", |operator| {
         if let Some(image) = operator.pointer_mut("/spec/template/spec/containers/0/image") {
-            *image = json!(format!(
-                "registry.example.com/{ENGINE}/hypershift-operator:{engine}"
-            ));
+            *image = json!(format!("registry.example.com/{ENGINE}/hypershift-operator:{engine}"));
         }
     });
 }

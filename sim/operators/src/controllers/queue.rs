@@ -32,11 +32,7 @@ pub(super) struct OlmQueue {
 
 impl OlmQueue {
     pub(super) fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            now: DateTime::UNIX_EPOCH,
-            due: BTreeMap::new(),
-        }
+        Self { rng, now: DateTime::UNIX_EPOCH, due: BTreeMap::new() }
     }
 
     /// A random time, this many seconds from now.

@@ -31,11 +31,7 @@ pub(super) fn resolve(
             "error using catalogsource {ns}/{source}: failed to list bundles: rpc error: code = \
              Unavailable desc = connection error"
         );
-        return Err(ConditionValue::new(
-            "True",
-            "ErrorPreventedResolution",
-            message,
-        ));
+        return Err(ConditionValue::new("True", "ErrorPreventedResolution", message));
     }
     let mut edges = vec![];
     for subscription in subscriptions {
@@ -57,9 +53,7 @@ fn channel<'a>(catalogs: &[Catalog<'a>], subscription: &Value) -> Result<&'a Cha
         let own = name(subscription);
         format!("no operators found {what} referenced by subscription {own}")
     };
-    let catalog = catalogs
-        .iter()
-        .find(|(key, _)| key.0 == ns && key.1 == source);
+    let catalog = catalogs.iter().find(|(key, _)| key.0 == ns && key.1 == source);
     let packages = catalog
         .and_then(|(_, packages)| *packages)
         .ok_or_else(|| missing(format!("from catalog {source} in namespace {ns}")))?;

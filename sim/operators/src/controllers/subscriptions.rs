@@ -27,11 +27,8 @@ const WITHOUT_STATUS: TimeDelta = TimeDelta::milliseconds(30);
 
 const RESOLUTION_FAILED: &str = "ResolutionFailed";
 const UNPACK_FAILED: &str = "BundleUnpackFailed";
-const PLAN_CONDITIONS: [&str; 3] = [
-    "InstallPlanPending",
-    "InstallPlanFailed",
-    "InstallPlanMissing",
-];
+const PLAN_CONDITIONS: [&str; 3] =
+    ["InstallPlanPending", "InstallPlanFailed", "InstallPlanMissing"];
 
 #[derive(Default)]
 pub(super) struct SubscriptionController {
@@ -71,9 +68,7 @@ impl SubscriptionController {
             Ok(edges) => edges,
             Err(failure) => return mark_all(cx, &all, RESOLUTION_FAILED, &failure),
         };
-        let obstacles = edges
-            .iter()
-            .map(|one| self.unpacker.obstacle(cx, queue, one));
+        let obstacles = edges.iter().map(|one| self.unpacker.obstacle(cx, queue, one));
         let obstacles: Vec<_> = obstacles.flatten().collect();
         if let Some((kind, value)) = obstacles.iter().min_by_key(|one| one.0 != UNPACK_FAILED) {
             return mark_all(cx, &all, kind, value);
@@ -181,9 +176,7 @@ fn follow_plan(cx: &ReconcileContext<'_>, subscription: &mut Value) {
         }
         None => Some((missing, "ReferencedInstallPlanNotFound")),
     };
-    let message = plan
-        .as_deref()
-        .map_or("", |plan| text(plan, "/status/message"));
+    let message = plan.as_deref().map_or("", |plan| text(plan, "/status/message"));
     for kind in PLAN_CONDITIONS {
         match shown.filter(|shown| shown.0 == kind) {
             Some((_, reason)) => {
@@ -219,11 +212,7 @@ fn follow_csv(cx: &ReconcileContext<'_>, subscription: &mut Value) {
         return;
     }
     let ns = Some(namespace(subscription));
-    if cx
-        .store
-        .get(&CLUSTERSERVICEVERSIONS, ns, &current)
-        .is_some()
-    {
+    if cx.store.get(&CLUSTERSERVICEVERSIONS, ns, &current).is_some() {
         subscription["status"]["state"] = json!("AtLatestKnown");
         subscription["status"]["installedCSV"] = json!(current);
     } else {
@@ -240,12 +229,7 @@ fn draft(
 ) -> Option<PlanDraft> {
     let targets: BTreeMap<String, String> = (edges.iter())
         .filter(|edge| text(&edge.subscription, "/status/currentCSV") != edge.bundle.name)
-        .map(|edge| {
-            (
-                name(&edge.subscription).to_owned(),
-                edge.bundle.name.clone(),
-            )
-        })
+        .map(|edge| (name(&edge.subscription).to_owned(), edge.bundle.name.clone()))
         .collect();
     if targets.is_empty() {
         return None;
@@ -259,11 +243,7 @@ fn draft(
     let owners: Vec<&Value> = all.iter().map(|one| &**one).collect();
     let mut plan = objects::plan(&owners, newest.unwrap_or(0) + 1, &steps.collect::<Vec<_>>());
     let status = plan.as_object_mut()?.remove("status")?;
-    Some(PlanDraft {
-        stored: cx.create(&INSTALLPLANS, plan)?,
-        status,
-        targets,
-    })
+    Some(PlanDraft { stored: cx.create(&INSTALLPLANS, plan)?, status, targets })
 }
 
 /// Writes a new plan's status. A plan that a client has changed before that never gets one.

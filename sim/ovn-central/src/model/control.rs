@@ -46,9 +46,7 @@ impl RaftModel {
         };
         let unreachable =
             format!("{tool}: cannot connect to \"{target}\" (No such file or directory)\n");
-        let database = Database::BOTH
-            .into_iter()
-            .find(|database| database.control() == target);
+        let database = Database::BOTH.into_iter().find(|database| database.control() == target);
         let Some(database) =
             database.filter(|database| self.servers_of(*database).contains_key(pod))
         else {
@@ -59,10 +57,9 @@ impl RaftModel {
         }
         CommandReply::Now(match self.ask(pod, database, words) {
             Ok(text) => Output::success(text),
-            Err(text) => Output::failed(
-                2,
-                format!("{text}\n{tool}: {target}: server returned an error\n"),
-            ),
+            Err(text) => {
+                Output::failed(2, format!("{text}\n{tool}: {target}: server returned an error\n"))
+            }
         })
     }
 
@@ -110,11 +107,8 @@ impl RaftModel {
         let Some(server) = self.servers_of(database).get(pod) else {
             return Err("unknown cluster".to_owned());
         };
-        let scores = server
-            .disk
-            .config()
-            .into_iter()
-            .map(|(id, address)| (score(id, &address, name), id));
+        let scores =
+            server.disk.config().into_iter().map(|(id, address)| (score(id, &address, name), id));
         let mut scores: Vec<(usize, uuid::Uuid)> = scores.collect();
         scores.sort_unstable_by(|one, other| other.cmp(one));
         let found = match scores.as_slice() {
@@ -133,10 +127,8 @@ impl RaftModel {
         }
         let leader = server.leader;
         let answer = self.on(database, |servers, net| {
-            let leader = servers
-                .iter_mut()
-                .find(|(at, s)| Some(s.id()) == leader && net.reach(pod, at))?
-                .1;
+            let leader =
+                servers.iter_mut().find(|(at, s)| Some(s.id()) == leader && net.reach(pod, at))?.1;
             if leader.leading().is_some() && leader.disk.config().contains_key(&id) {
                 mark(leader, id);
             }
@@ -201,11 +193,7 @@ fn score(id: uuid::Uuid, address: &str, name: &str) -> usize {
     if name == address {
         return usize::MAX;
     }
-    if id.to_string().starts_with(name) {
-        name.len()
-    } else {
-        0
-    }
+    if id.to_string().starts_with(name) { name.len() } else { 0 }
 }
 
 fn change_timer(server: &mut ModelServer, millis: &str) -> AppctlResult {

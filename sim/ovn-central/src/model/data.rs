@@ -44,23 +44,15 @@ impl RaftModel {
         words: &[&str],
         since: Option<Pending>,
     ) -> CommandReply {
-        let database = if client.tool == "ovn-nbctl" {
-            Database::Northbound
-        } else {
-            Database::Southbound
-        };
+        let database =
+            if client.tool == "ovn-nbctl" { Database::Northbound } else { Database::Southbound };
         if self.hangs(client.pod, database) {
             return CommandReply::Hangs;
         }
         let any_server = words.contains(&"--no-leader-only");
         let failed =
             |text: &str| CommandReply::Now(Output::failed(1, format!("{}: {text}\n", client.tool)));
-        let lost = || {
-            failed(&format!(
-                "unix:{}: database connection failed ()",
-                database.socket()
-            ))
-        };
+        let lost = || failed(&format!("unix:{}: database connection failed ()", database.socket()));
         let Some(operation) = operation(database, words) else {
             return failed("unknown command; use --help for help");
         };
@@ -78,17 +70,11 @@ impl RaftModel {
                 Ok(data) => data,
                 Err(output) => return Some(CommandReply::Now(output)),
             };
-            let leader = if server.leading().is_some() {
-                Some(server.id())
-            } else {
-                server.leader
-            };
+            let leader = if server.leading().is_some() { Some(server.id()) } else { server.leader };
             let at = servers.iter().find(|(at, s)| {
                 Some(s.id()) == leader && (*at == client.pod || net.reach(client.pod, at))
             });
-            let Some(at) = at
-                .filter(|(_, s)| s.leading().is_some())
-                .map(|(at, _)| at.clone())
+            let Some(at) = at.filter(|(_, s)| s.leading().is_some()).map(|(at, _)| at.clone())
             else {
                 return Some(CommandReply::Hangs);
             };
@@ -111,11 +97,8 @@ impl RaftModel {
 
     /// Runs `ovsdb-client backup`.
     pub(super) fn back_up(&mut self, pod: &str, words: &[&str]) -> CommandReply {
-        let words: Vec<&str> = words
-            .iter()
-            .copied()
-            .filter(|word| !word.starts_with("--"))
-            .collect();
+        let words: Vec<&str> =
+            words.iter().copied().filter(|word| !word.starts_with("--")).collect();
         let unknown = || {
             CommandReply::Now(Output::failed(
                 1,
@@ -125,9 +108,8 @@ impl RaftModel {
         let ["backup", socket, schema] = words.as_slice() else {
             return unknown();
         };
-        let database = Database::BOTH
-            .into_iter()
-            .find(|d| socket.strip_prefix("unix:") == Some(d.socket()));
+        let database =
+            Database::BOTH.into_iter().find(|d| socket.strip_prefix("unix:") == Some(d.socket()));
         let gone = format!(
             "ovsdb-client: failed to connect to \"{socket}\" (No such file or directory)\n"
         );
@@ -146,10 +128,7 @@ impl RaftModel {
                 format!("ovsdb-client: server does not support database {schema}\n"),
             ));
         }
-        CommandReply::Now(Output::success(backup(
-            database,
-            &server.disk.rows(server.commit),
-        )))
+        CommandReply::Now(Output::success(backup(database, &server.disk.rows(server.commit))))
     }
 }
 
@@ -162,17 +141,12 @@ fn backup(database: Database, rows: &BTreeSet<String>) -> String {
         "version": "7.0.0",
         "tables": { table: { "columns": columns, "isRoot": true } },
     });
-    let rows: Map<String, Value> = rows
-        .iter()
-        .map(|row| (row_id(row).to_string(), json!({ "name": row })))
-        .collect();
+    let rows: Map<String, Value> =
+        rows.iter().map(|row| (row_id(row).to_string(), json!({ "name": row }))).collect();
     format!(
         "{}{}",
         record("JSON", &schema),
-        record(
-            "JSON",
-            &json!({ table: rows, "_comment": "produced by \"ovsdb-client backup\"" })
-        )
+        record("JSON", &json!({ table: rows, "_comment": "produced by \"ovsdb-client backup\"" }))
     )
 }
 
@@ -190,14 +164,8 @@ fn row_id(row: &str) -> Uuid {
 }
 
 fn operation(database: Database, words: &[&str]) -> Option<ClientOperation> {
-    let lenient = words
-        .iter()
-        .any(|word| matches!(*word, "--may-exist" | "--if-exists"));
-    let plain: Vec<&str> = words
-        .iter()
-        .copied()
-        .filter(|word| !word.starts_with("--"))
-        .collect();
+    let lenient = words.iter().any(|word| matches!(*word, "--may-exist" | "--if-exists"));
+    let plain: Vec<&str> = words.iter().copied().filter(|word| !word.starts_with("--")).collect();
     Some(match (database, plain.as_slice()) {
         (Database::Northbound, ["ls-add", name])
         | (Database::Southbound, ["chassis-add", name, _, _]) => {
@@ -217,31 +185,21 @@ fn operation(database: Database, words: &[&str]) -> Option<ClientOperation> {
 /// The data to write, or else the client's final output.
 fn evaluate(operation: ClientOperation, rows: &BTreeSet<String>) -> Result<Data, Output> {
     let refused = |lenient: bool, text: String| {
-        if lenient {
-            Output::default()
-        } else {
-            Output::failed(1, text)
-        }
+        if lenient { Output::default() } else { Output::failed(1, text) }
     };
     match operation {
-        ClientOperation::Add(name, lenient) if rows.contains(&name) => Err(refused(
-            lenient,
-            format!("{name}: a switch with this name already exists"),
-        )),
+        ClientOperation::Add(name, lenient) if rows.contains(&name) => {
+            Err(refused(lenient, format!("{name}: a switch with this name already exists")))
+        }
         ClientOperation::Add(name, _) => Ok(Data::Add(name)),
         ClientOperation::Remove(name, lenient) if !rows.contains(&name) => {
             Err(refused(lenient, format!("{name}: switch name not found")))
         }
         ClientOperation::Remove(name, _) => Ok(Data::Remove(name)),
         ClientOperation::List => {
-            let lines = rows.iter().flat_map(|row| {
-                [
-                    row_id(row).to_string(),
-                    " (".into(),
-                    row.clone(),
-                    ")\n".into(),
-                ]
-            });
+            let lines = rows
+                .iter()
+                .flat_map(|row| [row_id(row).to_string(), " (".into(), row.clone(), ")\n".into()]);
             Err(Output::success(lines.collect::<String>()))
         }
     }
@@ -256,11 +214,7 @@ fn follow(server: &ModelServer, pending: Pending, now: DateTime<Utc>) -> Command
             _ => CommandReply::Now(Output::failed(1, "transaction error: not leader")),
         };
     }
-    if now - pending.since > WAITS {
-        CommandReply::Hangs
-    } else {
-        CommandReply::Later(pending)
-    }
+    if now - pending.since > WAITS { CommandReply::Hangs } else { CommandReply::Later(pending) }
 }
 
 /// The state of a command.

@@ -25,10 +25,7 @@ pub(super) fn load(path: &Path, database: Database) -> Result<Option<Disk>, Stri
     let header = first(&bytes).filter(|header| header["name"] == database.schema());
     let disk = header.and_then(|header| serde_json::from_value(header["model"].clone()).ok());
     disk.map(Some).ok_or_else(|| {
-        format!(
-            "ovsdb-server: ovsdb error: {}: unexpected file format",
-            path.display()
-        )
+        format!("ovsdb-server: ovsdb error: {}: unexpected file format", path.display())
     })
 }
 
@@ -73,18 +70,13 @@ impl RaftModel {
                 if saved.is_some_and(|saved| *saved == server.disk) {
                     continue;
                 }
-                save(
-                    &script.member.directory.join(database.file()),
-                    *database,
-                    &server.disk,
-                );
+                save(&script.member.directory.join(database.file()), *database, &server.disk);
                 if let Some(cluster) = server.disk.cluster
                     && script.member.keeps_headers()
                 {
                     script.member.save_header(*database, server.id(), cluster);
                 }
-                self.saved
-                    .insert((pod.clone(), *database), server.disk.clone());
+                self.saved.insert((pod.clone(), *database), server.disk.clone());
             }
         }
     }

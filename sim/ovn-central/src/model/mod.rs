@@ -71,9 +71,7 @@ impl Modelled {
             now: clock.now(),
             rng: Rng::new(seed).fork("raft"),
             pods: BTreeMap::new(),
-            servers: Database::BOTH
-                .map(|database| (database, Servers::new()))
-                .into(),
+            servers: Database::BOTH.map(|database| (database, Servers::new())).into(),
             suspended: BTreeSet::new(),
             cut: BTreeSet::new(),
             firewalled_nodes: BTreeSet::new(),
@@ -81,10 +79,7 @@ impl Modelled {
             hung: BTreeSet::new(),
             saved: BTreeMap::new(),
         };
-        Self {
-            clock,
-            world: Arc::new(Mutex::new(world)),
-        }
+        Self { clock, world: Arc::new(Mutex::new(world)) }
     }
 
     /// Sets up an established cluster whose first member leads both databases. `ghost` adds a
@@ -183,9 +178,7 @@ impl Modelled {
                 None => return None,
                 Some(CommandReply::Now(output)) => return Some(output),
                 Some(CommandReply::Hangs) => {
-                    self.clock
-                        .sleep(election_deadline.unwrap_or(INDEFINITELY))
-                        .await;
+                    self.clock.sleep(election_deadline.unwrap_or(INDEFINITELY)).await;
                 }
                 Some(CommandReply::Later(state)) => {
                     since = Some(state);
@@ -270,22 +263,8 @@ impl RaftModel {
         database: Database,
         work: impl FnOnce(&mut Servers, &mut Net<'_>) -> T,
     ) -> T {
-        let Self {
-            now,
-            rng,
-            servers,
-            suspended,
-            cut,
-            firewalled,
-            ..
-        } = self;
-        let mut net = Net {
-            now: *now,
-            rng,
-            suspended,
-            cut,
-            firewalled,
-        };
+        let Self { now, rng, servers, suspended, cut, firewalled, .. } = self;
+        let mut net = Net { now: *now, rng, suspended, cut, firewalled };
         work(servers.entry(database).or_default(), &mut net)
     }
 
@@ -294,11 +273,7 @@ impl RaftModel {
         let step = ((to - self.now) / MAX_STEPS).max(STEP);
         while self.now < to {
             // When settled, one final step is enough to deliver all heartbeats.
-            self.now = if self.is_settled() {
-                to
-            } else {
-                (self.now + step).min(to)
-            };
+            self.now = if self.is_settled() { to } else { (self.now + step).min(to) };
             for database in Database::BOTH {
                 self.on(database, raft::step);
             }

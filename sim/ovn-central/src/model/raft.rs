@@ -35,10 +35,7 @@ impl Net<'_> {
 
     /// Whether two pods can speak Raft.
     pub(super) fn reach(&self, one: &str, other: &str) -> bool {
-        one != other
-            && [one, other]
-                .iter()
-                .all(|pod| self.moves(pod) && self.is_open(pod))
+        one != other && [one, other].iter().all(|pod| self.moves(pod) && self.is_open(pod))
     }
 
     fn is_open(&self, pod: &str) -> bool {
@@ -56,15 +53,9 @@ impl Net<'_> {
 /// Steps every server once.
 pub(super) fn step(servers: &mut Servers, net: &mut Net<'_>) {
     // Leaders go first; otherwise followers would time out after a long step.
-    let (first, then): (Vec<_>, Vec<_>) = servers
-        .iter()
-        .partition(|(_, server)| server.leading().is_some());
-    for pod in first
-        .into_iter()
-        .chain(then)
-        .map(|(pod, _)| pod.clone())
-        .collect::<Vec<_>>()
-    {
+    let (first, then): (Vec<_>, Vec<_>) =
+        servers.iter().partition(|(_, server)| server.leading().is_some());
+    for pod in first.into_iter().chain(then).map(|(pod, _)| pod.clone()).collect::<Vec<_>>() {
         let Some(mut server) = servers.remove(&pod) else {
             continue;
         };
@@ -94,10 +85,8 @@ pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
             && leading.marked.is_empty()
             && leading.removing.is_none())
     };
-    servers
-        .iter()
-        .filter(|(pod, server)| net.moves(pod) && !server.disk.left)
-        .all(|(pod, server)| match &server.part {
+    servers.iter().filter(|(pod, server)| net.moves(pod) && !server.disk.left).all(
+        |(pod, server)| match &server.part {
             ServerRole::Leader(leading) => {
                 !busy(leading)
                     && server.commit == server.disk.log.len()
@@ -119,7 +108,8 @@ pub(super) fn is_settled(servers: &Servers, net: &Net<'_>) -> bool {
                 });
                 followed && !server.leaving
             }
-        })
+        },
+    )
 }
 
 /// Whether a leader reaches a majority.
@@ -140,9 +130,8 @@ fn has_majority(pod: &str, leader: &ModelServer, servers: &Servers, net: &Net<'_
 /// Updates a server's connections.
 fn connect(pod: &str, server: &mut ModelServer, servers: &Servers, net: &Net<'_>) {
     let known = server.disk.config();
-    let adding: BTreeSet<Uuid> = server
-        .leading()
-        .map_or_default(|l| l.adding.keys().copied().collect());
+    let adding: BTreeSet<Uuid> =
+        server.leading().map_or_default(|l| l.adding.keys().copied().collect());
     let concerns = |other: &ModelServer| {
         let mutual =
             known.contains_key(&other.id()) || other.disk.config().contains_key(&server.disk.id);
@@ -183,17 +172,9 @@ fn lead(pod: &str, leader: &mut ModelServer, servers: &mut Servers, net: &mut Ne
     }
     let now = net.now;
     let timer = leader.disk.timer();
-    let fresh = leader
-        .election
-        .as_ref()
-        .and_then(|e| e.won)
-        .is_some_and(|won| now - won < timer);
+    let fresh = leader.election.as_ref().and_then(|e| e.won).is_some_and(|won| now - won < timer);
     let last_contact = |id: &Uuid| {
-        *id == leader.id()
-            || leader
-                .last_contact
-                .get(id)
-                .is_some_and(|at| now - *at < timer)
+        *id == leader.id() || leader.last_contact.get(id).is_some_and(|at| now - *at < timer)
     };
     if !fresh && config.keys().filter(|id| last_contact(id)).count() <= config.len() / 2 {
         // A leader without a majority starts a new election and drops its pending changes.
@@ -212,16 +193,13 @@ fn agree(leader: &mut ModelServer) {
     let Some(leading) = leader.leading() else {
         return;
     };
-    let mut has: Vec<usize> = config
-        .keys()
-        .map(|id| {
-            if *id == leader.id() {
-                own
-            } else {
-                leading.matched.get(id).copied().unwrap_or(0)
-            }
-        })
-        .collect();
+    let mut has: Vec<usize> =
+        config
+            .keys()
+            .map(|id| {
+                if *id == leader.id() { own } else { leading.matched.get(id).copied().unwrap_or(0) }
+            })
+            .collect();
     has.sort_unstable_by(|one, other| other.cmp(one));
     let agreed = has.get(config.len() / 2).copied().unwrap_or(0);
     let own_term = leader
@@ -271,11 +249,7 @@ fn reconfigure(leader: &mut ModelServer, servers: &mut Servers, net: &Net<'_>, p
         leader.part = ServerRole::Follower;
         return;
     }
-    let caught_up = leading
-        .adding
-        .iter()
-        .find(|(_, adding)| adding.caught_up)
-        .map(|(id, _)| *id);
+    let caught_up = leading.adding.iter().find(|(_, adding)| adding.caught_up).map(|(id, _)| *id);
     if let Some((id, adding)) = caught_up.and_then(|id| leading.adding.remove_entry(&id)) {
         leading.committing.insert(id);
         let mut config = leader.disk.config();
@@ -295,11 +269,7 @@ fn request_join(pod: &str, server: &mut ModelServer, servers: &mut Servers, net:
         net.reach(pod, at) && server.disk.remotes.contains(&other.disk.address) && !other.disk.left
     });
     let Some((_, asked)) = asked else { return };
-    let leader = if asked.leading().is_some() {
-        Some(asked.id())
-    } else {
-        asked.leader
-    };
+    let leader = if asked.leading().is_some() { Some(asked.id()) } else { asked.leader };
     let found = servers.iter_mut().find(|(at, other)| {
         Some(other.id()) == leader && net.reach(pod, at) && other.leading().is_some()
     });
@@ -311,21 +281,14 @@ fn request_join(pod: &str, server: &mut ModelServer, servers: &mut Servers, net:
     let id = server.id();
     let now = net.now;
     if leader.disk.config().contains_key(&id) {
-        if leader
-            .leading()
-            .is_some_and(|leading| !leading.committing.contains(&id))
-        {
+        if leader.leading().is_some_and(|leading| !leading.committing.contains(&id)) {
             server.disk.remotes.clear();
         }
         return;
     }
     let address = server.disk.address.clone();
     if let Some(leading) = leader.leading_mut() {
-        leading.adding.entry(id).or_insert(JoiningServer {
-            address,
-            since: now,
-            caught_up: false,
-        });
+        leading.adding.entry(id).or_insert(JoiningServer { address, since: now, caught_up: false });
     }
 }
 
@@ -376,9 +339,8 @@ pub(super) fn exchange(servers: &mut Servers, pod: &str, id: Uuid) {
         return;
     };
     let old = server.id();
-    let leader = servers
-        .values_mut()
-        .find(|s| s.leading().is_some() && s.disk.config().contains_key(&old));
+    let leader =
+        servers.values_mut().find(|s| s.leading().is_some() && s.disk.config().contains_key(&old));
     if let Some(leader) = leader {
         let mut config = leader.disk.config();
         config.remove(&old);
@@ -404,11 +366,8 @@ pub(super) fn stand(
     server.disk.vote = Some(id);
     server.part = ServerRole::Candidate;
     let skips_pre_vote = std::mem::take(&mut server.skips_pre_vote);
-    server.election = Some(Candidacy {
-        started: (!skips_pre_vote).then_some(net.now),
-        won: None,
-        reason,
-    });
+    server.election =
+        Some(Candidacy { started: (!skips_pre_vote).then_some(net.now), won: None, reason });
     server.due = net.election_deadline(server);
     let config = server.disk.config();
     let handed_over = reason == "leadership_transfer";
@@ -458,13 +417,8 @@ pub(super) fn leave(pod: &str, server: &mut ModelServer, servers: &mut Servers, 
     let heir = servers
         .iter()
         .filter(|(at, s)| net.reach(pod, at) && config.contains_key(&s.id()) && !s.disk.left);
-    let heir = heir
-        .max_by_key(|(_, s)| s.disk.log.len())
-        .map(|(at, _)| at.clone());
-    let Some((at, mut heir)) = heir
-        .filter(|_| led)
-        .and_then(|at| servers.remove_entry(&at))
-    else {
+    let heir = heir.max_by_key(|(_, s)| s.disk.log.len()).map(|(at, _)| at.clone());
+    let Some((at, mut heir)) = heir.filter(|_| led).and_then(|at| servers.remove_entry(&at)) else {
         return;
     };
     // It still votes for its successor.

@@ -59,17 +59,12 @@ impl RaftModel {
     /// Starts a pod's script unless it is running.
     pub(super) fn start(&mut self, member: Member) {
         let pod = member.pod.clone();
-        if self
-            .pods
-            .get(&pod)
-            .is_some_and(|script| !matches!(script.state, ScriptPhase::Ended(_)))
+        if self.pods.get(&pod).is_some_and(|script| !matches!(script.state, ScriptPhase::Ended(_)))
         {
             return;
         }
         let state = if member.node_ips.contains(&member.address) {
-            ScriptPhase::Looking {
-                until: self.now + LEADER_SEARCH,
-            }
+            ScriptPhase::Looking { until: self.now + LEADER_SEARCH }
         } else {
             let listed: Vec<String> = member.node_ips.iter().map(ToString::to_string).collect();
             ScriptPhase::Ended(format!(
@@ -158,9 +153,7 @@ impl RaftModel {
 
     /// Whether all scripts are idle.
     pub(super) fn scripts_rest(&self) -> bool {
-        self.pods
-            .values()
-            .all(|script| !matches!(script.state, ScriptPhase::Looking { .. }))
+        self.pods.values().all(|script| !matches!(script.state, ScriptPhase::Looking { .. }))
     }
 
     /// Runs the script steps that are due.
@@ -212,9 +205,8 @@ impl RaftModel {
             .any(|all| all.values().filter_map(ModelServer::leading).count() > 1);
         if has_rivals
             && let Some(script) = self.pods.get(pod)
-            && let Some(message) = script
-                .member
-                .rival_leader(|ip, database| self.finds_leader(pod, ip, database))
+            && let Some(message) =
+                script.member.rival_leader(|ip, database| self.finds_leader(pod, ip, database))
         {
             let state = self.end(pod, message);
             self.set(pod, state);
@@ -237,13 +229,9 @@ impl RaftModel {
             Health::Ready | Health::Starting | Health::Ended(_) => None,
         };
         let lists = Database::BOTH.map(|database| self.members_listed(pod, database));
-        let dead = Database::BOTH
-            .into_iter()
-            .any(|database| !self.servers_of(database).contains_key(pod));
-        let Some(Script {
-            member,
-            state: ScriptPhase::Runs(watch),
-        }) = self.pods.get_mut(pod)
+        let dead =
+            Database::BOTH.into_iter().any(|database| !self.servers_of(database).contains_key(pod));
+        let Some(Script { member, state: ScriptPhase::Runs(watch) }) = self.pods.get_mut(pod)
         else {
             return;
         };
@@ -254,10 +242,8 @@ impl RaftModel {
                 since.is_some_and(|since| now - since >= limit)
             };
             if late(watch.dead, OUTLIVES_SERVER) || late(watch.unready, UNREADY_FOR) {
-                let state = self.end(
-                    pod,
-                    format!("liveness probe failed: {}", trouble.unwrap_or_default()),
-                );
+                let state = self
+                    .end(pod, format!("liveness probe failed: {}", trouble.unwrap_or_default()));
                 self.set(pod, state);
             }
             return;
@@ -273,14 +259,9 @@ impl RaftModel {
                 files::remove(&directory.join(database.file()));
             }
             self.set(pod, state);
-        } else if watch
-            .unready
-            .is_some_and(|since| now - since >= UNREADY_FOR)
-        {
-            let state = self.end(
-                pod,
-                format!("liveness probe failed: {}", trouble.unwrap_or_default()),
-            );
+        } else if watch.unready.is_some_and(|since| now - since >= UNREADY_FOR) {
+            let state =
+                self.end(pod, format!("liveness probe failed: {}", trouble.unwrap_or_default()));
             self.set(pod, state);
         }
     }
@@ -308,9 +289,7 @@ impl RaftModel {
     /// there is a cluster to join.
     fn open_both(&mut self, member: &Member) -> Result<(), String> {
         if let Err(error) = std::fs::create_dir_all(&member.directory) {
-            return Err(format!(
-                "mkdir: cannot create directory '/etc/ovn': {error}"
-            ));
+            return Err(format!("mkdir: cannot create directory '/etc/ovn': {error}"));
         }
         let northbound = self.leader_for(member, Database::Northbound);
         let southbound = northbound.and_then(|_| self.leader_for(member, Database::Southbound));
@@ -371,16 +350,11 @@ impl RaftModel {
         server.skips_pre_vote =
             member.has_pre_vote() && !server.is_joining() && server.disk.config().len() == 1;
         let server = self.on(database, |_, net| {
-            let due = if server.is_joining() {
-                net.now
-            } else {
-                net.election_deadline(&server)
-            };
+            let due = if server.is_joining() { net.now } else { net.election_deadline(&server) };
             ModelServer { due, ..server }
         });
         files::save(&path, database, &server.disk);
-        self.saved
-            .insert((member.pod.clone(), database), server.disk.clone());
+        self.saved.insert((member.pod.clone(), database), server.disk.clone());
         self.servers_of(database).insert(member.pod.clone(), server);
         Ok(())
     }
@@ -402,10 +376,7 @@ impl RaftModel {
             return Health::Unready("the health check hangs".to_owned());
         }
         let ill = Database::BOTH.into_iter().find_map(|database| {
-            let server = self
-                .servers
-                .get(&database)
-                .and_then(|servers| servers.get(pod));
+            let server = self.servers.get(&database).and_then(|servers| servers.get(pod));
             let reports = match server {
                 None => "is not running",
                 Some(server) if server.disk.left => "unknown cluster",

@@ -127,10 +127,7 @@ impl Disk {
             remotes: vec![],
             term: 0,
             vote: None,
-            log: vec![RaftEntry {
-                term: 0,
-                data: Data::Members(members),
-            }],
+            log: vec![RaftEntry { term: 0, data: Data::Members(members) }],
             left: false,
             since: now,
         }
@@ -197,10 +194,7 @@ impl Disk {
     }
 
     fn newest(&self) -> (u64, usize) {
-        (
-            self.log.last().map_or(0, |entry| entry.term),
-            self.log.len(),
-        )
+        (self.log.last().map_or(0, |entry| entry.term), self.log.len())
     }
 }
 
@@ -250,9 +244,7 @@ impl ModelServer {
     /// Whether it is the leader, or had contact with one within the election timer.
     pub(super) fn has_leader(&self, now: DateTime<Utc>) -> bool {
         let recent = |leader: &Uuid| {
-            self.last_contact
-                .get(leader)
-                .is_some_and(|at| now - *at < self.disk.timer())
+            self.last_contact.get(leader).is_some_and(|at| now - *at < self.disk.timer())
         };
         self.leading().is_some() || self.leader.as_ref().is_some_and(recent)
     }
@@ -290,10 +282,7 @@ impl ModelServer {
 
     /// Appends an entry as the leader.
     pub(super) fn append(&mut self, data: Data) {
-        self.disk.log.push(RaftEntry {
-            term: self.disk.term,
-            data,
-        });
+        self.disk.log.push(RaftEntry { term: self.disk.term, data });
     }
 
     /// Whether it would vote for a candidate with these files.
@@ -304,10 +293,6 @@ impl ModelServer {
 
     /// Whether the last membership change is uncommitted.
     pub(super) fn is_changing(&self) -> bool {
-        self.disk
-            .log
-            .iter()
-            .skip(self.commit)
-            .any(|entry| matches!(entry.data, Data::Members(_)))
+        self.disk.log.iter().skip(self.commit).any(|entry| matches!(entry.data, Data::Members(_)))
     }
 }

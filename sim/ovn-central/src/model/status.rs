@@ -71,17 +71,9 @@ fn write(
         }
     }
     let end = disk.log.len() + 1;
-    writeln!(
-        out,
-        "Election timer: {}\nLog: [{}, {end}]",
-        millis(disk.timer()),
-        end.min(2)
-    )?;
+    writeln!(out, "Election timer: {}\nLog: [{}, {end}]", millis(disk.timer()), end.min(2))?;
     let open = disk.log.len() - server.commit;
-    writeln!(
-        out,
-        "Entries not yet committed: {open}\nEntries not yet applied: {open}"
-    )?;
+    writeln!(out, "Entries not yet committed: {open}\nEntries not yet applied: {open}")?;
     writeln!(
         out,
         "Connections:{}\nDisconnections: {}\nServers:",
@@ -121,11 +113,7 @@ fn changes(out: &mut String, server: &ModelServer) -> std::fmt::Result {
         return Ok(());
     };
     for (id, adding) in &leading.adding {
-        let phase = if adding.caught_up {
-            "caught up"
-        } else {
-            "catchup"
-        };
+        let phase = if adding.caught_up { "caught up" } else { "catchup" };
         writeln!(
             out,
             "Adding server {0} ({0} at {1}) (adding: {phase})",
@@ -134,11 +122,7 @@ fn changes(out: &mut String, server: &ModelServer) -> std::fmt::Result {
         )?;
     }
     if let Some((id, address)) = &leading.removing {
-        writeln!(
-            out,
-            "Removing server {0} ({0} at {address}) (removing)",
-            short(*id)
-        )?;
+        writeln!(out, "Removing server {0} ({0} at {address}) (removing)", short(*id))?;
     }
     Ok(())
 }

@@ -8,14 +8,8 @@ use windlass_sim_common::processes;
 use super::ContainerEnv;
 
 /// The supported programs.
-const PROGRAMS: [&str; 6] = [
-    "ovn-appctl",
-    "ovs-appctl",
-    "ovsdb-client",
-    "ovsdb-tool",
-    "ovn-nbctl",
-    "ovn-sbctl",
-];
+const PROGRAMS: [&str; 6] =
+    ["ovn-appctl", "ovs-appctl", "ovsdb-client", "ovsdb-tool", "ovn-nbctl", "ovn-sbctl"];
 
 /// The exit code a kubelet reports for a killed command.
 const KILLED: i32 = 137;
@@ -29,23 +23,16 @@ pub(super) fn run(place: &ContainerEnv, words: &[String], limit: Duration) -> Op
     let run = || {
         let mut command = processes::tethered(program)?;
         command.args(arguments.iter().map(|word| place.real(word)));
-        command
-            .env_clear()
-            .env("PATH", std::env::var_os("PATH").unwrap_or_default());
-        for (name, value) in [
-            ("OVN_RUNDIR", &place.run),
-            ("OVS_RUNDIR", &place.run),
-            ("OVN_DBDIR", &place.data),
-        ] {
+        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        for (name, value) in
+            [("OVN_RUNDIR", &place.run), ("OVS_RUNDIR", &place.run), ("OVN_DBDIR", &place.data)]
+        {
             command.env(name, value);
         }
         processes::run(command, limit)
     };
     Some(match run() {
-        Ok(output) => Output {
-            stderr: place.as_seen(&output.stderr),
-            ..output
-        },
+        Ok(output) => Output { stderr: place.as_seen(&output.stderr), ..output },
         Err(error) => Output::failed(KILLED, format!("{program}: {error}\n")),
     })
 }

@@ -149,10 +149,9 @@ impl Backend for RealRaft {
     }
 
     fn health(&self, pod: &str) -> Health {
-        self.pods().get(pod).map_or_else(
-            || Health::Ended("it was never started".to_owned()),
-            RealPod::health,
-        )
+        self.pods()
+            .get(pod)
+            .map_or_else(|| Health::Ended("it was never started".to_owned()), RealPod::health)
     }
 
     fn suspend(&self, pod: &str, suspended: bool) {
@@ -179,9 +178,7 @@ impl Backend for RealRaft {
             let place = place?;
             // A blocking task keeps a paused clock from advancing, so callers don't time out while
             // a real command runs.
-            tokio::task::spawn_blocking(move || exec::run(&place, &words, limit))
-                .await
-                .ok()?
+            tokio::task::spawn_blocking(move || exec::run(&place, &words, limit)).await.ok()?
         }
         .boxed()
     }

@@ -60,10 +60,7 @@ struct RealPodState {
 
 impl RealPod {
     pub(super) fn start(member: Member, run: PathBuf, settings: RealSettings) -> Self {
-        let place = ContainerEnv {
-            run,
-            data: member.directory.clone(),
-        };
+        let place = ContainerEnv { run, data: member.directory.clone() };
         let health = Arc::new(Mutex::new(Health::Starting));
         let state = Arc::new(RealPodState {
             member,
@@ -81,11 +78,7 @@ impl RealPod {
         if let Err(error) = &thread {
             state.set(Health::Ended(format!("can't start a thread: {error}")));
         }
-        Self {
-            state,
-            asks: Some(asks),
-            thread: thread.ok(),
-        }
+        Self { state, asks: Some(asks), thread: thread.ok() }
     }
 
     pub(super) fn ask(&self, ask: PodCommand) {
@@ -97,11 +90,7 @@ impl RealPod {
     }
 
     pub(super) fn health(&self) -> Health {
-        self.state
-            .health
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.state.health.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     pub(super) fn runs(&self) -> bool {
@@ -145,8 +134,7 @@ impl RealPodState {
 
     fn bring_up(&self) -> Result<Vec<OvsdbProcess>, String> {
         fs::create_dir_all(&self.place.run).map_err(|error| error.to_string())?;
-        self.await_address()
-            .map_err(|error| format!("{}: {error}", self.member.address))?;
+        self.await_address().map_err(|error| format!("{}: {error}", self.member.address))?;
         script::start(&self.member, &self.place, &self.settings, &|| self.leaves())
     }
 
@@ -179,11 +167,7 @@ impl RealPodState {
                     signal(
                         &mut servers,
                         &Database::BOTH,
-                        if suspended {
-                            Signal::STOP
-                        } else {
-                            Signal::CONT
-                        },
+                        if suspended { Signal::STOP } else { Signal::CONT },
                     );
                     watch.suspended = suspended;
                 }
@@ -212,16 +196,13 @@ impl RealPodState {
 
     /// A round of the leader checker, if one is due; returns why it exits.
     fn check_leaders(&self, watch: &mut ServerMonitor) -> Option<String> {
-        let is_due = watch
-            .checked
-            .is_none_or(|at| at.elapsed() >= CHECK_INTERVAL);
+        let is_due = watch.checked.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL);
         if !is_due || watch.trouble.is_some() {
             return None;
         }
         watch.checked = Some(Instant::now());
         script::save_headers(&self.member, &self.place);
-        self.member
-            .rival_leader(|ip, database| rpc::leads(ip, database, self.settings.query_limit))
+        self.member.rival_leader(|ip, database| rpc::leads(ip, database, self.settings.query_limit))
     }
 
     /// The reason to delete the databases, in versions that do so.
@@ -240,10 +221,7 @@ impl RealPodState {
 }
 
 fn signal(servers: &mut [OvsdbProcess], databases: &[Database], signal: Signal) {
-    for server in servers
-        .iter_mut()
-        .filter(|server| databases.contains(&server.database))
-    {
+    for server in servers.iter_mut().filter(|server| databases.contains(&server.database)) {
         server.signal(signal);
     }
 }
@@ -314,25 +292,18 @@ impl ServerMonitor {
     }
 
     fn note(&mut self, trouble: Option<String>) {
-        let since = self
-            .trouble
-            .take()
-            .map_or_else(Instant::now, |(_, since)| since);
+        let since = self.trouble.take().map_or_else(Instant::now, |(_, since)| since);
         self.trouble = trouble.map(|words| (words, since));
     }
 
     fn health(&self) -> Health {
-        self.trouble
-            .as_ref()
-            .map_or(Health::Ready, |(words, _)| Health::Unready(words.clone()))
+        self.trouble.as_ref().map_or(Health::Ready, |(words, _)| Health::Unready(words.clone()))
     }
 
     /// Why the kubelet kills the container, if it does.
     fn end(&self, settings: &RealSettings) -> Option<String> {
         let (words, since) = self.trouble.as_ref()?;
-        let gone = self
-            .dead
-            .is_some_and(|dead| dead.elapsed() >= settings.restart_dead);
+        let gone = self.dead.is_some_and(|dead| dead.elapsed() >= settings.restart_dead);
         (gone || since.elapsed() >= settings.restart_unready)
             .then(|| format!("liveness probe failed: {words}"))
     }

@@ -67,17 +67,13 @@ pub(super) fn leads(address: Ipv4Addr, database: Database, limit: Duration) -> b
 fn ask(stream: &mut (impl Read + Write), method: &str, params: &Value) -> io::Result<Value> {
     let request = json!({"id": 1, "method": method, "params": params});
     stream.write_all(request.to_string().as_bytes())?;
-    for message in serde_json::Deserializer::from_reader(stream)
-        .into_iter::<Value>()
-        .take(MAX_MESSAGES)
+    for message in
+        serde_json::Deserializer::from_reader(stream).into_iter::<Value>().take(MAX_MESSAGES)
     {
         let message = message.map_err(io::Error::from)?;
         if message["id"] == 1 && message.get("method").is_none() {
             return Ok(message);
         }
     }
-    Err(io::Error::new(
-        io::ErrorKind::UnexpectedEof,
-        "the connection ended without an answer",
-    ))
+    Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the connection ended without an answer"))
 }

@@ -193,17 +193,7 @@ mod tests {
         check(1, None, None, [DatabaseOrigin::Found; 2]);
         check(1, None, Some(2), [DatabaseOrigin::Found; 2]);
         check(2, None, None, [DatabaseOrigin::Join(ip(1)); 2]);
-        check(
-            1,
-            Some(2),
-            Some(3),
-            [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(3))],
-        );
-        check(
-            3,
-            Some(2),
-            None,
-            [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(1))],
-        );
+        check(1, Some(2), Some(3), [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(3))]);
+        check(3, Some(2), None, [DatabaseOrigin::Join(ip(2)), DatabaseOrigin::Join(ip(1))]);
     }
 }

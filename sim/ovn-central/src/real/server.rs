@@ -57,26 +57,15 @@ impl OvsdbProcess {
         let mut command = processes::tethered("ovsdb-server")?;
         command.args(["-vconsole:emer", "-vsyslog:off", "-vfile:info"]);
         command.arg(option("--log-file", &named("log").display()));
-        command.arg(format!(
-            "--remote=ptcp:{}:[{address}]",
-            database.client_port()
-        ));
-        command.arg(option(
-            "--remote",
-            &format_args!("punix:{}", named("sock").display()),
-        ));
+        command.arg(format!("--remote=ptcp:{}:[{address}]", database.client_port()));
+        command.arg(option("--remote", &format_args!("punix:{}", named("sock").display())));
         command
             .arg(option("--unixctl", &control.display()))
             .arg(option("--pidfile", &named("pid").display()));
         command.arg(place.file(database));
         let out = File::create(&log)?;
         let child = command.stdout(Stdio::null()).stderr(out).spawn()?;
-        Ok(Self {
-            database,
-            child,
-            control,
-            log,
-        })
+        Ok(Self { database, child, control, log })
     }
 
     /// Its self-reported health.
@@ -86,12 +75,8 @@ impl OvsdbProcess {
             Ok(Some(status)) => return ProcessHealth::Dead(self.last_output(&status.to_string())),
             Err(error) => return ProcessHealth::Dead(error.to_string()),
         }
-        match rpc::command(
-            &self.control,
-            "cluster/status",
-            self.database.schema(),
-            ANSWERS_WITHIN,
-        ) {
+        match rpc::command(&self.control, "cluster/status", self.database.schema(), ANSWERS_WITHIN)
+        {
             Ok(ControlReply::Yes(status)) => parse_health(&status),
             Ok(ControlReply::No(words)) => ProcessHealth::Unwell(words),
             Err(error) => ProcessHealth::Silent(error.to_string()),
@@ -100,19 +85,13 @@ impl OvsdbProcess {
 
     fn last_output(&self, status: &str) -> String {
         let log = std::fs::read_to_string(&self.log).unwrap_or_default();
-        log.lines()
-            .rfind(|line| !line.is_empty())
-            .unwrap_or(status)
-            .to_owned()
+        log.lines().rfind(|line| !line.is_empty()).unwrap_or(status).to_owned()
     }
 
     /// Sends a signal. The process has not been reaped, so its PID is still valid.
     pub(super) fn signal(&mut self, signal: Signal) {
         let alive = matches!(self.child.try_wait(), Ok(None));
-        let pid = i32::try_from(self.child.id())
-            .ok()
-            .and_then(Pid::from_raw)
-            .filter(|_| alive);
+        let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw).filter(|_| alive);
         if let Some(pid) = pid {
             let _ = kill_process(pid, signal);
         }
@@ -135,11 +114,7 @@ impl Drop for OvsdbProcess {
 /// Judges a status as Kube-OVN's probe does.
 fn parse_health(status: &str) -> ProcessHealth {
     let line = |key: &str| {
-        status
-            .lines()
-            .find_map(|line| line.strip_prefix(key))
-            .unwrap_or("not reported")
-            .trim()
+        status.lines().find_map(|line| line.strip_prefix(key)).unwrap_or("not reported").trim()
     };
     let servers = status
         .lines()
@@ -177,11 +152,7 @@ mod tests {
             ("failed", "follower", true),
         ] {
             let health = parse_health(&format!("Status: {state}\nRole: {role}\nLeader: unknown\n"));
-            assert_eq!(
-                health != ProcessHealth::Unconnected,
-                fails,
-                "{state} {role}"
-            );
+            assert_eq!(health != ProcessHealth::Unconnected, fails, "{state} {role}");
         }
     }
 }

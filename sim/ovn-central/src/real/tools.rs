@@ -26,15 +26,10 @@ pub fn missing() -> Option<String> {
     if let Some(why) = unsupported() {
         return Some(why);
     }
-    let program = NEEDED
-        .iter()
-        .find(|name| find(name).is_none())
-        .map(|name| format!("the program {name}"));
+    let program =
+        NEEDED.iter().find(|name| find(name).is_none()).map(|name| format!("the program {name}"));
     let schema = || {
-        let schema = Database::BOTH
-            .map(schema)
-            .into_iter()
-            .find(|path| !path.is_file())?;
+        let schema = Database::BOTH.map(schema).into_iter().find(|path| !path.is_file())?;
         Some(format!("the file {}", schema.display()))
     };
     let what = program.or_else(schema)?;

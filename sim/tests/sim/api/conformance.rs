@@ -14,9 +14,7 @@ const VERSION: &str = "/apis/config.openshift.io/v1/clusterversions/version";
 
 fn harness() -> Result<ApiHarness> {
     let harness = ApiHarness::new()?;
-    harness
-        .store
-        .create(&CONFIGMAPS, config_map("a", &json!({ "k": "v" })))?;
+    harness.store.create(&CONFIGMAPS, config_map("a", &json!({ "k": "v" })))?;
     harness.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
     harness.store.create(
         &CLUSTERVERSIONS,
@@ -26,12 +24,7 @@ fn harness() -> Result<ApiHarness> {
 }
 
 fn warnings(answer: &ApiResponse) -> Vec<&str> {
-    answer
-        .headers
-        .get_all("warning")
-        .iter()
-        .filter_map(|value| value.to_str().ok())
-        .collect()
+    answer.headers.get_all("warning").iter().filter_map(|value| value.to_str().ok()).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -51,16 +44,12 @@ async fn unknown_fields_of_custom_resources_are_pruned() -> Result<()> {
     );
     ensure!(
         warnings(
-            &harness
-                .patch(MERGE, &format!("{VERSION}?fieldValidation=Ignore"), &wrong)
-                .await?
+            &harness.patch(MERGE, &format!("{VERSION}?fieldValidation=Ignore"), &wrong).await?
         )
         .is_empty()
     );
 
-    let strict = harness
-        .patch(MERGE, &format!("{VERSION}?fieldValidation=Strict"), &wrong)
-        .await?;
+    let strict = harness.patch(MERGE, &format!("{VERSION}?fieldValidation=Strict"), &wrong).await?;
     let message = strict.body["message"].as_str().unwrap_or_default();
     ensure!(
         strict.code == 422
@@ -70,34 +59,18 @@ async fn unknown_fields_of_custom_resources_are_pruned() -> Result<()> {
     let mut made = pool("infra");
     made["spec"]["pause"] = json!(true);
     let pools = POOL.trim_end_matches("/worker");
-    let strict = harness
-        .post(&format!("{pools}?fieldValidation=Strict"), &made)
-        .await?;
+    let strict = harness.post(&format!("{pools}?fieldValidation=Strict"), &made).await?;
     let message = "MachineConfigPool in version \"v1\" cannot be handled as a MachineConfigPool: \
          strict decoding error: unknown field \"spec.pause\"";
-    ensure!(
-        strict.code == 400 && strict.body["message"] == message,
-        "{}",
-        strict.body
-    );
+    ensure!(strict.code == 400 && strict.body["message"] == message, "{}", strict.body);
     let made = harness.post(pools, &made).await?;
-    ensure!(
-        made.code == 201 && made.body["spec"] == json!({ "paused": false }),
-        "{}",
-        made.body
-    );
+    ensure!(made.code == 201 && made.body["spec"] == json!({ "paused": false }), "{}", made.body);
     let apply = json!({
         "apiVersion": "config.openshift.io/v1",
         "kind": "ClusterVersion",
         "spec": { "chanel": "x" },
     });
-    ensure!(
-        harness
-            .patch(APPLY, &format!("{VERSION}?fieldManager=me"), &apply)
-            .await?
-            .code
-            == 500
-    );
+    ensure!(harness.patch(APPLY, &format!("{VERSION}?fieldManager=me"), &apply).await?.code == 500);
     Ok(())
 }
 
@@ -119,10 +92,7 @@ async fn error_messages_match_a_real_server() -> Result<()> {
     );
     let mut replaced = harness.get(MAP).await?.body;
     replaced["metadata"]["uid"] = json!("other");
-    ensure!(
-        harness.put(MAP, &replaced).await?.code == 409,
-        "an update has preconditions"
-    );
+    ensure!(harness.put(MAP, &replaced).await?.code == 409, "an update has preconditions");
 
     let test = json!([
         { "op": "test", "path": "/data/k", "value": "w" },
@@ -141,11 +111,9 @@ async fn error_messages_match_a_real_server() -> Result<()> {
     });
     ensure!(refused.body == expected, "{}", refused.body);
 
-    for path in [
-        "/apis/nothing.example/v1/things",
-        "/apis/config.openshift.io/v1/things",
-        "/nothing",
-    ] {
+    for path in
+        ["/apis/nothing.example/v1/things", "/apis/config.openshift.io/v1/things", "/nothing"]
+    {
         let missing = harness.get(path).await?;
         ensure!(
             missing.code == 404 && missing.headers["content-type"] == "text/plain; charset=utf-8",
@@ -166,25 +134,9 @@ async fn lease_times_require_microseconds() -> Result<()> {
     let message = "Lease in version \"v1\" cannot be handled as a Lease: parsing time \
          \"2026-03-02T06:00:00Z\" as \"2006-01-02T15:04:05.000000Z07:00\": cannot parse \"Z\" as \
          \".000000\"";
-    ensure!(
-        refused.code == 400 && refused.body["message"] == message,
-        "{}",
-        refused.body
-    );
-    ensure!(
-        harness
-            .post(leases, &lease("2026-03-02T06:00:00.123Z"))
-            .await?
-            .code
-            == 400
-    );
-    ensure!(
-        harness
-            .post(leases, &lease("2026-03-02T06:00:00.123456Z"))
-            .await?
-            .code
-            == 201
-    );
+    ensure!(refused.code == 400 && refused.body["message"] == message, "{}", refused.body);
+    ensure!(harness.post(leases, &lease("2026-03-02T06:00:00.123Z")).await?.code == 400);
+    ensure!(harness.post(leases, &lease("2026-03-02T06:00:00.123456Z")).await?.code == 201);
     Ok(())
 }
 
@@ -198,15 +150,8 @@ async fn creator_is_the_field_manager_of_a_new_object() -> Result<()> {
         )
         .await?;
     let owner = &made.body["metadata"]["managedFields"][0];
-    ensure!(
-        owner["manager"] == "me" && owner["operation"] == "Update",
-        "{}",
-        made.body
-    );
-    ensure!(
-        owner["fieldsV1"] == json!({ "f:data": { "f:k": {} } }),
-        "{owner}"
-    );
+    ensure!(owner["manager"] == "me" && owner["operation"] == "Update", "{}", made.body);
+    ensure!(owner["fieldsV1"] == json!({ "f:data": { "f:k": {} } }), "{owner}");
     Ok(())
 }
 
@@ -215,15 +160,10 @@ async fn tables_have_the_types_of_their_definitions() -> Result<()> {
     let harness = harness()?;
     let types = async |path: &str| -> Result<Vec<String>> {
         let table = harness
-            .get(&format!(
-                "{path} as application/json;as=Table;v=v1;g=meta.k8s.io"
-            ))
+            .get(&format!("{path} as application/json;as=Table;v=v1;g=meta.k8s.io"))
             .await?
             .body;
-        let columns = table["columnDefinitions"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default();
+        let columns = table["columnDefinitions"].as_array().cloned().unwrap_or_default();
         Ok(columns
             .iter()
             .map(|column| format!("{} {}", column["name"], column["type"]).replace('"', ""))
@@ -244,28 +184,18 @@ async fn a_server_that_has_just_started_forbids_everything_for_a_moment() -> Res
     let harness = ApiHarness::new()?;
     harness.store.create(&NODES, node("n"))?;
     let mut watch = harness
-        .watch(&format!(
-            "/api/v1/nodes?watch=1&resourceVersion={}",
-            harness.store.revision()
-        ))
+        .watch(&format!("/api/v1/nodes?watch=1&resourceVersion={}", harness.store.revision()))
         .await?;
     harness.service.restart();
     ensure!(watch.brief().await.is_err(), "its connections break");
     let refused = harness.get("/api/v1/nodes").await?;
-    ensure!(
-        refused.code == 403 && refused.body["reason"] == "Forbidden",
-        "{}",
-        refused.body
-    );
+    ensure!(refused.code == 403 && refused.body["reason"] == "Forbidden", "{}", refused.body);
     ensure!(harness.get("/readyz").await?.code == 403);
     harness.store.clock().sleep(Duration::from_secs(3)).await;
     ensure!(harness.get("/api/v1/nodes").await?.code == 200);
     harness.service.cut_off(true);
     harness.service.cut_off(false);
-    ensure!(
-        harness.get("/api/v1/nodes").await?.code == 200,
-        "a network that is back is no start"
-    );
+    ensure!(harness.get("/api/v1/nodes").await?.code == 200, "a network that is back is no start");
     Ok(())
 }
 
@@ -275,15 +205,8 @@ async fn latency_delays_concurrent_requests_independently() -> Result<()> {
     harness.service.set_latency(Duration::from_millis(20));
     let began = tokio::time::Instant::now();
     let answers = futures::future::join_all((0..5).map(|_| harness.get("/api/v1/nodes"))).await;
-    ensure!(
-        answers
-            .into_iter()
-            .all(|answer| answer.is_ok_and(|answer| answer.code == 200))
-    );
+    ensure!(answers.into_iter().all(|answer| answer.is_ok_and(|answer| answer.code == 200)));
     let took = began.elapsed();
-    ensure!(
-        took >= Duration::from_millis(20) && took < Duration::from_millis(40),
-        "{took:?}"
-    );
+    ensure!(took >= Duration::from_millis(20) && took < Duration::from_millis(40), "{took:?}");
     Ok(())
 }

@@ -6,18 +6,14 @@ use serde_json::Value;
 use crate::api::harness::ApiHarness;
 
 fn find<'a>(list: &'a Value, key: &str, want: &str) -> Option<&'a Value> {
-    list.as_array()?
-        .iter()
-        .find(|entry| entry.pointer(key).is_some_and(|v| v == want))
+    list.as_array()?.iter().find(|entry| entry.pointer(key).is_some_and(|v| v == want))
 }
 
 #[tokio::test(start_paused = true)]
 async fn both_discovery_formats_agree() -> Result<()> {
     let harness = ApiHarness::new()?;
     let media = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList";
-    let groups = harness
-        .get(&format!("/apis as {media},application/json"))
-        .await?;
+    let groups = harness.get(&format!("/apis as {media},application/json")).await?;
     ensure!(
         groups.headers["content-type"] == media && groups.body["kind"] == "APIGroupDiscoveryList",
         "{}",
@@ -29,10 +25,7 @@ async fn both_discovery_formats_agree() -> Result<()> {
         ensure!(find(&old["groups"], "/name", name).is_some(), "{name}");
         for version in group["versions"].as_array().context("versions")? {
             let list = harness
-                .get(&format!(
-                    "/apis/{name}/{}",
-                    version["version"].as_str().context("a version")?
-                ))
+                .get(&format!("/apis/{name}/{}", version["version"].as_str().context("a version")?))
                 .await?
                 .body;
             for resource in version["resources"].as_array().context("resources")? {
@@ -43,12 +36,8 @@ async fn both_discovery_formats_agree() -> Result<()> {
         }
     }
     let core = harness.get(&format!("/api as {media}")).await?.body;
-    let pods = find(
-        &core["items"][0]["versions"][0]["resources"],
-        "/resource",
-        "pods",
-    )
-    .context("pods")?;
+    let pods =
+        find(&core["items"][0]["versions"][0]["resources"], "/resource", "pods").context("pods")?;
     let eviction =
         find(&pods["subresources"], "/subresource", "eviction").context("pods/eviction")?;
     ensure!(
@@ -68,14 +57,8 @@ async fn every_group_has_an_openapi_document_that_validates_fields() -> Result<(
         let document = harness.get(url).await?.body;
         for (path, item) in document["paths"].as_object().context("paths")? {
             let patch = &item["patch"];
-            ensure!(
-                find(&patch["parameters"], "/name", "fieldValidation").is_some(),
-                "{path}"
-            );
-            ensure!(
-                patch["x-kubernetes-group-version-kind"]["kind"].is_string(),
-                "{path}"
-            );
+            ensure!(find(&patch["parameters"], "/name", "fieldValidation").is_some(), "{path}");
+            ensure!(patch["x-kubernetes-group-version-kind"]["kind"].is_string(), "{path}");
         }
         ensure!(document["openapi"] == "3.0.0", "{path}");
     }
@@ -90,10 +73,7 @@ async fn version_and_health() -> Result<()> {
     let harness = ApiHarness::new()?;
     harness.service.set_version("v1.31.4");
     let version = harness.get("/version").await?.body;
-    ensure!(
-        version["gitVersion"] == "v1.31.4" && version["minor"] == "31",
-        "{version}"
-    );
+    ensure!(version["gitVersion"] == "v1.31.4" && version["minor"] == "31", "{version}");
     for path in ["/healthz", "/readyz", "/livez"] {
         ensure!(harness.get(path).await?.code == 200, "{path}");
     }

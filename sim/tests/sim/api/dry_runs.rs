@@ -44,35 +44,15 @@ async fn a_dry_run_is_judged_like_a_write_but_is_none() -> Result<()> {
         (format!("POST {MAPS}?dryRun=All"), PLAIN, map("B/"), 422),
         (format!("PUT {MAPS}/a?dryRun=All"), PLAIN, map("a"), 200),
         (format!("PUT {MAPS}/b?dryRun=All"), PLAIN, map("b"), 404),
-        (
-            format!("PATCH {MAPS}/b?fieldManager=m&dryRun=All"),
-            APPLY,
-            map("b"),
-            201,
-        ),
+        (format!("PATCH {MAPS}/b?fieldManager=m&dryRun=All"), APPLY, map("b"), 201),
         (format!("PATCH {MAPS}/a?dryRun=All"), MERGE, map("a"), 200),
-        (
-            format!("PATCH {POOL}?dryRun=All"),
-            MERGE,
-            paused(json!("yes")),
-            422,
-        ),
-        (
-            format!("PATCH {POOL}?dryRun=All"),
-            MERGE,
-            paused(json!(false)),
-            403,
-        ),
+        (format!("PATCH {POOL}?dryRun=All"), MERGE, paused(json!("yes")), 422),
+        (format!("PATCH {POOL}?dryRun=All"), MERGE, paused(json!(false)), 403),
         (format!("DELETE {MAPS}/a"), PLAIN, dry.clone(), 200),
         (format!("DELETE {MAPS}/a?dryRun=All"), PLAIN, stale, 409),
         (format!("DELETE {MAPS}"), PLAIN, dry.clone(), 200),
         ("DELETE /api/v1/namespaces/x".into(), PLAIN, dry, 200),
-        (
-            "POST /api/v1/namespaces/x/pods/p/eviction".into(),
-            PLAIN,
-            eviction,
-            201,
-        ),
+        ("POST /api/v1/namespaces/x/pods/p/eviction".into(), PLAIN, eviction, 201),
     ];
     let harness = furnished()?;
     let before = harness.store.revision();
@@ -97,9 +77,7 @@ async fn a_dry_run_meets_lasting_faults_and_spends_no_counted_one() -> Result<()
         let fault = json!({ "when": when, "effect": { "status": { "code": 503 } } });
         let script = serde_json::from_value(json!({ "api": [fault] }))?;
         harness.service.faults().add(script);
-        let tried = harness
-            .patch(MERGE, "/api/v1/nodes/n?dryRun=All", &cordon)
-            .await?;
+        let tried = harness.patch(MERGE, "/api/v1/nodes/n?dryRun=All", &cordon).await?;
         let written = harness.patch(MERGE, "/api/v1/nodes/n", &cordon).await?;
         ensure!([tried.code, written.code] == expected, "{when}");
         ensure!(tried.code != 200 || tried.body["spec"]["unschedulable"] == true);

@@ -56,15 +56,9 @@ fn load(bytes: &[u8]) -> Result<FrozenCluster, String> {
 fn each_kind_of_archive_is_read_and_none_is_unpacked() {
     let dir = tempfile::tempdir().unwrap();
     let outside = dir.path().join("node.yaml");
-    let tar = archive(&[
-        (outside.to_str().unwrap(), NODE),
-        ("current.log", "apiVersion: ["),
-    ]);
-    let [xz, zip] = [XZ, ZIP].map(|it| {
-        base64::engine::general_purpose::STANDARD
-            .decode(it)
-            .unwrap()
-    });
+    let tar = archive(&[(outside.to_str().unwrap(), NODE), ("current.log", "apiVersion: [")]);
+    let [xz, zip] =
+        [XZ, ZIP].map(|it| base64::engine::general_purpose::STANDARD.decode(it).unwrap());
     for bytes in [gzip(&tar), gzip(NODE.as_bytes()), xz, zip, tar] {
         let dump = load(&bytes).unwrap();
         assert_eq!((dump.len(), dump.skipped().len()), (1, 0));
@@ -80,10 +74,7 @@ fn a_damaged_or_oversized_archive_is_refused() {
     };
     let whole = gzip(&archive(&[("node.yaml", NODE)]));
     check(&whole[..whole.len() - 4], "damaged or cut short");
-    check(
-        &archive(&[("node.yaml", NODE)])[..530],
-        "damaged or cut short",
-    );
+    check(&archive(&[("node.yaml", NODE)])[..530], "damaged or cut short");
     check(header("audit.log", 65 << 30).as_bytes(), "more than 64 GiB");
     let mut long_name = header("", 2 << 20);
     long_name.set_entry_type(tar::EntryType::GNULongName);
@@ -96,10 +87,7 @@ fn a_damaged_or_oversized_archive_is_refused() {
     let version = "{apiVersion: config.openshift.io/v1, kind: ClusterVersion, metadata: {name: \
          version}, spec: {clusterID: ID0}}";
     let [one, other] = ["a", "b"].map(|id| format!("---\n{}", version.replace("ID0", id)));
-    check(
-        &archive(&[("a.yaml", &one), ("b.yaml", &other)]),
-        "several clusters",
-    );
+    check(&archive(&[("a.yaml", &one), ("b.yaml", &other)]), "several clusters");
 }
 
 /// upstream: must-gather-scope
@@ -112,22 +100,10 @@ fn a_must_gather_covers_what_it_asked_for() {
     let dump = load(&archive(&[
         ("timestamp", "2026-03-02 07:00:00.5 +0100 CET m=+1.6\n"),
         ("image/version", "openshift/must-gather\n4.16\n"),
-        (
-            "image/cluster-scoped-resources/config.openshift.io/clusteroperators.yaml",
-            operator,
-        ),
-        (
-            "image/cluster-scoped-resources/core/nodes/worker-0.yaml",
-            NODE,
-        ),
-        (
-            "image/cluster-scoped-resources/core/nodes/worker-1.yaml",
-            "apiVersion: [}",
-        ),
-        (
-            "image/namespaces/default/core/pods.yaml",
-            "apiVersion: v1\nkind: PodList\nitems: null\n",
-        ),
+        ("image/cluster-scoped-resources/config.openshift.io/clusteroperators.yaml", operator),
+        ("image/cluster-scoped-resources/core/nodes/worker-0.yaml", NODE),
+        ("image/cluster-scoped-resources/core/nodes/worker-1.yaml", "apiVersion: [}"),
+        ("image/namespaces/default/core/pods.yaml", "apiVersion: v1\nkind: PodList\nitems: null\n"),
     ]))
     .unwrap();
     assert_eq!(dump.taken().to_rfc3339(), "2026-03-02T06:00:00.500+00:00");
@@ -141,12 +117,7 @@ fn a_must_gather_covers_what_it_asked_for() {
         (&MACHINECONFIGS, "", false),
         (&NODES, "", false),
     ] {
-        assert_eq!(
-            dump.covers(resource, namespace, ""),
-            expect,
-            "{}",
-            resource.plural
-        );
+        assert_eq!(dump.covers(resource, namespace, ""), expect, "{}", resource.plural);
     }
 }
 
@@ -199,10 +170,7 @@ fn an_insights_archive_covers_what_its_gatherers_take_whole() {
         ("config/clusteroperator/group/etcd/cluster.json", excerpt),
         ("config/node/a.example.com.json", named),
         ("config/pdbs/b/a.json", budget),
-        (
-            "config/storage/b/cephclusters/a.json",
-            r#"{"phase": "Ready"}"#,
-        ),
+        ("config/storage/b/cephclusters/a.json", r#"{"phase": "Ready"}"#),
         ("config/validatingwebhookconfigurations/a.json", named),
     ]))
     .unwrap();

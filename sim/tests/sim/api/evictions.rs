@@ -71,14 +71,9 @@ async fn budgets_decide_which_pods_can_be_evicted() -> Result<()> {
         harness.store.create(&PDBS, budget("b", spec))?;
         let (got, body) = evict(&harness, name, &json!({})).await?;
         ensure!(got == *code, "{ready}+{unready} {spec} {name}: {body}");
-        let marked = harness
-            .store
-            .get(&PODS, Some("x"), name)
-            .context("the pod has its grace period")?;
-        ensure!(
-            marked["metadata"]["deletionTimestamp"].is_string() == (*code == 201),
-            "{marked}"
-        );
+        let marked =
+            harness.store.get(&PODS, Some("x"), name).context("the pod has its grace period")?;
+        ensure!(marked["metadata"]["deletionTimestamp"].is_string() == (*code == 201), "{marked}");
     }
     Ok(())
 }
@@ -87,9 +82,7 @@ async fn budgets_decide_which_pods_can_be_evicted() -> Result<()> {
 async fn a_refusal_names_the_budget() -> Result<()> {
     let harness = ApiHarness::new()?;
     pods(&harness, 2, 0)?;
-    harness
-        .store
-        .create(&PDBS, budget("guard", &json!({ "minAvailable": 2 })))?;
+    harness.store.create(&PDBS, budget("guard", &json!({ "minAvailable": 2 })))?;
     let (code, body) = evict(&harness, "p0", &json!({})).await?;
     ensure!(code == 429 && body["reason"] == "TooManyRequests", "{body}");
     let cause = &body["details"]["causes"][0];
@@ -98,9 +91,7 @@ async fn a_refusal_names_the_budget() -> Result<()> {
         cause["message"] == "The disruption budget guard needs 2 healthy pods and has 2 currently",
         "{body}"
     );
-    harness
-        .store
-        .create(&PDBS, budget("second", &json!({ "minAvailable": 0 })))?;
+    harness.store.create(&PDBS, budget("second", &json!({ "minAvailable": 0 })))?;
     let (code, body) = evict(&harness, "p0", &json!({})).await?;
     ensure!(code == 500 && body["reason"] == "InternalError", "{body}");
     Ok(())
@@ -110,29 +101,11 @@ async fn a_refusal_names_the_budget() -> Result<()> {
 async fn an_eviction_spends_the_budget_at_once() -> Result<()> {
     let harness = ApiHarness::new()?;
     pods(&harness, 3, 0)?;
-    harness
-        .store
-        .create(&PDBS, budget("b", &json!({ "minAvailable": 2 })))?;
-    ensure!(
-        evict(&harness, "p0", &json!({ "dryRun": ["All"] }))
-            .await?
-            .0
-            == 201
-    );
-    ensure!(
-        evict(
-            &harness,
-            "p0",
-            &json!({ "preconditions": { "uid": "other" } })
-        )
-        .await?
-        .0 == 409
-    );
+    harness.store.create(&PDBS, budget("b", &json!({ "minAvailable": 2 })))?;
+    ensure!(evict(&harness, "p0", &json!({ "dryRun": ["All"] })).await?.0 == 201);
+    ensure!(evict(&harness, "p0", &json!({ "preconditions": { "uid": "other" } })).await?.0 == 409);
     ensure!(evict(&harness, "p0", &json!({})).await?.0 == 201);
-    ensure!(
-        evict(&harness, "p1", &json!({})).await?.0 == 429,
-        "the first one spent it"
-    );
+    ensure!(evict(&harness, "p1", &json!({})).await?.0 == 429, "the first one spent it");
     ensure!(
         evict(&harness, "p0", &json!({})).await?.0 == 201,
         "who is already going costs nothing"
@@ -142,12 +115,8 @@ async fn an_eviction_spends_the_budget_at_once() -> Result<()> {
             == 0
     );
     ensure!(evict(&harness, "gone", &json!({})).await?.0 == 404);
-    let wrong = harness
-        .post(
-            "/api/v1/namespaces/x/pods/p1/eviction",
-            &eviction("p2", &json!({})),
-        )
-        .await?;
+    let wrong =
+        harness.post("/api/v1/namespaces/x/pods/p1/eviction", &eviction("p2", &json!({}))).await?;
     ensure!(wrong.code == 400, "{}", wrong.body);
     Ok(())
 }
@@ -165,16 +134,10 @@ async fn expected_pod_count_comes_from_the_owner() -> Result<()> {
             json!([{ "kind": "StatefulSet", "name": "web", "uid": "u", "controller": true }]);
         harness.store.create(&PODS, pod)?;
     }
-    let pdb = harness
-        .store
-        .create(&PDBS, budget("b", &json!({ "maxUnavailable": 1 })))?;
+    let pdb = harness.store.create(&PDBS, budget("b", &json!({ "maxUnavailable": 1 })))?;
     ensure!(
         BudgetAllowance::of(&harness.store, &pdb)?
-            == BudgetAllowance {
-                expected: 5,
-                healthy: 3,
-                desired: 4
-            }
+            == BudgetAllowance { expected: 5, healthy: 3, desired: 4 }
     );
     ensure!(evict(&harness, "p0", &json!({})).await?.0 == 429);
     Ok(())

@@ -19,33 +19,13 @@ async fn replies_get_lost_before_and_after_the_effect() -> Result<()> {
     let table: &[(Value, Option<u16>, bool, &[u16])] = &[
         (json!("reset_before"), None, false, &[]),
         (json!("reset_after"), None, true, &[200]),
-        (
-            json!({ "status": { "code": 504, "applied": true } }),
-            Some(504),
-            true,
-            &[200],
-        ),
-        (
-            json!({ "status": { "code": 504 } }),
-            Some(504),
-            false,
-            &[504],
-        ),
-        (
-            json!({ "status": { "code": 429, "retry_after_seconds": 3 } }),
-            Some(429),
-            false,
-            &[429],
-        ),
+        (json!({ "status": { "code": 504, "applied": true } }), Some(504), true, &[200]),
+        (json!({ "status": { "code": 504 } }), Some(504), false, &[504]),
+        (json!({ "status": { "code": 429, "retry_after_seconds": 3 } }), Some(429), false, &[429]),
         (json!("outage"), None, false, &[]),
         (json!("expired_token"), Some(401), false, &[401]),
         (json!("forbidden"), Some(403), false, &[403]),
-        (
-            json!({ "delay": { "seconds": 4.0 } }),
-            Some(200),
-            true,
-            &[200],
-        ),
+        (json!({ "delay": { "seconds": 4.0 } }), Some(200), true, &[200]),
     ];
     for (effect, code, applied, audited) in table {
         let harness = ApiHarness::with_faults(script(
@@ -53,15 +33,10 @@ async fn replies_get_lost_before_and_after_the_effect() -> Result<()> {
         )?)?;
         harness.store.create(&NODES, node("n"))?;
         let patch = json!({ "spec": { "unschedulable": true } });
-        let answer = harness
-            .send("PATCH /api/v1/nodes/n", MERGE, Some(&patch))
-            .await;
+        let answer = harness.send("PATCH /api/v1/nodes/n", MERGE, Some(&patch)).await;
         ensure!(answer.as_ref().ok().map(|a| a.code) == *code, "{effect}");
         let node = harness.store.get(&NODES, None, "n").context("node")?;
-        ensure!(
-            (node["spec"]["unschedulable"] == true) == *applied,
-            "{effect}"
-        );
+        ensure!((node["spec"]["unschedulable"] == true) == *applied, "{effect}");
         let records = harness.service.audit().records();
         ensure!(
             records.iter().map(|r| r.code).collect::<Vec<_>>() == *audited,
@@ -80,12 +55,7 @@ async fn the_audit_log_has_every_write_and_counts_reads() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let file = dir.path().join("audit.jsonl");
     harness.service.audit().append_to(&file)?;
-    harness
-        .post(
-            "/api/v1/namespaces/x/configmaps",
-            &config_map("a", &json!({})),
-        )
-        .await?;
+    harness.post("/api/v1/namespaces/x/configmaps", &config_map("a", &json!({}))).await?;
     harness
         .patch(
             MERGE,
@@ -93,18 +63,13 @@ async fn the_audit_log_has_every_write_and_counts_reads() -> Result<()> {
             &json!({ "data": { "k": "v" } }),
         )
         .await?;
-    harness
-        .delete("/api/v1/namespaces/x/configmaps/none", &json!({}))
-        .await?;
+    harness.delete("/api/v1/namespaces/x/configmaps/none", &json!({})).await?;
     harness.get("/api/v1/pods").await?;
     harness.get("/api/v1/pods?limit=5").await?;
     harness.get("/version").await?;
     let audit = harness.service.audit();
-    let lines: Vec<String> = audit
-        .records()
-        .iter()
-        .map(|r| format!("{} {} {}", r.verb, r.path, r.code))
-        .collect();
+    let lines: Vec<String> =
+        audit.records().iter().map(|r| format!("{} {} {}", r.verb, r.path, r.code)).collect();
     ensure!(
         lines
             == [
@@ -164,9 +129,7 @@ async fn watches_are_dropped_expired_and_cut_by_outages() -> Result<()> {
     let mut expired = harness.watch("/api/v1/nodes?watch=1").await?;
     ensure!(expired.brief().await? == "ERROR 410" && expired.brief().await? == "END");
     let from = harness.store.revision();
-    let mut cut = harness
-        .watch(&format!("/api/v1/nodes?watch=1&resourceVersion={from}"))
-        .await?;
+    let mut cut = harness.watch(&format!("/api/v1/nodes?watch=1&resourceVersion={from}")).await?;
     ensure!(cut.brief().await.is_err());
     ensure!(
         harness.store.clock().elapsed().as_secs() == 600,
@@ -185,25 +148,13 @@ async fn access_reviews_reflect_forbidden_faults() -> Result<()> {
         "on": { "verbs": ["patch"], "resource": "configmaps", "namespace": "x" },
         "effect": "forbidden",
     }]))?)?;
-    harness
-        .store
-        .create(&CONFIGMAPS, config_map("a", &json!({})))?;
-    let refused = harness
-        .patch(MERGE, "/api/v1/namespaces/x/configmaps/a", &json!({}))
-        .await?;
+    harness.store.create(&CONFIGMAPS, config_map("a", &json!({})))?;
+    let refused = harness.patch(MERGE, "/api/v1/namespaces/x/configmaps/a", &json!({})).await?;
     let message = "configmaps \"a\" is forbidden: User \"kube:admin\" cannot patch resource \
          \"configmaps\" in API group \"\" in the namespace \"x\"";
-    ensure!(
-        refused.code == 403 && refused.body["message"] == message,
-        "{}",
-        refused.body
-    );
+    ensure!(refused.code == 403 && refused.body["message"] == message, "{}", refused.body);
     let reviews = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
-    for (verb, ns, allowed) in [
-        ("patch", "x", false),
-        ("get", "x", true),
-        ("patch", "y", true),
-    ] {
+    for (verb, ns, allowed) in [("patch", "x", false), ("get", "x", true), ("patch", "y", true)] {
         let asked = json!({
             "spec": {
                 "resourceAttributes": { "verb": verb, "resource": "configmaps", "namespace": ns },
@@ -216,21 +167,9 @@ async fn access_reviews_reflect_forbidden_faults() -> Result<()> {
             review.body
         );
     }
-    let me = harness
-        .post(
-            "/apis/authentication.k8s.io/v1/selfsubjectreviews",
-            &json!({}),
-        )
-        .await?;
-    ensure!(
-        me.body["status"]["userInfo"]["username"] == "kube:admin",
-        "{}",
-        me.body
-    );
-    ensure!(
-        harness.service.audit().records().len() == 1,
-        "a review is no write"
-    );
+    let me = harness.post("/apis/authentication.k8s.io/v1/selfsubjectreviews", &json!({})).await?;
+    ensure!(me.body["status"]["userInfo"]["username"] == "kube:admin", "{}", me.body);
+    ensure!(harness.service.audit().records().len() == 1, "a review is no write");
     Ok(())
 }
 

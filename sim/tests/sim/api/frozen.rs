@@ -49,49 +49,30 @@ fn write(dir: &Path, content: &str) -> Result<std::path::PathBuf> {
 fn serve(content: &str) -> Result<ApiHarness> {
     let dir = tempfile::tempdir()?;
     let cluster = FrozenCluster::load(&write(dir.path(), content)?)?;
-    let service = cluster.serve(SimClock::new(
-        DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?,
-        1.0,
-    ));
-    Ok(ApiHarness {
-        store: service.store().clone(),
-        service,
-    })
+    let service = cluster
+        .serve(SimClock::new(DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?, 1.0));
+    Ok(ApiHarness { store: service.store().clone(), service })
 }
 
 fn stored(service: &ApiService) -> usize {
-    resources::ALL
-        .iter()
-        .map(|resource| service.store().list(resource).len())
-        .sum()
+    resources::ALL.iter().map(|resource| service.store().list(resource).len()).sum()
 }
 
 #[tokio::test]
 async fn the_objects_of_a_file_are_served_as_they_are() -> Result<()> {
     let harness = serve(DOCUMENTS)?;
     ensure!(stored(&harness.service) == 4, "no object more");
-    let mut version = harness
-        .get("/apis/config.openshift.io/v1/clusterversions/version")
-        .await?
-        .body;
+    let mut version =
+        harness.get("/apis/config.openshift.io/v1/clusterversions/version").await?.body;
     let mut written: Value = serde_saphyr::from_multiple::<Value>(DOCUMENTS)?.remove(0);
     for object in [&mut version, &mut written] {
         object["metadata"]["resourceVersion"].take();
     }
     assert_eq!(version, written);
     assert_eq!(harness.get("/version").await?.body["gitVersion"], "v1.31.5");
-    let pod = harness
-        .get("/api/v1/namespaces/shop/pods/web-1")
-        .await?
-        .body;
-    let set = harness
-        .get("/apis/apps/v1/namespaces/shop/replicasets/web")
-        .await?
-        .body;
-    assert_eq!(
-        pod["metadata"]["ownerReferences"][0]["uid"],
-        set["metadata"]["uid"]
-    );
+    let pod = harness.get("/api/v1/namespaces/shop/pods/web-1").await?.body;
+    let set = harness.get("/apis/apps/v1/namespaces/shop/replicasets/web").await?.body;
+    assert_eq!(pod["metadata"]["ownerReferences"][0]["uid"], set["metadata"]["uid"]);
     ensure!(pod["status"]["phase"] == "Running" && set["metadata"]["uid"].is_string());
     Ok(())
 }
@@ -113,27 +94,16 @@ async fn a_client_can_act_as_the_operators() -> Result<()> {
     );
     let status =
         json!({ "status": { "observedGeneration": 5, "desired": { "version": "4.19.1" } } });
-    let played = harness
-        .patch(MERGE, &format!("{version}/status"), &status)
-        .await?;
+    let played = harness.patch(MERGE, &format!("{version}/status"), &status).await?;
     ensure!(played.code == 200 && played.body["status"]["desired"]["version"] == "4.19.1");
     ensure!(played.body["metadata"]["generation"] == 5);
     let map = json!({ "metadata": { "name": "more" } });
     assert_eq!(
-        harness
-            .post("/api/v1/namespaces/shop/configmaps", &map)
-            .await?
-            .code,
+        harness.post("/api/v1/namespaces/shop/configmaps", &map).await?.code,
         201,
         "the namespace has objects"
     );
-    assert_eq!(
-        harness
-            .post("/api/v1/namespaces/bank/configmaps", &map)
-            .await?
-            .code,
-        404
-    );
+    assert_eq!(harness.post("/api/v1/namespaces/bank/configmaps", &map).await?.code, 404);
     Ok(())
 }
 
@@ -176,9 +146,8 @@ fn a_bad_file_is_refused_with_its_line() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let check = |content: &str, line: Option<u64>, expect: &str| -> Result<()> {
         let path = write(dir.path(), content)?;
-        let error = FrozenCluster::load(&path)
-            .err()
-            .with_context(|| format!("taken: {content}"))?;
+        let error =
+            FrozenCluster::load(&path).err().with_context(|| format!("taken: {content}"))?;
         let place = line.map_or_else(String::new, |line| format!(" line {line}"));
         let message = error.to_string();
         ensure!(
@@ -190,23 +159,11 @@ fn a_bad_file_is_refused_with_its_line() -> Result<()> {
         Ok(())
     };
     check("", None, "no objects")?;
-    check(
-        "apiVersion: v1\nkind: List\nitems: []\n",
-        None,
-        "no objects",
-    )?;
+    check("apiVersion: v1\nkind: List\nitems: []\n", None, "no objects")?;
     check("kind: Node\nmetadata: [}\n", Some(2), "a bracket")?;
     check("{\"kind\": \"Node\",\n 5}", Some(2), "not JSON")?;
-    check(
-        "error: You must be logged in to the server\n",
-        Some(1),
-        "no apiVersion",
-    )?;
-    check(
-        "apiVersion: v1\nkind: Node\nmetadata: {}\n",
-        Some(1),
-        "Node has no metadata.name",
-    )?;
+    check("error: You must be logged in to the server\n", Some(1), "no apiVersion")?;
+    check("apiVersion: v1\nkind: Node\nmetadata: {}\n", Some(1), "Node has no metadata.name")?;
     let list = DOCUMENTS.replace("name: web-1, namespace: shop", "name: web-1");
     check(&list, Some(16), "Pod web-1 has no metadata.namespace")?;
     check(
@@ -214,21 +171,13 @@ fn a_bad_file_is_refused_with_its_line() -> Result<()> {
         Some(21),
         "ReplicaSet shop/web: spec is not a mapping",
     )?;
-    check(
-        &DOCUMENTS.replace("replicas: 1", "replicas: many"),
-        Some(21),
-        "spec.replicas",
-    )?;
+    check(&DOCUMENTS.replace("replicas: 1", "replicas: many"), Some(21), "spec.replicas")?;
     check(
         &format!("{DOCUMENTS}---\napiVersion: v1\nkind: Node\nmetadata: {{name: worker-0}}\n"),
         Some(29),
         "first on line 12",
     )?;
-    check(
-        "windlass: cluster-snapshot\nformat: 7\nobjects: []\n",
-        Some(1),
-        "format 7",
-    )?;
+    check("windlass: cluster-snapshot\nformat: 7\nobjects: []\n", Some(1), "format 7")?;
     ensure!(
         FrozenCluster::load(Path::new("no-such-file"))
             .is_err_and(|e| e.advice() == "check the path")

@@ -36,20 +36,14 @@ impl ApiHarness {
 
     pub(crate) fn with_faults(script: FaultScript) -> Result<Self> {
         let store = Store::new(
-            SimClock::new(
-                DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?,
-                1.0,
-            ),
+            SimClock::new(DateTime::from_timestamp(1_750_000_000, 0).context("an epoch")?, 1.0),
             7,
         );
         store.create(
             &NAMESPACES,
             json!({ "metadata": { "name": "x" }, "status": { "phase": "Active" } }),
         )?;
-        Ok(Self {
-            service: ApiService::with_faults(store.clone(), script, 7),
-            store,
-        })
+        Ok(Self { service: ApiService::with_faults(store.clone(), script, 7), store })
     }
 
     /// Sends `METHOD path`, with a body of this media type.
@@ -61,17 +55,9 @@ impl ApiHarness {
     ) -> Result<ApiResponse, ConnectionLost> {
         let reply = self.open(line, media, body).await?;
         let (parts, body) = reply.into_parts();
-        let bytes = body
-            .collect()
-            .await
-            .map_err(|_| ConnectionLost::Reset)?
-            .to_bytes();
+        let bytes = body.collect().await.map_err(|_| ConnectionLost::Reset)?.to_bytes();
         let body = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
-        Ok(ApiResponse {
-            code: parts.status.as_u16(),
-            headers: parts.headers,
-            body,
-        })
+        Ok(ApiResponse { code: parts.status.as_u16(), headers: parts.headers, body })
     }
 
     async fn open(
@@ -81,9 +67,7 @@ impl ApiHarness {
         body: Option<&Value>,
     ) -> Result<http::Response<ResponseBody>, ConnectionLost> {
         let (method, path) = line.split_once(' ').unwrap_or(("GET", line));
-        let (path, accept) = path
-            .split_once(" as ")
-            .unwrap_or((path, "application/json"));
+        let (path, accept) = path.split_once(" as ").unwrap_or((path, "application/json"));
         let body = body.map_or_default(ToString::to_string);
         let request = Request::builder()
             .method(method)
@@ -101,36 +85,25 @@ impl ApiHarness {
     }
 
     pub(crate) async fn post(&self, path: &str, body: &Value) -> Result<ApiResponse> {
-        Ok(self
-            .send(&format!("POST {path}"), "application/json", Some(body))
-            .await?)
+        Ok(self.send(&format!("POST {path}"), "application/json", Some(body)).await?)
     }
 
     pub(crate) async fn put(&self, path: &str, body: &Value) -> Result<ApiResponse> {
-        Ok(self
-            .send(&format!("PUT {path}"), "application/json", Some(body))
-            .await?)
+        Ok(self.send(&format!("PUT {path}"), "application/json", Some(body)).await?)
     }
 
     pub(crate) async fn patch(&self, media: &str, path: &str, body: &Value) -> Result<ApiResponse> {
-        Ok(self
-            .send(&format!("PATCH {path}"), media, Some(body))
-            .await?)
+        Ok(self.send(&format!("PATCH {path}"), media, Some(body)).await?)
     }
 
     pub(crate) async fn delete(&self, path: &str, options: &Value) -> Result<ApiResponse> {
-        Ok(self
-            .send(&format!("DELETE {path}"), "application/json", Some(options))
-            .await?)
+        Ok(self.send(&format!("DELETE {path}"), "application/json", Some(options)).await?)
     }
 
     pub(crate) async fn watch(&self, path: &str) -> Result<OpenWatch> {
         let reply = self.open(&format!("GET {path}"), "", None).await?;
         ensure!(reply.status() == 200, "{path}: {}", reply.status());
-        Ok(OpenWatch {
-            body: reply.into_body(),
-            rest: Vec::new(),
-        })
+        Ok(OpenWatch { body: reply.into_body(), rest: Vec::new() })
     }
 
     pub(crate) fn version_of(
@@ -140,10 +113,7 @@ impl ApiHarness {
         name: &str,
     ) -> Result<String> {
         let object = self.store.get(r, ns, name).context("the object")?;
-        Ok(object["metadata"]["resourceVersion"]
-            .as_str()
-            .context("a resourceVersion")?
-            .to_owned())
+        Ok(object["metadata"]["resourceVersion"].as_str().context("a resourceVersion")?.to_owned())
     }
 }
 
@@ -180,16 +150,12 @@ impl OpenWatch {
             .as_str()
             .map(str::to_owned)
             .or(object["code"].as_u64().map(|c| c.to_string()));
-        Ok(format!("{kind} {}", what.unwrap_or_default())
-            .trim()
-            .to_owned())
+        Ok(format!("{kind} {}", what.unwrap_or_default()).trim().to_owned())
     }
 
     /// Whether no event arrives for a while.
     pub(crate) async fn is_quiet(&mut self) -> bool {
-        tokio::time::timeout(Duration::from_secs(1), self.next())
-            .await
-            .is_err()
+        tokio::time::timeout(Duration::from_secs(1), self.next()).await.is_err()
     }
 }
 

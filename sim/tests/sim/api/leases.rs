@@ -25,25 +25,14 @@ fn lease(holder: &str) -> Value {
 }
 
 fn code_and_reason(answer: &ApiResponse) -> (u16, &str) {
-    (
-        answer.code,
-        answer.body["reason"].as_str().unwrap_or_default(),
-    )
+    (answer.code, answer.body["reason"].as_str().unwrap_or_default())
 }
 
 async fn with_namespace() -> Result<ApiHarness> {
     let harness = ApiHarness::new()?;
-    let made = harness
-        .post(
-            "/api/v1/namespaces",
-            &json!({ "metadata": { "name": "mine" } }),
-        )
-        .await?;
-    ensure!(
-        made.code == 201 && made.body["status"]["phase"] == "Active",
-        "{}",
-        made.body
-    );
+    let made =
+        harness.post("/api/v1/namespaces", &json!({ "metadata": { "name": "mine" } })).await?;
+    ensure!(made.code == 201 && made.body["status"]["phase"] == "Active", "{}", made.body);
     ensure!(
         made.body["metadata"]["labels"]["kubernetes.io/metadata.name"] == "mine",
         "{}",
@@ -60,12 +49,8 @@ async fn only_one_of_two_contenders_acquires_a_lease() -> Result<()> {
         "there is no namespace yet"
     );
     let harness = with_namespace().await?;
-    let again = harness
-        .post(
-            "/api/v1/namespaces",
-            &json!({ "metadata": { "name": "mine" } }),
-        )
-        .await?;
+    let again =
+        harness.post("/api/v1/namespaces", &json!({ "metadata": { "name": "mine" } })).await?;
     ensure!(code_and_reason(&again) == (409, "AlreadyExists"));
     ensure!(harness.post(LEASE, &lease("a")).await?.code == 201);
     ensure!(code_and_reason(&harness.post(LEASE, &lease("b")).await?) == (409, "AlreadyExists"));
@@ -110,10 +95,7 @@ async fn a_lease_is_checked_as_a_real_server_does() -> Result<()> {
         let answer = harness.post(LEASE, &wrong).await?;
         ensure!(answer.code == code, "{field} {value}: {}", answer.body);
     }
-    ensure!(
-        harness.store.revision() == before,
-        "a refused request changed something"
-    );
+    ensure!(harness.store.revision() == before, "a refused request changed something");
     Ok(())
 }
 

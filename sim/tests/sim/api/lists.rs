@@ -9,10 +9,7 @@ use crate::api::harness::{ApiHarness, node, pod, pool};
 
 fn names(list: &Value) -> String {
     let items = list["items"].as_array().into_iter().flatten();
-    items
-        .filter_map(|i| i["metadata"]["name"].as_str())
-        .collect::<Vec<_>>()
-        .join(" ")
+    items.filter_map(|i| i["metadata"]["name"].as_str()).collect::<Vec<_>>().join(" ")
 }
 
 #[tokio::test(start_paused = true)]
@@ -29,14 +26,8 @@ async fn selectors_and_namespaces_narrow_a_list() -> Result<()> {
         ("/api/v1/namespaces/x/pods", "a b c"),
         ("/api/v1/namespaces/z/pods", ""),
         ("/api/v1/pods?fieldSelector=spec.nodeName%3Dn1", "a c d"),
-        (
-            "/api/v1/pods?fieldSelector=metadata.namespace!%3Dx,status.phase%3DRunning",
-            "d",
-        ),
-        (
-            "/api/v1/pods?labelSelector=app+in+(web),!zone&fieldSelector=metadata.name%3Db",
-            "b",
-        ),
+        ("/api/v1/pods?fieldSelector=metadata.namespace!%3Dx,status.phase%3DRunning", "d"),
+        ("/api/v1/pods?labelSelector=app+in+(web),!zone&fieldSelector=metadata.name%3Db", "b"),
     ] {
         let list = harness.get(path).await?;
         ensure!(
@@ -45,20 +36,8 @@ async fn selectors_and_namespaces_narrow_a_list() -> Result<()> {
             list.body
         );
     }
-    ensure!(
-        harness
-            .get("/api/v1/pods?labelSelector=app+near+web")
-            .await?
-            .code
-            == 400
-    );
-    ensure!(
-        harness
-            .get("/api/v1/pods?fieldSelector=spec.hostname%3Dx")
-            .await?
-            .code
-            == 400
-    );
+    ensure!(harness.get("/api/v1/pods?labelSelector=app+near+web").await?.code == 400);
+    ensure!(harness.get("/api/v1/pods?fieldSelector=spec.hostname%3Dx").await?.code == 400);
     Ok(())
 }
 
@@ -73,10 +52,7 @@ async fn the_pods_of_a_node_come_in_pages_unless_the_cache_answers() -> Result<(
     let first = harness.get(path).await?.body;
     let token = first["metadata"]["continue"].as_str().context("a token")?;
     let second = harness.get(&format!("{path}&continue={token}")).await?.body;
-    let cached = harness
-        .get(&format!("{path}&resourceVersion=0"))
-        .await?
-        .body;
+    let cached = harness.get(&format!("{path}&resourceVersion=0")).await?.body;
     ensure!([&first, &second, &cached].map(names) == ["a", "c", "a c"]);
     ensure!(second["metadata"]["continue"].is_null() && cached["metadata"]["continue"].is_null());
     Ok(())
@@ -89,60 +65,25 @@ async fn pages_are_consistent_until_compaction() -> Result<()> {
         harness.store.create(&NODES, node(name))?;
     }
     let first = harness.get("/api/v1/nodes?limit=2").await?.body;
-    ensure!(
-        names(&first) == "a b" && first["metadata"]["remainingItemCount"] == 3,
-        "{first}"
-    );
-    harness
-        .store
-        .delete(&NODES, None, "c", &Preconditions::default())?;
+    ensure!(names(&first) == "a b" && first["metadata"]["remainingItemCount"] == 3, "{first}");
+    harness.store.delete(&NODES, None, "c", &Preconditions::default())?;
     harness.store.modify(&NODES, None, "d", |n| {
         n["spec"]["unschedulable"] = json!(true);
     })?;
     harness.store.create(&NODES, node("cc"))?;
-    let token = first["metadata"]["continue"]
-        .as_str()
-        .context("a token")?
-        .to_owned();
-    let second = harness
-        .get(&format!("/api/v1/nodes?limit=2&continue={token}"))
-        .await?
-        .body;
-    ensure!(
-        names(&second) == "c d" && second["items"][1]["spec"] == json!({}),
-        "{second}"
-    );
+    let token = first["metadata"]["continue"].as_str().context("a token")?.to_owned();
+    let second = harness.get(&format!("/api/v1/nodes?limit=2&continue={token}")).await?.body;
+    ensure!(names(&second) == "c d" && second["items"][1]["spec"] == json!({}), "{second}");
     ensure!(second["metadata"]["resourceVersion"] == first["metadata"]["resourceVersion"]);
     ensure!(second["metadata"]["remainingItemCount"] == 1, "{second}");
-    let token = second["metadata"]["continue"]
-        .as_str()
-        .context("a token")?
-        .to_owned();
-    let last = harness
-        .get(&format!("/api/v1/nodes?limit=2&continue={token}"))
-        .await?
-        .body;
-    ensure!(
-        names(&last) == "e" && last["metadata"].get("continue").is_none(),
-        "{last}"
-    );
+    let token = second["metadata"]["continue"].as_str().context("a token")?.to_owned();
+    let last = harness.get(&format!("/api/v1/nodes?limit=2&continue={token}")).await?.body;
+    ensure!(names(&last) == "e" && last["metadata"].get("continue").is_none(), "{last}");
     ensure!(names(&harness.get("/api/v1/nodes").await?.body) == "a b cc d e");
     harness.store.compact(0);
-    let late = harness
-        .get(&format!("/api/v1/nodes?limit=2&continue={token}"))
-        .await?;
-    ensure!(
-        late.code == 410 && late.body["reason"] == "Expired",
-        "{}",
-        late.body
-    );
-    ensure!(
-        harness
-            .get("/api/v1/nodes?limit=2&continue=garbage")
-            .await?
-            .code
-            == 400
-    );
+    let late = harness.get(&format!("/api/v1/nodes?limit=2&continue={token}")).await?;
+    ensure!(late.code == 410 && late.body["reason"] == "Expired", "{}", late.body);
+    ensure!(harness.get("/api/v1/nodes?limit=2&continue=garbage").await?.code == 400);
     Ok(())
 }
 
@@ -153,9 +94,7 @@ async fn lists_accept_a_resource_version() -> Result<()> {
     let then = harness.store.revision();
     harness.store.create(&NODES, node("b"))?;
     let exact = harness
-        .get(&format!(
-            "/api/v1/nodes?resourceVersion={then}&resourceVersionMatch=Exact"
-        ))
+        .get(&format!("/api/v1/nodes?resourceVersion={then}&resourceVersionMatch=Exact"))
         .await?
         .body;
     ensure!(
@@ -164,12 +103,7 @@ async fn lists_accept_a_resource_version() -> Result<()> {
         "{exact}"
     );
     ensure!(
-        names(
-            &harness
-                .get(&format!("/api/v1/nodes?resourceVersion={then}"))
-                .await?
-                .body
-        ) == "a b"
+        names(&harness.get(&format!("/api/v1/nodes?resourceVersion={then}")).await?.body) == "a b"
     );
     ensure!(names(&harness.get("/api/v1/nodes?resourceVersion=0").await?.body) == "a b");
     let future = harness.get("/api/v1/nodes?resourceVersion=99999").await?;
@@ -189,9 +123,7 @@ async fn clients_choose_tables_or_bare_metadata() -> Result<()> {
     harness.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
     let pools = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools";
     let table = harness
-        .get(&format!(
-            "{pools} as application/json;as=Table;v=v1;g=meta.k8s.io"
-        ))
+        .get(&format!("{pools} as application/json;as=Table;v=v1;g=meta.k8s.io"))
         .await?
         .body;
     ensure!(
@@ -204,15 +136,10 @@ async fn clients_choose_tables_or_bare_metadata() -> Result<()> {
         "{table}"
     );
     let one = harness
-        .get(&format!(
-            "{pools}/worker as application/json;as=Table;v=v1;g=meta.k8s.io"
-        ))
+        .get(&format!("{pools}/worker as application/json;as=Table;v=v1;g=meta.k8s.io"))
         .await?
         .body;
-    ensure!(
-        one["rows"][0]["cells"] == table["rows"][0]["cells"],
-        "{one}"
-    );
+    ensure!(one["rows"][0]["cells"] == table["rows"][0]["cells"], "{one}");
     let bare = harness
         .get(&format!(
             "{pools} as application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io"
@@ -224,11 +151,7 @@ async fn clients_choose_tables_or_bare_metadata() -> Result<()> {
         "{bare}"
     );
     ensure!(
-        harness
-            .get(&format!("{pools} as application/vnd.kubernetes.protobuf"))
-            .await?
-            .code
-            == 406
+        harness.get(&format!("{pools} as application/vnd.kubernetes.protobuf")).await?.code == 406
     );
     Ok(())
 }

@@ -29,13 +29,7 @@ fn refused_patches() -> Vec<Refusal> {
 
 fn refused_core_patches() -> Vec<Refusal> {
     vec![
-        (
-            "PATCH /api/v1/namespaces/x/configmaps/b",
-            MERGE,
-            json!({}),
-            404,
-            "NotFound",
-        ),
+        ("PATCH /api/v1/namespaces/x/configmaps/b", MERGE, json!({}), 404, "NotFound"),
         (
             "PATCH /api/v1/namespaces/x/configmaps/a",
             "application/json",
@@ -169,13 +163,7 @@ fn refused_creates() -> Vec<Refusal> {
 }
 
 fn other_refusals() -> Vec<Refusal> {
-    let mut all = vec![(
-        "GET /api/v1/namespaces/x/configmaps/b",
-        "",
-        Value::Null,
-        404,
-        "NotFound",
-    )];
+    let mut all = vec![("GET /api/v1/namespaces/x/configmaps/b", "", Value::Null, 404, "NotFound")];
     all.extend(refused_creates());
     all.extend([
         (
@@ -192,13 +180,7 @@ fn other_refusals() -> Vec<Refusal> {
             400,
             "BadRequest",
         ),
-        (
-            "POST /api/v1/nodes/n",
-            "application/json",
-            json!({}),
-            405,
-            "MethodNotAllowed",
-        ),
+        ("POST /api/v1/nodes/n", "application/json", json!({}), 405, "MethodNotAllowed"),
         (
             "DELETE /api/v1/nodes/n",
             "application/json",
@@ -213,13 +195,7 @@ fn other_refusals() -> Vec<Refusal> {
             422,
             "Invalid",
         ),
-        (
-            "GET /api/v1/namespaces/x/pods/p/attach",
-            "",
-            Value::Null,
-            501,
-            "NotImplemented",
-        ),
+        ("GET /api/v1/namespaces/x/pods/p/attach", "", Value::Null, 501, "NotImplemented"),
     ]);
     all
 }
@@ -227,9 +203,7 @@ fn other_refusals() -> Vec<Refusal> {
 #[tokio::test(start_paused = true)]
 async fn rejected_writes_match_a_real_server_and_change_nothing() -> Result<()> {
     let harness = ApiHarness::new()?;
-    harness
-        .store
-        .create(&CONFIGMAPS, config_map("a", &json!({})))?;
+    harness.store.create(&CONFIGMAPS, config_map("a", &json!({})))?;
     harness.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
     harness.store.create(
         &CLUSTERVERSIONS,
@@ -238,32 +212,19 @@ async fn rejected_writes_match_a_real_server_and_change_nothing() -> Result<()> 
     harness.store.create(&NODES, node("n"))?;
     let before = harness.store.revision();
     for (line, media, body, code, reason) in refused_patches().into_iter().chain(other_refusals()) {
-        let answer = harness
-            .send(line, media, Some(&body).filter(|b| !b.is_null()))
-            .await?;
+        let answer = harness.send(line, media, Some(&body).filter(|b| !b.is_null())).await?;
         let got = (
             answer.code,
             answer.body["reason"].as_str().unwrap_or_default(),
             answer.body["kind"].as_str(),
         );
-        ensure!(
-            got == (code, reason, Some("Status")),
-            "{line} {body}: {}",
-            answer.body
-        );
+        ensure!(got == (code, reason, Some("Status")), "{line} {body}: {}", answer.body);
     }
-    ensure!(
-        harness.store.revision() == before,
-        "a refused request changed something"
-    );
+    ensure!(harness.store.revision() == before, "a refused request changed something");
     let version = "/apis/config.openshift.io/v1/clusterversions/version";
     ensure!(
         harness
-            .patch(
-                MERGE,
-                version,
-                &json!({ "spec": { "desiredUpdate": { "version": "4.17.1" } } })
-            )
+            .patch(MERGE, version, &json!({ "spec": { "desiredUpdate": { "version": "4.17.1" } } }))
             .await?
             .code
             == 200
@@ -298,20 +259,10 @@ async fn server_owned_fields_are_filled_in() -> Result<()> {
         made.headers
     );
     let generated = json!({ "metadata": { "generateName": "job-" } });
-    let names = [
-        harness.post(MAPS, &generated).await?.body,
-        harness.post(MAPS, &generated).await?.body,
-    ];
-    let [one, two] = names.map(|o| {
-        o["metadata"]["name"]
-            .as_str()
-            .unwrap_or_default()
-            .to_owned()
-    });
-    ensure!(
-        one != two && one.starts_with("job-") && one.len() == 9,
-        "{one} {two}"
-    );
+    let names =
+        [harness.post(MAPS, &generated).await?.body, harness.post(MAPS, &generated).await?.body];
+    let [one, two] = names.map(|o| o["metadata"]["name"].as_str().unwrap_or_default().to_owned());
+    ensure!(one != two && one.starts_with("job-") && one.len() == 9, "{one} {two}");
     Ok(())
 }
 
@@ -321,12 +272,7 @@ async fn generation_counts_changes_of_the_spec_alone() -> Result<()> {
     harness.store.create(&MACHINECONFIGPOOLS, pool("worker"))?;
     let path = format!("{POOLS}/worker");
     let steps: &[(&str, Value, u64, bool)] = &[
-        (
-            "",
-            json!({ "metadata": { "labels": { "a": "b" } } }),
-            1,
-            true,
-        ),
+        ("", json!({ "metadata": { "labels": { "a": "b" } } }), 1, true),
         ("", json!({ "spec": { "paused": true } }), 2, true),
         ("", json!({ "spec": { "paused": true } }), 2, false),
         ("", json!({ "status": { "machineCount": 9 } }), 2, false),
@@ -336,32 +282,18 @@ async fn generation_counts_changes_of_the_spec_alone() -> Result<()> {
             2,
             true,
         ),
-        (
-            "/status",
-            json!({ "metadata": { "labels": { "a": "c" } } }),
-            2,
-            false,
-        ),
+        ("/status", json!({ "metadata": { "labels": { "a": "c" } } }), 2, false),
     ];
     for (part, patch, generation, written) in steps {
         let before = harness.store.revision();
-        let body = harness
-            .patch(MERGE, &format!("{path}{part}"), patch)
-            .await?
-            .body;
-        ensure!(
-            body["metadata"]["generation"] == *generation,
-            "{patch}: {body}"
-        );
+        let body = harness.patch(MERGE, &format!("{path}{part}"), patch).await?.body;
+        ensure!(body["metadata"]["generation"] == *generation, "{patch}: {body}");
         ensure!(
             (harness.store.revision() > before) == *written,
             "{patch}: a write that changes nothing makes no resourceVersion"
         );
     }
-    let pool = harness
-        .store
-        .get(&MACHINECONFIGPOOLS, None, "worker")
-        .context("pool")?;
+    let pool = harness.store.get(&MACHINECONFIGPOOLS, None, "worker").context("pool")?;
     ensure!(
         pool["spec"]["paused"] == true
             && pool["status"]["machineCount"] == 4
@@ -375,27 +307,14 @@ async fn generation_counts_changes_of_the_spec_alone() -> Result<()> {
 async fn an_update_needs_the_newest_version() -> Result<()> {
     let harness = ApiHarness::new()?;
     let path = format!("{MAPS}/a");
-    let mut mine = harness
-        .post(MAPS, &config_map("a", &json!({ "n": "1" })))
-        .await?
-        .body;
-    harness
-        .patch(MERGE, &path, &json!({ "data": { "other": "x" } }))
-        .await?;
+    let mut mine = harness.post(MAPS, &config_map("a", &json!({ "n": "1" }))).await?.body;
+    harness.patch(MERGE, &path, &json!({ "data": { "other": "x" } })).await?;
     mine["data"]["n"] = json!("2");
     let late = harness.put(&path, &mine).await?;
-    ensure!(
-        late.code == 409 && late.body["reason"] == "Conflict",
-        "{}",
-        late.body
-    );
+    ensure!(late.code == 409 && late.body["reason"] == "Conflict", "{}", late.body);
     mine["metadata"]["resourceVersion"] = json!(harness.version_of(&CONFIGMAPS, Some("x"), "a")?);
     let done = harness.put(&path, &mine).await?;
-    ensure!(
-        done.code == 200 && done.body["data"] == json!({ "n": "2" }),
-        "{}",
-        done.body
-    );
+    ensure!(done.code == 200 && done.body["data"] == json!({ "n": "2" }), "{}", done.body);
     Ok(())
 }
 
@@ -404,18 +323,10 @@ async fn check_finalizer_delays_deletion(harness: &ApiHarness) -> Result<()> {
     held["metadata"]["finalizers"] = json!(["windlass/held"]);
     harness.store.create(&CONFIGMAPS, held)?;
     let deleted = harness.delete(&format!("{MAPS}/a"), &json!({})).await?;
-    ensure!(
-        deleted.body["metadata"]["deletionTimestamp"].is_string(),
-        "{}",
-        deleted.body
-    );
+    ensure!(deleted.body["metadata"]["deletionTimestamp"].is_string(), "{}", deleted.body);
     ensure!(harness.get(&format!("{MAPS}/a")).await?.code == 200);
     harness
-        .patch(
-            MERGE,
-            &format!("{MAPS}/a"),
-            &json!({ "metadata": { "finalizers": null } }),
-        )
+        .patch(MERGE, &format!("{MAPS}/a"), &json!({ "metadata": { "finalizers": null } }))
         .await?;
     ensure!(harness.get(&format!("{MAPS}/a")).await?.code == 404);
     Ok(())
@@ -426,9 +337,7 @@ async fn finalizers_and_grace_periods_delay_deletion() -> Result<()> {
     let harness = ApiHarness::new()?;
     let ending = harness.store.clone();
     tokio::spawn(async move {
-        ending
-            .end_pods(|_, pod| pod["spec"]["nodeName"] == "dead")
-            .await;
+        ending.end_pods(|_, pod| pod["spec"]["nodeName"] == "dead").await;
     });
     check_finalizer_delays_deletion(&harness).await?;
 
@@ -446,38 +355,16 @@ async fn finalizers_and_grace_periods_delay_deletion() -> Result<()> {
             deleted.body
         );
     }
-    harness
-        .store
-        .clock()
-        .sleep(std::time::Duration::from_secs(19))
-        .await;
-    ensure!(
-        harness.store.get(&PODS, Some("x"), "p").is_some(),
-        "the grace period is not over"
-    );
-    harness
-        .store
-        .clock()
-        .sleep(std::time::Duration::from_secs(2))
-        .await;
-    ensure!(
-        harness.store.get(&PODS, Some("x"), "p").is_none(),
-        "the grace period is over"
-    );
+    harness.store.clock().sleep(std::time::Duration::from_secs(19)).await;
+    ensure!(harness.store.get(&PODS, Some("x"), "p").is_some(), "the grace period is not over");
+    harness.store.clock().sleep(std::time::Duration::from_secs(2)).await;
+    ensure!(harness.store.get(&PODS, Some("x"), "p").is_none(), "the grace period is over");
     ensure!(
         harness.store.get(&PODS, Some("x"), "q").is_some(),
         "no kubelet confirms the end of a pod on a dead node"
     );
-    harness
-        .delete(
-            "/api/v1/namespaces/x/pods/q?gracePeriodSeconds=0",
-            &json!({}),
-        )
-        .await?;
-    ensure!(
-        harness.store.get(&PODS, Some("x"), "q").is_none(),
-        "force takes it away"
-    );
+    harness.delete("/api/v1/namespaces/x/pods/q?gracePeriodSeconds=0", &json!({})).await?;
+    ensure!(harness.store.get(&PODS, Some("x"), "q").is_none(), "force takes it away");
     Ok(())
 }
 
@@ -489,22 +376,10 @@ async fn deletes_collections_by_selector_and_namespaces_with_contents() -> Resul
         map["metadata"]["labels"] = json!({ "kind": kind });
         harness.store.create(&CONFIGMAPS, map)?;
     }
-    let gone = harness
-        .delete(&format!("{MAPS}?labelSelector=kind%3Dold"), &json!({}))
-        .await?;
-    ensure!(
-        gone.body["items"].as_array().map(Vec::len) == Some(2),
-        "{}",
-        gone.body
-    );
+    let gone = harness.delete(&format!("{MAPS}?labelSelector=kind%3Dold"), &json!({})).await?;
+    ensure!(gone.body["items"].as_array().map(Vec::len) == Some(2), "{}", gone.body);
     ensure!(harness.store.list(&CONFIGMAPS).len() == 1);
-    ensure!(
-        harness
-            .delete("/api/v1/namespaces/x", &json!({}))
-            .await?
-            .code
-            == 200
-    );
+    ensure!(harness.delete("/api/v1/namespaces/x", &json!({})).await?.code == 200);
     ensure!(
         harness.store.list(&CONFIGMAPS).is_empty()
             && harness.get("/api/v1/namespaces/x").await?.code == 404
@@ -517,11 +392,7 @@ async fn applies_create_share_and_conflict() -> Result<()> {
     let harness = ApiHarness::new()?;
     let apply = async |manager: &str, data: Value| {
         harness
-            .patch(
-                APPLY,
-                &format!("{MAPS}/a?fieldManager={manager}"),
-                &config_map("a", &data),
-            )
+            .patch(APPLY, &format!("{MAPS}/a?fieldManager={manager}"), &config_map("a", &data))
             .await
     };
     ensure!(apply("one", json!({ "x": "1" })).await?.code == 201);
@@ -541,17 +412,10 @@ async fn applies_create_share_and_conflict() -> Result<()> {
             &config_map("a", &json!({ "x": "2" })),
         )
         .await?;
-    ensure!(
-        forced.body["data"] == json!({ "x": "2" }),
-        "{}",
-        forced.body
-    );
+    ensure!(forced.body["data"] == json!({ "x": "2" }), "{}", forced.body);
     let before = harness.store.revision();
     apply("two", json!({ "x": "2" })).await?;
-    ensure!(
-        harness.store.revision() == before,
-        "applying the same again writes nothing"
-    );
+    ensure!(harness.store.revision() == before, "applying the same again writes nothing");
     let missing = harness
         .patch(
             APPLY,
@@ -585,21 +449,14 @@ async fn scale_changes_the_replicas_of_its_object() -> Result<()> {
     );
     ensure!(
         harness
-            .patch(
-                MERGE,
-                &format!("{deployments}/d/scale"),
-                &json!({ "spec": { "replicas": 5 } })
-            )
+            .patch(MERGE, &format!("{deployments}/d/scale"), &json!({ "spec": { "replicas": 5 } }))
             .await?
             .body["spec"]["replicas"]
             == 5
     );
     ensure!(
         harness
-            .put(
-                &format!("{deployments}/d/scale"),
-                &json!({ "spec": { "replicas": -1 } })
-            )
+            .put(&format!("{deployments}/d/scale"), &json!({ "spec": { "replicas": -1 } }))
             .await?
             .code
             == 422

@@ -50,10 +50,7 @@ fn fault(harness: &ApiHarness, effect: &str) -> Result<()> {
     let script = json!({
         "api": [{ "on": { "verbs": ["list"] }, "when": { "times": 3 }, "effect": effect }],
     });
-    harness
-        .service
-        .faults()
-        .add(serde_json::from_value(script)?);
+    harness.service.faults().add(serde_json::from_value(script)?);
     Ok(())
 }
 
@@ -98,10 +95,8 @@ async fn connections_break_without_a_reply() -> Result<()> {
 
 /// Queries the update service at this URL, trusting only these CAs.
 async fn updates(url: &str, trusted: &str) -> Result<String> {
-    let (host, path) = url
-        .trim_start_matches("https://")
-        .split_once('/')
-        .context("an address with a path")?;
+    let (host, path) =
+        url.trim_start_matches("https://").split_once('/').context("an address with a path")?;
     let path = format!("/{path}?channel=stable-4.16&arch=amd64");
     get(connect(host, trusted).await?, &path, "").await
 }
@@ -119,9 +114,7 @@ async fn connect(host: &str, trusted: &str) -> Result<TlsStream<TcpStream>> {
             .with_no_client_auth();
     let stream = TcpStream::connect(host).await?;
     let connector = TlsConnector::from(Arc::new(config));
-    Ok(connector
-        .connect(ServerName::try_from("127.0.0.1")?, stream)
-        .await?)
+    Ok(connector.connect(ServerName::try_from("127.0.0.1")?, stream).await?)
 }
 
 async fn get(
@@ -149,49 +142,28 @@ async fn in_cluster_update_service_is_trusted_through_configmaps() -> Result<()>
     )?;
     let dir = tempfile::tempdir()?;
     let server = sim.serve(dir.path(), 0).await?;
-    let url = server
-        .update_service()
-        .context("it has a host of its own")?;
-    let version = sim
-        .store()
-        .get(&CLUSTERVERSIONS, None, "version")
-        .context("there is one")?;
+    let url = server.update_service().context("it has a host of its own")?;
+    let version = sim.store().get(&CLUSTERVERSIONS, None, "version").context("there is one")?;
     ensure!(
         version["spec"]["upstream"] == url.as_str() && !url.contains(&server.address().to_string())
     );
-    ensure!(
-        updates(&url, "").await.is_err(),
-        "the certificate is not trusted"
-    );
+    ensure!(updates(&url, "").await.is_err(), "the certificate is not trusted");
     for map in ["default-ingress-cert", "trusted-ca-bundle"] {
         let map = sim
             .store()
             .get(&CONFIGMAPS, Some("openshift-config-managed"), map)
             .context("it is published")?;
-        let reply = updates(
-            &url,
-            map["data"]["ca-bundle.crt"].as_str().unwrap_or_default(),
-        )
-        .await?;
-        ensure!(
-            reply.starts_with("HTTP/1.1 200") && reply.contains("4.16.25"),
-            "{reply}"
-        );
+        let reply =
+            updates(&url, map["data"]["ca-bundle.crt"].as_str().unwrap_or_default()).await?;
+        ensure!(reply.starts_with("HTTP/1.1 200") && reply.contains("4.16.25"), "{reply}");
     }
     Ok(())
 }
 
 #[tokio::test]
 async fn each_route_leads_to_its_own_loopback_port() -> Result<()> {
-    let shape = ClusterShape {
-        disconnected: true,
-        ..crate::support::small()
-    };
-    let sim = Sim::start(
-        shape,
-        Scenario::calm(),
-        SimClock::new(chrono::Utc::now(), 1.0),
-    )?;
+    let shape = ClusterShape { disconnected: true, ..crate::support::small() };
+    let sim = Sim::start(shape, Scenario::calm(), SimClock::new(chrono::Utc::now(), 1.0))?;
     let store = sim.store();
     let ns = Some("openshift-monitoring");
     let host = |route: &str| -> Result<String> {
@@ -200,18 +172,11 @@ async fn each_route_leads_to_its_own_loopback_port() -> Result<()> {
         ensure!(host.starts_with("127.0.0.1:") && route["status"]["ingress"][0]["host"] == host);
         Ok(host.to_owned())
     };
-    ensure!(
-        host("thanos-querier")? == "127.0.0.1:0",
-        "nothing listens yet"
-    );
+    ensure!(host("thanos-querier")? == "127.0.0.1:0", "nothing listens yet");
     let dir = tempfile::tempdir()?;
     let _server = sim.serve(dir.path(), 0).await?;
     let login = std::fs::read_to_string(dir.path().join("token"))?;
-    let map = store.get(
-        &CONFIGMAPS,
-        Some("openshift-config-managed"),
-        "default-ingress-cert",
-    );
+    let map = store.get(&CONFIGMAPS, Some("openshift-config-managed"), "default-ingress-cert");
     let map = map.context("it is published")?;
     let trusted = map["data"]["ca-bundle.crt"].as_str().context("a bundle")?;
     for (route, path, token, code) in [
@@ -223,19 +188,12 @@ async fn each_route_leads_to_its_own_loopback_port() -> Result<()> {
         ("alertmanager-main", "/api/v1/nodes", &login, 404),
     ] {
         let reply = get(connect(&host(route)?, trusted).await?, path, token).await?;
-        ensure!(
-            reply.starts_with(&format!("HTTP/1.1 {code}")),
-            "{route}{path}: {reply}"
-        );
+        ensure!(reply.starts_with(&format!("HTTP/1.1 {code}")), "{route}{path}: {reply}");
     }
     store.modify(&ROUTES, ns, "thanos-querier", |route| {
         route["spec"]["tls"].take();
     })?;
     let plain = TcpStream::connect(host("thanos-querier")?).await?;
-    ensure!(
-        get(plain, "/api/v1/alerts", &login)
-            .await?
-            .contains("Watchdog")
-    );
+    ensure!(get(plain, "/api/v1/alerts", &login).await?.contains("Watchdog"));
     Ok(())
 }

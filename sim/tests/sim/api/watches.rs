@@ -23,19 +23,14 @@ async fn a_watch_resumes_from_its_version() -> Result<()> {
     harness.store.create(&NODES, node("a"))?;
     let from = harness.store.revision();
     harness.store.create(&NODES, node("b"))?;
-    let mut watch = harness
-        .watch(&format!("/api/v1/nodes?watch=true&resourceVersion={from}"))
-        .await?;
+    let mut watch =
+        harness.watch(&format!("/api/v1/nodes?watch=true&resourceVersion={from}")).await?;
     ensure!(watch.brief().await? == "ADDED b");
     harness.store.modify(&NODES, None, "a", |n| {
         n["spec"]["unschedulable"] = json!(true);
     })?;
-    harness
-        .store
-        .create(&CONFIGMAPS, config_map("elsewhere", &json!({})))?;
-    harness
-        .store
-        .delete(&NODES, None, "b", &Preconditions::default())?;
+    harness.store.create(&CONFIGMAPS, config_map("elsewhere", &json!({})))?;
+    harness.store.delete(&NODES, None, "b", &Preconditions::default())?;
     ensure!(watch.brief().await? == "MODIFIED a");
     let deleted = watch.next().await?.unwrap_or_default();
     ensure!(deleted["type"] == "DELETED" && version(&deleted) == harness.store.revision());
@@ -53,9 +48,7 @@ async fn a_watch_without_a_version_starts_with_existing_objects() -> Result<()> 
     let harness = ApiHarness::new()?;
     harness.store.create(&NODES, node("a"))?;
     for version in ["", "&resourceVersion=0"] {
-        let mut watch = harness
-            .watch(&format!("/api/v1/nodes?watch=1{version}"))
-            .await?;
+        let mut watch = harness.watch(&format!("/api/v1/nodes?watch=1{version}")).await?;
         ensure!(watch.brief().await? == "ADDED a");
         ensure!(watch.is_quiet().await);
     }
@@ -69,13 +62,7 @@ async fn a_watch_without_a_version_starts_with_existing_objects() -> Result<()> 
         "{end}"
     );
     ensure!(version(&end) == harness.store.revision(), "{end}");
-    ensure!(
-        harness
-            .get("/api/v1/nodes?watch=1&sendInitialEvents=true")
-            .await?
-            .code
-            == 422
-    );
+    ensure!(harness.get("/api/v1/nodes?watch=1&sendInitialEvents=true").await?.code == 422);
     Ok(())
 }
 
@@ -84,19 +71,12 @@ async fn bookmarks_keep_a_quiet_watch_fresh() -> Result<()> {
     let harness = ApiHarness::new()?;
     let from = harness.store.revision();
     let mut watch = harness
-        .watch(&format!(
-            "/api/v1/nodes?watch=1&allowWatchBookmarks=true&resourceVersion={from}"
-        ))
+        .watch(&format!("/api/v1/nodes?watch=1&allowWatchBookmarks=true&resourceVersion={from}"))
         .await?;
-    harness
-        .store
-        .create(&CONFIGMAPS, config_map("elsewhere", &json!({})))?;
+    harness.store.create(&CONFIGMAPS, config_map("elsewhere", &json!({})))?;
     let started = harness.store.clock().now();
     let bookmark = watch.next().await?.unwrap_or_default();
-    ensure!(
-        bookmark["type"] == "BOOKMARK" && bookmark["object"]["kind"] == "Node",
-        "{bookmark}"
-    );
+    ensure!(bookmark["type"] == "BOOKMARK" && bookmark["object"]["kind"] == "Node", "{bookmark}");
     ensure!(version(&bookmark) == harness.store.revision());
     ensure!((59..=61).contains(&(harness.store.clock().now() - started).num_seconds()));
     Ok(())
@@ -154,30 +134,16 @@ async fn a_watch_ends_at_its_timeout_or_when_the_server_goes_away() -> Result<()
     let from = harness.store.revision();
     let started = tokio::time::Instant::now();
     let mut watch = harness
-        .watch(&format!(
-            "/api/v1/nodes?watch=1&timeoutSeconds=300&resourceVersion={from}"
-        ))
+        .watch(&format!("/api/v1/nodes?watch=1&timeoutSeconds=300&resourceVersion={from}"))
         .await?;
     ensure!(watch.brief().await? == "END");
-    ensure!(
-        started.elapsed() == Duration::from_secs(300),
-        "{:?}",
-        started.elapsed()
-    );
-    let mut watch = harness
-        .watch(&format!("/api/v1/nodes?watch=1&resourceVersion={from}"))
-        .await?;
+    ensure!(started.elapsed() == Duration::from_secs(300), "{:?}", started.elapsed());
+    let mut watch = harness.watch(&format!("/api/v1/nodes?watch=1&resourceVersion={from}")).await?;
     harness.service.set_reachable(false);
     ensure!(watch.brief().await.is_err(), "the connection breaks");
-    ensure!(
-        harness.get("/api/v1/nodes").await.is_err(),
-        "the server is down"
-    );
+    ensure!(harness.get("/api/v1/nodes").await.is_err(), "the server is down");
     harness.service.set_reachable(true);
-    ensure!(
-        harness.get("/api/v1/nodes").await?.code == 403,
-        "it has not read its roles yet"
-    );
+    ensure!(harness.get("/api/v1/nodes").await?.code == 403, "it has not read its roles yet");
     Ok(())
 }
 
@@ -197,13 +163,7 @@ async fn tables_are_watched_too() -> Result<()> {
         n["spec"]["unschedulable"] = json!(true);
     })?;
     let second = watch.next().await?.unwrap_or_default();
-    ensure!(
-        second["object"]["rows"][0]["cells"][1] == "Ready,SchedulingDisabled",
-        "{second}"
-    );
-    ensure!(
-        second["object"].get("columnDefinitions").is_none(),
-        "the columns come once"
-    );
+    ensure!(second["object"]["rows"][0]["cells"][1] == "Ready,SchedulingDisabled", "{second}");
+    ensure!(second["object"].get("columnDefinitions").is_none(), "the columns come once");
     Ok(())
 }

@@ -14,12 +14,7 @@ use crate::support::{
 };
 
 fn with(names: &str) -> Sim {
-    start(
-        ClusterShape::default()
-            .with_add_ons(names)
-            .expect("known names"),
-        vec![],
-    )
+    start(ClusterShape::default().with_add_ons(names).expect("known names"), vec![])
 }
 
 fn annotation(object: &Value, key: &str) -> Value {
@@ -50,16 +45,10 @@ async fn change_workers(sim: &Sim) {
 async fn windows_nodes_are_in_no_pool() {
     let sim = with("windows");
     change_workers(&sim).await;
-    until(&sim, 24 * 60, "the workers", |sim| {
-        rolled_out(sim, "worker")
-    })
-    .await;
+    until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
     let windows = node(&sim, "win-0");
     assert_eq!(
-        (
-            condition_status(&windows, "Ready"),
-            annotation(&windows, "state")
-        ),
+        (condition_status(&windows, "Ready"), annotation(&windows, "state")),
         ("True".to_owned(), Value::Null)
     );
     assert_eq!(pool(&sim, "worker")["status"]["machineCount"], 4);
@@ -73,12 +62,7 @@ async fn a_node_that_leaves_its_pool_loses_the_pools_image_by_a_reboot() {
     advance_minutes(&sim, 30).await;
     assert!(sim.reboots().is_empty(), "nothing to do at the start");
     let image = annotation(&node(&sim, "worker-0"), "currentImage");
-    assert!(
-        image
-            .as_str()
-            .is_some_and(|image| image.contains("@sha256:")),
-        "{image}"
-    );
+    assert!(image.as_str().is_some_and(|image| image.contains("@sha256:")), "{image}");
     let selector = json!({
         "matchExpressions": [{
             "key": "machineconfiguration.openshift.io/role",
@@ -115,14 +99,8 @@ async fn a_node_that_leaves_its_pool_loses_the_pools_image_by_a_reboot() {
 #[tokio::test(start_paused = true)]
 async fn a_changed_image_is_built_while_its_pool_is_paused_and_rolls_out_later() {
     // A new machine would boot once more, into the image.
-    let shape = ClusterShape {
-        health_check_minutes: None,
-        ..ClusterShape::default()
-    };
-    let sim = start(
-        shape.with_add_ons("image-mode").expect("a known name"),
-        vec![],
-    );
+    let shape = ClusterShape { health_check_minutes: None, ..ClusterShape::default() };
+    let sim = start(shape.with_add_ons("image-mode").expect("a known name"), vec![]);
     let before =
         get(&sim, &MACHINEOSCONFIGS, None, "worker")["status"]["currentImagePullSpec"].clone();
     let worker = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
@@ -132,12 +110,7 @@ async fn a_changed_image_is_built_while_its_pool_is_paused_and_rolls_out_later()
             "containerFile": [{ "content": "FROM configs AS final\nRUN dnf install -y htop\n" }],
         },
     });
-    patch(
-        &sim,
-        "/apis/machineconfiguration.openshift.io/v1/machineosconfigs/worker",
-        file,
-    )
-    .await;
+    patch(&sim, "/apis/machineconfiguration.openshift.io/v1/machineosconfigs/worker", file).await;
     let status = || get(&sim, &MACHINEOSCONFIGS, None, "worker")["status"].clone();
     advance_minutes(&sim, 2).await;
     assert_eq!(status()["observedGeneration"], 1);
@@ -151,11 +124,7 @@ async fn a_changed_image_is_built_while_its_pool_is_paused_and_rolls_out_later()
         (0..4).all(|i| annotation(&node(sim, &format!("worker-{i}")), "currentImage") == after)
     })
     .await;
-    let nodes: Vec<String> = sim
-        .reboots()
-        .into_iter()
-        .map(|reboot| reboot.node)
-        .collect();
+    let nodes: Vec<String> = sim.reboots().into_iter().map(|reboot| reboot.node).collect();
     assert_eq!(
         nodes.len(),
         4,
@@ -180,17 +149,10 @@ async fn a_drain_moves_virtual_machines() {
     };
     let before = home(&sim);
     change_workers(&sim).await;
-    until(&sim, 24 * 60, "the workers", |sim| {
-        rolled_out(sim, "worker")
-    })
-    .await;
+    until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
     assert!(home(&sim) != before || sim.store().list(&VIRTUALMACHINEINSTANCEMIGRATIONS).len() > 2);
     assert_eq!(
-        sim.store()
-            .list(&PODS)
-            .iter()
-            .filter(|p| p["metadata"]["namespace"] == "machines")
-            .count(),
+        sim.store().list(&PODS).iter().filter(|p| p["metadata"]["namespace"] == "machines").count(),
         2
     );
 }
@@ -204,14 +166,8 @@ async fn a_drain_makes_another_instance_the_primary() {
         get(sim, &POSTGRESQLCLUSTERS, Some("databases"), "orders-0")["status"]["currentPrimary"]
             .clone()
     };
-    until(&sim, 24 * 60, "another primary", |sim| {
-        primary(sim) != "orders-0-1"
-    })
-    .await;
-    until(&sim, 24 * 60, "the workers", |sim| {
-        rolled_out(sim, "worker")
-    })
-    .await;
+    until(&sim, 24 * 60, "another primary", |sim| primary(sim) != "orders-0-1").await;
+    until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
     advance_minutes(&sim, 2).await;
     assert_eq!(
         sim.store()
@@ -228,10 +184,7 @@ async fn a_drain_makes_another_instance_the_primary() {
 async fn a_budget_whose_pods_cannot_be_counted_allows_no_eviction() {
     let sim = start(
         ClusterShape {
-            add_ons: AddOns {
-                unsynced_budgets: 1,
-                ..AddOns::default()
-            },
+            add_ons: AddOns { unsynced_budgets: 1, ..AddOns::default() },
             ..ClusterShape::default()
         },
         vec![],
@@ -239,11 +192,7 @@ async fn a_budget_whose_pods_cannot_be_counted_allows_no_eviction() {
     advance_minutes(&sim, 2).await;
     let budget = get(&sim, &PDBS, Some("reports"), "nightly-0");
     let (status, reason, message) = condition(&budget, "DisruptionAllowed");
-    assert_eq!(
-        (status.as_str(), reason.as_str()),
-        ("False", "SyncFailed"),
-        "{message}"
-    );
+    assert_eq!((status.as_str(), reason.as_str()), ("False", "SyncFailed"), "{message}");
     assert_eq!(budget["status"]["disruptionsAllowed"], 0);
 }
 
@@ -255,15 +204,9 @@ async fn newer_node_health_checks_spare_nodes_that_are_updated() {
             json!({ "kind": "node-stuck", "node": "worker/0", "minutes": 25 }),
         )
         .expect("a fault");
-        let sim = start(
-            ClusterShape::default().with_node_health_checks(version),
-            vec![stuck],
-        );
+        let sim = start(ClusterShape::default().with_node_health_checks(version), vec![stuck]);
         change_workers(&sim).await;
-        until(&sim, 24 * 60, "the workers", |sim| {
-            rolled_out(sim, "worker")
-        })
-        .await;
+        until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
         assert_eq!(sim.ledger().remediations.is_empty(), spares, "{version}");
     }
 }

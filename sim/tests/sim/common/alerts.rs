@@ -17,26 +17,17 @@ async fn ask(sim: &Sim, path: &str, token: &str) -> (u16, Value) {
 async fn alerts(sim: &Sim, state: &str) -> Vec<String> {
     let (status, body) = ask(sim, "/prometheus/api/v1/alerts", "").await;
     assert_eq!((status, body["status"].as_str()), (200, Some("success")));
-    let all = body["data"]["alerts"]
-        .as_array()
-        .expect("a list")
-        .iter()
-        .filter(|a| a["state"] == state);
+    let all =
+        body["data"]["alerts"].as_array().expect("a list").iter().filter(|a| a["state"] == state);
     let text = |a: &Value, key: &str| a["labels"][key].as_str().unwrap_or_default().to_owned();
-    all.map(|a| format!("{}/{}", text(a, "alertname"), text(a, "severity")))
-        .collect()
+    all.map(|a| format!("{}/{}", text(a, "alertname"), text(a, "severity"))).collect()
 }
 
 async fn count(sim: &Sim, query: &str) -> usize {
-    let encoded: String = form_urlencoded::Serializer::new(String::new())
-        .append_pair("query", query)
-        .finish();
+    let encoded: String =
+        form_urlencoded::Serializer::new(String::new()).append_pair("query", query).finish();
     let (status, body) = ask(sim, &format!("/prometheus/api/v1/query?{encoded}"), "").await;
-    assert_eq!(
-        (status, body["data"]["resultType"].as_str()),
-        (200, Some("vector")),
-        "{body}"
-    );
+    assert_eq!((status, body["data"]["resultType"].as_str()), (200, Some("vector")), "{body}");
     body["data"]["result"].as_array().map_or(0, Vec::len)
 }
 
@@ -45,10 +36,7 @@ async fn a_healthy_cluster_raises_nothing_but_the_watchdog() {
     let sim = calm();
     advance_minutes(&sim, 5).await;
     assert_eq!(alerts(&sim, "firing").await, ["Watchdog/none"]);
-    assert_eq!(
-        count(&sim, "ALERTS{severity=\"critical\",alertstate=\"firing\"}").await,
-        0
-    );
+    assert_eq!(count(&sim, "ALERTS{severity=\"critical\",alertstate=\"firing\"}").await, 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,11 +55,8 @@ async fn a_degraded_operator_is_pending_for_half_an_hour() {
     advance_minutes(&sim, 15).await;
     assert!(alerts(&sim, "firing").await.contains(&alert));
     assert_eq!(
-        count(
-            &sim,
-            "ALERTS{alertname=~\"ClusterOperator.*\",name=\"dns\",alertstate=\"firing\"}"
-        )
-        .await,
+        count(&sim, "ALERTS{alertname=~\"ClusterOperator.*\",name=\"dns\",alertstate=\"firing\"}")
+            .await,
         1
     );
     advance_minutes(&sim, 60).await;
@@ -80,42 +65,22 @@ async fn a_degraded_operator_is_pending_for_half_an_hour() {
 
 #[tokio::test(start_paused = true)]
 async fn unresponsive_nodes_and_failed_drains_raise_alerts() {
-    let silent = WorldFault::NodeSilent {
-        when: When::default(),
-        node: "infra/0".into(),
-        minutes: None,
-    };
+    let silent =
+        WorldFault::NodeSilent { when: When::default(), node: "infra/0".into(), minutes: None };
     let sim = start(
-        ClusterShape {
-            single_replicas: 1,
-            health_check_minutes: None,
-            ..ClusterShape::default()
-        },
+        ClusterShape { single_replicas: 1, health_check_minutes: None, ..ClusterShape::default() },
         vec![silent],
     );
     advance_minutes(&sim, 20).await;
-    assert!(
-        alerts(&sim, "firing")
-            .await
-            .contains(&"KubeNodeNotReady/warning".to_owned())
-    );
-    let sim = start(
-        ClusterShape {
-            single_replicas: 1,
-            ..ClusterShape::default()
-        },
-        vec![],
-    );
+    assert!(alerts(&sim, "firing").await.contains(&"KubeNodeNotReady/warning".to_owned()));
+    let sim = start(ClusterShape { single_replicas: 1, ..ClusterShape::default() }, vec![]);
     prepare(&sim).await;
     hop(&sim, "4.17.11").await;
     pause(&sim, "worker", false).await;
     advance_minutes(&sim, 90).await;
     let firing = alerts(&sim, "firing").await;
     for alert in ["MCCDrainError/warning", "ClusterNotUpgradeable/info"] {
-        assert!(
-            firing.contains(&alert.to_owned()),
-            "{alert} is not in {firing:?}"
-        );
+        assert!(firing.contains(&alert.to_owned()), "{alert} is not in {firing:?}");
     }
     assert_eq!(count(&sim, "ALERTS{exported_node=\"worker-0\"}").await, 1);
 }
@@ -130,13 +95,7 @@ async fn scripted_alerts_fire_on_schedule() {
         from_minutes: 10.0,
         minutes: Some(30.0),
     };
-    let sim = start(
-        ClusterShape {
-            alerts: vec![critical],
-            ..ClusterShape::default()
-        },
-        vec![],
-    );
+    let sim = start(ClusterShape { alerts: vec![critical], ..ClusterShape::default() }, vec![]);
     for (minutes, expected) in [(5, 0), (10, 1), (30, 0)] {
         advance_minutes(&sim, minutes).await;
         assert_eq!(
@@ -157,11 +116,7 @@ async fn risks_have_metric_series_unless_unknown() {
         ("Other", 0),
     ] {
         assert_eq!(
-            count(
-                &sim,
-                &format!("group(windlass_sim_risk{{name=\"{risk}\"}})")
-            )
-            .await,
+            count(&sim, &format!("group(windlass_sim_risk{{name=\"{risk}\"}})")).await,
             series,
             "{risk}"
         );
@@ -173,11 +128,7 @@ async fn alerts_require_a_separate_token() {
     let sim = calm();
     sim.require_monitoring_token("right");
     for (token, status) in [("right", 200), ("wrong", 401), ("", 401)] {
-        assert_eq!(
-            ask(&sim, "/prometheus/api/v1/alerts", token).await.0,
-            status,
-            "{token:?}"
-        );
+        assert_eq!(ask(&sim, "/prometheus/api/v1/alerts", token).await.0, status, "{token:?}");
     }
     assert_eq!(
         ask(&sim, "/api/v1/nodes/worker-0", "").await.0,
@@ -186,8 +137,5 @@ async fn alerts_require_a_separate_token() {
     );
     assert_eq!(ask(&sim, "/prometheus/api/v1/rules", "right").await.0, 404);
     let (status, body) = ask(&sim, "/prometheus/api/v1/query?query=sum(up)", "right").await;
-    assert_eq!(
-        (status, body["errorType"].as_str()),
-        (400, Some("bad_data"))
-    );
+    assert_eq!((status, body["errorType"].as_str()), (400, Some("bad_data")));
 }

@@ -75,10 +75,7 @@ async fn the_script_writes_a_snapshot_and_an_archive_that_tar_reads() {
     let copy = tempfile::NamedTempFile::new().expect("a file");
     std::fs::write(&copy, archive).expect("a writable file");
     let real = |program: &str, options: &[&str]| {
-        let output = Command::new(program)
-            .args(options)
-            .arg(copy.path())
-            .output();
+        let output = Command::new(program).args(options).arg(copy.path()).output();
         let output = output.expect("the program is installed");
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).expect("text")
@@ -87,10 +84,7 @@ async fn the_script_writes_a_snapshot_and_an_archive_that_tar_reads() {
     assert!(listed.contains("static-pod-resources/etcd-pod-9/\n"));
     assert_eq!(text(&sim, &format!("tar -tzf {path}")), listed);
     assert!(real("tar", &["-xzOf"]).contains(BACKUP_SECRET));
-    assert_eq!(
-        text(&sim, &format!("sha256sum {path}"))[..66],
-        real("sha256sum", &[])[..66]
-    );
+    assert_eq!(text(&sim, &format!("sha256sum {path}"))[..66], real("sha256sum", &[])[..66]);
     run(&sim, "rm -rf /b");
     assert!(sim.host_files(HOST).is_empty());
 }
@@ -128,10 +122,7 @@ async fn hazards_corrupt_a_snapshot_fill_the_disk_and_break_reads() {
         assert_eq!(take(&corrupt).await, "0");
         assert_eq!(is_intact(&corrupt), expected);
     }
-    assert_eq!(
-        text(&full, "df -B1 --output=avail /var/lib"),
-        "Avail\n4096\n"
-    );
+    assert_eq!(text(&full, "df -B1 --output=avail /var/lib"), "Avail\n4096\n");
     assert_ne!(take(&full).await, "0");
     assert_eq!(file(&full, "snapshot_"), None);
     take(&breaking).await;

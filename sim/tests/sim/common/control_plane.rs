@@ -22,9 +22,7 @@ fn one_node() -> ClusterShape {
 }
 
 async fn answers(sim: &Sim) -> bool {
-    let request = Request::get("/readyz")
-        .body(Full::<Bytes>::default())
-        .expect("a request");
+    let request = Request::get("/readyz").body(Full::<Bytes>::default()).expect("a request");
     sim.service().handle(request).await.is_ok()
 }
 
@@ -42,30 +40,20 @@ async fn single_node_reboot_takes_the_api_down() {
     set_channel(&sim, "eus-4.18").await;
     advance_minutes(&sim, 1).await;
     request_update(&sim, "4.17.11").await;
-    until(&sim, 24 * 60, "the outage", |sim| {
-        !sim.ledger().api_outages.is_empty()
-    })
-    .await;
+    until(&sim, 24 * 60, "the outage", |sim| !sim.ledger().api_outages.is_empty()).await;
     assert!(!answers(&sim).await);
     until(&sim, 24 * 60, "the update", |sim| completed(sim, "4.17.11")).await;
     assert!(answers(&sim).await);
     let [outage] = sim.ledger().api_outages.try_into().expect("one outage");
     let back = outage.to.expect("it is over");
-    assert!(
-        back - outage.from > TimeDelta::minutes(1),
-        "{}",
-        back - outage.from
-    );
+    assert!(back - outage.from > TimeDelta::minutes(1), "{}", back - outage.from);
     assert!(
         sim.reboots()[0].at > outage.from && sim.reboots()[0].at < back,
         "away from before the boot until after it"
     );
     assert_eq!(sim.reboot_counts()["master-0"], 1);
     assert_eq!(
-        (
-            rolled_out(&sim, "master"),
-            pool(&sim, "worker")["status"]["machineCount"].as_u64()
-        ),
+        (rolled_out(&sim, "master"), pool(&sim, "worker")["status"]["machineCount"].as_u64()),
         (true, Some(0))
     );
     let pods = sim.store().list(&PODS);
@@ -78,10 +66,7 @@ async fn single_node_reboot_takes_the_api_down() {
 #[tokio::test(start_paused = true)]
 async fn each_master_reboot_causes_a_brief_api_outage() {
     let sim = start(
-        ClusterShape {
-            api_outage_on_master_reboot: true,
-            ..ClusterShape::default()
-        },
+        ClusterShape { api_outage_on_master_reboot: true, ..ClusterShape::default() },
         vec![],
     );
     prepare(&sim).await;
@@ -118,37 +103,19 @@ async fn a_node_health_check_reboots_a_silent_node_unless_it_is_paused() {
         };
         let sim = start(shape, vec![silent]);
         let path = "/apis/remediation.medik8s.io/v1alpha1/nodehealthchecks/worker-nodes";
-        let requests = if paused {
-            json!(["maintenance"])
-        } else {
-            json!([])
-        };
+        let requests = if paused { json!(["maintenance"]) } else { json!([]) };
         patch(&sim, path, json!({ "spec": { "pauseRequests": requests } })).await;
         advance_minutes(&sim, 40).await;
-        let remediated: Vec<String> = sim
-            .ledger()
-            .remediations
-            .iter()
-            .map(|r| r.node.clone())
-            .collect();
+        let remediated: Vec<String> =
+            sim.ledger().remediations.iter().map(|r| r.node.clone()).collect();
         assert_eq!(remediated.len(), usize::from(!paused), "{remediated:?}");
         assert_eq!(sim.reboot_counts()["worker-1"], usize::from(!paused));
         assert_eq!(condition_status(&node(&sim, "worker-1"), "Ready"), "True");
-        let check = get(
-            &sim,
-            &windlass_sim::store::resources::NODEHEALTHCHECKS,
-            None,
-            "worker-nodes",
-        );
+        let check =
+            get(&sim, &windlass_sim::store::resources::NODEHEALTHCHECKS, None, "worker-nodes");
+        assert_eq!(check["status"]["phase"], if paused { "Paused" } else { "Enabled" });
         assert_eq!(
-            check["status"]["phase"],
-            if paused { "Paused" } else { "Enabled" }
-        );
-        assert_eq!(
-            (
-                &check["status"]["observedNodes"],
-                &check["status"]["healthyNodes"]
-            ),
+            (&check["status"]["observedNodes"], &check["status"]["healthyNodes"]),
             (&json!(6), &json!(6))
         );
     }
@@ -162,18 +129,8 @@ async fn unreverted_client_changes_are_detected() {
     let role =
         |value| json!({ "metadata": { "labels": { "node-role.kubernetes.io/canary": value } } });
     let cases = [
-        (
-            worker,
-            cordon(true),
-            cordon(false),
-            "worker-0 was left cordoned",
-        ),
-        (
-            worker,
-            role(json!("")),
-            role(json!(null)),
-            "worker-0 has the roles",
-        ),
+        (worker, cordon(true), cordon(false), "worker-0 was left cordoned"),
+        (worker, role(json!("")), role(json!(null)), "worker-0 has the roles"),
         (
             check,
             json!({ "spec": { "pauseRequests": ["me"] } }),
@@ -181,25 +138,13 @@ async fn unreverted_client_changes_are_detected() {
             "pause requests are",
         ),
     ];
-    let sim = start(
-        ClusterShape {
-            node_health_checks: true,
-            ..ClusterShape::default()
-        },
-        vec![],
-    );
+    let sim = start(ClusterShape { node_health_checks: true, ..ClusterShape::default() }, vec![]);
     let before = ClusterBaseline::of(&sim);
     for (path, write, undo, words) in cases {
         patch(&sim, path, write).await;
-        let found: Vec<String> = before
-            .check_reverted(&sim)
-            .iter()
-            .map(ToString::to_string)
-            .collect();
-        assert!(
-            matches!(found.as_slice(), [one] if one.starts_with(words)),
-            "{words}: {found:?}"
-        );
+        let found: Vec<String> =
+            before.check_reverted(&sim).iter().map(ToString::to_string).collect();
+        assert!(matches!(found.as_slice(), [one] if one.starts_with(words)), "{words}: {found:?}");
         patch(&sim, path, undo).await;
         assert!(before.check_reverted(&sim).is_empty(), "{words}");
     }
@@ -207,24 +152,15 @@ async fn unreverted_client_changes_are_detected() {
         "metadata": { "name": "canary" },
         "spec": { "machineConfigSelector": {}, "nodeSelector": {} },
     });
-    sim.store()
-        .create(&MACHINECONFIGPOOLS, pool)
-        .expect("a new pool");
-    let found: Vec<String> = before
-        .check_reverted(&sim)
-        .iter()
-        .map(ToString::to_string)
-        .collect();
+    sim.store().create(&MACHINECONFIGPOOLS, pool).expect("a new pool");
+    let found: Vec<String> = before.check_reverted(&sim).iter().map(ToString::to_string).collect();
     assert_eq!(found, ["pool canary was created and not removed"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn cluster_cordon_is_not_attributed_to_the_client() {
-    let foreign = WorldFault::NodeCordoned {
-        when: When::default(),
-        node: "worker/0".into(),
-        minutes: None,
-    };
+    let foreign =
+        WorldFault::NodeCordoned { when: When::default(), node: "worker/0".into(), minutes: None };
     let sim = start(ClusterShape::default(), vec![foreign]);
     let before = ClusterBaseline::of(&sim);
     pause_health_check(&sim, false).await;
@@ -241,11 +177,7 @@ async fn a_paused_arbiter_holds_the_control_plane() {
         .with_pools("worker=2,arbiter=1")
         .expect("pools");
     shape.installed_operators.clear();
-    let image = shape
-        .update_graph()
-        .release("4.20.25")
-        .expect("a release of the graph")
-        .image();
+    let image = shape.update_graph().release("4.20.25").expect("a release of the graph").image();
     let sim = start(shape, vec![]);
     pause(&sim, "arbiter", true).await;
     patch(
@@ -254,16 +186,9 @@ async fn a_paused_arbiter_holds_the_control_plane() {
         json!({ "spec": { "desiredUpdate": { "version": "4.20.25", "image": image } } }),
     )
     .await;
-    let stuck = |sim: &Sim| {
-        condition(
-            &get(sim, &CLUSTEROPERATORS, None, "machine-config"),
-            "Degraded",
-        )
-    };
-    until(&sim, 24 * 60, "the operator's patience", |sim| {
-        stuck(sim).0 == "True"
-    })
-    .await;
+    let stuck =
+        |sim: &Sim| condition(&get(sim, &CLUSTEROPERATORS, None, "machine-config"), "Degraded");
+    until(&sim, 24 * 60, "the operator's patience", |sim| stuck(sim).0 == "True").await;
     let (_, reason, message) = stuck(&sim);
     assert_eq!(reason, "RequiredPoolsFailed");
     assert!(
@@ -279,21 +204,11 @@ async fn a_paused_arbiter_holds_the_control_plane() {
 /// upstream: operators-of-the-payload, payload-architecture
 #[tokio::test(start_paused = true)]
 async fn an_update_leaves_foreign_operators_alone_and_keeps_the_payloads_architecture() {
-    let shape = ClusterShape::default()
-        .with(Extra::Aro)
-        .with(Extra::MultiArch);
-    let image = shape
-        .update_graph()
-        .release("4.16.25")
-        .expect("a release of the graph")
-        .image();
+    let shape = ClusterShape::default().with(Extra::Aro).with(Extra::MultiArch);
+    let image = shape.update_graph().release("4.16.25").expect("a release of the graph").image();
     assert_ne!(
         image,
-        ClusterShape::default()
-            .update_graph()
-            .release("4.16.25")
-            .expect("a release")
-            .image()
+        ClusterShape::default().update_graph().release("4.16.25").expect("a release").image()
     );
     let sim = start(shape, vec![]);
     let aro = |sim: &Sim| get(sim, &CLUSTEROPERATORS, None, "aro")["status"]["versions"].clone();
@@ -307,13 +222,6 @@ async fn an_update_leaves_foreign_operators_alone_and_keeps_the_payloads_archite
     until(&sim, 24 * 60, "the update", |sim| completed(sim, "4.16.25")).await;
     assert_eq!(aro(&sim), commit);
     let version = version(&sim);
-    assert!(
-        version["status"]["desired"]["architecture"].is_null(),
-        "4.16 does not tell it"
-    );
-    assert!(
-        condition(&version, "ReleaseAccepted")
-            .2
-            .ends_with("architecture=\"Multi\"")
-    );
+    assert!(version["status"]["desired"]["architecture"].is_null(), "4.16 does not tell it");
+    assert!(condition(&version, "ReleaseAccepted").2.ends_with("architecture=\"Multi\""));
 }

@@ -40,10 +40,7 @@ async fn a_refused_request_starts_by_itself_and_then_outlasts_its_withdrawal() {
     until(&sim, 24 * 60, "the end", |sim| completed(sim, "4.17.11")).await;
     let all = sim.disruptions();
     assert_eq!(all[0].kind, Kind::Update("4.17.11".to_owned()));
-    let kinds: Vec<_> = all[1..]
-        .chunks(2)
-        .map(|two| [&two[0].kind, &two[1].kind])
-        .collect();
+    let kinds: Vec<_> = all[1..].chunks(2).map(|two| [&two[0].kind, &two[1].kind]).collect();
     assert_eq!(kinds, [[&Kind::Drain, &Kind::Reboot]; 3]);
     assert!(all[1..].iter().all(|one| one.pool == "master"), "{all:?}");
 }
@@ -75,14 +72,8 @@ async fn a_resumed_health_check_replaces_a_node_that_has_been_down_too_long() {
     pause_health_check(&sim, false).await;
     advance_minutes(&sim, 1).await;
     let all = sim.disruptions();
-    let seen: Vec<_> = all
-        .iter()
-        .map(|one| (&one.kind, &*one.node, &one.cause))
-        .collect();
-    assert_eq!(
-        seen,
-        [(&Kind::MachineDeletion, "worker-0", &Cause::DeadNode)]
-    );
+    let seen: Vec<_> = all.iter().map(|one| (&one.kind, &*one.node, &one.cause)).collect();
+    assert_eq!(seen, [(&Kind::MachineDeletion, "worker-0", &Cause::DeadNode)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -96,8 +87,5 @@ async fn a_pool_names_the_manager_that_unpaused_it() {
     let pool = pool(&sim, "worker");
     let entries = pool["metadata"]["managedFields"].as_array().unwrap().iter();
     let owners = entries.filter(|entry| entry["fieldsV1"]["f:spec"]["f:paused"].is_object());
-    assert_eq!(
-        owners.map(|entry| &entry["manager"]).collect::<Vec<_>>(),
-        ["other"]
-    );
+    assert_eq!(owners.map(|entry| &entry["manager"]).collect::<Vec<_>>(), ["other"]);
 }

@@ -34,45 +34,25 @@ fn is_cordoned(sim: &Sim, name: &str) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_without_an_owner_is_lost() {
-    let sim = rolling(ClusterShape {
-        bare_pods: 2,
-        ..ClusterShape::default()
-    })
-    .await;
+    let sim = rolling(ClusterShape { bare_pods: 2, ..ClusterShape::default() }).await;
     assert_eq!(pods(&sim, "scratch").len(), 2);
-    assert!(
-        pods(&sim, "scratch")
-            .iter()
-            .all(|p| p["metadata"]["ownerReferences"].is_null())
-    );
-    until(&sim, 24 * 60, "the workers", |sim| {
-        rolled_out(sim, "worker")
-    })
-    .await;
+    assert!(pods(&sim, "scratch").iter().all(|p| p["metadata"]["ownerReferences"].is_null()));
+    until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
     assert!(pods(&sim, "scratch").is_empty());
 }
 
 #[tokio::test(start_paused = true)]
 async fn pods_that_fit_on_one_node_wait_for_it() {
-    let shape = ClusterShape {
-        local_volumes: 1,
-        pinned_pods: 1,
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { local_volumes: 1, pinned_pods: 1, ..ClusterShape::default() };
     let sim = rolling(shape).await;
     until(&sim, 60, "the drain", |sim| is_cordoned(sim, "worker-0")).await;
     advance_minutes(&sim, 2).await;
-    for (ns, why) in [
-        ("archive", "volume node affinity conflict"),
-        ("factory", "node(s) were unschedulable"),
-    ] {
+    for (ns, why) in
+        [("archive", "volume node affinity conflict"), ("factory", "node(s) were unschedulable")]
+    {
         let [pod] = pods(&sim, ns).try_into().expect("one pod");
         let (status, reason, message) = condition(&pod, "PodScheduled");
-        assert_eq!(
-            (status.as_str(), reason.as_str()),
-            ("False", "Unschedulable"),
-            "{ns}"
-        );
+        assert_eq!((status.as_str(), reason.as_str()), ("False", "Unschedulable"), "{ns}");
         assert!(
             message.starts_with("0/9 nodes are available: ") && message.contains(why),
             "{message}"
@@ -83,38 +63,23 @@ async fn pods_that_fit_on_one_node_wait_for_it() {
         (&set["status"]["readyReplicas"], &set["status"]["replicas"]),
         (&0.into(), &1.into())
     );
-    until(&sim, 24 * 60, "the workers", |sim| {
-        rolled_out(sim, "worker")
-    })
-    .await;
+    until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
     advance_minutes(&sim, 2).await;
     for ns in ["archive", "factory"] {
         let [pod] = pods(&sim, ns).try_into().expect("one pod");
         assert_eq!(
-            (
-                pod["spec"]["nodeName"].as_str(),
-                condition_status(&pod, "Ready").as_str()
-            ),
+            (pod["spec"]["nodeName"].as_str(), condition_status(&pod, "Ready").as_str()),
             (Some("worker-0"), "True"),
             "{ns}"
         );
     }
-    assert_eq!(
-        get(&sim, &STATEFULSETS, Some("archive"), "shelf-0")["status"]["readyReplicas"],
-        1
-    );
+    assert_eq!(get(&sim, &STATEFULSETS, Some("archive"), "shelf-0")["status"]["readyReplicas"], 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn budgets_that_allow_nothing_hold_the_drain() {
-    let single = ClusterShape {
-        single_replicas: 1,
-        ..ClusterShape::default()
-    };
-    let double = ClusterShape {
-        doubly_guarded: 1,
-        ..ClusterShape::default()
-    };
+    let single = ClusterShape { single_replicas: 1, ..ClusterShape::default() };
+    let double = ClusterShape { doubly_guarded: 1, ..ClusterShape::default() };
     for (shape, ns, left) in [(single, "ledger", 1), (double, "treasury", 2)] {
         let sim = rolling(shape).await;
         until(&sim, 180, "the report", |sim| {
@@ -134,14 +99,8 @@ async fn budgets_that_allow_nothing_hold_the_drain() {
 #[tokio::test(start_paused = true)]
 async fn pods_with_oversized_requests_cannot_be_rescheduled() {
     let shape = ClusterShape {
-        node_size: NodeSize {
-            cpus: 4,
-            ..NodeSize::default()
-        },
-        pod_requests: PodRequests {
-            cpu_millis: 370,
-            memory_mib: 256,
-        },
+        node_size: NodeSize { cpus: 4, ..NodeSize::default() },
+        pod_requests: PodRequests { cpu_millis: 370, memory_mib: 256 },
         ..ClusterShape::default()
     };
     let sim = start(shape, vec![]);
@@ -165,29 +124,12 @@ async fn pods_with_oversized_requests_cannot_be_rescheduled() {
             .map(|p| condition(p, "PodScheduled").2);
         messages.collect::<Vec<_>>()
     };
-    until(&sim, 60, "a pod without a place", |sim| {
-        !unplaced(sim).is_empty()
-    })
-    .await;
-    assert!(
-        unplaced(&sim)
-            .iter()
-            .any(|m| m.contains("Insufficient cpu")),
-        "{:?}",
-        unplaced(&sim)
-    );
-    until(&sim, 48 * 60, "the workers", |sim| {
-        rolled_out(sim, "worker")
-    })
-    .await;
+    until(&sim, 60, "a pod without a place", |sim| !unplaced(sim).is_empty()).await;
+    assert!(unplaced(&sim).iter().any(|m| m.contains("Insufficient cpu")), "{:?}", unplaced(&sim));
+    until(&sim, 48 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
     advance_minutes(&sim, 10).await;
     assert!(unplaced(&sim).is_empty(), "there is room again");
-    assert!(
-        sim.store()
-            .list(&NODES)
-            .iter()
-            .all(|n| n["spec"]["unschedulable"].is_null())
-    );
+    assert!(sim.store().list(&NODES).iter().all(|n| n["spec"]["unschedulable"].is_null()));
 }
 
 /// upstream: pdb-expects-no-pods
@@ -213,19 +155,11 @@ async fn a_budget_that_expects_no_pods_holds_a_pod_without_a_controller() {
                 "metadata": metadata, "spec": spec,
             }),
         ];
-        let shape = ClusterShape {
-            objects,
-            ..ClusterShape::default()
-        };
+        let shape = ClusterShape { objects, ..ClusterShape::default() };
         let sim = start(shape, vec![]);
         advance_minutes(&sim, 1).await;
         let status = &get(&sim, &PDBS, Some("x"), "lone")["status"];
-        let counts = [
-            "expectedPods",
-            "desiredHealthy",
-            "currentHealthy",
-            "disruptionsAllowed",
-        ];
+        let counts = ["expectedPods", "desiredHealthy", "currentHealthy", "disruptionsAllowed"];
         let counts = counts.map(|key| status[key].as_u64());
         assert_eq!(counts, [expected, 0, 1, expected].map(Some), "{spec}");
         let request = http::Request::post("/api/v1/namespaces/x/pods/lone/eviction")

@@ -19,9 +19,7 @@ const CURRENT: &str = "/metadata/annotations/machineconfiguration.openshift.io~1
 async fn a_token_shows_its_lifetime_and_is_refused_after_it() {
     let sim = start(small(), vec![]);
     let get = async |path: &str, token: &str| {
-        call(&sim, Method::GET, path, token, &Value::Null)
-            .await
-            .unwrap()
+        call(&sim, Method::GET, path, token, &Value::Null).await.unwrap()
     };
     let token = sim.service().log_in(TimeDelta::hours(1));
     let name = "sha256~9J-Asn5jTgur5BOtWMnkAKH_cKeHhCjAcXkeXGXsH-I";
@@ -40,9 +38,7 @@ async fn a_pull_secret_or_ssh_key_costs_no_drain_and_no_reboot() {
     let sim = start(small(), vec![]);
     let config = || node(&sim, "worker-1").pointer(CURRENT).cloned();
     let first = config();
-    sim.disturb(WorldFault::PullSecretChanged {
-        when: When::default(),
-    });
+    sim.disturb(WorldFault::PullSecretChanged { when: When::default() });
     advance_minutes(&sim, 5).await;
     let second = config();
     assert_ne!(second, first);
@@ -61,30 +57,19 @@ async fn nodes_are_replaced_added_and_removed() {
     let sim = start(small(), vec![]);
     let uid = || node(&sim, "worker-0")["metadata"]["uid"].clone();
     let old = uid();
-    sim.disturb(WorldFault::NodeReplaced {
-        when: When::default(),
-        node: "worker-0".to_owned(),
-    });
+    sim.disturb(WorldFault::NodeReplaced { when: When::default(), node: "worker-0".to_owned() });
     advance_minutes(&sim, 10).await;
     assert_ne!(uid(), old);
     assert!(rolled_out(&sim, "worker"));
 
     let when = When::default();
-    sim.disturb(WorldFault::ScaledUp {
-        when,
-        node: "worker-0".to_owned(),
-    });
+    sim.disturb(WorldFault::ScaledUp { when, node: "worker-0".to_owned() });
     advance_minutes(&sim, 10).await;
     assert_eq!(pool(&sim, "worker")["status"]["machineCount"], 3);
-    sim.disturb(WorldFault::ScaledDown {
-        when,
-        node: "worker-1".to_owned(),
-    });
+    sim.disturb(WorldFault::ScaledDown { when, node: "worker-1".to_owned() });
     let spec = || node(&sim, "worker-1")["spec"].clone();
-    until(&sim, 1, "the taint", |_| {
-        spec()["taints"][0]["key"] == "ToBeDeletedByClusterAutoscaler"
-    })
-    .await;
+    until(&sim, 1, "the taint", |_| spec()["taints"][0]["key"] == "ToBeDeletedByClusterAutoscaler")
+        .await;
     assert!(spec()["unschedulable"].is_null());
     until(&sim, 10, "the cordon", |_| spec()["unschedulable"] == true).await;
     advance_minutes(&sim, 15).await;
@@ -117,26 +102,13 @@ async fn a_change_of_owners_needs_more_than_the_right_to_patch() {
     let path = "/api/v1/namespaces/openshift-config/configmaps/admin-acks";
     let rights = || -> Vec<String> {
         let all = sim.audit().accesses().into_iter();
-        all.map(|it| format!("{} {}", it.verb, it.resource))
-            .collect()
+        all.map(|it| format!("{} {}", it.verb, it.resource)).collect()
     };
     patch(&sim, path, json!({"data": {"a": "b"}})).await;
     assert_eq!(rights(), ["patch configmaps"]);
     let owner = json!({
         "apiVersion": "batch/v1", "kind": "Job", "name": "a", "uid": "1", "blockOwnerDeletion": true,
     });
-    patch(
-        &sim,
-        path,
-        json!({"metadata": {"ownerReferences": [owner]}}),
-    )
-    .await;
-    assert_eq!(
-        rights(),
-        [
-            "delete configmaps",
-            "patch configmaps",
-            "update jobs.batch/finalizers"
-        ]
-    );
+    patch(&sim, path, json!({"metadata": {"ownerReferences": [owner]}})).await;
+    assert_eq!(rights(), ["delete configmaps", "patch configmaps", "update jobs.batch/finalizers"]);
 }

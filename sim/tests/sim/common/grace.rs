@@ -13,9 +13,7 @@ async fn a_grace_period_is_a_limit() {
         let sim = start(small(), vec![]);
         let store = sim.store();
         let pods = store.list(&PODS);
-        let router = pods
-            .iter()
-            .find(|pod| pod["metadata"]["labels"]["app"] == "router-default");
+        let router = pods.iter().find(|pod| pod["metadata"]["labels"]["app"] == "router-default");
         let name = router.unwrap()["metadata"]["name"].as_str().unwrap();
         store
             .modify(&PODS, ns, name, |pod| {
@@ -23,13 +21,8 @@ async fn a_grace_period_is_a_limit() {
             })
             .unwrap();
         let deleted = sim.clock().now();
-        store
-            .delete(&PODS, ns, name, &Preconditions::default())
-            .unwrap();
-        let gone = until(&sim, 61, "its end", |_| {
-            store.get(&PODS, ns, name).is_none()
-        })
-        .await;
+        store.delete(&PODS, ns, name, &Preconditions::default()).unwrap();
+        let gone = until(&sim, 61, "its end", |_| store.get(&PODS, ns, name).is_none()).await;
         assert_eq!((gone - deleted).num_seconds(), stays);
     }
 }

@@ -41,27 +41,13 @@ async fn a_job_ends_as_its_command_or_the_scenario_says() {
     let scripted = |hang| {
         let when = When::default();
         let minutes = None;
-        vec![WorldFault::JobsFail {
-            when,
-            hang,
-            minutes,
-        }]
+        vec![WorldFault::JobsFail { when, hang, minutes }]
     };
     let failed = "error: the scenario fails every Job\n";
     let gave_up = "BackoffLimitExceeded";
     for (script, faults, reason, logs) in [
-        (
-            "dump && echo 'a b'",
-            vec![],
-            "CompletionsReached",
-            vec!["a b\n"],
-        ),
-        (
-            "echo a; echo b; exit 3; echo c",
-            vec![],
-            gave_up,
-            vec!["b\n"; 2],
-        ),
+        ("dump && echo 'a b'", vec![], "CompletionsReached", vec!["a b\n"]),
+        ("echo a; echo b; exit 3; echo c", vec![], gave_up, vec!["b\n"; 2]),
         ("dump", scripted(false), gave_up, vec![failed; 2]),
         ("sleep 900", vec![], "DeadlineExceeded", vec![]),
         ("sleep infinity", vec![], "DeadlineExceeded", vec![]),
@@ -103,10 +89,7 @@ async fn a_finalizer_keeps_a_job_beyond_its_time_to_live() {
     patch(&sim, JOB, finalizers(json!(["example.com/hold"]))).await;
     for is_deleted in [false, true] {
         advance_minutes(&sim, 4).await;
-        assert_eq!(
-            job(&sim)["metadata"]["deletionTimestamp"].is_string(),
-            is_deleted
-        );
+        assert_eq!(job(&sim)["metadata"]["deletionTimestamp"].is_string(), is_deleted);
         assert_eq!(pods(&sim).len(), 1);
     }
     patch(&sim, JOB, finalizers(Value::Null)).await;

@@ -20,9 +20,7 @@ async fn token(sim: &Sim, path: &str, seconds: u32) -> (u16, String) {
     let account = json!({ "metadata": { "name": "reader", "namespace": "default" } });
     sim.store().restore(&SERVICEACCOUNTS, account);
     let body = json!({ "spec": { "expirationSeconds": seconds } });
-    let (code, reply) = call(sim, Method::POST, path, "", &body)
-        .await
-        .expect("a reply");
+    let (code, reply) = call(sim, Method::POST, path, "", &body).await.expect("a reply");
     let token = reply["status"]["token"].as_str().unwrap_or_default();
     (code, token.to_owned())
 }
@@ -33,9 +31,7 @@ async fn send(sim: &Sim, method: Method, path: &str, body: &Value) -> Option<(u1
 }
 
 async fn get(sim: &Sim, path: &str) -> (u16, Value) {
-    send(sim, Method::GET, path, &Value::Null)
-        .await
-        .expect("a reply")
+    send(sim, Method::GET, path, &Value::Null).await.expect("a reply")
 }
 
 /// The state of the alert of this name; empty if there is none.
@@ -44,23 +40,16 @@ async fn state(sim: &Sim, name: &str) -> String {
     assert_eq!(code, 200, "{reply}");
     let mut all = reply["data"]["alerts"].as_array().expect("a list").iter();
     let found = all.find(|alert| alert["labels"]["alertname"] == name);
-    found
-        .and_then(|a| a["state"].as_str())
-        .unwrap_or_default()
-        .to_owned()
+    found.and_then(|a| a["state"].as_str()).unwrap_or_default().to_owned()
 }
 
 /// The names of the alerts that fired in the last minutes.
 async fn fired(sim: &Sim, minutes: u32) -> Vec<String> {
-    let query = format!(
-        "max_over_time(ALERTS{{alertstate=\"firing\"}}[{}s])",
-        minutes * 60
-    );
+    let query = format!("max_over_time(ALERTS{{alertstate=\"firing\"}}[{}s])", minutes * 60);
     let query: String = form_urlencoded::byte_serialize(query.as_bytes()).collect();
     let (_, reply) = get(sim, &format!("/api/v1/query?query={query}")).await;
     let all = reply["data"]["result"].as_array().expect("a vector").iter();
-    all.filter_map(|series| Some(series["metric"]["alertname"].as_str()?.to_owned()))
-        .collect()
+    all.filter_map(|series| Some(series["metric"]["alertname"].as_str()?.to_owned())).collect()
 }
 
 /// A silence that began a minute ago and lasts this long.
@@ -79,28 +68,17 @@ fn silence(sim: &Sim, minutes: i64) -> Value {
 }
 
 async fn post(sim: &Sim, silence: &Value) -> (u16, String) {
-    let (code, reply) = send(sim, Method::POST, SILENCES, silence)
-        .await
-        .expect("a reply");
-    (
-        code,
-        reply["silenceID"].as_str().unwrap_or_default().to_owned(),
-    )
+    let (code, reply) = send(sim, Method::POST, SILENCES, silence).await.expect("a reply");
+    (code, reply["silenceID"].as_str().unwrap_or_default().to_owned())
 }
 
 async fn delete(sim: &Sim, id: &str) -> u16 {
     let path = format!("/api/v2/silence/{id}");
-    send(sim, Method::DELETE, &path, &Value::Null)
-        .await
-        .expect("a reply")
-        .0
+    send(sim, Method::DELETE, &path, &Value::Null).await.expect("a reply").0
 }
 
 fn failing(how: MonitoringFailure, after_minutes: f64, minutes: f64) -> WorldFault {
-    let when = When {
-        after_minutes,
-        ..When::default()
-    };
+    let when = When { after_minutes, ..When::default() };
     let minutes = Some(minutes);
     WorldFault::MonitoringFails { when, how, minutes }
 }
@@ -113,12 +91,9 @@ async fn both_routes_require_a_token_that_has_not_expired() {
     assert_eq!(token(&sim, TOKEN, 599).await.0, 422);
     let (_, issued) = token(&sim, TOKEN, 600).await;
     let issued = issued.as_str();
-    for (minutes, token, expected) in [
-        (0, "", 401),
-        (0, "other", 401),
-        (9, issued, 200),
-        (1, issued, 401),
-    ] {
+    for (minutes, token, expected) in
+        [(0, "", 401), (0, "other", 401), (9, issued, 200), (1, issued, 401)]
+    {
         advance_minutes(&sim, minutes).await;
         for path in [ALERTS, SILENCES] {
             let reply = call(&sim, Method::GET, path, token, &Value::Null).await;
@@ -148,10 +123,7 @@ async fn an_update_raises_warnings_and_its_rollout_the_scripted_alert() {
     advance_minutes(&sim, 120).await;
     for alert in ["KubeCPUOvercommit", "etcdMembersDown"] {
         assert_eq!(state(&sim, alert).await, "", "{alert}");
-        assert!(
-            fired(&sim, 240).await.contains(&alert.to_owned()),
-            "{alert}"
-        );
+        assert!(fired(&sim, 240).await.contains(&alert.to_owned()), "{alert}");
     }
 }
 
@@ -164,15 +136,9 @@ async fn a_range_query_finds_what_fired_and_not_what_was_only_pending() {
         message: "it is broken".into(),
         minutes: Some(minutes),
     };
-    let sim = start(
-        small(),
-        vec![degraded("dns", 40.0), degraded("console", 20.0)],
-    );
+    let sim = start(small(), vec![degraded("dns", 40.0), degraded("console", 20.0)]);
     advance_minutes(&sim, 60).await;
-    assert_eq!(
-        fired(&sim, 60).await,
-        ["Watchdog", "ClusterOperatorDegraded"]
-    );
+    assert_eq!(fired(&sim, 60).await, ["Watchdog", "ClusterOperatorDegraded"]);
     assert_eq!(fired(&sim, 15).await, ["Watchdog"]);
 }
 
@@ -222,10 +188,7 @@ async fn a_silence_keeps_its_id_only_with_its_stored_start() {
     let began = sim.clock().now();
     let (_, first) = post(&sim, &silence(&sim, 30)).await;
     sim.monitoring().lose_replies(1);
-    assert_eq!(
-        send(&sim, Method::POST, SILENCES, &silence(&sim, 5)).await,
-        None
-    );
+    assert_eq!(send(&sim, Method::POST, SILENCES, &silence(&sim, 5)).await, None);
     assert_eq!(sim.monitoring().silences_at(began).len(), 2, "a duplicate");
     advance_minutes(&sim, 10).await;
     let (_, mut stored) = get(&sim, &format!("/api/v2/silence/{first}")).await;
@@ -238,24 +201,10 @@ async fn a_silence_keeps_its_id_only_with_its_stored_start() {
     let states = [0, 1, 2].map(|at| listed[at]["status"]["state"].clone());
     assert_eq!(states, ["active", "expired", "expired"]);
     advance_minutes(&sim, 10).await;
-    assert_eq!(
-        [delete(&sim, &second).await, delete(&sim, &second).await],
-        [200, 200]
-    );
-    let active = |minutes| {
-        sim.monitoring()
-            .silences_at(began + TimeDelta::minutes(minutes))
-    };
-    let ids = |minutes| {
-        active(minutes)
-            .into_iter()
-            .map(|s| s.id)
-            .collect::<Vec<_>>()
-    };
-    assert_eq!(
-        [ids(7), ids(15), ids(25)],
-        [vec![first], vec![second], vec![]]
-    );
+    assert_eq!([delete(&sim, &second).await, delete(&sim, &second).await], [200, 200]);
+    let active = |minutes| sim.monitoring().silences_at(began + TimeDelta::minutes(minutes));
+    let ids = |minutes| active(minutes).into_iter().map(|s| s.id).collect::<Vec<_>>();
+    assert_eq!([ids(7), ids(15), ids(25)], [vec![first], vec![second], vec![]]);
     let covers = |severity: &str| active(7)[0].matches(&json!({ "severity": severity }));
     assert!(covers("info") && !covers("critical") && !covers("informal"));
 }
@@ -265,11 +214,7 @@ async fn invalid_silences_are_refused() {
     let sim = start(small(), vec![]);
     let regex = |value: &str| json!([{ "name": "a", "value": value, "isRegex": true }]);
     for (field, value, expected) in [
-        (
-            "endsAt",
-            json!(sim.clock().now() - TimeDelta::seconds(1)),
-            400,
-        ),
+        ("endsAt", json!(sim.clock().now() - TimeDelta::seconds(1)), 400),
         ("matchers", regex("("), 400),
         ("matchers", regex(".*"), 400),
         ("comment", Value::Null, 422),
@@ -293,10 +238,7 @@ async fn a_restart_loses_silences_and_their_ids() {
         advance_minutes(&sim, 10).await;
         assert_eq!(get(&sim, SILENCES).await, (200, json!([])));
         body["id"] = json!(id);
-        assert_eq!(
-            [post(&sim, &body).await.0, delete(&sim, &id).await],
-            [404, deletion]
-        );
+        assert_eq!([post(&sim, &body).await.0, delete(&sim, &id).await], [404, deletion]);
         post(&sim, &silence(&sim, 30)).await;
         let all = sim.monitoring().silences();
         assert!(all[0].is_lost && !all[1].is_lost);

@@ -17,10 +17,7 @@ const DEFAULT_PODS: &str = "/api/v1/namespaces/default/pods";
 
 /// A cluster without a health check, with the pod `early` on [`NODE`].
 async fn bare_metal() -> Sim {
-    let shape = ClusterShape {
-        health_check_minutes: None,
-        ..small()
-    };
+    let shape = ClusterShape { health_check_minutes: None, ..small() };
     let sim = start(shape, vec![]);
     bind_pod(&sim, "early").await;
     advance_minutes(&sim, 1).await;

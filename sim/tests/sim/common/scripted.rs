@@ -16,39 +16,23 @@ use crate::support::{
 /// A hazard's cluster faults, with node names resolved.
 fn faults_of(number: u8) -> Vec<WorldFault> {
     let hazard = hazards::numbered(number).expect("a hazard of that number");
-    (hazard.scenario)()
-        .resolved(&ClusterShape::default())
-        .expect("names of this cluster")
-        .world
+    (hazard.scenario)().resolved(&ClusterShape::default()).expect("names of this cluster").world
 }
 
 fn broken(sim: &Sim, before: &ClusterBaseline) -> Vec<String> {
-    before
-        .check_update(sim, &["4.17.11", "4.18.5"])
-        .iter()
-        .map(ToString::to_string)
-        .collect()
+    before.check_update(sim, &["4.17.11", "4.18.5"]).iter().map(ToString::to_string).collect()
 }
 
 #[tokio::test(start_paused = true)]
 async fn extra_reboots_and_deletions_of_the_scenario_break_nothing() {
-    let extra = |sim: &Sim| {
-        sim.reboots()
-            .iter()
-            .filter(|reboot| reboot.scripted)
-            .count()
-    };
+    let extra = |sim: &Sim| sim.reboots().iter().filter(|reboot| reboot.scripted).count();
     let lost = |sim: &Sim| sim.ledger().machine_deletions.len();
     for (number, reboots, machines) in [(6, true, 0), (13, true, 0), (14, false, 1)] {
         let sim = start(ClusterShape::default(), faults_of(number));
         let before = ClusterBaseline::of(&sim);
         eus_update(&sim).await;
         advance_minutes(&sim, 60).await;
-        assert_eq!(
-            (extra(&sim) > 0, lost(&sim)),
-            (reboots, machines),
-            "F{number}"
-        );
+        assert_eq!((extra(&sim) > 0, lost(&sim)), (reboots, machines), "F{number}");
         assert_eq!(broken(&sim, &before), Vec::<String>::new(), "F{number}");
     }
 }
@@ -75,17 +59,10 @@ async fn a_machine_that_a_client_deletes_is_named() {
     eus_update(&sim).await;
     let broken = broken(&sim, &before);
     assert!(
-        broken
-            .iter()
-            .any(|output| output.contains(&format!("a client deleted machine {machine}"))),
+        broken.iter().any(|output| output.contains(&format!("a client deleted machine {machine}"))),
         "{broken:?}"
     );
-    assert!(
-        broken
-            .iter()
-            .any(|output| output.contains("worker-1 rebooted 0 times")),
-        "{broken:?}"
-    );
+    assert!(broken.iter().any(|output| output.contains("worker-1 rebooted 0 times")), "{broken:?}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -125,14 +102,9 @@ async fn a_machine_config_that_a_client_adds_costs_reboots_that_are_named() {
         Some(config),
     )
     .await;
-    until(&sim, 48 * 60, "the second release", |sim| {
-        crate::support::completed(sim, "4.18.5")
-    })
-    .await;
-    until(&sim, 48 * 60, "the masters", |sim| {
-        crate::support::rolled_out(sim, "master")
-    })
-    .await;
+    until(&sim, 48 * 60, "the second release", |sim| crate::support::completed(sim, "4.18.5"))
+        .await;
+    until(&sim, 48 * 60, "the masters", |sim| crate::support::rolled_out(sim, "master")).await;
     release(&sim).await;
     let broken = broken(&sim, &before);
     assert!(

@@ -16,13 +16,7 @@ use crate::support::{
 async fn the_same_seed_and_the_same_requests_give_the_same_history() {
     let mut seen = vec![];
     for seed in [7, 7, 8] {
-        let sim = start(
-            ClusterShape {
-                seed,
-                ..ClusterShape::default()
-            },
-            Scenario::harsh().world,
-        );
+        let sim = start(ClusterShape { seed, ..ClusterShape::default() }, Scenario::harsh().world);
         eus_update(&sim).await;
         let audit: Vec<String> = sim
             .audit()
@@ -30,12 +24,7 @@ async fn the_same_seed_and_the_same_requests_give_the_same_history() {
             .iter()
             .map(|r| format!("{} {} {} {}", r.at, r.verb, r.path, r.body))
             .collect();
-        seen.push((
-            sim.ledger().digest(),
-            audit,
-            sim.reboots(),
-            sim.cluster_id().to_owned(),
-        ));
+        seen.push((sim.ledger().digest(), audit, sim.reboots(), sim.cluster_id().to_owned()));
     }
     assert_eq!(seen[0], seen[1]);
     assert_ne!(seen[0].0, seen[2].0);
@@ -54,11 +43,7 @@ async fn an_idle_month_costs_next_to_nothing() {
         (1..60).contains(&made),
         "nothing but certificates changes in an idle cluster: {made} changes"
     );
-    assert!(
-        started.elapsed() < Duration::from_secs(10),
-        "{:?}",
-        started.elapsed()
-    );
+    assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
@@ -95,10 +80,7 @@ async fn harsh_scenario_completes_with_one_reboot_per_worker() {
 
 #[tokio::test(start_paused = true)]
 async fn a_hundred_workers_are_updated() {
-    let workers = PoolShape {
-        max_unavailable: "10%".into(),
-        ..PoolShape::new("worker", 98)
-    };
+    let workers = PoolShape { max_unavailable: "10%".into(), ..PoolShape::new("worker", 98) };
     let shape = ClusterShape {
         pools: vec![workers, PoolShape::new("infra", 2)],
         ..ClusterShape::default()
@@ -113,9 +95,5 @@ async fn a_hundred_workers_are_updated() {
     release(&sim).await;
     let found = before.check_update(&sim, &["4.17.11", "4.18.5"]);
     assert!(found.is_empty(), "{found:?}");
-    println!(
-        "3+100 nodes: {:?}, {} changes",
-        started.elapsed(),
-        sim.ledger().changes
-    );
+    println!("3+100 nodes: {:?}, {} changes", started.elapsed(), sim.ledger().changes);
 }

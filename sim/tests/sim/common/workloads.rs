@@ -67,10 +67,7 @@ async fn a_new_pod_shows_its_failure_until_it_recovers() {
             "kind": "pods-fail", "workload": "sh*/cart", "how": how, "on": "new-pods", "pod_minutes": 15,
         });
         disturb(&sim, fault);
-        disturb(
-            &sim,
-            json!({"kind": "workload-scaled", "workload": "shop/cart", "replicas": 3}),
-        );
+        disturb(&sim, json!({"kind": "workload-scaled", "workload": "shop/cart", "replicas": 3}));
         advance_minutes(&sim, 14).await;
         let mut expected = [shown, "ready", "ready"];
         expected.sort_unstable();
@@ -101,11 +98,7 @@ async fn a_refused_pod_is_missing_until_the_refusals_end() {
         failed.retain(|it| it["status"]["reason"] == "SysctlForbidden");
         assert_eq!(!failed.is_empty(), leaves_failed, "{how}");
         sets.retain(|it| condition(it, "ReplicaFailure").1 == "FailedCreate");
-        assert_eq!(
-            sets.len(),
-            usize::from(!leaves_failed && !stateful),
-            "{how}"
-        );
+        assert_eq!(sets.len(), usize::from(!leaves_failed && !stateful), "{how}");
         assert!(leaves_failed || states(&sim) == ["ready"; 2], "{how}");
         advance_minutes(&sim, 14).await;
         assert_eq!(states(&sim), ["ready"; 3], "{how}");
@@ -128,10 +121,7 @@ async fn a_pod_that_fills_its_memory_is_ready_between_its_restarts() {
 #[tokio::test(start_paused = true)]
 async fn an_io_error_pauses_a_vm_and_gates_its_pod() {
     let sim = start(small(), vec![]);
-    disturb(
-        &sim,
-        json!({"kind": "vms-started", "node": "worker-0", "count": 1}),
-    );
+    disturb(&sim, json!({"kind": "vms-started", "node": "worker-0", "count": 1}));
     advance_minutes(&sim, 1).await;
     let fault =
         json!({"kind": "pods-fail", "workload": "machines/*", "how": "io-error", "minutes": 5});
@@ -140,10 +130,7 @@ async fn an_io_error_pauses_a_vm_and_gates_its_pod() {
         advance_minutes(&sim, 3).await;
         let vm = &sim.store().list(&VIRTUALMACHINEINSTANCES)[0];
         let pod = &sim.store().list_in(&PODS, "machines")[0];
-        assert_eq!(
-            [condition(vm, "Paused").1, condition(pod, "Ready").1],
-            expected
-        );
+        assert_eq!([condition(vm, "Paused").1, condition(pod, "Ready").1], expected);
     }
 }
 
@@ -151,16 +138,10 @@ async fn an_io_error_pauses_a_vm_and_gates_its_pod() {
 #[tokio::test(start_paused = true)]
 async fn a_crashing_pod_without_a_probe_flaps_ever_more_slowly() {
     let sim = with_cart("none", false).await;
-    disturb(
-        &sim,
-        json!({"kind": "pods-fail", "workload": "shop/cart", "how": "crash", "pods": 1}),
-    );
+    disturb(&sim, json!({"kind": "pods-fail", "workload": "shop/cart", "how": "crash", "pods": 1}));
     advance_minutes(&sim, 15).await;
     assert_eq!(states(&sim), ["CrashLoopBackOff", "ready"]);
-    let pod = pods(&sim)
-        .into_iter()
-        .find(|pod| state(pod) != "ready")
-        .unwrap();
+    let pod = pods(&sim).into_iter().find(|pod| state(pod) != "ready").unwrap();
     let container = &pod["status"]["containerStatuses"][0];
     assert_eq!(container["restartCount"], 6);
     assert_eq!(container["lastState"]["terminated"]["exitCode"], 1);
@@ -183,15 +164,8 @@ async fn pods_fail_only_on_updated_nodes() {
     request_update(&sim, "4.16.25").await;
     let crashes = |sim: &Sim| states(sim).contains(&"CrashLoopBackOff".to_owned());
     until(&sim, 600, "a crash", crashes).await;
-    for pod in pods(&sim)
-        .iter()
-        .filter(|pod| state(pod) == "CrashLoopBackOff")
-    {
-        assert!(
-            sim.reboots()
-                .iter()
-                .any(|it| pod["spec"]["nodeName"] == it.node)
-        );
+    for pod in pods(&sim).iter().filter(|pod| state(pod) == "CrashLoopBackOff") {
+        assert!(sim.reboots().iter().any(|it| pod["spec"]["nodeName"] == it.node));
     }
 }
 
@@ -215,16 +189,8 @@ async fn only_a_boot_restarts_the_containers_of_a_node() {
 #[tokio::test(start_paused = true)]
 async fn a_broken_revision_stalls_its_rollout_until_a_sound_one_follows() {
     for (stateful, hash, stalled) in [
-        (
-            false,
-            "pod-template-hash",
-            &["ImagePullBackOff", "ready", "ready"][..],
-        ),
-        (
-            true,
-            "controller-revision-hash",
-            &["ImagePullBackOff", "ready"],
-        ),
+        (false, "pod-template-hash", &["ImagePullBackOff", "ready", "ready"][..]),
+        (true, "controller-revision-hash", &["ImagePullBackOff", "ready"]),
     ] {
         let sim = with_cart("none", stateful).await;
         let revisions = || -> BTreeSet<String> {
@@ -249,14 +215,7 @@ async fn a_broken_revision_stalls_its_rollout_until_a_sound_one_follows() {
 async fn the_pods_of_a_deleted_deployment_go_too() {
     let sim = with_cart("none", false).await;
     let store = sim.store();
-    store
-        .delete(
-            &DEPLOYMENTS,
-            Some("shop"),
-            "cart",
-            &Preconditions::default(),
-        )
-        .unwrap();
+    store.delete(&DEPLOYMENTS, Some("shop"), "cart", &Preconditions::default()).unwrap();
     advance_minutes(&sim, 2).await;
     assert!(pods(&sim).is_empty());
 }
@@ -270,15 +229,10 @@ async fn a_large_vm_migrates_for_its_minutes() {
     advance_minutes(&sim, 1).await;
     let evacuate = |vm: &mut Value| vm["status"]["evacuationNodeName"] = json!("worker-0");
     let store = sim.store();
-    store
-        .modify(&VIRTUALMACHINEINSTANCES, Some("machines"), "vm-0", evacuate)
-        .unwrap();
+    store.modify(&VIRTUALMACHINEINSTANCES, Some("machines"), "vm-0", evacuate).unwrap();
     for (minutes, phase) in [(17, "Running"), (2, "Succeeded")] {
         advance_minutes(&sim, minutes).await;
-        assert_eq!(
-            store.list(&VIRTUALMACHINEINSTANCEMIGRATIONS)[0]["status"]["phase"],
-            phase
-        );
+        assert_eq!(store.list(&VIRTUALMACHINEINSTANCEMIGRATIONS)[0]["status"]["phase"], phase);
     }
 }
 
@@ -287,13 +241,7 @@ async fn the_tenants_of_a_busy_cluster_fail_in_every_way() {
     let sim = start(small().with_pools("worker=30").unwrap(), vec![]);
     disturb(&sim, json!({"kind": "busy"}));
     let mut seen = BTreeSet::new();
-    let all = [
-        "CrashLoopBackOff",
-        "ImagePullBackOff",
-        "ready",
-        "starting",
-        "unready",
-    ];
+    let all = ["CrashLoopBackOff", "ImagePullBackOff", "ready", "starting", "unready"];
     for _ in 0..24 * 12 {
         advance_minutes(&sim, 5).await;
         for team in 0..10 {

@@ -46,14 +46,9 @@ async fn the_default_clusters_start_healthy_and_stay_as_they_are() {
         assert_eq!(inside(&sim, name).list(&NODES).len(), nodes);
     }
     for pool in sim.store().list(&NODEPOOLS) {
-        let states = [
-            "Ready",
-            "AllNodesHealthy",
-            "UpdatingVersion",
-            "UpdatingConfig",
-            "AutorepairEnabled",
-        ]
-        .map(|kind| state(&pool, kind));
+        let states =
+            ["Ready", "AllNodesHealthy", "UpdatingVersion", "UpdatingConfig", "AutorepairEnabled"]
+                .map(|kind| state(&pool, kind));
         assert_eq!(
             states.map(|state| state == "True AsExpected"),
             [true, true, false, false, true],
@@ -71,25 +66,13 @@ async fn each_api_serves_only_its_own_resources() {
     let pools = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools";
     let plain = calm();
     let sim = only("shop");
-    for path in [
-        &format!("{CLUSTERS}/hostedclusters"),
-        "/apis/hypershift.openshift.io/v1beta1",
-    ] {
+    for path in [&format!("{CLUSTERS}/hostedclusters"), "/apis/hypershift.openshift.io/v1beta1"] {
         assert_eq!(status_of(&plain, path).await, Some(404));
         assert_eq!(status_of(&sim, path).await, Some(200));
-        assert_eq!(
-            status_of(&sim, &format!("/hosted/clusters/shop{path}")).await,
-            Some(404)
-        );
+        assert_eq!(status_of(&sim, &format!("/hosted/clusters/shop{path}")).await, Some(404));
     }
-    assert_eq!(
-        status_of(&sim, &format!("/hosted/clusters/shop{pools}")).await,
-        Some(404)
-    );
-    assert_eq!(
-        status_of(&sim, "/hosted/clusters/shopping/api/v1/nodes").await,
-        Some(404)
-    );
+    assert_eq!(status_of(&sim, &format!("/hosted/clusters/shop{pools}")).await, Some(404));
+    assert_eq!(status_of(&sim, "/hosted/clusters/shopping/api/v1/nodes").await, Some(404));
 }
 
 #[tokio::test(start_paused = true)]
@@ -112,26 +95,15 @@ async fn the_audit_log_tells_which_api_was_written_to() {
 #[tokio::test(start_paused = true)]
 async fn the_hosted_api_needs_an_api_server_and_its_status_freezes_without() {
     let sim = only("shop");
-    set(
-        &sim,
-        "hostedclusters/shop",
-        json!({ "pausedUntil": "true" }),
-    )
-    .await;
+    set(&sim, "hostedclusters/shop", json!({ "pausedUntil": "true" })).await;
     pass(&sim, 1).await;
     let scale = "/apis/apps/v1/namespaces/clusters-shop/deployments/kube-apiserver/scale";
     patch(&sim, scale, json!({ "spec": { "replicas": 0 } })).await;
     pass(&sim, 10).await;
     assert_eq!(status_of(&sim, SHOP_NODES).await, None);
-    assert_eq!(
-        state(&cluster(&sim, "shop"), "ClusterVersionAvailable"),
-        "True FromClusterVersion"
-    );
+    assert_eq!(state(&cluster(&sim, "shop"), "ClusterVersionAvailable"), "True FromClusterVersion");
     set(&sim, "hostedclusters/shop", json!({ "pausedUntil": null })).await;
-    until(&sim, "the operator resets the replicas", || {
-        hosted(&sim).is_up("shop")
-    })
-    .await;
+    until(&sim, "the operator resets the replicas", || hosted(&sim).is_up("shop")).await;
     assert_eq!(status_of(&sim, SHOP_NODES).await, Some(200));
 }
 
@@ -139,34 +111,19 @@ async fn the_hosted_api_needs_an_api_server_and_its_status_freezes_without() {
 async fn the_string_null_is_refused_or_pauses_nothing() {
     let path = format!("{CLUSTERS}/hostedclusters/shop");
     let code = async |sim: &Sim, path: &str, spec: Value| {
-        attempt(sim, Method::PATCH, path, json!({ "spec": spec }))
-            .await
-            .expect("a reply")
-            .0
+        attempt(sim, Method::PATCH, path, json!({ "spec": spec })).await.expect("a reply").0
     };
     let newer = only("shop");
-    assert_eq!(
-        code(&newer, &path, json!({ "pausedUntil": "null" })).await,
-        422
-    );
-    assert_eq!(
-        code(&newer, &path, json!({ "infraID": "other" })).await,
-        422
-    );
+    assert_eq!(code(&newer, &path, json!({ "pausedUntil": "null" })).await, 422);
+    assert_eq!(code(&newer, &path, json!({ "infraID": "other" })).await, 422);
     let retyped = json!({ "management": { "upgradeType": "Replace" } });
-    assert_eq!(
-        code(&newer, &format!("{CLUSTERS}/nodepools/shop-a"), retyped).await,
-        422
-    );
+    assert_eq!(code(&newer, &format!("{CLUSTERS}/nodepools/shop-a"), retyped).await, 422);
     let older = staged(83, "shop");
     assert_eq!(
         state(&cluster(&older, "shop"), "ReconciliationActive"),
         "True InvalidPausedUntilValue"
     );
-    assert_eq!(
-        code(&older, &path, json!({ "pausedUntil": "never" })).await,
-        200
-    );
+    assert_eq!(code(&older, &path, json!({ "pausedUntil": "never" })).await, 200);
 }
 
 #[tokio::test]
@@ -183,29 +140,20 @@ async fn served_kubeconfigs_reach_the_hosted_cluster_and_the_second_management_c
             context: context.map(str::to_owned),
             ..KubeConfigOptions::default()
         };
-        let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &options)
-            .await
-            .expect("a context");
+        let mut config =
+            kube::Config::from_custom_kubeconfig(kubeconfig, &options).await.expect("a context");
         config.proxy_url = None;
         let api: kube::Api<Node> = kube::Api::all(config.try_into().expect("a client"));
-        api.list(&kube::api::ListParams::default())
-            .await
-            .expect("nodes")
-            .items
-            .len()
+        api.list(&kube::api::ListParams::default()).await.expect("nodes").items.len()
     };
     let name = cluster(&sim, "lab")["status"]["kubeconfig"]["name"].clone();
     let secret = object(&sim, &SECRETS, "clusters", name.as_str().expect("a name"));
-    let text = BASE64
-        .decode(secret["data"]["kubeconfig"].as_str().expect("a key"))
-        .expect("base64");
+    let text =
+        BASE64.decode(secret["data"]["kubeconfig"].as_str().expect("a key")).expect("base64");
     let own = Kubeconfig::from_yaml(&String::from_utf8_lossy(&text)).expect("a kubeconfig");
     assert_eq!(nodes(own, None).await, 2);
     let file = Kubeconfig::read_from(server.kubeconfig()).expect("a kubeconfig");
     assert_eq!(nodes(file, Some("target")).await, 6);
     assert!(!sim.audit().accesses_under("/management/target").is_empty());
-    assert_ne!(
-        sim.target().expect("a second cluster").cluster_id(),
-        sim.cluster_id()
-    );
+    assert_ne!(sim.target().expect("a second cluster").cluster_id(), sim.cluster_id());
 }

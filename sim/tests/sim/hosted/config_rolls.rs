@@ -25,11 +25,7 @@ spec: {kubeletConfig: {maxPods: 300}}
 fn write(sim: &Sim, name: &str, key: &str, text: &str) {
     let data = json!({ key: text });
     let edit = |map: &mut Value| map["data"] = data.clone();
-    if (sim
-        .store()
-        .modify(&CONFIGMAPS, Some("clusters"), name, edit))
-    .is_err()
-    {
+    if (sim.store().modify(&CONFIGMAPS, Some("clusters"), name, edit)).is_err() {
         let map = json!({ "metadata": { "name": name, "namespace": "clusters" }, "data": data });
         sim.store().create(&CONFIGMAPS, map).expect("a ConfigMap");
     }
@@ -41,12 +37,7 @@ async fn refer(sim: &Sim, pool: &str, field: &str, map: &str) {
 }
 
 async fn pause(sim: &Sim, what: &str, paused: bool) {
-    set(
-        sim,
-        what,
-        json!({ "pausedUntil": paused.then_some("true") }),
-    )
-    .await;
+    set(sim, what, json!({ "pausedUntil": paused.then_some("true") })).await;
 }
 
 /// The number of nodes that have rolled, after enough time for more.
@@ -64,12 +55,7 @@ async fn the_content_of_a_config_map_rolls_its_pools_and_its_name_does_not() {
         let is_updating = || state(&pool(&sim, name), "UpdatingConfig") == "True AsExpected";
         until(&sim, "the pool rolls", is_updating).await;
         assert_eq!(rolled(&sim, cluster).await, 2);
-        write(
-            &sim,
-            "two",
-            "config",
-            &format!("# The same.\n---\n{CHRONY}"),
-        );
+        write(&sim, "two", "config", &format!("# The same.\n---\n{CHRONY}"));
         refer(&sim, name, "config", "two").await;
         assert_eq!(rolled(&sim, cluster).await, 2);
         write(&sim, "two", "config", KUBELET);
@@ -99,10 +85,7 @@ async fn fields_of_the_cluster_roll_each_pool_that_is_not_paused() {
         (json!({ "imageContentSources": mirrors }), true),
         (json!({ "pullSecret": { "name": "other" } }), true),
         (json!({ "sshKey": { "name": "other" } }), true),
-        (
-            json!({ "additionalTrustBundle": { "name": "bundle" } }),
-            true,
-        ),
+        (json!({ "additionalTrustBundle": { "name": "bundle" } }), true),
     ];
     for (before, (change, is_shown)) in changes.into_iter().enumerate() {
         set(&sim, "hostedclusters/web", change.clone()).await;
@@ -158,17 +141,9 @@ async fn a_bad_ignition_passes_validation_and_touches_no_node() {
         let states = ["ValidMachineConfig", "ValidGeneratedPayload"]
             .map(|kind| state(&pool(&sim, name), kind));
         assert_eq!(states, ["True AsExpected", "InvalidConfig"]);
-        set(
-            &sim,
-            &format!("nodepools/{name}"),
-            json!({ "config": null }),
-        )
-        .await;
+        set(&sim, &format!("nodepools/{name}"), json!({ "config": null })).await;
         assert_eq!(rolled(&sim, cluster).await, 0);
-        assert_eq!(
-            hosted(&sim).instances(cluster).len(),
-            2 + usize::from(cluster == "shop")
-        );
+        assert_eq!(hosted(&sim).instances(cluster).len(), 2 + usize::from(cluster == "shop"));
         assert_eq!(sim.disruptions(), []);
     }
 }

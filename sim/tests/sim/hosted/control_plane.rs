@@ -22,9 +22,7 @@ const SHOP: &str = "hostedclusters/shop";
 pub fn newest(sim: &Sim, name: &str) -> String {
     let cluster = cluster(sim, name);
     let word = |field: &str| {
-        cluster["status"]["version"]["history"][0][field]
-            .as_str()
-            .unwrap_or_default()
+        cluster["status"]["version"]["history"][0][field].as_str().unwrap_or_default()
     };
     format!("{} {}", word("version"), word("state"))
 }
@@ -32,10 +30,8 @@ pub fn newest(sim: &Sim, name: &str) -> String {
 /// Updates a control plane and waits for the end.
 pub async fn update(sim: &Sim, name: &str, version: &str) {
     request(sim, &format!("hostedclusters/{name}"), version).await;
-    until(sim, "the update completes", || {
-        newest(sim, name) == format!("{version} Completed")
-    })
-    .await;
+    until(sim, "the update completes", || newest(sim, name) == format!("{version} Completed"))
+        .await;
 }
 
 fn plane(sim: &Sim) -> Value {
@@ -100,33 +96,19 @@ async fn components_roll_in_order_while_the_api_answers_and_other_clusters_rest(
         ]
     );
     assert_eq!(baseline.check_update(&sim, "shop", &["4.17.11"], &[]), []);
-    assert_eq!(
-        baseline
-            .check_update(&sim, "shop", &["4.17.11"], &["shop-a"])
-            .len(),
-        1
-    );
+    assert_eq!(baseline.check_update(&sim, "shop", &["4.17.11"], &["shop-a"]).len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn conditions_look_finished_twice_before_the_update_is() {
     let sim = staged(72, "shop");
     request(&sim, SHOP, "4.16.25").await;
-    assert_eq!(
-        condition(&cluster(&sim, "shop"), "ValidReleaseImage")["observedGeneration"],
-        1
-    );
+    assert_eq!(condition(&cluster(&sim, "shop"), "ValidReleaseImage")["observedGeneration"], 1);
     until(&sim, "the operator accepts", || has_passed(&sim, "4.16.25")).await;
     let early = cluster(&sim, "shop");
     assert_eq!(state(&early, "Progressing"), "True Progressing");
-    assert_eq!(
-        state(&early, "ClusterVersionProgressing"),
-        "False FromClusterVersion"
-    );
-    assert_eq!(
-        condition(&early, "ClusterVersionProgressing")["observedGeneration"],
-        2
-    );
+    assert_eq!(state(&early, "ClusterVersionProgressing"), "False FromClusterVersion");
+    assert_eq!(condition(&early, "ClusterVersionProgressing")["observedGeneration"], 2);
     until(&sim, "Progressing ends", || {
         state(&cluster(&sim, "shop"), "Progressing") == "False AsExpected"
     })
@@ -152,16 +134,10 @@ async fn two_minor_releases_pass_at_once_but_no_lower_or_unsupported_one() {
     request(&sim, SHOP, "4.17.11").await;
     pass(&sim, 1).await;
     assert!(refusal(&sim).contains("y-stream downgrade"));
-    let older = managing(HostedShape {
-        newest_supported: Some(16),
-        ..HostedShape::only("shop")
-    });
+    let older = managing(HostedShape { newest_supported: Some(16), ..HostedShape::only("shop") });
     request(&older, SHOP, "4.17.11").await;
     pass(&older, 1).await;
-    assert_eq!(
-        state(&cluster(&older, "shop"), "ValidReleaseImage"),
-        "False InvalidImage"
-    );
+    assert_eq!(state(&cluster(&older, "shop"), "ValidReleaseImage"), "False InvalidImage");
     assert!(has_passed(&older, "4.16.21"));
 }
 
@@ -180,9 +156,7 @@ async fn a_leftover_force_annotation_blocks_even_a_patch_release() {
 async fn the_channel_brings_updates_and_a_gate_waits_for_its_acknowledgement() {
     let sim = only("shop");
     let offers = |version: &str| {
-        cluster(&sim, "shop")["status"]["version"]["availableUpdates"]
-            .to_string()
-            .contains(version)
+        cluster(&sim, "shop")["status"]["version"]["availableUpdates"].to_string().contains(version)
     };
     assert!(!offers("4.17.11"));
     set(&sim, SHOP, json!({ "channel": "eus-4.18" })).await;
@@ -197,12 +171,8 @@ async fn the_channel_brings_updates_and_a_gate_waits_for_its_acknowledgement() {
     pass(&sim, 5).await;
     assert!(has_passed(&sim, "4.17.11"));
     let acks = "/hosted/clusters/shop/api/v1/namespaces/openshift-config/configmaps/admin-acks";
-    patch(
-        &sim,
-        acks,
-        json!({ "data": { "ack-4.17-kube-1.31-api-removals-in-4.18": "true" } }),
-    )
-    .await;
+    patch(&sim, acks, json!({ "data": { "ack-4.17-kube-1.31-api-removals-in-4.18": "true" } }))
+        .await;
     pass(&sim, 1).await;
     assert!(has_passed(&sim, "4.18.5"));
 }
@@ -215,10 +185,7 @@ async fn a_pause_reaches_control_plane_and_cluster_api_and_ends_at_its_date() {
     request(&sim, SHOP, "4.16.25").await;
     pass(&sim, 59).await;
     assert!(refusal(&sim).contains("Reconciliation paused until: 2026"));
-    assert_eq!(
-        state(&plane(&sim), "ReconciliationActive"),
-        "False ReconciliationPaused"
-    );
+    assert_eq!(state(&plane(&sim), "ReconciliationActive"), "False ReconciliationPaused");
     assert_eq!(baseline.check_reverted(&sim).len(), 3);
     assert!(has_passed(&sim, "4.16.21"));
     pass(&sim, 2).await;
@@ -231,9 +198,7 @@ async fn a_restart_date_replaces_every_pod_once_and_cures_a_stale_certificate() 
     let sim = staged(99, "shop");
     let console = || {
         state(
-            &inside(&sim, "shop")
-                .get(&CLUSTEROPERATORS, None, "console")
-                .expect("an operator"),
+            &inside(&sim, "shop").get(&CLUSTEROPERATORS, None, "console").expect("an operator"),
             "Degraded",
         )
     };
@@ -242,17 +207,17 @@ async fn a_restart_date_replaces_every_pod_once_and_cures_a_stale_certificate() 
     annotate(&sim, "restart-date", json!("monday")).await;
     pass(&sim, 30).await;
     let restarted = pods();
-    assert!(restarted.iter().all(
-        |pod| pod["metadata"]["annotations"]["hypershift.openshift.io/restart-date"] == "monday"
-    ));
+    assert!(
+        restarted
+            .iter()
+            .all(|pod| pod["metadata"]["annotations"]["hypershift.openshift.io/restart-date"]
+                == "monday")
+    );
     assert_eq!(console(), "False AsExpected");
     annotate(&sim, "restart-date", json!("monday")).await;
     pass(&sim, 30).await;
     assert_eq!(pods(), restarted);
-    assert_eq!(
-        hosted(&sim).ledger().restarts,
-        [("shop".to_owned(), "monday".to_owned())]
-    );
+    assert_eq!(hosted(&sim).ledger().restarts, [("shop".to_owned(), "monday".to_owned())]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -264,31 +229,21 @@ async fn without_nodes_only_the_management_side_completes() {
     pass(&sim, 600).await;
     assert_eq!(newest(&sim, "shop"), "4.22.10 Partial");
     let cluster = cluster(&sim, "shop");
-    assert_eq!(
-        state(&cluster, "ClusterVersionSucceeding"),
-        "False ClusterOperatorsNotAvailable"
-    );
+    assert_eq!(state(&cluster, "ClusterVersionSucceeding"), "False ClusterOperatorsNotAvailable");
     let own = &cluster["status"]["controlPlaneVersion"]["history"][0];
     assert_eq!([&own["version"], &own["state"]], ["4.22.10", "Completed"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_older_control_plane_has_only_the_components_of_the_hypershift_operator() {
-    let sim = managing(HostedShape {
-        components_since: 19,
-        ..HostedShape::only("shop")
-    });
+    let sim = managing(HostedShape { components_since: 19, ..HostedShape::only("shop") });
     update(&sim, "shop", "4.16.25").await;
     assert_eq!(sim.store().list(&CONTROLPLANECOMPONENTS).len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn which_condition_shows_a_missing_release_depends_on_the_operator() {
-    let kinds = [
-        "ReconciliationSucceeded",
-        "ValidReleaseImage",
-        "Progressing",
-    ];
+    let kinds = ["ReconciliationSucceeded", "ValidReleaseImage", "Progressing"];
     // The generation that each has seen, and whether it names the cause.
     for (operator, expect) in [
         (18, [(2, true), (2, true), (1, false)]),
@@ -338,21 +293,10 @@ async fn nothing_moves_without_the_operator_or_the_release() {
         pass(sim, 60).await;
         assert!(has_passed(sim, "4.16.21"));
     }
-    assert_eq!(
-        condition(&cluster(&stopped, "shop"), "Progressing")["observedGeneration"],
-        1
-    );
-    set(
-        &unmirrored,
-        SHOP,
-        json!({ "pullSecret": { "name": "gone" } }),
-    )
-    .await;
+    assert_eq!(condition(&cluster(&stopped, "shop"), "Progressing")["observedGeneration"], 1);
+    set(&unmirrored, SHOP, json!({ "pullSecret": { "name": "gone" } })).await;
     pass(&unmirrored, 1).await;
-    assert_eq!(
-        state(&cluster(&unmirrored, "shop"), "ValidReleaseImage"),
-        "False SecretNotFound"
-    );
+    assert_eq!(state(&cluster(&unmirrored, "shop"), "ValidReleaseImage"), "False SecretNotFound");
 }
 
 #[tokio::test(start_paused = true)]
@@ -366,11 +310,7 @@ async fn f108_a_restart_does_not_cure_a_degraded_operator() {
     let states = ["Available", "Degraded", "ClusterVersionSucceeding"];
     assert_eq!(
         states.map(|kind| state(&cluster(&sim, "shop"), kind)),
-        [
-            "True AsExpected",
-            "False AsExpected",
-            "False ClusterOperatorDegraded"
-        ]
+        ["True AsExpected", "False AsExpected", "False ClusterOperatorDegraded"]
     );
 }
 

@@ -19,9 +19,7 @@ async fn allow_evictions(sim: &Sim, pods: usize) {
 fn noted(sim: &Sim, key: &str) -> Vec<String> {
     let key = format!("machineconfiguration.openshift.io/{key}");
     let nodes = inside(sim, "shop").list(&NODES);
-    let values = nodes
-        .iter()
-        .filter_map(|node| node["metadata"]["annotations"][&key].as_str());
+    let values = nodes.iter().filter_map(|node| node["metadata"]["annotations"][&key].as_str());
     values.map(str::to_owned).collect()
 }
 
@@ -29,10 +27,7 @@ fn noted(sim: &Sim, key: &str) -> Vec<String> {
 async fn going_back_changes_no_node_and_a_chosen_one_reboots_into_what_was_withdrawn() {
     let sim = only("shop");
     request(&sim, "nodepools/shop-a", "4.16.25").await;
-    until(&sim, "a node is drained", || {
-        noted(&sim, "lastAppliedDrain").len() == 1
-    })
-    .await;
+    until(&sim, "a node is drained", || noted(&sim, "lastAppliedDrain").len() == 1).await;
     allow_evictions(&sim, 0).await;
     pass(&sim, 10).await;
     let withdrawn = noted(&sim, "desiredConfig");
@@ -44,10 +39,7 @@ async fn going_back_changes_no_node_and_a_chosen_one_reboots_into_what_was_withd
     pass(&sim, 10).await;
     assert_eq!(hosted(&sim).rolls("shop").len(), 2);
     assert_eq!(noted(&sim, "currentConfig"), withdrawn);
-    assert_eq!(
-        state(&pool(&sim, "shop-a"), "UpdatingVersion"),
-        "False AsExpected"
-    );
+    assert_eq!(state(&pool(&sim, "shop-a"), "UpdatingVersion"), "False AsExpected");
 
     request(&sim, "nodepools/shop-a", "4.16.23").await;
     until_at(&sim, "shop-a", "4.16.23").await;

@@ -17,10 +17,7 @@ use super::support::{
 use crate::support::start;
 
 fn roll_workers(sim: &Sim) {
-    sim.disturb(WorldFault::MachineConfigAdded {
-        when: When::default(),
-        pool: "worker".into(),
-    });
+    sim.disturb(WorldFault::MachineConfigAdded { when: When::default(), pool: "worker".into() });
 }
 
 fn etcd_node(sim: &Sim, member: usize) -> String {
@@ -48,10 +45,7 @@ async fn drains_of_management_nodes_move_the_control_plane_without_an_outage() {
     .await;
     pass(&sim, 5).await;
     assert!(uids().is_disjoint(&before));
-    assert_eq!(
-        state(&cluster(&sim, "shop"), "Degraded"),
-        "False AsExpected"
-    );
+    assert_eq!(state(&cluster(&sim, "shop"), "Degraded"), "False AsExpected");
     assert_eq!(baseline.check_maintenance(&sim, "none"), []);
 }
 
@@ -63,13 +57,7 @@ async fn single_replicas_block_a_drain() {
     assert!(sim.reboots().len() < 3);
     assert!(hosted(&sim).is_up("shop"));
     let eviction = "/api/v1/namespaces/clusters-shop/pods/etcd-0/eviction";
-    assert_eq!(
-        attempt(&sim, Method::POST, eviction, json!({}))
-            .await
-            .expect("a reply")
-            .0,
-        429
-    );
+    assert_eq!(attempt(&sim, Method::POST, eviction, json!({})).await.expect("a reply").0, 429);
 }
 
 #[tokio::test(start_paused = true)]
@@ -108,19 +96,12 @@ async fn every_hazard_makes_a_management_cluster_that_starts() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pool_that_cannot_be_migrated_shows_on_its_cluster() {
-    for (migratable, shown) in [
-        (true, "True AsExpected"),
-        (false, "False KubeVirtNodesNotLiveMigratable"),
-    ] {
+    for (migratable, shown) in
+        [(true, "True AsExpected"), (false, "False KubeVirtNodesNotLiveMigratable")]
+    {
         let mut shape = HostedShape::only("lab");
         shape.cluster_mut("lab").pools[0].live_migratable = migratable;
-        assert_eq!(
-            state(
-                &cluster(&managing(shape), "lab"),
-                "KubeVirtNodesLiveMigratable"
-            ),
-            shown
-        );
+        assert_eq!(state(&cluster(&managing(shape), "lab"), "KubeVirtNodesLiveMigratable"), shown);
     }
 }
 
@@ -134,16 +115,9 @@ async fn budgets_differ_between_releases() {
     ] {
         let mut shape = HostedShape::only("lab");
         shape.cluster_mut("lab").single_replica = single;
-        let sim = start(
-            ClusterShape::management(shape).with_version(version),
-            vec![],
-        );
+        let sim = start(ClusterShape::management(shape).with_version(version), vec![]);
         let budget = object(&sim, &PDBS, "clusters-lab", "etcd");
-        let fields = [
-            "minAvailable",
-            "maxUnavailable",
-            "unhealthyPodEvictionPolicy",
-        ];
+        let fields = ["minAvailable", "maxUnavailable", "unhealthyPodEvictionPolicy"];
         let found = fields.map(|field| &budget["spec"][field]);
         assert_eq!(json!(found), expected, "{version}");
     }
@@ -151,10 +125,7 @@ async fn budgets_differ_between_releases() {
 
 #[tokio::test(start_paused = true)]
 async fn before_4_18_the_operator_repairs_no_member_of_etcd() {
-    let sim = managing(HostedShape {
-        newest_supported: Some(17),
-        ..HostedShape::only("lab")
-    });
+    let sim = managing(HostedShape { newest_supported: Some(17), ..HostedShape::only("lab") });
     let etcd = hosted(&sim).etcd().cluster("lab");
     etcd.corrupt("etcd-2").expect("a member");
     pass(&sim, 60).await;

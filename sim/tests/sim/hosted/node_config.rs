@@ -72,12 +72,7 @@ async fn only_from_4_17_the_operator_exempts_the_host_of_the_api_from_the_proxy(
             "httpsProxy": "http://proxy.example.com:3128",
             "noProxy": "api.lab.example.com",
         });
-        set(
-            &sim,
-            "hostedclusters/lab",
-            json!({ "configuration": { "proxy": proxy } }),
-        )
-        .await;
+        set(&sim, "hostedclusters/lab", json!({ "configuration": { "proxy": proxy } })).await;
         pass(&sim, 30).await;
         let before = hosted(&sim).instances("lab");
         update(&sim, "lab", "4.16.25").await;
@@ -110,10 +105,7 @@ async fn f111_a_drained_machine_waits_for_its_volumes() {
             .find(|machine| machine["status"]["phase"] == "Deleting")
             .expect("a machine that is being deleted");
         assert_eq!(condition(old, "DrainingSucceeded")["status"], "True");
-        assert_eq!(
-            state(old, "VolumeDetachSucceeded"),
-            "False WaitingForVolumeDetach"
-        );
+        assert_eq!(state(old, "VolumeDetachSucceeded"), "False WaitingForVolumeDetach");
         assert_eq!(hosted(&sim).rolls("web"), []);
         if by_timeout {
             let timeout = json!({ "nodeVolumeDetachTimeout": "5m0s" });
@@ -132,11 +124,9 @@ async fn f111_a_drained_machine_waits_for_its_volumes() {
 
 #[tokio::test(start_paused = true)]
 async fn kubevirt_has_no_arm64_pools_even_in_a_dry_run() {
-    for (cluster, query, code) in [
-        ("lab", "", 422),
-        ("lab", "?dryRun=All", 422),
-        ("web", "?dryRun=All", 201),
-    ] {
+    for (cluster, query, code) in
+        [("lab", "", 422), ("lab", "?dryRun=All", 422), ("web", "?dryRun=All", 201)]
+    {
         let sim = only(cluster);
         let mut new = (*pool(&sim, &format!("{cluster}-a"))).clone();
         new["metadata"] = json!({ "name": "arm" });

@@ -21,10 +21,7 @@ use crate::support::{patch, send};
 pub const CAPI: &str = "/apis/cluster.x-k8s.io/v1beta1/namespaces";
 
 pub async fn until_at(sim: &Sim, name: &str, version: &str) {
-    until(sim, "the pool is updated", || {
-        pool(sim, name)["status"]["version"] == version
-    })
-    .await;
+    until(sim, "the pool is updated", || pool(sim, name)["status"]["version"] == version).await;
 }
 
 pub fn machines(sim: &Sim, pool: &str) -> Vec<Arc<Value>> {
@@ -41,12 +38,7 @@ pub fn name(object: &Value) -> &str {
 }
 
 fn causes(sim: &Sim) -> Vec<DestructionCause> {
-    hosted(sim)
-        .ledger()
-        .destroyed
-        .iter()
-        .map(|machine| machine.cause)
-        .collect()
+    hosted(sim).ledger().destroyed.iter().map(|machine| machine.cause).collect()
 }
 
 pub fn ready_nodes(sim: &Sim, cluster: &str) -> usize {
@@ -59,10 +51,7 @@ pub fn ready_nodes(sim: &Sim, cluster: &str) -> usize {
 
 fn free_agents(sim: &Sim) -> usize {
     let agents = sim.store().list(&AGENTS);
-    agents
-        .iter()
-        .filter(|agent| state(agent, "Bound") == "False Unbound")
-        .count()
+    agents.iter().filter(|agent| state(agent, "Bound") == "False Unbound").count()
 }
 
 fn with_upgrade(cluster: &str, upgrade: UpgradeType) -> Sim {
@@ -91,23 +80,13 @@ async fn each_node_rolls_once_on_every_platform_and_workloads_stay_available() {
                 ready_nodes(&sim, cluster) + usize::from(upgrade == UpgradeType::InPlace) >= nodes
             );
             let pods = inside(&sim, cluster).list_in(&PODS, "store");
-            assert!(
-                pods.iter()
-                    .any(|pod| condition(pod, "Ready")["status"] == "True"
-                        && pod["metadata"]["deletionTimestamp"].is_null())
-            );
+            assert!(pods.iter().any(|pod| condition(pod, "Ready")["status"] == "True"
+                && pod["metadata"]["deletionTimestamp"].is_null()));
             pool(&sim, &own)["status"]["version"] == "4.17.11"
         })
         .await;
-        assert_eq!(
-            baseline.check_update(&sim, cluster, &["4.17.11"], &[&own]),
-            []
-        );
-        assert_eq!(
-            hosted(&sim).rolls(cluster).len(),
-            2,
-            "{cluster} {upgrade:?}"
-        );
+        assert_eq!(baseline.check_update(&sim, cluster, &["4.17.11"], &[&own]), []);
+        assert_eq!(hosted(&sim).rolls(cluster).len(), 2, "{cluster} {upgrade:?}");
         assert_eq!(inside(&sim, cluster).list(&NODES).len(), nodes);
     }
 }
@@ -133,20 +112,11 @@ async fn a_pool_may_overtake_by_a_patch_release_but_not_by_a_minor_one() {
     shape.newest_supported = Some(21);
     shape.cluster_mut("shop").pools[0].version = Some("4.16.23".into());
     let sim = managing(shape);
-    assert_eq!(
-        state(&pool(&sim, "shop-a"), "SupportedVersionSkew"),
-        "False UnsupportedSkew"
-    );
+    assert_eq!(state(&pool(&sim, "shop-a"), "SupportedVersionSkew"), "False UnsupportedSkew");
     request(&sim, "nodepools/shop-b", "4.17.11").await;
     pass(&sim, 30).await;
-    assert_eq!(
-        state(&pool(&sim, "shop-b"), "ValidReleaseImage"),
-        "False ValidationFailed"
-    );
-    assert_eq!(
-        condition(&pool(&sim, "shop-b"), "UpdatingVersion")["observedGeneration"],
-        1
-    );
+    assert_eq!(state(&pool(&sim, "shop-b"), "ValidReleaseImage"), "False ValidationFailed");
+    assert_eq!(condition(&pool(&sim, "shop-b"), "UpdatingVersion")["observedGeneration"], 1);
     assert_eq!(hosted(&sim).rolls("shop"), []);
     request(&sim, "nodepools/shop-b", "4.16.25").await;
     until_at(&sim, "shop-b", "4.16.25").await;
@@ -170,12 +140,7 @@ async fn a_surge_without_a_free_agent_stays_provisioning() {
             .any(|machine| state(machine, "AgentReserved") == "False NoSuitableAgents")
     );
     let one_less = json!({ "rollingUpdate": { "maxSurge": 0, "maxUnavailable": 1 } });
-    set(
-        &sim,
-        "nodepools/shop-a",
-        json!({ "management": { "replace": one_less } }),
-    )
-    .await;
+    set(&sim, "nodepools/shop-a", json!({ "management": { "replace": one_less } })).await;
     until_at(&sim, "shop-a", "4.16.25").await;
 }
 
@@ -275,10 +240,7 @@ async fn a_degraded_node_stops_its_pool_with_updating_version_false() {
     let sim = staged(98, "shop");
     request(&sim, "nodepools/shop-a", "4.16.25").await;
     pass(&sim, 60).await;
-    assert_eq!(
-        state(&pool(&sim, "shop-a"), "UpdatingVersion"),
-        "False InplaceUpgradeFailed"
-    );
+    assert_eq!(state(&pool(&sim, "shop-a"), "UpdatingVersion"), "False InplaceUpgradeFailed");
     assert_eq!(hosted(&sim).rolls("shop"), []);
     let key = "machineconfiguration.openshift.io/state";
     let nodes = inside(&sim, "shop").list(&NODES);
@@ -287,12 +249,7 @@ async fn a_degraded_node_stops_its_pool_with_updating_version_false() {
         .find(|node| node["metadata"]["annotations"][key] == "Degraded")
         .expect("a node");
     let path = format!("/hosted/clusters/shop/api/v1/nodes/{}", name(degraded));
-    patch(
-        &sim,
-        &path,
-        json!({ "metadata": { "annotations": { key: "Working" } } }),
-    )
-    .await;
+    patch(&sim, &path, json!({ "metadata": { "annotations": { key: "Working" } } })).await;
     until_at(&sim, "shop-a", "4.16.25").await;
 }
 
@@ -342,67 +299,31 @@ async fn pools_are_created_scaled_and_deleted_and_their_agents_become_free() {
     let mut spec = pool(&sim, "shop-a")["spec"].clone();
     spec["nodeLabels"] = json!({ "tier": "new" });
     let created = json!({ "metadata": { "name": "shop-c" }, "spec": spec });
-    send(
-        &sim,
-        Method::POST,
-        &format!("{CLUSTERS}/nodepools"),
-        Some(created),
-    )
-    .await;
-    until(&sim, "the new pool is ready", || {
-        pool(&sim, "shop-c")["status"]["replicas"] == 2
-    })
-    .await;
+    send(&sim, Method::POST, &format!("{CLUSTERS}/nodepools"), Some(created)).await;
+    until(&sim, "the new pool is ready", || pool(&sim, "shop-c")["status"]["replicas"] == 2).await;
     assert_eq!(free_agents(&sim), 0);
     let nodes = inside(&sim, "shop").list(&NODES);
-    assert_eq!(
-        nodes
-            .iter()
-            .filter(|node| node["metadata"]["labels"]["tier"] == "new")
-            .count(),
-        2
-    );
+    assert_eq!(nodes.iter().filter(|node| node["metadata"]["labels"]["tier"] == "new").count(), 2);
 
     let all = machines(&sim, "shop-c");
     let marked =
         json!({ "metadata": { "annotations": { "cluster.x-k8s.io/delete-machine": "yes" } } });
-    patch(
-        &sim,
-        &format!("{CAPI}/clusters-shop/machines/{}", name(&all[1])),
-        marked,
-    )
-    .await;
+    patch(&sim, &format!("{CAPI}/clusters-shop/machines/{}", name(&all[1])), marked).await;
     patch(
         &sim,
         &format!("{CLUSTERS}/nodepools/shop-c/scale"),
         json!({ "spec": { "replicas": 1 } }),
     )
     .await;
-    until(&sim, "one machine is left", || {
-        machines(&sim, "shop-c").len() == 1
-    })
-    .await;
+    until(&sim, "one machine is left", || machines(&sim, "shop-c").len() == 1).await;
     assert_eq!(name(&machines(&sim, "shop-c")[0]), name(&all[0]));
 
-    send(
-        &sim,
-        Method::DELETE,
-        &format!("{CLUSTERS}/nodepools/shop-a"),
-        None,
-    )
-    .await;
-    until(&sim, "the pool is gone", || {
-        sim.store().list(&NODEPOOLS).len() == 2
-    })
-    .await;
+    send(&sim, Method::DELETE, &format!("{CLUSTERS}/nodepools/shop-a"), None).await;
+    until(&sim, "the pool is gone", || sim.store().list(&NODEPOOLS).len() == 2).await;
     assert_eq!(inside(&sim, "shop").list(&NODES).len(), 2);
     until(&sim, "the agents are back", || free_agents(&sim) == 3).await;
     assert_eq!(
         causes(&sim),
-        [
-            DestructionCause::ScaleDown,
-            DestructionCause::PoolDeleted,
-            DestructionCause::PoolDeleted
-        ]
+        [DestructionCause::ScaleDown, DestructionCause::PoolDeleted, DestructionCause::PoolDeleted]
     );
 }

@@ -18,17 +18,13 @@ async fn an_unknown_setting_is_dropped_unless_the_client_is_strict() {
         "image": { "imageStreamImportMode": "Legacy" },
     } });
     let strict = format!("{CLUSTERS}/hostedclusters/web?fieldValidation=Strict");
-    let (code, status) = attempt(&sim, Method::PATCH, &strict, json!({ "spec": spec }))
-        .await
-        .unwrap();
+    let (code, status) =
+        attempt(&sim, Method::PATCH, &strict, json!({ "spec": spec })).await.unwrap();
     assert_eq!(code, 422);
     let why = "strict decoding error: \
         unknown field \"spec.configuration.apiServer.tlsSecurityProfile.custom.cipher\", \
         unknown field \"spec.configuration.image.imageStreamImportMode\"";
-    assert!(
-        status["message"].as_str().unwrap().ends_with(why),
-        "{status}"
-    );
+    assert!(status["message"].as_str().unwrap().ends_with(why), "{status}");
     assert!(cluster(&sim, "web")["spec"]["configuration"].is_null());
 
     set(&sim, "hostedclusters/web", spec).await;
@@ -53,10 +49,7 @@ async fn objects_have_the_required_fields_that_nothing_here_reads() {
         let found = all.iter().find_map(|one| one.pointer(parent)?.get(field));
         assert!(found.is_some(), "{} lacks {field}", r.kind);
     }
-    for condition in cluster(&sim, "web")["status"]["conditions"]
-        .as_array()
-        .unwrap()
-    {
+    for condition in cluster(&sim, "web")["status"]["conditions"].as_array().unwrap() {
         assert!(condition["message"].is_string(), "{condition}");
     }
 }

@@ -17,10 +17,7 @@ const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// Six workers in three zones.
 fn with_storage(storage: VolumeReach) -> Sim {
-    let mut shape = ClusterShape::management(HostedShape {
-        storage,
-        ..HostedShape::only("web")
-    });
+    let mut shape = ClusterShape::management(HostedShape { storage, ..HostedShape::only("web") });
     shape.pools[0].nodes = 6;
     start(shape, vec![])
 }

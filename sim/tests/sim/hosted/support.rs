@@ -39,11 +39,7 @@ pub fn hosted(sim: &Sim) -> &Hosted {
 
 /// The objects of a hosted cluster's own API.
 pub fn inside(sim: &Sim, cluster: &str) -> Store {
-    hosted(sim)
-        .api(cluster)
-        .expect("a hosted cluster")
-        .store()
-        .clone()
+    hosted(sim).api(cluster).expect("a hosted cluster").store().clone()
 }
 
 pub fn object(sim: &Sim, r: &ResourceType, ns: &str, name: &str) -> Arc<Value> {
@@ -63,27 +59,19 @@ pub fn add_claim(store: &Store, ns: &str, name: &str, class: &str) {
         "metadata": { "name": name, "namespace": ns },
         "spec": { "storageClassName": class, "resources": { "requests": { "storage": "8Gi" } } },
     });
-    store
-        .create(&PERSISTENTVOLUMECLAIMS, claim)
-        .expect("a claim");
+    store.create(&PERSISTENTVOLUMECLAIMS, claim).expect("a claim");
 }
 
 /// A condition; null if there is none.
 pub fn condition<'a>(object: &'a Value, kind: &str) -> &'a Value {
-    let mut all = object["status"]["conditions"]
-        .as_array()
-        .into_iter()
-        .flatten();
-    all.find(|condition| condition["type"] == kind)
-        .unwrap_or(&Value::Null)
+    let mut all = object["status"]["conditions"].as_array().into_iter().flatten();
+    all.find(|condition| condition["type"] == kind).unwrap_or(&Value::Null)
 }
 
 /// A condition's status and reason, as `False Blocked`.
 pub fn state(object: &Value, kind: &str) -> String {
     let word = |field: &str| condition(object, kind)[field].as_str().unwrap_or_default();
-    format!("{} {}", word("status"), word("reason"))
-        .trim()
-        .to_owned()
+    format!("{} {}", word("status"), word("reason")).trim().to_owned()
 }
 
 /// Merges into the spec of `hostedclusters/NAME` or `nodepools/NAME`.
@@ -112,16 +100,9 @@ pub async fn until(sim: &Sim, what: &str, mut holds: impl FnMut() -> bool) {
 
 /// Sends any request; returns the status and body, or `None` without a connection.
 pub async fn attempt(sim: &Sim, method: Method, path: &str, body: Value) -> Option<(u16, Value)> {
-    let media = if method == Method::PATCH {
-        "application/merge-patch+json"
-    } else {
-        "application/json"
-    };
-    let body = if body.is_null() {
-        String::new()
-    } else {
-        body.to_string()
-    };
+    let media =
+        if method == Method::PATCH { "application/merge-patch+json" } else { "application/json" };
+    let body = if body.is_null() { String::new() } else { body.to_string() };
     let request = Request::builder()
         .method(method)
         .uri(path)
@@ -130,18 +111,11 @@ pub async fn attempt(sim: &Sim, method: Method, path: &str, body: Value) -> Opti
         .expect("a request");
     let reply = sim.service().handle(request).await.ok()?;
     let code = reply.status().as_u16();
-    let bytes = reply
-        .into_body()
-        .collect()
-        .await
-        .expect("a body")
-        .to_bytes();
+    let bytes = reply.into_body().collect().await.expect("a body").to_bytes();
     Some((code, serde_json::from_slice(&bytes).unwrap_or_default()))
 }
 
 /// The status of a GET, or `None` without a connection.
 pub async fn status_of(sim: &Sim, path: &str) -> Option<u16> {
-    attempt(sim, Method::GET, path, Value::Null)
-        .await
-        .map(|(code, _)| code)
+    attempt(sim, Method::GET, path, Value::Null).await.map(|(code, _)| code)
 }

@@ -27,10 +27,7 @@ async fn held() -> Sim {
 /// Deletes a machine in this phase, and leaves time for its successor.
 async fn delete_one(sim: &Sim, phase: &str) {
     let all = machines(sim, "web-a");
-    let machine = all
-        .iter()
-        .find(|one| one["status"]["phase"] == phase)
-        .expect("a machine");
+    let machine = all.iter().find(|one| one["status"]["phase"] == phase).expect("a machine");
     let path = format!("{CAPI}/clusters-web/machines/{}", name(machine));
     send(sim, Method::DELETE, &path, None).await;
     pass(sim, 10).await;

@@ -30,12 +30,7 @@ fn plugin(sim: &Sim) -> Value {
 
 /// Prepares all nodes, switches, and reboots every node through the cloud.
 async fn migrate(sim: &Sim) {
-    patch(
-        sim,
-        OPERATOR,
-        json!({ "spec": { "migration": { "networkType": OVN } } }),
-    )
-    .await;
+    patch(sim, OPERATOR, json!({ "spec": { "migration": { "networkType": OVN } } })).await;
     let prepared = |sim: &Sim| sim.reboot_counts().values().all(|times| *times == 1);
     until(sim, 24 * 60, "the nodes are prepared", prepared).await;
     for pool in ["master", "worker", "infra"] {
@@ -57,10 +52,7 @@ async fn migrate(sim: &Sim) {
             .await;
         assert_eq!(reply.code, 202);
     }
-    until(sim, 60, "the outage", |sim| {
-        !sim.ledger().api_outages.is_empty()
-    })
-    .await;
+    until(sim, 60, "the outage", |sim| !sim.ledger().api_outages.is_empty()).await;
     assert_eq!(
         cloud.get("/network/v2.0/networks").await.code,
         200,
@@ -83,9 +75,7 @@ fn kept_pod(sim: &Sim) -> (String, String) {
         pod["metadata"]["finalizers"]
             .as_array()
             .is_some_and(|all| all.iter().any(|f| f == POD_FINALIZER))
-            && pod["metadata"]["namespace"]
-                .as_str()
-                .is_some_and(|ns| ns.starts_with("shop"))
+            && pod["metadata"]["namespace"].as_str().is_some_and(|ns| ns.starts_with("shop"))
     };
     let pod = pods.iter().find(is_kept).expect("a pod that is kept");
     let field = |key: &str| pod["metadata"][key].as_str().expect("text").to_owned();
@@ -98,28 +88,15 @@ async fn kuryr_removes_pod_finalizers_only_until_the_switch() {
     let openstack = sim.openstack().expect("a cloud").clone();
     let before = CloudBaseline::of(&openstack);
     migrate(&sim).await;
-    assert!(
-        sim.store()
-            .get(&DAEMONSETS, Some("openshift-kuryr"), "kuryr-cni")
-            .is_none()
-    );
+    assert!(sim.store().get(&DAEMONSETS, Some("openshift-kuryr"), "kuryr-cni").is_none());
     assert_eq!(
         before.check_others(&openstack).len(),
         0,
         "only servers say that they were rebooted"
     );
-    assert!(
-        CloudBaseline::left_of_kuryr(&openstack).len() > 20,
-        "nothing cleans up by itself"
-    );
+    assert!(CloudBaseline::left_of_kuryr(&openstack).len() > 20, "nothing cleans up by itself");
     let (ns, pod) = kept_pod(&sim);
-    send(
-        &sim,
-        Method::DELETE,
-        &format!("/api/v1/namespaces/{ns}/pods/{pod}"),
-        None,
-    )
-    .await;
+    send(&sim, Method::DELETE, &format!("/api/v1/namespaces/{ns}/pods/{pod}"), None).await;
     advance_minutes(&sim, 60).await;
     let stays = get(&sim, &PODS, Some(&ns), &pod);
     assert!(stays["metadata"]["deletionTimestamp"].is_string());
@@ -130,44 +107,25 @@ async fn kuryr_removes_pod_finalizers_only_until_the_switch() {
         json!({ "metadata": { "finalizers": null } }),
     )
     .await;
-    until(&sim, 5, "the pod's end", |sim| {
-        sim.store().get(&PODS, Some(&ns), &pod).is_none()
-    })
-    .await;
+    until(&sim, 5, "the pod's end", |sim| sim.store().get(&PODS, Some(&ns), &pod).is_none()).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn kuryr_namespace_deletion_waits_for_finalizers() {
     let sim = kuryr();
     migrate(&sim).await;
-    send(
-        &sim,
-        Method::DELETE,
-        "/api/v1/namespaces/openshift-kuryr",
-        None,
-    )
-    .await;
+    send(&sim, Method::DELETE, "/api/v1/namespaces/openshift-kuryr", None).await;
     assert!(
-        sim.store()
-            .get(&NAMESPACES, None, "openshift-kuryr")
-            .is_none(),
+        sim.store().get(&NAMESPACES, None, "openshift-kuryr").is_none(),
         "nothing in it is kept"
     );
     assert!(
-        sim.store()
-            .get(
-                &SERVICES,
-                Some("openshift-kuryr"),
-                "service-subnet-gateway-ip"
-            )
-            .is_none()
+        sim.store().get(&SERVICES, Some("openshift-kuryr"), "service-subnet-gateway-ip").is_none()
     );
     send(&sim, Method::DELETE, "/api/v1/namespaces/shop-0", None).await;
     advance_minutes(&sim, 60).await;
-    let (_, _, message) = condition(
-        &get(&sim, &NAMESPACES, None, "shop-0"),
-        "NamespaceFinalizersRemaining",
-    );
+    let (_, _, message) =
+        condition(&get(&sim, &NAMESPACES, None, "shop-0"), "NamespaceFinalizersRemaining");
     assert!(
         message.contains("kuryrnetwork.finalizers.kuryr.openstack.org in 1 resource instances"),
         "{message}"
@@ -182,35 +140,18 @@ async fn kuryr_namespace_deletion_waits_for_finalizers() {
 async fn kuryr_migrates_only_to_ovn_kubernetes() {
     let sim = kuryr();
     assert_eq!(plugin(&sim), "Kuryr");
-    patch(
-        &sim,
-        OPERATOR,
-        json!({ "spec": { "migration": { "networkType": "OpenShiftSDN" } } }),
-    )
-    .await;
+    patch(&sim, OPERATOR, json!({ "spec": { "migration": { "networkType": "OpenShiftSDN" } } }))
+        .await;
     advance_minutes(&sim, 10).await;
     let (status, _, message) =
         condition(&get(&sim, &CLUSTEROPERATORS, None, "network"), "Degraded");
     assert_eq!(status, "True");
-    assert!(
-        message.contains("only OVNKubernetes is supported as a target"),
-        "{message}"
-    );
+    assert!(message.contains("only OVNKubernetes is supported as a target"), "{message}");
 }
 
 fn kuryr_with_fixed_address() -> Sim {
-    let kuryr = KuryrShape {
-        fixed_address: true,
-        ..KuryrShape::default()
-    };
-    start(
-        ClusterShape {
-            network: NetworkPlugin::Kuryr,
-            kuryr,
-            ..ClusterShape::default()
-        },
-        vec![],
-    )
+    let kuryr = KuryrShape { fixed_address: true, ..KuryrShape::default() };
+    start(ClusterShape { network: NetworkPlugin::Kuryr, kuryr, ..ClusterShape::default() }, vec![])
 }
 
 #[tokio::test(start_paused = true)]
@@ -229,54 +170,31 @@ async fn services_get_new_addresses_and_a_fixed_one_waits_for_kuryrs_balancer() 
     migrate(&sim).await;
     assert_ne!(address("web"), web);
     let cloud = CloudClient::of(&sim).await;
-    let floating = async |address: &str| {
-        cloud
-            .get(&format!(
-                "/network/v2.0/floatingips?floating_ip_address={address}"
-            ))
-            .await
-            .body["floatingips"][0]
-            .clone()
-    };
+    let floating =
+        async |address: &str| {
+            cloud
+                .get(&format!("/network/v2.0/floatingips?floating_ip_address={address}"))
+                .await
+                .body["floatingips"][0]
+                .clone()
+        };
     let old =
         get(&sim, &KURYRLOADBALANCERS, Some("shop-0"), "fixed")["status"]["loadbalancer"].clone();
     assert_eq!(floating(&fixed).await["port_id"], old["port_id"]);
     let balancers = "/load-balancer/v2/lbaas/loadbalancers";
-    cloud
-        .delete(&format!("{balancers}/{}?cascade=true", text(&old["id"])))
-        .await;
+    cloud.delete(&format!("{balancers}/{}?cascade=true", text(&old["id"]))).await;
     advance_minutes(&sim, 6).await;
-    let new = cloud
-        .get(&format!(
-            "{balancers}?name=kube_service_kubernetes_shop-0_fixed"
-        ))
-        .await
-        .body;
-    assert_eq!(
-        floating(&fixed).await["port_id"],
-        text(&new["loadbalancers"][0]["vip_port_id"])
-    );
+    let new =
+        cloud.get(&format!("{balancers}?name=kube_service_kubernetes_shop-0_fixed")).await.body;
+    assert_eq!(floating(&fixed).await["port_id"], text(&new["loadbalancers"][0]["vip_port_id"]));
     assert_eq!(address("fixed"), fixed);
 
-    send(
-        &sim,
-        Method::DELETE,
-        "/api/v1/namespaces/shop-0/services/fixed",
-        None,
-    )
-    .await;
+    send(&sim, Method::DELETE, "/api/v1/namespaces/shop-0/services/fixed", None).await;
     advance_minutes(&sim, 1).await;
-    assert_eq!(
-        floating(&fixed).await["status"],
-        "DOWN",
-        "a user's address outlives its service"
-    );
+    assert_eq!(floating(&fixed).await["status"], "DOWN", "a user's address outlives its service");
     // Kuryr's address may be deleted; the cloud controller's and the user's may not.
     for (violations, address) in [web, address("web"), fixed].iter().enumerate() {
-        let path = format!(
-            "/network/v2.0/floatingips/{}",
-            text(&floating(address).await["id"])
-        );
+        let path = format!("/network/v2.0/floatingips/{}", text(&floating(address).await["id"]));
         assert_eq!(cloud.delete(&path).await.code, 204);
         assert_eq!(cloud.get(&path).await.kind(), "FloatingIPNotFound");
         assert_eq!(before.check_others(openstack).len(), violations);

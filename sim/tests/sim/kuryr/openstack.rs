@@ -32,45 +32,23 @@ async fn tokens_need_the_right_secret_and_expire_after_an_hour() {
         })
     };
     let mut cloud = CloudClient::anonymous(&sim);
-    let refused = cloud
-        .ask(Method::POST, "/identity/v3/auth/tokens", secret("wrong"))
-        .await;
-    assert_eq!(
-        (refused.code, &refused.body["error"]["code"]),
-        (401, &json!(401))
-    );
-    let refused = cloud
-        .ask(
-            Method::POST,
-            "/identity/v3/auth/tokens",
-            by_password(&account, "wrong"),
-        )
-        .await;
+    let refused = cloud.ask(Method::POST, "/identity/v3/auth/tokens", secret("wrong")).await;
+    assert_eq!((refused.code, &refused.body["error"]["code"]), (401, &json!(401)));
+    let refused =
+        cloud.ask(Method::POST, "/identity/v3/auth/tokens", by_password(&account, "wrong")).await;
     assert_eq!(refused.code, 401);
-    assert_eq!(
-        cloud.get("/network/v2.0/networks").await.code,
-        401,
-        "without a token"
-    );
-    for body in [
-        secret(&account.application_credential_secret),
-        by_password(&account, &account.password),
-    ] {
-        let given = cloud
-            .ask(Method::POST, "/identity/v3/auth/tokens", body)
-            .await;
+    assert_eq!(cloud.get("/network/v2.0/networks").await.code, 401, "without a token");
+    for body in
+        [secret(&account.application_credential_secret), by_password(&account, &account.password)]
+    {
+        let given = cloud.ask(Method::POST, "/identity/v3/auth/tokens", body).await;
         assert_eq!(given.code, 201);
-        assert_eq!(
-            given.body["token"]["project"]["id"],
-            account.project_id.as_str()
-        );
+        assert_eq!(given.body["token"]["project"]["id"], account.project_id.as_str());
         assert_catalog_lists_neutron(&given.body["token"]);
         cloud.token = given.token.clone();
         assert_eq!(cloud.get("/network/v2.0/networks").await.code, 200);
     }
-    sim.clock()
-        .sleep(TimeDelta::minutes(61).to_std().expect("a time"))
-        .await;
+    sim.clock().sleep(TimeDelta::minutes(61).to_std().expect("a time")).await;
     let late = cloud.get("/network/v2.0/networks").await;
     assert_eq!(late.code, 401, "tokens end");
     assert!(late.request_id.starts_with("req-"));
@@ -78,14 +56,8 @@ async fn tokens_need_the_right_secret_and_expire_after_an_hour() {
 
 fn assert_catalog_lists_neutron(token: &Value) {
     let catalog = token["catalog"].as_array().expect("a catalog");
-    let network = catalog
-        .iter()
-        .find(|entry| entry["type"] == "network")
-        .expect("Neutron");
-    assert_eq!(
-        network["endpoints"][0]["url"],
-        "http://openstack.sim/network"
-    );
+    let network = catalog.iter().find(|entry| entry["type"] == "network").expect("Neutron");
+    assert_eq!(network["endpoints"][0]["url"], "http://openstack.sim/network");
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,10 +86,7 @@ async fn every_namespace_with_pods_has_a_network_and_every_pod_a_port_on_its_nod
         let ns = port["metadata"]["namespace"].as_str();
         let name = port["metadata"]["name"].as_str().expect("a name");
         let pod = get(&sim, &PODS, ns, name);
-        assert_eq!(
-            pod["metadata"]["finalizers"],
-            json!(["kuryr.openstack.org/pod-finalizer"])
-        );
+        assert_eq!(pod["metadata"]["finalizers"], json!(["kuryr.openstack.org/pod-finalizer"]));
         let id = port["status"]["vifs"]["eth0"]["vif"]["versioned_object.data"]["id"]
             .as_str()
             .expect("an id");
@@ -127,31 +96,19 @@ async fn every_namespace_with_pods_has_a_network_and_every_pod_a_port_on_its_nod
                 .as_array()
                 .is_some_and(|all| all.iter().any(|sub| sub["port_id"] == id))
         };
-        let trunk = trunks
-            .as_array()
-            .and_then(|all| all.iter().find(holds))
-            .expect("a trunk")
-            .clone();
+        let trunk =
+            trunks.as_array().and_then(|all| all.iter().find(holds)).expect("a trunk").clone();
         let node = pod["spec"]["nodeName"].as_str().expect("a node");
         assert!(
-            trunk["name"]
-                .as_str()
-                .is_some_and(|name| name.ends_with(&format!("-{node}-trunk"))),
+            trunk["name"].as_str().is_some_and(|name| name.ends_with(&format!("-{node}-trunk"))),
             "{}",
             trunk["name"]
         );
     }
-    let gateway = get(
-        &sim,
-        &SERVICES,
-        Some("openshift-kuryr"),
-        "service-subnet-gateway-ip",
-    );
+    let gateway = get(&sim, &SERVICES, Some("openshift-kuryr"), "service-subnet-gateway-ip");
     assert!(gateway["metadata"]["finalizers"].is_null());
     assert!(sim.store().list(&NODES).iter().all(|n| {
-        n["spec"]["providerID"]
-            .as_str()
-            .is_some_and(|p| p.starts_with("openstack:///"))
+        n["spec"]["providerID"].as_str().is_some_and(|p| p.starts_with("openstack:///"))
     }));
 }
 
@@ -160,41 +117,19 @@ async fn project_holds_another_cluster_and_user_resources() {
     let sim = kuryr();
     let openstack = sim.openstack().expect("a cloud");
     let objects = openstack.objects();
-    for owner in [
-        CloudOwner::Kuryr,
-        CloudOwner::Cluster,
-        CloudOwner::OtherCluster,
-        CloudOwner::Person,
-    ] {
-        assert!(
-            objects
-                .iter()
-                .any(|object| object.owner.as_ref() == Some(&owner)),
-            "{owner:?}"
-        );
+    for owner in
+        [CloudOwner::Kuryr, CloudOwner::Cluster, CloudOwner::OtherCluster, CloudOwner::Person]
+    {
+        assert!(objects.iter().any(|object| object.owner.as_ref() == Some(&owner)), "{owner:?}");
     }
     let before = CloudBaseline::of(openstack);
     assert!(before.check_others(openstack).is_empty());
     assert!(!CloudBaseline::left_of_kuryr(openstack).is_empty());
     let cloud = CloudClient::of(&sim).await;
-    let lab = objects
-        .iter()
-        .find(|object| object.object["name"] == "lab-vm")
-        .expect("a port")
-        .id
-        .clone();
-    assert_eq!(
-        cloud
-            .delete(&format!("/network/v2.0/ports/{lab}"))
-            .await
-            .code,
-        204
-    );
-    assert_eq!(
-        before.check_others(openstack).len(),
-        1,
-        "a port of a person's is gone"
-    );
+    let lab =
+        objects.iter().find(|object| object.object["name"] == "lab-vm").expect("a port").id.clone();
+    assert_eq!(cloud.delete(&format!("/network/v2.0/ports/{lab}")).await.code, 204);
+    assert_eq!(before.check_others(openstack).len(), 1, "a port of a person's is gone");
 }
 
 #[tokio::test(start_paused = true)]
@@ -220,10 +155,7 @@ async fn a_deleted_pod_loses_its_port_and_its_successor_gets_one() {
     )
     .await;
     advance_minutes(&sim, 3).await;
-    assert!(
-        sim.store().get(&PODS, Some("shop-0"), name).is_none(),
-        "Kuryr let it go"
-    );
+    assert!(sim.store().get(&PODS, Some("shop-0"), name).is_none(), "Kuryr let it go");
     let gone = cloud.get(&format!("/network/v2.0/ports/{id}")).await;
     assert_eq!((gone.code, gone.kind()), (404, "PortNotFound"));
     assert_eq!(sim.store().list(&KURYRPORTS).len(), before);
@@ -251,21 +183,11 @@ async fn load_balancer_deletion_is_async_and_removes_its_address() {
         let cloud = &cloud;
         async move { cloud.delete(&format!("{path}/{id}?cascade=true")).await }
     };
-    let port = format!(
-        "/network/v2.0/ports/{}",
-        all[0]["vip_port_id"].as_str().expect("a port")
-    );
+    let port = format!("/network/v2.0/ports/{}", all[0]["vip_port_id"].as_str().expect("a port"));
     assert_eq!(delete(id(0)).await.code, 204);
-    assert_eq!(
-        (delete(id(0)).await.code, cloud.get(&port).await.code),
-        (409, 200),
-        "it is going"
-    );
+    assert_eq!((delete(id(0)).await.code, cloud.get(&port).await.code), (409, 200), "it is going");
     advance_minutes(&sim, 1).await;
-    assert_eq!(
-        (delete(id(0)).await.code, cloud.get(&port).await.code),
-        (404, 404)
-    );
+    assert_eq!((delete(id(0)).await.code, cloud.get(&port).await.code), (404, 404));
     openstack.hold_load_balancer(&id(1), std::time::Duration::from_secs(600));
     advance_minutes(&sim, 9).await;
     assert_eq!(delete(id(1)).await.code, 409);
@@ -278,11 +200,7 @@ async fn load_balancer_deletion_is_async_and_removes_its_address() {
         cloud.get(&format!("{path}/{}", id(2))).await.body["loadbalancer"]["provisioning_status"],
         "ERROR"
     );
-    assert_eq!(
-        delete(id(2)).await.code,
-        204,
-        "what is in error may be deleted"
-    );
+    assert_eq!(delete(id(2)).await.code, 204, "what is in error may be deleted");
     advance_minutes(&sim, 1).await;
     assert_eq!(cloud.get(&format!("{path}/{}", id(2))).await.code, 404);
 }
@@ -296,10 +214,7 @@ async fn scripted_lost_replies_and_outages_apply_and_are_audited() {
     let make = || json!({ "network": { "name": "mine" } });
     assert_eq!(cloud.post("/network/v2.0/networks", make()).await.code, 201);
     assert!(
-        cloud
-            .try_request(Method::POST, "/network/v2.0/networks", make())
-            .await
-            .is_none(),
+        cloud.try_request(Method::POST, "/network/v2.0/networks", make()).await.is_none(),
         "the second answer is lost"
     );
     let found = cloud.get("/network/v2.0/networks?name=mine").await.body["networks"]
@@ -315,10 +230,7 @@ async fn scripted_lost_replies_and_outages_apply_and_are_audited() {
     sim.service().set_reachable(true);
     sim.service().cut_off(true);
     assert!(
-        cloud
-            .try_request(Method::POST, "/network/v2.0/networks", make())
-            .await
-            .is_none(),
+        cloud.try_request(Method::POST, "/network/v2.0/networks", make()).await.is_none(),
         "and behind the same network"
     );
     sim.service().cut_off(false);
@@ -332,11 +244,8 @@ async fn scripted_lost_replies_and_outages_apply_and_are_audited() {
             .map(Vec::len),
         Some(2)
     );
-    let audit: Vec<(u16, bool)> = openstack
-        .audit()
-        .iter()
-        .map(|record| (record.status, record.heard))
-        .collect();
+    let audit: Vec<(u16, bool)> =
+        openstack.audit().iter().map(|record| (record.status, record.heard)).collect();
     assert_eq!(audit, [(201, true), (201, false), (503, true)]);
     assert!(
         openstack
@@ -348,40 +257,23 @@ async fn scripted_lost_replies_and_outages_apply_and_are_audited() {
 
 /// The server of this cluster's `worker-0`.
 async fn own_worker(cloud: &CloudClient) -> Value {
-    let servers = cloud
-        .get("/compute/v2.1/servers/detail?name=%5Eworker-0%24")
-        .await
-        .body["servers"]
-        .clone();
+    let servers =
+        cloud.get("/compute/v2.1/servers/detail?name=%5Eworker-0%24").await.body["servers"].clone();
     let cluster = cloud.tag.trim_start_matches("openshiftClusterID=");
     let own = |server: &&Value| server["metadata"]["openshiftClusterID"] == cluster;
-    assert_eq!(
-        servers.as_array().map(Vec::len),
-        Some(2),
-        "another cluster has a worker-0, too"
-    );
-    servers
-        .as_array()
-        .and_then(|all| all.iter().find(own))
-        .expect("ours")
-        .clone()
+    assert_eq!(servers.as_array().map(Vec::len), Some(2), "another cluster has a worker-0, too");
+    servers.as_array().and_then(|all| all.iter().find(own)).expect("ours").clone()
 }
 
 async fn assert_one_reboot_action(cloud: &CloudClient, path: &str, request_id: &str) {
     let actions =
         cloud.get(&format!("{path}/os-instance-actions")).await.body["instanceActions"].clone();
-    assert_eq!(
-        actions.as_array().map(Vec::len),
-        Some(1),
-        "what was refused is no action"
-    );
+    assert_eq!(actions.as_array().map(Vec::len), Some(1), "what was refused is no action");
     assert_eq!(
         (&actions[0]["action"], &actions[0]["request_id"]),
         (&json!("reboot"), &json!(request_id))
     );
-    let one = cloud
-        .get(&format!("{path}/os-instance-actions/{request_id}"))
-        .await;
+    let one = cloud.get(&format!("{path}/os-instance-actions/{request_id}")).await;
     assert_eq!(one.body["instanceAction"]["action"], "reboot");
 }
 
@@ -396,58 +288,30 @@ async fn server_reboots_its_node_once_and_records_the_action() {
         format!("openstack:///{id}")
     );
     assert_eq!(
-        (
-            &server["OS-EXT-STS:task_state"],
-            &server["OS-EXT-STS:power_state"]
-        ),
+        (&server["OS-EXT-STS:task_state"], &server["OS-EXT-STS:power_state"]),
         (&Value::Null, &json!(1))
     );
     let path = format!("/compute/v2.1/servers/{id}");
     let reboot = |kind: &str| json!({ "reboot": { "type": kind } });
     let reply = cloud.post(&format!("{path}/action"), reboot("SOFT")).await;
     assert_eq!((reply.code, reply.body), (202, Value::Null));
-    assert_eq!(
-        cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"],
-        "rebooting"
-    );
+    assert_eq!(cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"], "rebooting");
     let refused = cloud.post(&format!("{path}/action"), reboot("SOFT")).await;
     assert_eq!(refused.code, 409);
     let message = format!("Cannot 'reboot' instance {id} while it is in task_state rebooting");
-    assert_eq!(
-        refused.body,
-        json!({ "conflictingRequest": { "code": 409, "message": message } })
-    );
-    crate::support::until(&sim, 30, "the reboot", |sim| {
-        sim.reboot_counts()["worker-0"] == 1
-    })
-    .await;
-    assert_eq!(
-        cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"],
-        Value::Null
-    );
+    assert_eq!(refused.body, json!({ "conflictingRequest": { "code": 409, "message": message } }));
+    crate::support::until(&sim, 30, "the reboot", |sim| sim.reboot_counts()["worker-0"] == 1).await;
+    assert_eq!(cloud.get(&path).await.body["server"]["OS-EXT-STS:task_state"], Value::Null);
     assert_one_reboot_action(&cloud, &path, &reply.request_id).await;
-    assert_eq!(
-        cloud
-            .post(&format!("{path}/action"), reboot("HARD"))
-            .await
-            .code,
-        202
-    );
-    crate::support::until(&sim, 30, "another", |sim| {
-        sim.reboot_counts()["worker-0"] == 2
-    })
-    .await;
+    assert_eq!(cloud.post(&format!("{path}/action"), reboot("HARD")).await.code, 202);
+    crate::support::until(&sim, 30, "another", |sim| sim.reboot_counts()["worker-0"] == 2).await;
     let gone = cloud.get("/compute/v2.1/servers/missing").await;
     assert_eq!(
         (gone.code, &gone.body["itemNotFound"]["message"]),
         (404, &json!("Instance missing could not be found."))
     );
     advance_minutes(&sim, 60).await;
-    assert_eq!(
-        sim.reboot_counts().values().sum::<usize>(),
-        2,
-        "nothing else reboots"
-    );
+    assert_eq!(sim.reboot_counts().values().sum::<usize>(), 2, "nothing else reboots");
 }
 
 #[tokio::test]
@@ -460,17 +324,12 @@ async fn a_served_cloud_names_its_own_address_in_the_catalog() -> anyhow::Result
         kube::Config::from_custom_kubeconfig(config, &kube::config::KubeConfigOptions::default())
             .await?;
     let account = sim.openstack().expect("a cloud").account();
-    let body = by_password(&account, &account.password)
-        .to_string()
-        .into_bytes();
+    let body = by_password(&account, &account.password).to_string().into_bytes();
     let request = http::Request::post("/identity/v3/auth/tokens")
         .header("content-type", "application/json")
         .body(body)?;
     let given: Value = kube::Client::try_from(config)?.request(request).await?;
     let expected = format!("https://{}/identity", server.address());
-    assert_eq!(
-        given["token"]["catalog"][0]["endpoints"][0]["url"],
-        expected.as_str()
-    );
+    assert_eq!(given["token"]["catalog"][0]["endpoints"][0]["url"], expected.as_str());
     Ok(())
 }

@@ -34,27 +34,16 @@ async fn the_simulated_cloud_answers_as_the_real_one_does() {
             continue;
         }
         let ask = filled(&row["ask"], &kept);
-        let (method, path) = ask
-            .as_str()
-            .and_then(|ask| ask.split_once(' '))
-            .expect("a request");
+        let (method, path) = ask.as_str().and_then(|ask| ask.split_once(' ')).expect("a request");
         let method: Method = method.parse().expect("a method");
-        let client = if row["without_token"] == true {
-            &stranger
-        } else {
-            &cloud
-        };
+        let client = if row["without_token"] == true { &stranger } else { &cloud };
         let answer = client.ask(method, path, filled(&row["body"], &kept)).await;
         wrong.extend(
-            differences(row, &answer, &kept)
-                .into_iter()
-                .map(|words| format!("{ask}: {words}")),
+            differences(row, &answer, &kept).into_iter().map(|words| format!("{ask}: {words}")),
         );
         for (name, pointer) in row["keep"].as_object().into_iter().flatten() {
-            let value = answer
-                .body
-                .pointer(pointer.as_str().expect("a pointer"))
-                .and_then(Value::as_str);
+            let value =
+                answer.body.pointer(pointer.as_str().expect("a pointer")).and_then(Value::as_str);
             kept.insert(name.clone(), value.unwrap_or_default().to_owned());
         }
     }
@@ -67,15 +56,16 @@ fn filled(value: &Value, kept: &BTreeMap<String, String>) -> Value {
         Value::String(text) => {
             let mut names: Vec<&String> = kept.keys().collect();
             names.sort_by_key(|name| std::cmp::Reverse(name.len()));
-            Value::from(names.iter().fold(text.clone(), |text, name| {
-                text.replace(&format!("${name}"), &kept[*name])
-            }))
+            Value::from(
+                names.iter().fold(text.clone(), |text, name| {
+                    text.replace(&format!("${name}"), &kept[*name])
+                }),
+            )
         }
         Value::Array(all) => all.iter().map(|one| filled(one, kept)).collect(),
-        Value::Object(all) => all
-            .iter()
-            .map(|(key, one)| (key.clone(), filled(one, kept)))
-            .collect(),
+        Value::Object(all) => {
+            all.iter().map(|(key, one)| (key.clone(), filled(one, kept))).collect()
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) => value.clone(),
     }
 }
@@ -87,46 +77,22 @@ fn differences(
 ) -> Vec<String> {
     let mut found = vec![];
     if row["answers"] != answer.code {
-        found.push(format!(
-            "answers {}, not {}: {}",
-            answer.code, row["answers"], answer.body
-        ));
+        found.push(format!("answers {}, not {}: {}", answer.code, row["answers"], answer.body));
     }
-    if row["type"]
-        .as_str()
-        .is_some_and(|kind| kind != answer.kind())
-    {
-        found.push(format!(
-            "the type is {:?}, not {}",
-            answer.kind(),
-            row["type"]
-        ));
+    if row["type"].as_str().is_some_and(|kind| kind != answer.kind()) {
+        found.push(format!("the type is {:?}, not {}", answer.kind(), row["type"]));
     }
     let words = filled(&row["says"], kept);
-    if !answer
-        .message()
-        .starts_with(words.as_str().unwrap_or_default())
-    {
+    if !answer.message().starts_with(words.as_str().unwrap_or_default()) {
         found.push(format!("says {:?}, not {words}", answer.message()));
     }
-    for (pointer, value) in filled(&row["holds"], kept)
-        .as_object()
-        .into_iter()
-        .flatten()
-    {
+    for (pointer, value) in filled(&row["holds"], kept).as_object().into_iter().flatten() {
         if answer.body.pointer(pointer) != Some(value) {
-            found.push(format!(
-                "{pointer} is {:?}, not {value}",
-                answer.body.pointer(pointer)
-            ));
+            found.push(format!("{pointer} is {:?}, not {value}", answer.body.pointer(pointer)));
         }
     }
     for (pointer, number) in row["counts"].as_object().into_iter().flatten() {
-        let count = answer
-            .body
-            .pointer(pointer)
-            .and_then(Value::as_array)
-            .map(Vec::len);
+        let count = answer.body.pointer(pointer).and_then(Value::as_array).map(Vec::len);
         if count.map(|count| count as u64) != number.as_u64() {
             found.push(format!("{pointer} has {count:?}, not {number}"));
         }

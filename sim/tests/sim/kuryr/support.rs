@@ -41,9 +41,7 @@ pub struct CloudResponse {
 impl CloudResponse {
     /// A Neutron error's type.
     pub fn kind(&self) -> &str {
-        self.body["NeutronError"]["type"]
-            .as_str()
-            .unwrap_or_default()
+        self.body["NeutronError"]["type"].as_str().unwrap_or_default()
     }
 
     pub fn message(&self) -> &str {
@@ -81,11 +79,7 @@ impl CloudClient {
         let mut cloud = Self::anonymous(sim);
         let account = sim.openstack().expect("a cloud").account();
         let given = cloud
-            .ask(
-                Method::POST,
-                "/identity/v3/auth/tokens",
-                by_password(&account, &account.password),
-            )
+            .ask(Method::POST, "/identity/v3/auth/tokens", by_password(&account, &account.password))
             .await;
         cloud.token = given.token;
         cloud
@@ -108,9 +102,7 @@ impl CloudClient {
     }
 
     pub async fn ask(&self, method: Method, path: &str, body: Value) -> CloudResponse {
-        self.try_request(method, path, body)
-            .await
-            .expect("an answer")
+        self.try_request(method, path, body).await.expect("an answer")
     }
 
     /// The response, or `None` if the connection broke.
@@ -120,11 +112,7 @@ impl CloudClient {
         path: &str,
         body: Value,
     ) -> Option<CloudResponse> {
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
+        let body = if body.is_null() { String::new() } else { body.to_string() };
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -134,22 +122,12 @@ impl CloudClient {
             .expect("a request");
         let reply = self.service.handle(request).await.ok()?;
         let header = |name: &str| {
-            reply
-                .headers()
-                .get(name)
-                .and_then(|v| v.to_str().ok())
-                .unwrap_or_default()
-                .to_owned()
+            reply.headers().get(name).and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned()
         };
         let code = reply.status().as_u16();
         let token = header("x-subject-token");
         let request_id = header("x-openstack-request-id");
-        let bytes = reply
-            .into_body()
-            .collect()
-            .await
-            .expect("a body")
-            .to_bytes();
+        let bytes = reply.into_body().collect().await.expect("a body").to_bytes();
         Some(CloudResponse {
             code,
             body: serde_json::from_slice(&bytes).unwrap_or(Value::Null),

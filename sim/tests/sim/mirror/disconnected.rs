@@ -32,12 +32,7 @@ pub fn registries(sim: &Sim) -> &Registries {
 
 async fn ask_for(sim: &Sim, image: &str) {
     let desired = json!({ "version": "", "image": image });
-    patch(
-        sim,
-        VERSION,
-        json!({ "spec": { "desiredUpdate": desired } }),
-    )
-    .await;
+    patch(sim, VERSION, json!({ "spec": { "desiredUpdate": desired } })).await;
 }
 
 async fn hop(sim: &Sim, to: &str) {
@@ -156,10 +151,7 @@ async fn without_sigstore_signatures_4_21_fails_after_the_point_of_no_return() {
     advance_minutes(&sim, 5).await;
     let gate = "ack-4.20-sigstore-in-4.21";
     assert!(get(&sim, &CONFIGMAPS, Some(MANAGED), "admin-gates")["data"][gate].is_string());
-    assert_eq!(
-        condition(&version(&sim), "Upgradeable").1,
-        "AdminAckRequired"
-    );
+    assert_eq!(condition(&version(&sim), "Upgradeable").1, "AdminAckRequired");
     let acks = "/api/v1/namespaces/openshift-config/configmaps/admin-acks";
     patch(&sim, acks, json!({ "data": { gate: "true" } })).await;
     let image = registries(&sim).release("4.21.11");
@@ -252,10 +244,7 @@ async fn a_node_is_degraded_while_its_system_cannot_be_pulled() {
         node(&sim, name)["metadata"]["annotations"]["machineconfiguration.openshift.io/reason"]
             .to_string()
     });
-    assert!(
-        reasons.concat().contains("failed to update OS"),
-        "{reasons:?}"
-    );
+    assert!(reasons.concat().contains("failed to update OS"), "{reasons:?}");
     assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), "True");
 }
 
@@ -266,13 +255,7 @@ async fn a_pod_waits_for_its_image() {
     let container = json!({ "name": "release", "image": image, "command": ["true"] });
     let spec = json!({ "restartPolicy": "Never", "containers": [container] });
     let body = json!({ "metadata": { "name": "pull" }, "spec": spec });
-    send(
-        &sim,
-        Method::POST,
-        "/api/v1/namespaces/default/pods",
-        Some(body),
-    )
-    .await;
+    send(&sim, Method::POST, "/api/v1/namespaces/default/pods", Some(body)).await;
     advance_minutes(&sim, 5).await;
     let status = || get(&sim, &PODS, Some("default"), "pull")["status"].clone();
     let waiting = status()["containerStatuses"][0]["state"]["waiting"].clone();
@@ -294,10 +277,7 @@ async fn the_local_update_service_offers_what_it_has_scanned() {
     assert!(offered().is_null());
     advance_minutes(&sim, 15).await;
     let image = registries(&sim).release("4.16.25");
-    assert_eq!(
-        offered()[0]["image"],
-        image.replace(RELEASES, MIRROR_RELEASES)
-    );
+    assert_eq!(offered()[0]["image"], image.replace(RELEASES, MIRROR_RELEASES));
     assert!(offered()[1].is_null());
 
     let nodes = async |query: &str| {

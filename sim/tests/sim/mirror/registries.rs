@@ -50,24 +50,15 @@ async fn a_token_is_for_one_repository_and_action_and_expires() {
     let reader = token(&sim, MIRROR, "openshift/release:pull");
     assert_eq!(status("GET", "release/tags/list", ""), Some(401));
     assert_eq!(status("GET", "release/tags/list", &reader), Some(200));
-    assert_eq!(
-        status("GET", "release-images/tags/list", &reader),
-        Some(401)
-    );
+    assert_eq!(status("GET", "release-images/tags/list", &reader), Some(401));
     assert_eq!(status("POST", "release/blobs/uploads/", &reader), Some(401));
     advance_minutes(&sim, 6).await;
     assert_eq!(status("GET", "release/tags/list", &reader), Some(401));
-    for (access, expected) in [
-        (Access::Open, 202),
-        (Access::ReadOnly, 401),
-        (Access::Denied, 401),
-    ] {
+    for (access, expected) in [(Access::Open, 202), (Access::ReadOnly, 401), (Access::Denied, 401)]
+    {
         registries(&sim).set_access(MIRROR, access);
         let writer = token(&sim, MIRROR, "openshift/release:pull,push");
-        assert_eq!(
-            status("POST", "release/blobs/uploads/", &writer),
-            Some(expected)
-        );
+        assert_eq!(status("POST", "release/blobs/uploads/", &writer), Some(expected));
     }
 }
 
@@ -97,10 +88,7 @@ async fn oc_copies_nothing_if_a_source_is_missing_and_repairs_only_by_force() {
     let sim = disconnected("stale-mirror,multi-arch");
     let all = registries(&sim);
     let components = release_images(&all.release("4.17.11"));
-    let (_, image) = components
-        .iter()
-        .find(|it| it.0 == "ovn-kubernetes")
-        .unwrap();
+    let (_, image) = components.iter().find(|it| it.0 == "ovn-kubernetes").unwrap();
     let copy = format!("image mirror {image}={MIRROR_COMPONENTS}:ovn");
     let mirrored = format!("{MIRROR_COMPONENTS}@{}", digest(image));
     let code = async |more: &str| run(&sim, "oc", &format!("{copy}{more}")).await.code;
@@ -153,23 +141,13 @@ async fn a_registry_with_quirks_refuses_what_no_pull_asks() {
     let login = format!("Bearer {reader}");
     let requests = [
         Request::head(&blob).header("authorization", &login),
-        Request::get(&blob)
-            .header("authorization", &login)
-            .header("range", "bytes=0-0"),
+        Request::get(&blob).header("authorization", &login).header("range", "bytes=0-0"),
         Request::get(&auth).header("accept", "application/vnd.oci.image.index.v1+json"),
         Request::get(&auth).header("accept", "application/json"),
     ]
     .map(|request| request.body(String::new()).unwrap());
-    let server = sim
-        .service()
-        .outside()
-        .server(requests[0].uri().host().unwrap())
-        .unwrap();
-    let codes = || {
-        requests
-            .each_ref()
-            .map(|it| server.answer(it).unwrap().status().as_u16())
-    };
+    let server = sim.service().outside().server(requests[0].uri().host().unwrap()).unwrap();
+    let codes = || requests.each_ref().map(|it| server.answer(it).unwrap().status().as_u16());
     assert_eq!(codes(), [200, 206, 200, 200]);
     for quirk in [Quirk::BlobsOnlyByGet, Quirk::TokensOnlyAsJson] {
         registries(&sim).add_quirk(MIRROR, quirk);

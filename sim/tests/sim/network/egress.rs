@@ -11,27 +11,22 @@ use crate::support::{advance_minutes, patch, pause, start, until, with_hazard};
 
 /// Addresses in NetNamespaces, HostSubnets and EgressIPs.
 fn addresses(sim: &Sim) -> [usize; 3] {
-    [
-        (&NETNAMESPACES, "/egressIPs"),
-        (&HOSTSUBNETS, "/egressIPs"),
-        (&EGRESSIPS, "/spec/egressIPs"),
-    ]
-    .map(|(kind, at)| {
-        sim.store()
-            .list(kind)
-            .iter()
-            .filter_map(|object| object.pointer(at)?.as_array())
-            .flatten()
-            .count()
-    })
+    [(&NETNAMESPACES, "/egressIPs"), (&HOSTSUBNETS, "/egressIPs"), (&EGRESSIPS, "/spec/egressIPs")]
+        .map(|(kind, at)| {
+            sim.store()
+                .list(kind)
+                .iter()
+                .filter_map(|object| object.pointer(at)?.as_array())
+                .flatten()
+                .count()
+        })
 }
 
 #[tokio::test(start_paused = true)]
 async fn reverting_a_migration_destroys_egress_ips_before_4_16() {
-    for (version, requested, taken_back) in [
-        ("4.15.31", [0, 0, 3], [0, 0, 0]),
-        ("4.16.21", [3, 3, 0], [3, 3, 0]),
-    ] {
+    for (version, requested, taken_back) in
+        [("4.15.31", [0, 0, 3], [0, 0, 0]), ("4.16.21", [3, 3, 0], [3, 3, 0])]
+    {
         let sim = start(small(Sdn, version), vec![]);
         set_migration(&sim, Some(OVN)).await;
         assert_eq!(addresses(&sim), requested, "{version}");
@@ -48,24 +43,14 @@ async fn rollback_needs_a_cloud_or_saved_ranges_before_4_16() {
         (Ovn, "4.15.31", Platform::Aws, 3),
         (Ovn, "4.16.21", Platform::BareMetal, 3),
     ] {
-        let sim = start(
-            ClusterShape {
-                platform,
-                ..small(installed, version)
-            },
-            vec![],
-        );
+        let sim = start(ClusterShape { platform, ..small(installed, version) }, vec![]);
         for target in [OVN, SDN] {
             set_migration(&sim, None).await;
             set_migration(&sim, Some(target)).await;
             set_type(&sim, target).await;
         }
         advance_minutes(&sim, 4).await;
-        assert_eq!(
-            addresses(&sim),
-            [3, hosted, 3],
-            "{installed:?} {version} {platform:?}"
-        );
+        assert_eq!(addresses(&sim), [3, hosted, 3], "{installed:?} {version} {platform:?}");
         assert_degraded(&sim, "", "");
     }
 }
@@ -85,12 +70,7 @@ async fn a_rule_that_sdn_lacks_keeps_the_status_from_being_written() {
     ] {
         // Up to 4.15 the conversion comes at the request.
         let sim = with_hazard(small(Ovn, "4.15.31"), 134);
-        patch(
-            &sim,
-            FIREWALL,
-            json!({ "spec": { "egress": vec![&rule; times] } }),
-        )
-        .await;
+        patch(&sim, FIREWALL, json!({ "spec": { "egress": vec![&rule; times] } })).await;
         set_migration(&sim, Some(SDN)).await;
         let is_written = network(&sim)["status"]["migration"].is_object();
         assert_eq!(is_written, converts, "{times} of {rule}");
@@ -111,8 +91,5 @@ async fn a_repaired_firewall_is_noticed_only_after_the_back_off() {
     patch(&sim, FIREWALL, json!({ "spec": { "egress": [] } })).await;
     advance_minutes(&sim, 5).await;
     assert_eq!(network(&sim)["status"]["networkType"], OVN);
-    until(&sim, 12, "the status", |sim| {
-        network(sim)["status"]["networkType"] == SDN
-    })
-    .await;
+    until(&sim, 12, "the status", |sim| network(sim)["status"]["networkType"] == SDN).await;
 }

@@ -64,10 +64,7 @@ async fn each_direction_takes_two_rollouts_and_pods_stay_connected() {
             assert!(rebooted(at_switch), "{target}: {:?}", sim.reboot_counts());
             complete(&sim).await;
             assert!(rebooted(at_end), "{target}: {:?}", sim.reboot_counts());
-            assert_eq!(
-                [&EGRESSIPS, &HOSTSUBNETS].map(|kind| sim.store().list(kind).len()),
-                egress
-            );
+            assert_eq!([&EGRESSIPS, &HOSTSUBNETS].map(|kind| sim.store().list(kind).len()), egress);
             assert_eq!(network(&sim)["status"]["clusterNetworkMTU"], mtu);
             assert_eq!(
                 condition_status(&network(&sim), "NetworkTypeMigrationOriginalCNIPurged"),
@@ -84,29 +81,18 @@ async fn a_cluster_from_a_snapshot_migrates_and_keeps_the_invariants() {
         let original = start(small(from, "4.16.21"), vec![]);
         let mut snapshot = SnapshotFile::new("test", original.clock().now());
         for kept in KINDS {
-            let (group, version) = kept
-                .api_version
-                .split_once('/')
-                .unwrap_or(("", kept.api_version));
+            let (group, version) =
+                kept.api_version.split_once('/').unwrap_or(("", kept.api_version));
             let served = resources::find(group, version, kept.plural).expect("a served kind");
             snapshot.objects.extend(
-                original
-                    .store()
-                    .list(served)
-                    .iter()
-                    .filter_map(|object| kept.trim(object)),
+                original.store().list(served).iter().filter_map(|object| kept.trim(object)),
             );
         }
         let sim = start(snapshot.shape(1), vec![]);
         let baseline = ClusterBaseline::of(&sim);
         request(&sim, to.name()).await;
         complete(&sim).await;
-        patch(
-            &sim,
-            CONFIG,
-            json!({ "metadata": { "annotations": { ANNOTATION: null } } }),
-        )
-        .await;
+        patch(&sim, CONFIG, json!({ "metadata": { "annotations": { ANNOTATION: null } } })).await;
         delete_namespace(&sim, from).await;
         assert_eq!(baseline.check_migration(&sim, to), []);
     }
@@ -136,10 +122,8 @@ async fn a_paused_pool_holds_it_silently_and_a_degraded_one_degrades_the_operato
 async fn turning_back_midway_is_refused_after_the_rollout() {
     let sim = start(small(Sdn, "4.16.21"), vec![]);
     request(&sim, OVN).await;
-    until(&sim, 120, "the rollout", |sim| {
-        reason(sim, "MTUReady") == "MachineConfigPoolsUpdating"
-    })
-    .await;
+    until(&sim, 120, "the rollout", |sim| reason(sim, "MTUReady") == "MachineConfigPoolsUpdating")
+        .await;
     request(&sim, SDN).await;
     advance_minutes(&sim, 180).await;
     assert_degraded(&sim, "InvalidOperatorConfig", "after migration has started");
@@ -149,10 +133,8 @@ async fn turning_back_midway_is_refused_after_the_rollout() {
 
 #[tokio::test(start_paused = true)]
 async fn the_annotation_stalls_an_offline_switch_since_4_15() {
-    for (version, running, why) in [
-        ("4.14.40", OVN, ""),
-        ("4.16.21", SDN, "TargetCNINotDeployed"),
-    ] {
+    for (version, running, why) in [("4.14.40", OVN, ""), ("4.16.21", SDN, "TargetCNINotDeployed")]
+    {
         let sim = start(small(Sdn, version), vec![]);
         set_migration(&sim, Some(OVN)).await;
         advance_minutes(&sim, 180).await;

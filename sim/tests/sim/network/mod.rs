@@ -64,28 +64,13 @@ async fn set_type(sim: &Sim, plugin: &str) {
 }
 
 async fn configure(sim: &Sim, plugin: &str, settings: Value) {
-    let key = if plugin == OVN {
-        "ovnKubernetesConfig"
-    } else {
-        "openshiftSDNConfig"
-    };
-    patch(
-        sim,
-        OPERATOR,
-        json!({ "spec": { "defaultNetwork": { key: settings } } }),
-    )
-    .await;
+    let key = if plugin == OVN { "ovnKubernetesConfig" } else { "openshiftSDNConfig" };
+    patch(sim, OPERATOR, json!({ "spec": { "defaultNetwork": { key: settings } } })).await;
     advance_minutes(sim, 1).await;
 }
 
 async fn delete_namespace(sim: &Sim, plugin: NetworkPlugin) {
-    send(
-        sim,
-        Method::DELETE,
-        &format!("/api/v1/namespaces/{}", plugin.daemon_set().0),
-        None,
-    )
-    .await;
+    send(sim, Method::DELETE, &format!("/api/v1/namespaces/{}", plugin.daemon_set().0), None).await;
     advance_minutes(sim, 30).await;
 }
 
@@ -97,11 +82,7 @@ fn assert_degraded(sim: &Sim, expected: &str, part: &str) {
         get(sim, &NETWORKS_OPERATOR, None, "cluster"),
     ] {
         let (status, reason, message) = condition(&object, "Degraded");
-        assert_eq!(
-            if status == "True" { &reason } else { "" },
-            expected,
-            "{part}: {message}"
-        );
+        assert_eq!(if status == "True" { &reason } else { "" }, expected, "{part}: {message}");
         assert!(message.contains(part), "{part}: {message}");
     }
 }
@@ -123,9 +104,7 @@ fn network(sim: &Sim) -> Value {
 }
 
 async fn answers(sim: &Sim) -> bool {
-    let request = Request::get("/readyz")
-        .body(Full::<Bytes>::default())
-        .expect("a request");
+    let request = Request::get("/readyz").body(Full::<Bytes>::default()).expect("a request");
     sim.service().handle(request).await.is_ok()
 }
 
@@ -143,31 +122,19 @@ fn unit_of(sim: &Sim, pool_name: &str) -> String {
 
 /// Prepares all nodes for OVN-Kubernetes.
 async fn prepare(sim: &Sim) {
-    patch(
-        sim,
-        OPERATOR,
-        json!({ "spec": { "migration": { "networkType": OVN } } }),
-    )
-    .await;
-    until(sim, 5, "the migration", |sim| {
-        network(sim)["status"]["migration"]["networkType"] == OVN
-    })
-    .await;
-    for name in ["master", "worker", "infra"] {
-        until(sim, 5, name, |sim| {
-            unit_of(sim, name).contains("configure-ovs.sh OVNKubernetes")
-        })
+    patch(sim, OPERATOR, json!({ "spec": { "migration": { "networkType": OVN } } })).await;
+    until(sim, 5, "the migration", |sim| network(sim)["status"]["migration"]["networkType"] == OVN)
         .await;
+    for name in ["master", "worker", "infra"] {
+        until(sim, 5, name, |sim| unit_of(sim, name).contains("configure-ovs.sh OVNKubernetes"))
+            .await;
         until(sim, 24 * 60, name, |sim| rolled_out(sim, name)).await;
     }
 }
 
 async fn switch(sim: &Sim) {
     patch(sim, CONFIG, json!({ "spec": { "networkType": OVN } })).await;
-    until(sim, 5, "the switch", |sim| {
-        network(sim)["status"]["networkType"] == OVN
-    })
-    .await;
+    until(sim, 5, "the switch", |sim| network(sim)["status"]["networkType"] == OVN).await;
 }
 
 /// Runs a command in a node's machine-config daemon pod.
@@ -178,16 +145,9 @@ async fn on_host(sim: &Sim, node: &str, words: &[&str]) -> windlass_sim::contain
             && pod["spec"]["nodeName"] == *node
     };
     let pod = pods.iter().find(is_daemon).expect("a daemon's pod").clone();
-    let words = ["chroot", "/rootfs"]
-        .iter()
-        .chain(words)
-        .map(|word| (*word).to_owned())
-        .collect();
+    let words = ["chroot", "/rootfs"].iter().chain(words).map(|word| (*word).to_owned()).collect();
     let containers = sim.service().containers().expect("containers run");
-    containers
-        .exec(pod, "machine-config-daemon".to_owned(), words)
-        .await
-        .expect("it runs")
+    containers.exec(pod, "machine-config-daemon".to_owned(), words).await.expect("it runs")
 }
 
 async fn arm(sim: &Sim, node_name: &str, seconds: u32) -> windlass_sim::containers::Output {
@@ -220,23 +180,12 @@ async fn arm_boot(
 }
 
 fn assert_ovn_replaced_sdn(sim: &Sim, nodes: usize) {
+    assert!(sim.store().get(&DAEMONSETS, Some("openshift-sdn"), "sdn").is_none());
     assert!(
-        sim.store()
-            .get(&DAEMONSETS, Some("openshift-sdn"), "sdn")
-            .is_none()
-    );
-    assert!(
-        sim.store()
-            .get(&NAMESPACES, None, "openshift-sdn")
-            .is_some(),
+        sim.store().get(&NAMESPACES, None, "openshift-sdn").is_some(),
         "the namespace is left to the administrator"
     );
-    let ovn = get(
-        sim,
-        &DAEMONSETS,
-        Some("openshift-ovn-kubernetes"),
-        "ovnkube-node",
-    );
+    let ovn = get(sim, &DAEMONSETS, Some("openshift-ovn-kubernetes"), "ovnkube-node");
     assert_eq!(ovn["status"]["numberReady"], nodes);
 }
 
@@ -256,34 +205,13 @@ async fn all_nodes_take_the_new_plugin_with_one_reboot_each() {
     switch(&sim).await;
     advance_minutes(&sim, 5).await;
     let ingress = get(&sim, &CLUSTEROPERATORS, None, "ingress");
-    assert_eq!(
-        condition(&ingress, "Available").1,
-        "Unreachable",
-        "nodes still run the old plugin"
-    );
+    assert_eq!(condition(&ingress, "Available").1, "Unreachable", "nodes still run the old plugin");
     for node in &nodes {
-        let output = arm(
-            &sim,
-            node,
-            if node.starts_with("master") { 240 } else { 60 },
-        )
-        .await;
-        assert_eq!(
-            output.code,
-            0,
-            "{}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        assert_ne!(
-            arm(&sim, node, 60).await.code,
-            0,
-            "a unit of this name is there"
-        );
+        let output = arm(&sim, node, if node.starts_with("master") { 240 } else { 60 }).await;
+        assert_eq!(output.code, 0, "{}", String::from_utf8_lossy(&output.stderr));
+        assert_ne!(arm(&sim, node, 60).await.code, 0, "a unit of this name is there");
     }
-    until(&sim, 30, "the outage", |sim| {
-        !sim.ledger().api_outages.is_empty()
-    })
-    .await;
+    until(&sim, 30, "the outage", |sim| !sim.ledger().api_outages.is_empty()).await;
     assert!(!answers(&sim).await);
     until(&sim, 60, "two reboots each", |sim| {
         sim.reboot_counts().values().all(|times| *times == 2)
@@ -295,16 +223,11 @@ async fn all_nodes_take_the_new_plugin_with_one_reboot_each() {
     .await;
     assert!(
         answers(&sim).await
-            && nodes
-                .iter()
-                .all(|name| condition_status(&node(&sim, name), "Ready") == "True")
+            && nodes.iter().all(|name| condition_status(&node(&sim, name), "Ready") == "True")
     );
     assert_ovn_replaced_sdn(&sim, nodes.len());
     advance_minutes(&sim, 24 * 60).await;
-    assert!(
-        sim.reboot_counts().values().all(|times| *times == 2),
-        "nothing reboots once more"
-    );
+    assert!(sim.reboot_counts().values().all(|times| *times == 2), "nothing reboots once more");
 }
 
 /// Shows why nothing may be drained between the switch and the reboots. Catches: pods start
@@ -315,31 +238,18 @@ async fn a_pod_that_starts_on_the_old_plugin_comes_up_after_the_reboot() {
     prepare(&sim).await;
     switch(&sim).await;
     let pods = || {
-        sim.store()
-            .list(&PODS)
-            .into_iter()
-            .filter(|pod| pod["metadata"]["namespace"] == "shop-0")
+        sim.store().list(&PODS).into_iter().filter(|pod| pod["metadata"]["namespace"] == "shop-0")
     };
     let evicted = pods().next().expect("there is a shop")["metadata"]["name"]
         .as_str()
         .expect("a name")
         .to_owned();
-    let gone = sim
-        .store()
-        .delete(&PODS, Some("shop-0"), &evicted, &Preconditions::default());
+    let gone = sim.store().delete(&PODS, Some("shop-0"), &evicted, &Preconditions::default());
     assert!(gone.is_ok(), "{gone:?}");
     advance_minutes(&sim, 30).await;
-    let waiting = || {
-        pods()
-            .filter(|pod| pod["status"]["phase"] == "Pending")
-            .count()
-    };
+    let waiting = || pods().filter(|pod| pod["status"]["phase"] == "Pending").count();
     assert_eq!(waiting(), 1, "its successor finds no network");
-    for node in sim
-        .reboot_counts()
-        .into_keys()
-        .filter(|node| !node.starts_with("master"))
-    {
+    for node in sim.reboot_counts().into_keys().filter(|node| !node.starts_with("master")) {
         arm(&sim, &node, 60).await;
     }
     until(&sim, 60, "its successor", |_| waiting() == 0).await;
@@ -349,59 +259,32 @@ async fn a_pod_that_starts_on_the_old_plugin_comes_up_after_the_reboot() {
 #[tokio::test(start_paused = true)]
 async fn egress_is_converted_at_the_switch_and_old_objects_deleted_last() {
     let sim = start(
-        ClusterShape {
-            network: NetworkPlugin::Sdn,
-            egress: true,
-            ..ClusterShape::default()
-        },
+        ClusterShape { network: NetworkPlugin::Sdn, egress: true, ..ClusterShape::default() },
         vec![],
     );
     let count = |kind| sim.store().list(kind).len();
     assert_eq!(
-        [
-            &NETNAMESPACES,
-            &HOSTSUBNETS,
-            &EGRESSNETWORKPOLICIES,
-            &EGRESSIPS,
-            &EGRESSFIREWALLS
-        ]
-        .map(count),
+        [&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES, &EGRESSIPS, &EGRESSFIREWALLS]
+            .map(count),
         [3, 2, 2, 0, 0]
     );
     let migration = json!({ "networkType": OVN, "features": { "egressFirewall": false } });
-    patch(
-        &sim,
-        OPERATOR,
-        json!({ "spec": { "migration": migration } }),
-    )
-    .await;
+    patch(&sim, OPERATOR, json!({ "spec": { "migration": migration } })).await;
     until(&sim, 5, "the migration", |sim| {
         network(sim)["status"]["migration"]["networkType"] == OVN
     })
     .await;
     assert_eq!(count(&EGRESSIPS), 0, "nothing before the switch");
     switch(&sim).await;
-    assert_eq!(
-        [&EGRESSNETWORKPOLICIES, &EGRESSIPS, &EGRESSFIREWALLS].map(count),
-        [2, 2, 0]
-    );
+    assert_eq!([&EGRESSNETWORKPOLICIES, &EGRESSIPS, &EGRESSFIREWALLS].map(count), [2, 2, 0]);
     assert_eq!(
         get(&sim, &NAMESPACES, None, "ticker")["metadata"]["annotations"]["k8s.ovn.org/multicast-enabled"],
         "true"
     );
     patch(&sim, OPERATOR, json!({ "spec": { "migration": null } })).await;
-    until(&sim, 5, "the end", |sim| {
-        network(sim)["status"]["migration"].is_null()
-    })
-    .await;
+    until(&sim, 5, "the end", |sim| network(sim)["status"]["migration"].is_null()).await;
     assert_eq!(
-        [
-            &NETNAMESPACES,
-            &HOSTSUBNETS,
-            &EGRESSNETWORKPOLICIES,
-            &EGRESSIPS
-        ]
-        .map(count),
+        [&NETNAMESPACES, &HOSTSUBNETS, &EGRESSNETWORKPOLICIES, &EGRESSIPS].map(count),
         [0, 0, 0, 2]
     );
 }
@@ -410,46 +293,21 @@ async fn egress_is_converted_at_the_switch_and_old_objects_deleted_last() {
 async fn reboot_unit_applies_only_to_its_boot_id() {
     let sim = sdn();
     assert_eq!(
-        arm_boot(&sim, "worker-1", 60, "01234567-89ab-cdef-0123-456789abcdef")
-            .await
-            .code,
+        arm_boot(&sim, "worker-1", 60, "01234567-89ab-cdef-0123-456789abcdef").await.code,
         0
     );
     assert_eq!(arm(&sim, "worker-0", 600).await.code, 0);
-    assert_eq!(
-        on_host(&sim, "worker-0", &["shutdown", "-r", "+1"])
-            .await
-            .code,
-        0
-    );
-    until(&sim, 30, "the first reboot", |sim| {
-        sim.reboot_counts()["worker-0"] == 1
-    })
-    .await;
+    assert_eq!(on_host(&sim, "worker-0", &["shutdown", "-r", "+1"]).await.code, 0);
+    until(&sim, 30, "the first reboot", |sim| sim.reboot_counts()["worker-0"] == 1).await;
     let active = on_host(
         &sim,
         "worker-0",
-        &[
-            "systemctl",
-            "show",
-            "--property=ActiveState",
-            "--value",
-            "test-reboot.timer",
-        ],
+        &["systemctl", "show", "--property=ActiveState", "--value", "test-reboot.timer"],
     )
     .await;
-    assert_eq!(
-        active.stdout, b"inactive\n",
-        "transient units do not outlive a boot"
-    );
+    assert_eq!(active.stdout, b"inactive\n", "transient units do not outlive a boot");
     advance_minutes(&sim, 60).await;
-    assert_eq!(
-        (
-            sim.reboot_counts()["worker-0"],
-            sim.reboot_counts()["worker-1"]
-        ),
-        (1, 0)
-    );
+    assert_eq!((sim.reboot_counts()["worker-0"], sim.reboot_counts()["worker-1"]), (1, 0));
 }
 
 #[tokio::test(start_paused = true)]
@@ -473,25 +331,15 @@ async fn a_node_that_was_not_prepared_comes_back_without_a_network() {
         json!({ "spec": { "paused": true } }),
     )
     .await;
-    patch(
-        &sim,
-        OPERATOR,
-        json!({ "spec": { "migration": { "networkType": OVN } } }),
-    )
-    .await;
+    patch(&sim, OPERATOR, json!({ "spec": { "migration": { "networkType": OVN } } })).await;
     for name in ["master", "worker"] {
-        until(&sim, 5, name, |sim| {
-            unit_of(sim, name).contains("configure-ovs.sh OVNKubernetes")
-        })
-        .await;
+        until(&sim, 5, name, |sim| unit_of(sim, name).contains("configure-ovs.sh OVNKubernetes"))
+            .await;
         until(&sim, 24 * 60, name, |sim| rolled_out(sim, name)).await;
     }
     switch(&sim).await;
     arm(&sim, "infra-0", 60).await;
-    until(&sim, 60, "the reboot", |sim| {
-        sim.reboot_counts()["infra-0"] == 1
-    })
-    .await;
+    until(&sim, 60, "the reboot", |sim| sim.reboot_counts()["infra-0"] == 1).await;
     advance_minutes(&sim, 60).await;
     let (status, _, message) = condition(&node(&sim, "infra-0"), "Ready");
     assert_eq!(status, "False");
@@ -505,21 +353,13 @@ async fn unsafe_specs_degrade_the_operator_and_change_nothing() {
     advance_minutes(&sim, 30).await;
     let (status, reason, message) =
         condition(&get(&sim, &CLUSTEROPERATORS, None, "network"), "Degraded");
-    assert_eq!(
-        (status.as_str(), reason.as_str()),
-        ("True", "InvalidOperatorConfig")
-    );
+    assert_eq!((status.as_str(), reason.as_str()), ("True", "InvalidOperatorConfig"));
     assert!(
         message.contains("cannot change default network type when not doing migration"),
         "{message}"
     );
     assert_eq!(network(&sim)["status"]["networkType"], "OpenShiftSDN");
-    patch(
-        &sim,
-        CONFIG,
-        json!({ "spec": { "networkType": "OpenShiftSDN" } }),
-    )
-    .await;
+    patch(&sim, CONFIG, json!({ "spec": { "networkType": "OpenShiftSDN" } })).await;
     until(&sim, 5, "the operator", |sim| {
         condition_status(&get(sim, &CLUSTEROPERATORS, None, "network"), "Degraded") == "False"
     })

@@ -66,10 +66,7 @@ async fn failures(sim: &Sim) -> (bool, bool) {
     let failure = "failed calling webhook \"policy.example.com\"";
     let message = body["message"].as_str().unwrap_or_default();
     assert!(code == 201 || message.contains(failure), "{body}");
-    (
-        exec_on_host(sim, "master-0").await != "Success",
-        code != 201,
-    )
+    (exec_on_host(sim, "master-0").await != "Success", code != 201)
 }
 
 /// upstream: webhook-in-the-outage
@@ -89,27 +86,12 @@ async fn a_webhook_in_pods_fails_until_their_nodes_have_rebooted() {
     switch(&sim).await;
     let default = json!({ "matchLabels": { "kubernetes.io/metadata.name": "default" } });
     for (hook, expected) in [
-        (
-            json!({ "rules": rule("CONNECT", "pods/exec") }),
-            (true, false),
-        ),
-        (
-            json!({ "rules": rule("CREATE", "pods/exec") }),
-            (false, false),
-        ),
+        (json!({ "rules": rule("CONNECT", "pods/exec") }), (true, false)),
+        (json!({ "rules": rule("CREATE", "pods/exec") }), (false, false)),
         (json!({ "rules": rule("*", "*") }), (false, true)),
-        (
-            json!({ "rules": all(), "failurePolicy": "Ignore" }),
-            (false, false),
-        ),
-        (
-            json!({ "rules": all(), "namespaceSelector": default }),
-            (false, true),
-        ),
-        (
-            json!({ "rules": all(), "objectSelector": default }),
-            (false, false),
-        ),
+        (json!({ "rules": all(), "failurePolicy": "Ignore" }), (false, false)),
+        (json!({ "rules": all(), "namespaceSelector": default }), (false, true)),
+        (json!({ "rules": all(), "objectSelector": default }), (false, false)),
         (json!({ "rules": all() }), (true, true)),
     ] {
         guard(&sim, hook.clone());

@@ -15,15 +15,8 @@ async fn preparing_nodes_first_breaks_their_network_and_stalls_the_pools() {
         set_migration(&sim, target).await;
         advance_minutes(&sim, 180).await;
         let lost = sim.ledger().boots_without_bridge;
-        assert_eq!(
-            (lost.len(), sim.ledger().reboots.len()),
-            (2, 2),
-            "one node of each pool"
-        );
-        assert!(
-            lost.iter()
-                .all(|name| condition_status(&node(&sim, name), "Ready") == "False")
-        );
+        assert_eq!((lost.len(), sim.ledger().reboots.len()), (2, 2), "one node of each pool");
+        assert!(lost.iter().all(|name| condition_status(&node(&sim, name), "Ready") == "False"));
     }
     assert!(format!("{:?}", baseline.check_migration(&sim, Sdn)).contains("booted without br-ex"));
 }
@@ -33,12 +26,8 @@ async fn the_vendors_order_keeps_the_invariants() {
     for version in ["4.12.60", "4.16.21"] {
         let sim = start(small(Ovn, version), vec![]);
         let baseline = ClusterBaseline::of(&sim);
-        let machine_config = || {
-            condition(
-                &get(&sim, &CLUSTEROPERATORS, None, "machine-config"),
-                "Degraded",
-            )
-        };
+        let machine_config =
+            || condition(&get(&sim, &CLUSTEROPERATORS, None, "machine-config"), "Degraded");
         for pool in ["master", "worker"] {
             pause(&sim, pool, true).await;
         }

@@ -17,24 +17,9 @@ async fn the_targets_settings_are_refused_only_at_the_switch() {
     });
     for (version, target, settings, why) in [
         ("4.16.21", OVN, json!({ "mtu": 575 }), "invalid MTU 575"),
-        (
-            "4.16.21",
-            OVN,
-            json!({ "mtu": 576, "v4InternalSubnet": "100.70.0.0/22" }),
-            "",
-        ),
-        (
-            "4.16.21",
-            OVN,
-            json!({ "v4InternalSubnet": "100.70.0.0/23" }),
-            "is not large enough",
-        ),
-        (
-            "4.16.21",
-            OVN,
-            json!({ "v6InternalSubnet": "fd99::/64" }),
-            "matching IP families",
-        ),
+        ("4.16.21", OVN, json!({ "mtu": 576, "v4InternalSubnet": "100.70.0.0/22" }), ""),
+        ("4.16.21", OVN, json!({ "v4InternalSubnet": "100.70.0.0/23" }), "is not large enough"),
+        ("4.16.21", OVN, json!({ "v6InternalSubnet": "fd99::/64" }), "matching IP families"),
         ("4.16.21", OVN, two_joins, "must be same as"),
         ("4.14.40", OVN, transit.clone(), "already in use"),
         ("4.13.50", OVN, transit, ""),
@@ -51,28 +36,13 @@ async fn the_targets_settings_are_refused_only_at_the_switch() {
             "invalid VXLANPort 70000 invalid MTU 70000",
         ),
     ] {
-        let sim = start(
-            small(if target == OVN { Sdn } else { Ovn }, version),
-            vec![],
-        );
+        let sim = start(small(if target == OVN { Sdn } else { Ovn }, version), vec![]);
         set_migration(&sim, Some(target)).await;
         configure(&sim, target, settings).await;
         assert_degraded(&sim, "", "");
         set_type(&sim, target).await;
-        assert_degraded(
-            &sim,
-            if why.is_empty() {
-                ""
-            } else {
-                "InvalidOperatorConfig"
-            },
-            why,
-        );
-        assert_eq!(
-            network(&sim)["status"]["networkType"] == target,
-            why.is_empty(),
-            "{why}"
-        );
+        assert_degraded(&sim, if why.is_empty() { "" } else { "InvalidOperatorConfig" }, why);
+        assert_eq!(network(&sim)["status"]["networkType"] == target, why.is_empty(), "{why}");
     }
 }
 
@@ -108,27 +78,14 @@ async fn unsafe_changes_and_invalid_ranges_have_their_own_reasons() {
     configure(&sim, SDN, json!({ "mtu": null })).await;
     set_migration(&sim, Some(SDN)).await;
     set_type(&sim, OVN).await;
-    assert_degraded(
-        &sim,
-        "InvalidOperatorConfig",
-        "to the target migration network type",
-    );
+    assert_degraded(&sim, "InvalidOperatorConfig", "to the target migration network type");
     set_migration(&sim, Some(OVN)).await;
     assert_degraded(&sim, "InvalidOperatorConfig", "after migration has started");
     for (range, reason, why) in [
-        (
-            "172.31.0.0/16",
-            "InvalidOperatorConfig",
-            "ServiceNetwork during migration",
-        ),
+        ("172.31.0.0/16", "InvalidOperatorConfig", "ServiceNetwork during migration"),
         ("10.128.0.0/16", "InvalidClusterConfig", "overlap"),
     ] {
-        patch(
-            &sim,
-            CONFIG,
-            json!({ "spec": { "serviceNetwork": [range] } }),
-        )
-        .await;
+        patch(&sim, CONFIG, json!({ "spec": { "serviceNetwork": [range] } })).await;
         advance_minutes(&sim, 1).await;
         assert_degraded(&sim, reason, why);
     }

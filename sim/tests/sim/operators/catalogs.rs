@@ -15,15 +15,10 @@ use crate::support::{advance_minutes, condition, get, patch, until};
 /// A catalog's state, and the head of its package if that is listed.
 fn shown(sim: &Sim, catalog: &str, package: &str) -> Value {
     let source = get(sim, &CATALOGSOURCES, Some(MARKETPLACE), catalog);
-    let manifest = sim
-        .store()
-        .get(&PACKAGEMANIFESTS, Some(MARKETPLACE), package);
+    let manifest = sim.store().get(&PACKAGEMANIFESTS, Some(MARKETPLACE), package);
     let head =
         manifest.map(|one| one["status"]["channels"][0]["currentCSVDesc"]["version"].clone());
-    json!([
-        source["status"]["connectionState"]["lastObservedState"],
-        head
-    ])
+    json!([source["status"]["connectionState"]["lastObservedState"], head])
 }
 
 #[tokio::test(start_paused = true)]
@@ -32,19 +27,12 @@ async fn a_custom_catalog_moves_only_with_its_image_and_ready_says_little() {
     let now = |sim: &Sim| shown(sim, "harbour-operators", "gantry-operator");
     retag(&sim, "4.17.11").await;
     let image = json!({ "spec": { "image": "mirror.example.com/a/operator-index:v4.17" } });
-    patch(
-        &sim,
-        &path(MARKETPLACE, "catalogsources", "harbour-operators"),
-        image,
-    )
-    .await;
+    patch(&sim, &path(MARKETPLACE, "catalogsources", "harbour-operators"), image).await;
     seconds(&sim, 2).await;
     assert_eq!(now(&sim), json!(["READY", "1.0.0"]));
-    for next in [
-        json!(["TRANSIENT_FAILURE", null]),
-        json!(["READY", null]),
-        json!(["READY", "1.1.0"]),
-    ] {
+    for next in
+        [json!(["TRANSIENT_FAILURE", null]), json!(["READY", null]), json!(["READY", "1.1.0"])]
+    {
         until(&sim, 1, &next.to_string(), |sim| now(sim) == next).await;
     }
     advance_minutes(&sim, 2).await;
@@ -54,20 +42,12 @@ async fn a_custom_catalog_moves_only_with_its_image_and_ready_says_little() {
 #[tokio::test(start_paused = true)]
 async fn a_catalog_that_has_stopped_fails_resolution_only_when_its_cache_expires() {
     let sim = troubled(Anchor, OlmTrouble::SlowCatalog).await;
-    let failure = || {
-        condition(
-            &subscription(&sim, ANCHOR, "anchor-operator"),
-            "ResolutionFailed",
-        )
-        .1
-    };
+    let failure =
+        || condition(&subscription(&sim, ANCHOR, "anchor-operator"), "ResolutionFailed").1;
     retag(&sim, "4.17.11").await;
     advance_minutes(&sim, 25).await;
     let state = shown(&sim, "redhat-operators", "anchor-operator");
-    assert_eq!(
-        (state, failure()),
-        (json!(["TRANSIENT_FAILURE", null]), String::new())
-    );
+    assert_eq!((state, failure()), (json!(["TRANSIENT_FAILURE", null]), String::new()));
     advance_minutes(&sim, 25).await;
     assert_eq!(failure(), "ErrorPreventedResolution");
     advance_minutes(&sim, 75).await;
@@ -92,9 +72,7 @@ async fn a_served_cluster_writes_each_catalog_with_its_edges_and_limits() {
             "skipRange": ">=2.0.0 <2.1.2",
         })
     );
-    let dredger = all
-        .iter()
-        .find(|one| one["name"] == "dredger-operator.v5.1.0");
+    let dredger = all.iter().find(|one| one["name"] == "dredger-operator.v5.1.0");
     assert_eq!(
         dredger.expect("a bundle")["properties"][0],
         json!({ "type": "olm.maxOpenShiftVersion", "value": "4.18" })

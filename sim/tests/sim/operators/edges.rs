@@ -21,17 +21,11 @@ async fn an_edge_looks_done_early_and_failed_afterwards() {
     let anchor = || subscription(&sim, ANCHOR, "anchor-operator");
     retag(&sim, "4.17.11").await;
     assert_eq!(offered(&sim, ANCHOR), ["anchor-operator.v1.1.0"]);
-    assert_eq!(
-        condition(&anchor(), "InstallPlanPending").1,
-        "RequiresApproval"
-    );
+    assert_eq!(condition(&anchor(), "InstallPlanPending").1, "RequiresApproval");
 
     let plan = approve(&sim, ANCHOR).await;
     seconds(&sim, 6).await;
-    assert_eq!(
-        get(&sim, &INSTALLPLANS, Some(ANCHOR), &plan)["status"]["phase"],
-        "Complete"
-    );
+    assert_eq!(get(&sim, &INSTALLPLANS, Some(ANCHOR), &plan)["status"]["phase"], "Complete");
     assert_eq!(anchor()["status"]["state"], "AtLatestKnown");
     assert_eq!(anchor()["status"]["installedCSV"], "anchor-operator.v1.1.0");
     assert_eq!(csvs(&sim, ANCHOR)[0], "1.0.0 Replacing BeingReplaced");
@@ -40,25 +34,16 @@ async fn an_edge_looks_done_early_and_failed_afterwards() {
     assert_eq!(csvs(&sim, ANCHOR), ["1.1.0 Succeeded InstallSucceeded"]);
     let (_, reason, message) = condition(&anchor(), "ResolutionFailed");
     assert_eq!(reason, "ConstraintsNotSatisfiable");
-    assert!(
-        message.contains("@existing/anchor-system//anchor-operator.v1.0.0"),
-        "{message}"
-    );
+    assert!(message.contains("@existing/anchor-system//anchor-operator.v1.0.0"), "{message}");
     assert!(waiting(&sim, ANCHOR).is_empty());
 
     wake(&sim, ANCHOR, "anchor-operator").await;
     assert_eq!(offered(&sim, ANCHOR), ["anchor-operator.v1.1.1"]);
     assert_eq!(condition_status(&anchor(), "ResolutionFailed"), "");
     let ledger = sim.ledger().operators;
-    let new = ledger
-        .changes
-        .iter()
-        .filter(|one| one.name.ends_with("1.1.0"));
+    let new = ledger.changes.iter().filter(|one| one.name.ends_with("1.1.0"));
     let phases: Vec<&str> = new.map(|one| one.phase).collect();
-    assert_eq!(
-        phases,
-        ["Pending", "InstallReady", "Installing", "Succeeded"]
-    );
+    assert_eq!(phases, ["Pending", "InstallReady", "Installing", "Succeeded"]);
     assert_eq!(ledger.approvals.len(), 1);
     assert_eq!(causes(&sim), [Cause::Client]);
 
@@ -73,20 +58,12 @@ async fn automatic_operators_follow_a_hop_and_a_limit_refuses_the_next() {
     let sim = running(shape(&OlmOperator::INVENTED)).await;
     prepare(&sim).await;
     request_update(&sim, "4.17.11").await;
-    until(&sim, 600, "beacon", |sim| {
-        versions(sim).contains(&"2.1.2".to_owned())
-    })
-    .await;
+    until(&sim, 600, "beacon", |sim| versions(sim).contains(&"2.1.2".to_owned())).await;
     assert!(!completed(&sim, "4.17.11"));
     until(&sim, 600, "the hop", |sim| completed(sim, "4.17.11")).await;
     acknowledge(&sim).await;
     advance_minutes(&sim, 30).await;
-    assert_eq!(
-        versions(&sim),
-        [
-            "1.0.0", "2.1.2", "3.1.1", "0.6.0", "5.0.0", "4.16.0", "1.0.0"
-        ]
-    );
+    assert_eq!(versions(&sim), ["1.0.0", "2.1.2", "3.1.1", "0.6.0", "5.0.0", "4.16.0", "1.0.0"]);
     assert!(causes(&sim).iter().all(|cause| *cause == Cause::Automatic));
 
     request_update(&sim, "4.18.5").await;
@@ -106,27 +83,18 @@ async fn one_manual_subscription_holds_its_namespace_and_its_plan_stays_manual()
     set_spec(&sim, SHARED, "crane-operator", approval("Manual")).await;
     retag(&sim, "4.17.11").await;
     let left = before.check_reverted(&sim);
-    assert_eq!(
-        left[0].to_string(),
-        "Subscription crane-operator was left held"
-    );
+    assert_eq!(left[0].to_string(), "Subscription crane-operator was left held");
 
     set_spec(&sim, SHARED, "crane-operator", approval("Automatic")).await;
     advance_minutes(&sim, 60).await;
-    assert_eq!(
-        offered(&sim, SHARED),
-        ["cargo-operator.v3.1.0 crane-operator.v0.6.0"]
-    );
+    assert_eq!(offered(&sim, SHARED), ["cargo-operator.v3.1.0 crane-operator.v0.6.0"]);
 
     delete_plan(&sim, SHARED).await;
     advance_minutes(&sim, 2).await;
     assert_eq!(versions(&sim), ["3.1.0", "0.6.0"]);
     advance_minutes(&sim, 20).await;
     assert_eq!(versions(&sim), ["3.1.1", "0.6.0"]);
-    assert_eq!(
-        csvs(&sim, "default"),
-        ["3.1.1 Succeeded Copied", "0.6.0 Succeeded Copied"]
-    );
+    assert_eq!(csvs(&sim, "default"), ["3.1.1 Succeeded Copied", "0.6.0 Succeeded Copied"]);
     assert_eq!(before.check_reverted(&sim), []);
 }
 
@@ -172,10 +140,7 @@ async fn five_plans_are_kept_and_an_idle_month_costs_nothing() {
     };
     let with = cost(&sim).await;
     let without = cost(&running(shape(&[])).await).await;
-    assert!(
-        with <= without + 1_000,
-        "{with} objects were read, against {without}"
-    );
+    assert!(with <= without + 1_000, "{with} objects were read, against {without}");
 }
 
 #[tokio::test(start_paused = true)]

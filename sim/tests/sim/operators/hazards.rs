@@ -37,10 +37,7 @@ async fn all_hazards_fit_on_one_cluster_at_any_release() {
         }
         assert_eq!(shape.add_ons.olm.troubles.len(), 14);
         let sim = running(shape).await;
-        assert!(
-            versions(&sim).len() >= 11 && sim.catalogs().len() >= 6,
-            "{version}"
-        );
+        assert!(versions(&sim).len() >= 11 && sim.catalogs().len() >= 6, "{version}");
     }
 }
 
@@ -58,10 +55,7 @@ async fn a_channel_without_an_edge_is_silent_and_a_missing_one_is_not() {
 
     retag(&sim, "4.18.5").await;
     let message = condition(&ferry(), "ResolutionFailed").2;
-    assert!(
-        message.contains("no operators found in channel stable-4.17"),
-        "{message}"
-    );
+    assert!(message.contains("no operators found in channel stable-4.17"), "{message}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -79,10 +73,7 @@ async fn a_stale_plan_outlives_its_catalog_until_it_is_deleted() {
 async fn the_plan_that_a_subscription_refers_to_downgrades_its_neighbour() {
     let sim = troubled(Cargo, OlmTrouble::SupersededPlan).await;
     let crane = subscription(&sim, SHARED, "crane-operator");
-    assert_eq!(
-        condition(&crane, "InstallPlanPending").1,
-        "RequiresApproval"
-    );
+    assert_eq!(condition(&crane, "InstallPlanPending").1, "RequiresApproval");
     let plan = approve(&sim, SHARED).await;
     assert_eq!(crane["status"]["installPlanRef"]["name"], plan);
     advance_minutes(&sim, 5).await;
@@ -101,15 +92,9 @@ async fn a_pod_that_is_never_ready_fails_its_csv_and_no_successor_is_planned() {
     advance_minutes(&sim, 30).await;
     assert_eq!(
         csvs(&sim, ANCHOR),
-        [
-            "1.0.0 Replacing BeingReplaced",
-            "1.1.0 Failed InstallCheckFailed"
-        ]
+        ["1.0.0 Replacing BeingReplaced", "1.1.0 Failed InstallCheckFailed"]
     );
-    assert_eq!(
-        get(&sim, &INSTALLPLANS, Some(ANCHOR), &plan)["status"]["phase"],
-        "Complete"
-    );
+    assert_eq!(get(&sim, &INSTALLPLANS, Some(ANCHOR), &plan)["status"]["phase"], "Complete");
     assert!(waiting(&sim, ANCHOR).is_empty());
 }
 
@@ -124,16 +109,10 @@ async fn a_plan_fails_beside_a_csv_that_has_succeeded() {
 #[tokio::test(start_paused = true)]
 async fn a_veto_stops_the_new_csv_but_not_its_plan() {
     let (sim, plan) = approved(OlmTrouble::Veto).await;
-    assert_eq!(
-        get(&sim, &INSTALLPLANS, Some(ANCHOR), &plan)["status"]["phase"],
-        "Complete"
-    );
+    assert_eq!(get(&sim, &INSTALLPLANS, Some(ANCHOR), &plan)["status"]["phase"], "Complete");
     assert_eq!(
         csvs(&sim, ANCHOR),
-        [
-            "1.0.0 Replacing BeingReplaced",
-            "1.1.0 Pending OperatorConditionNotUpgradeable"
-        ]
+        ["1.0.0 Replacing BeingReplaced", "1.1.0 Pending OperatorConditionNotUpgradeable"]
     );
     let path =
         path(ANCHOR, "operatorconditions", "anchor-operator.v1.0.0").replace("v1alpha1", "v2");
@@ -148,24 +127,15 @@ async fn a_failed_unpack_job_must_be_deleted_and_its_condition_lingers() {
     let sim = troubled(Anchor, OlmTrouble::FailedUnpack).await;
     retag(&sim, "4.17.11").await;
     advance_minutes(&sim, 60).await;
-    assert_eq!(
-        condition_status(&anchor(&sim), "BundleUnpackFailed"),
-        "True"
-    );
+    assert_eq!(condition_status(&anchor(&sim), "BundleUnpackFailed"), "True");
     let job = sim.store().list_in(&JOBS, MARKETPLACE).remove(0);
-    let path = format!(
-        "/apis/batch/v1/namespaces/{MARKETPLACE}/jobs/{}",
-        name(&job)
-    );
+    let path = format!("/apis/batch/v1/namespaces/{MARKETPLACE}/jobs/{}", name(&job));
     send(&sim, Method::DELETE, &path, None).await;
     advance_minutes(&sim, 5).await;
     assert!(waiting(&sim, ANCHOR).is_empty());
     wake(&sim, ANCHOR, "anchor-operator").await;
     assert_eq!(offered(&sim, ANCHOR), ["anchor-operator.v1.1.0"]);
-    assert_eq!(
-        condition_status(&anchor(&sim), "BundleUnpackFailed"),
-        "True"
-    );
+    assert_eq!(condition_status(&anchor(&sim), "BundleUnpackFailed"), "True");
 }
 
 #[tokio::test(start_paused = true)]
@@ -174,10 +144,7 @@ async fn an_unrelated_dead_catalog_blocks_until_it_is_deleted() {
     retag(&sim, "4.17.11").await;
     let (_, reason, message) = condition(&anchor(&sim), "ResolutionFailed");
     assert_eq!(reason, "ErrorPreventedResolution");
-    assert!(
-        message.contains("openshift-marketplace/retired-operators"),
-        "{message}"
-    );
+    assert!(message.contains("openshift-marketplace/retired-operators"), "{message}");
     let path = path(MARKETPLACE, "catalogsources", "retired-operators");
     send(&sim, Method::DELETE, &path, None).await;
     advance_minutes(&sim, 20).await;

@@ -52,9 +52,7 @@ fn report_release(sim: &Sim, operator: &str, version: &str) {
     let versions = json!([{ "name": "operator", "version": version }]);
     let report = |object: &mut Value| object["status"]["versions"] = versions;
     let store = sim.store();
-    store
-        .modify(&CLUSTEROPERATORS, None, operator, report)
-        .expect("a cluster operator");
+    store.modify(&CLUSTEROPERATORS, None, operator, report).expect("a cluster operator");
 }
 
 /// Does to the default catalog what a hop does, and waits for the first plans.
@@ -76,12 +74,7 @@ fn subscription(sim: &Sim, ns: &str, package: &str) -> Value {
 }
 
 async fn set_spec(sim: &Sim, ns: &str, package: &str, spec: Value) {
-    patch(
-        sim,
-        &path(ns, "subscriptions", package),
-        json!({ "spec": spec }),
-    )
-    .await;
+    patch(sim, &path(ns, "subscriptions", package), json!({ "spec": spec })).await;
 }
 
 /// The plans that can be approved, oldest first.
@@ -113,13 +106,7 @@ async fn approve(sim: &Sim, ns: &str) -> String {
 
 async fn delete_plan(sim: &Sim, ns: &str) {
     let plan = waiting(sim, ns).pop().expect("a plan that waits");
-    send(
-        sim,
-        Method::DELETE,
-        &path(ns, "installplans", name(&plan)),
-        None,
-    )
-    .await;
+    send(sim, Method::DELETE, &path(ns, "installplans", name(&plan)), None).await;
 }
 
 /// Changes an annotation, and leaves time to unpack a bundle.

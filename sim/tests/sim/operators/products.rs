@@ -23,12 +23,7 @@ async fn virtual_machines_migrate_when_their_update_methods_come_back() {
             "/apis/hco.kubevirt.io/v1beta1/namespaces/openshift-cnv/hyperconvergeds/{name}"
         );
         let strategy = json!({ "workloadUpdateMethods": methods });
-        patch(
-            &sim,
-            &path,
-            json!({ "spec": { "workloadUpdateStrategy": strategy } }),
-        )
-        .await
+        patch(&sim, &path, json!({ "spec": { "workloadUpdateStrategy": strategy } })).await
     };
     let object = || get(&sim, &HYPERCONVERGEDS, Some("openshift-cnv"), name);
     let migrations = || sim.store().list(&VIRTUALMACHINEINSTANCEMIGRATIONS);
@@ -45,10 +40,7 @@ async fn virtual_machines_migrate_when_their_update_methods_come_back() {
     assert_eq!(*methods, json!(["LiveMigrate"]));
     advance_minutes(&sim, 60).await;
     assert_eq!(migrations().len(), 2);
-    assert_eq!(
-        causes(&sim),
-        [Cause::Automatic, Cause::Automatic, Cause::Client]
-    );
+    assert_eq!(causes(&sim), [Cause::Automatic, Cause::Automatic, Cause::Client]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -65,10 +57,7 @@ async fn odf_moves_and_approves_its_dependents() {
     wake(&sim, STORAGE, "odf-operator").await;
     advance_minutes(&sim, 2).await;
     assert_eq!(versions(&sim), ["4.17.0"; 3]);
-    assert_eq!(
-        status(),
-        json!({ "phase": "Progressing", "version": "4.16.0" })
-    );
+    assert_eq!(status(), json!({ "phase": "Progressing", "version": "4.16.0" }));
     advance_minutes(&sim, 15).await;
     assert_eq!(status(), json!({ "phase": "Ready", "version": "4.17.0" }));
     assert_eq!(causes(&sim), [Cause::Client, Cause::Automatic]);

@@ -34,11 +34,7 @@ async fn host_pod(sim: &Sim, node: &str, path: &str) -> String {
 }
 
 fn text(output: &Output) -> (i32, String) {
-    let printed = if output.code == 0 {
-        &output.stdout
-    } else {
-        &output.stderr
-    };
+    let printed = if output.code == 0 { &output.stdout } else { &output.stderr };
     (output.code, String::from_utf8_lossy(printed).into_owned())
 }
 
@@ -47,10 +43,7 @@ fn text(output: &Output) -> (i32, String) {
 async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
     let sim = plain();
     let pod = host_pod(&sim, NODES[1], "/etc/origin").await;
-    let object = sim
-        .store()
-        .get(&PODS, Some("kube-system"), &pod)
-        .expect("the pod");
+    let object = sim.store().get(&PODS, Some("kube-system"), &pod).expect("the pod");
     assert_eq!(object["status"]["hostIP"], "172.18.0.4");
     let run = async |words: &[&str]| text(&exec_in(&sim, "kube-system", &pod, words).await);
     assert_eq!(
@@ -62,20 +55,11 @@ async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
         run(&["ovsdb-tool", "db-local-address", file]).await,
         (0, "tcp:[172.18.0.4]:6643\n".into())
     );
-    assert_eq!(
-        run(&["ovsdb-tool", "db-name", file]).await,
-        (0, "OVN_Northbound\n".into())
-    );
+    assert_eq!(run(&["ovsdb-tool", "db-name", file]).await, (0, "OVN_Northbound\n".into()));
     let id = id_of(&sim, NODES[1], Northbound).await;
-    assert_eq!(
-        run(&["ovsdb-tool", "db-sid", file]).await,
-        (0, format!("{id}\n"))
-    );
+    assert_eq!(run(&["ovsdb-tool", "db-sid", file]).await, (0, format!("{id}\n")));
     let missing = "ls: cannot access '/host/origin/gone': No such file or directory\n";
-    assert_eq!(
-        run(&["ls", "-1A", "/host/origin/gone"]).await,
-        (2, missing.into())
-    );
+    assert_eq!(run(&["ls", "-1A", "/host/origin/gone"]).await, (2, missing.into()));
 
     central(&sim).kill(NODES[1]);
     let directory = "/host/origin/ovn";
@@ -89,20 +73,9 @@ async fn a_host_pod_sees_its_own_node_and_moves_its_directory() {
         run(&["mv", "-T", "-n", directory, "/host/origin/ovn.other"]).await,
         (1, output.into())
     );
-    assert_eq!(
-        run(&["ls", "-1A", "/host/origin"]).await,
-        (0, "ovn.aside\n".into())
-    );
-    assert_eq!(
-        run(&["cat", "/etc/passwd"]).await.0,
-        1,
-        "what is not mounted is not there"
-    );
-    assert_eq!(
-        run(&["cat", "/host/origin/../../../etc/passwd"]).await.0,
-        1,
-        "nor by a detour"
-    );
+    assert_eq!(run(&["ls", "-1A", "/host/origin"]).await, (0, "ovn.aside\n".into()));
+    assert_eq!(run(&["cat", "/etc/passwd"]).await.0, 1, "what is not mounted is not there");
+    assert_eq!(run(&["cat", "/host/origin/../../../etc/passwd"]).await.0, 1, "nor by a detour");
 }
 
 /// Catches: a backup has no rows.
@@ -111,42 +84,25 @@ async fn data_outlives_its_leader_and_is_in_a_backup() {
     let sim = plain();
     settle(&sim, 1).await;
     let add = async |node: &str, words: &[&str]| text(&exec(&sim, node, words).await);
+    assert_eq!(add(NODES[0], &["ovn-nbctl", "ls-add", "blue"]).await, (0, String::new()));
     assert_eq!(
-        add(NODES[0], &["ovn-nbctl", "ls-add", "blue"]).await,
-        (0, String::new())
-    );
-    assert_eq!(
-        add(
-            NODES[1],
-            &["ovn-nbctl", "--no-leader-only", "ls-add", "green"]
-        )
-        .await,
+        add(NODES[1], &["ovn-nbctl", "--no-leader-only", "ls-add", "green"]).await,
         (0, String::new())
     );
     let (code, output) = add(NODES[1], &["ovn-nbctl", "ls-add", "red"]).await;
     assert_eq!(
         (code, output.as_str()),
-        (
-            1,
-            "ovn-nbctl: unix:/var/run/ovn/ovnnb_db.sock: database connection failed ()\n"
-        )
+        (1, "ovn-nbctl: unix:/var/run/ovn/ovnnb_db.sock: database connection failed ()\n")
     );
     central(&sim).crash(NODES[0], Northbound);
     settle(&sim, 60).await;
     for node in NODES {
         let (code, rows) = add(node, &["ovn-nbctl", "--no-leader-only", "ls-list"]).await;
-        let names: Vec<&str> = rows
-            .lines()
-            .filter_map(|line| line.split(['(', ')']).nth(1))
-            .collect();
+        let names: Vec<&str> =
+            rows.lines().filter_map(|line| line.split(['(', ')']).nth(1)).collect();
         assert_eq!((code, names), (0, vec!["blue", "green"]), "{node}");
     }
-    let backup = [
-        "ovsdb-client",
-        "backup",
-        "unix:/var/run/ovn/ovnnb_db.sock",
-        "OVN_Northbound",
-    ];
+    let backup = ["ovsdb-client", "backup", "unix:/var/run/ovn/ovnnb_db.sock", "OVN_Northbound"];
     let (code, whole) = add(NODES[2], &backup).await;
     assert_eq!(code, 0);
     assert!(
@@ -163,19 +119,9 @@ async fn a_write_without_a_majority_does_not_commit() {
     for node in &NODES[1..] {
         central(&sim).cut(node, true);
     }
-    let alone = exec(
-        &sim,
-        NODES[0],
-        &["ovn-nbctl", "--timeout=3", "ls-add", "lost"],
-    )
-    .await;
+    let alone = exec(&sim, NODES[0], &["ovn-nbctl", "--timeout=3", "ls-add", "lost"]).await;
     assert_ne!(alone.code, 0);
-    let asked = exec(
-        &sim,
-        NODES[0],
-        &["ovn-nbctl", "--no-leader-only", "ls-list"],
-    )
-    .await;
+    let asked = exec(&sim, NODES[0], &["ovn-nbctl", "--no-leader-only", "ls-list"]).await;
     assert_eq!(text(&asked), (0, String::new()));
 }
 
@@ -183,19 +129,10 @@ async fn a_write_without_a_majority_does_not_commit() {
 async fn talos_has_the_databases_elsewhere_and_mounts_nothing_below_etc() {
     let sim = start("3+1", KubeOvnShape::talos());
     let pod = host_pod(&sim, NODES[0], "/var/lib").await;
-    let listed = exec_in(
-        &sim,
-        "kube-system",
-        &pod,
-        &["ls", "-1A", "/host/origin/ovn"],
-    )
-    .await;
+    let listed = exec_in(&sim, "kube-system", &pod, &["ls", "-1A", "/host/origin/ovn"]).await;
     assert_eq!(text(&listed), (0, "ovnnb_db.db\novnsb_db.db\n".into()));
     let pod = host_pod(&sim, NODES[1], "/etc/origin").await;
-    let pod = sim
-        .store()
-        .get(&PODS, Some("kube-system"), &pod)
-        .expect("the pod");
+    let pod = sim.store().get(&PODS, Some("kube-system"), &pod).expect("the pod");
     assert_eq!(pod["status"]["phase"], "Pending");
     assert_eq!(
         pod["status"]["containerStatuses"][0]["state"]["waiting"]["reason"],
@@ -215,12 +152,9 @@ async fn real_servers_follow_the_namespace_and_the_directory() {
         namespace: "kube-ovn".into(),
         ..KubeOvnShape::talos()
     };
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    }
-    .with_nodes("1+1")
-    .expect("node counts");
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() }
+        .with_nodes("1+1")
+        .expect("node counts");
     let clock = SimClock::new("2026-03-02T06:00:00Z".parse().expect("a time"), 5.0);
     let sim = Sim::start_with(shape, Scenario::calm(), clock, Arc::new(raft)).expect("a cluster");
     until(&sim, 600, "the databases are up", async |sim| {

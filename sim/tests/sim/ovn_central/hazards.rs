@@ -14,14 +14,10 @@ use crate::ovn_central::support::{
 /// A cluster of three members and a worker that has this hazard.
 fn with(hazard: &str) -> Sim {
     let faults = Faults::read(hazard).expect("a hazard");
-    let mut shape = ClusterShape::default()
-        .with_nodes("3+1")
-        .expect("node counts");
+    let mut shape = ClusterShape::default().with_nodes("3+1").expect("node counts");
     faults.apply(&mut shape);
     let scenario = faults.scenario(&shape).expect("a scenario");
-    let epoch = DateTime::parse_from_rfc3339("2026-03-02T06:00:00Z")
-        .expect("a time")
-        .to_utc();
+    let epoch = DateTime::parse_from_rfc3339("2026-03-02T06:00:00Z").expect("a time").to_utc();
     Sim::start(shape, scenario, SimClock::new(epoch, 1.0)).expect("a shape that can be built")
 }
 
@@ -39,12 +35,7 @@ fn every_hazard_enables_kube_ovn() {
 async fn f50_the_databases_of_the_others_are_deleted_after_a_kick() {
     let sim = with("F50");
     settle(&sim, 1).await;
-    let file = |node: &str| {
-        central(&sim)
-            .directory(node)
-            .expect("a disk")
-            .join("ovnnb_db.db")
-    };
+    let file = |node: &str| central(&sim).directory(node).expect("a disk").join("ovnnb_db.db");
     assert!(file(NODES[0]).exists());
     let id = id_of(&sim, NODES[2], Northbound).await;
     kick(&sim, NODES[0], Northbound, &id).await.expect("a kick");
@@ -84,10 +75,7 @@ async fn f52_a_members_id_changes() {
     let after = id_of(&sim, NODES[2], Southbound).await;
     assert_ne!(before, after);
     let leader = status(&sim, NODES[0], Southbound).await;
-    assert!(
-        leader.contains(&after[..4]) && !leader.contains(&before[..4]),
-        "{leader}"
-    );
+    assert!(leader.contains(&after[..4]) && !leader.contains(&before[..4]), "{leader}");
     assert_eq!(
         kick(&sim, NODES[0], Southbound, &before).await,
         Err("unknown server".to_owned()),
@@ -137,10 +125,7 @@ async fn f55_no_leader_is_elected_without_a_majority() {
     let sim = with("F55");
     settle(&sim, 60).await;
     let first = status(&sim, NODES[2], Northbound).await;
-    assert!(
-        first.contains("Role: candidate\n") && first.contains("Leader: unknown\n"),
-        "{first}"
-    );
+    assert!(first.contains("Role: candidate\n") && first.contains("Leader: unknown\n"), "{first}");
     assert!(
         first.contains("Status: disconnected from the cluster (election timeout)\n"),
         "{first}"
@@ -164,20 +149,11 @@ async fn f56_leader_labels_are_on_the_wrong_pod() {
             pod["metadata"]["labels"]["ovn-nb-leader"] == "true"
                 && pod["metadata"]["labels"]["ovn-sb-leader"] == "true"
         })
-        .map(|pod| {
-            pod["spec"]["nodeName"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned()
-        })
+        .map(|pod| pod["spec"]["nodeName"].as_str().unwrap_or_default().to_owned())
         .collect();
     assert_eq!(labelled, [NODES[2]]);
     for database in Database::BOTH {
-        assert!(
-            status(&sim, NODES[0], database)
-                .await
-                .contains("Role: leader")
-        );
+        assert!(status(&sim, NODES[0], database).await.contains("Role: leader"));
     }
 }
 
@@ -209,16 +185,9 @@ async fn f61_a_command_never_ends() {
     let sim = with("F61");
     settle(&sim, 1).await;
     let asked = central(&sim).status(NODES[1], Northbound);
-    assert!(
-        tokio::time::timeout(std::time::Duration::from_secs(60), asked)
-            .await
-            .is_err()
-    );
+    assert!(tokio::time::timeout(std::time::Duration::from_secs(60), asked).await.is_err());
     let status = status(&sim, NODES[0], Northbound).await;
-    assert!(
-        status.contains("last msg"),
-        "and the raft goes on: {status}"
-    );
+    assert!(status.contains("last msg"), "and the raft goes on: {status}");
 }
 
 /// An uncommitted removal is dropped if the leader loses its followers. Catches: a follower keeps
@@ -231,22 +200,15 @@ async fn uncommitted_removal_may_be_lost_with_its_leader() {
     for node in &NODES[1..] {
         central(&sim).cut(node, true);
     }
-    assert_eq!(
-        kick(&sim, NODES[0], Northbound, &id).await,
-        Ok("started removal\n".to_owned())
-    );
+    assert_eq!(kick(&sim, NODES[0], Northbound, &id).await, Ok("started removal\n".to_owned()));
     settle(&sim, 1).await;
     central(&sim).cut(NODES[0], true);
     for node in &NODES[1..] {
         central(&sim).cut(node, false);
     }
     until(&sim, 60, "another one leads", async |sim| {
-        status(sim, NODES[1], Northbound)
-            .await
-            .contains("Role: leader")
-            || status(sim, NODES[2], Northbound)
-                .await
-                .contains("Role: leader")
+        status(sim, NODES[1], Northbound).await.contains("Role: leader")
+            || status(sim, NODES[2], Northbound).await.contains("Role: leader")
     })
     .await;
     central(&sim).cut(NODES[0], false);

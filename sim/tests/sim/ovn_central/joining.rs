@@ -10,30 +10,16 @@ use crate::ovn_central::support::{
 };
 
 async fn is_joining(sim: &Sim, node: &str) -> bool {
-    status(sim, node, Northbound)
-        .await
-        .contains("Status: joining cluster")
+    status(sim, node, Northbound).await.contains("Status: joining cluster")
 }
 
 async fn dial(sim: &Sim, node: &str, host: &str) -> i32 {
     let script = r#"exec 3<>"/dev/tcp/$0/$1""#;
-    exec(
-        sim,
-        node,
-        &["timeout", "5", "bash", "-c", script, host, "6643"],
-    )
-    .await
-    .code
+    exec(sim, node, &["timeout", "5", "bash", "-c", script, host, "6643"]).await.code
 }
 
 async fn of_version(version: &str) -> Sim {
-    let sim = start(
-        "3+1",
-        KubeOvnShape {
-            version: version.into(),
-            ..KubeOvnShape::default()
-        },
-    );
+    let sim = start("3+1", KubeOvnShape { version: version.into(), ..KubeOvnShape::default() });
     settle(&sim, 1).await;
     sim
 }
@@ -48,13 +34,7 @@ fn lose_databases(sim: &Sim, node: &str) {
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_behind_a_firewall_turns_ready_while_it_is_joining() {
-    let sim = start(
-        "3+1",
-        KubeOvnShape {
-            closed_raft_ports: true,
-            ..KubeOvnShape::default()
-        },
-    );
+    let sim = start("3+1", KubeOvnShape { closed_raft_ports: true, ..KubeOvnShape::default() });
     let new = "worker-0";
     set_role(&sim, new, true);
     set_members(&sim, "172.18.0.3,172.18.0.4,172.18.0.5,172.18.0.6");
@@ -110,10 +90,7 @@ async fn a_leader_exits_when_it_finds_another_one() {
     freeze(true);
     lose_databases(&sim, NODES[0]);
     until(&sim, 70, "a second cluster", async |sim| {
-        central(sim)
-            .status(NODES[0], Northbound)
-            .await
-            .is_some_and(|it| servers(&it).len() == 1)
+        central(sim).status(NODES[0], Northbound).await.is_some_and(|it| servers(&it).len() == 1)
     })
     .await;
     freeze(false);

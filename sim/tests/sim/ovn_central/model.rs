@@ -20,16 +20,9 @@ async fn an_established_cluster_is_healthy() {
             let status = status(&sim, node, database).await;
             assert_eq!(servers(&status).len(), 3, "{status}");
             assert!(status.contains("Status: cluster member\n"), "{status}");
-            assert!(
-                status.contains("Entries not yet committed: 0\n"),
-                "{status}"
-            );
+            assert!(status.contains("Entries not yet committed: 0\n"), "{status}");
         }
-        assert!(
-            status(&sim, NODES[0], database)
-                .await
-                .contains("Role: leader\n")
-        );
+        assert!(status(&sim, NODES[0], database).await.contains("Role: leader\n"));
     }
     for node in NODES {
         assert_eq!(central(&sim).health(node), Some(Health::Ready));
@@ -41,33 +34,17 @@ async fn a_kicked_follower_is_gone_everywhere_and_stays_out() {
     let sim = plain();
     settle(&sim, 1).await;
     let id = id_of(&sim, NODES[2], Northbound).await;
-    assert_eq!(
-        kick(&sim, NODES[0], Northbound, &id).await,
-        Ok("started removal\n".to_owned())
-    );
+    assert_eq!(kick(&sim, NODES[0], Northbound, &id).await, Ok("started removal\n".to_owned()));
     let early = status(&sim, NODES[0], Northbound).await;
-    assert!(
-        early.contains("Removing server ") && early.contains("(removing)\n"),
-        "{early}"
-    );
+    assert!(early.contains("Removing server ") && early.contains("(removing)\n"), "{early}");
     settle(&sim, 5).await;
     for node in &NODES[..2] {
         assert_eq!(servers(&status(&sim, node, Northbound).await).len(), 2);
         assert_eq!(servers(&status(&sim, node, Southbound).await).len(), 3);
     }
-    assert_eq!(
-        central(&sim).status(NODES[2], Northbound).await,
-        None,
-        "its database is closed"
-    );
-    assert_eq!(
-        kick(&sim, NODES[0], Northbound, &id).await,
-        Err("unknown server".to_owned())
-    );
-    assert!(matches!(
-        central(&sim).health(NODES[2]),
-        Some(Health::Unready(_))
-    ));
+    assert_eq!(central(&sim).status(NODES[2], Northbound).await, None, "its database is closed");
+    assert_eq!(kick(&sim, NODES[0], Northbound, &id).await, Err("unknown server".to_owned()));
+    assert!(matches!(central(&sim).health(NODES[2]), Some(Health::Unready(_))));
     assert_eq!(central(&sim).accepted_kicks().len(), 1);
 }
 
@@ -79,11 +56,7 @@ async fn raft_is_stable_without_faults() {
     let leads = |status: &str| -> Vec<String> {
         status
             .lines()
-            .filter(|line| {
-                ["Term: ", "Role: ", "Log: "]
-                    .iter()
-                    .any(|key| line.starts_with(key))
-            })
+            .filter(|line| ["Term: ", "Role: ", "Log: "].iter().any(|key| line.starts_with(key)))
             .map(str::to_owned)
             .collect()
     };
@@ -107,29 +80,17 @@ async fn a_node_without_power_keeps_its_pod_and_nothing_runs_in_it() {
     });
     settle(&sim, 600).await;
     let reports = |object: &serde_json::Value| {
-        let conditions = object["status"]["conditions"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default();
-        conditions
-            .iter()
-            .find(|one| one["type"] == "Ready")
-            .map(|one| one["status"].clone())
+        let conditions = object["status"]["conditions"].as_array().cloned().unwrap_or_default();
+        conditions.iter().find(|one| one["type"] == "Ready").map(|one| one["status"].clone())
     };
-    assert_eq!(
-        reports(&get(&sim, &NODE, None, NODES[0])),
-        Some("Unknown".into())
-    );
+    assert_eq!(reports(&get(&sim, &NODE, None, NODES[0])), Some("Unknown".into()));
     let left = get(&sim, &PODS, Some("kube-system"), &pod);
     assert!(
         left["metadata"]["deletionTimestamp"].is_null() && left["status"]["phase"] == "Running",
         "{left}"
     );
     assert_eq!(reports(&left), Some("False".into()));
-    assert!(matches!(
-        central(&sim).health(NODES[0]),
-        Some(Health::Ended(_))
-    ));
+    assert!(matches!(central(&sim).health(NODES[0]), Some(Health::Ended(_))));
     for database in Database::BOTH {
         assert_eq!(central(&sim).status(NODES[0], database).await, None);
     }
@@ -147,10 +108,7 @@ async fn a_leader_whose_kubelet_is_down_keeps_leading_and_takes_no_command() {
     settle(&sim, 1).await;
     let mut leader = None;
     for node in NODES {
-        if status(&sim, node, Northbound)
-            .await
-            .contains("Role: leader")
-        {
+        if status(&sim, node, Northbound).await.contains("Role: leader") {
             leader = Some(node);
         }
     }
@@ -161,15 +119,8 @@ async fn a_leader_whose_kubelet_is_down_keeps_leading_and_takes_no_command() {
         minutes: None,
     });
     settle(&sim, 600).await;
-    assert_eq!(
-        condition_status(&get(&sim, &NODE, None, leader), "Ready"),
-        "Unknown"
-    );
-    assert!(
-        status(&sim, leader, Northbound)
-            .await
-            .contains("Role: leader")
-    );
+    assert_eq!(condition_status(&get(&sim, &NODE, None, leader), "Ready"), "Unknown");
+    assert!(status(&sim, leader, Northbound).await.contains("Role: leader"));
     let pod = central(&sim).pod(leader).expect("a pod");
     let outcome = exec_outcome(&sim, "kube-system", &pod, "ls /").await;
     assert!(outcome.ends_with("connection refused"), "{outcome}");

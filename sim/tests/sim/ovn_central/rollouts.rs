@@ -36,20 +36,9 @@ fn pods(sim: &Sim, app: &str) -> Vec<(String, bool)> {
             p["metadata"]["labels"]["app"] == app && !p["metadata"]["deletionTimestamp"].is_string()
         })
         .map(|p| {
-            let conditions = p["status"]["conditions"]
-                .as_array()
-                .cloned()
-                .unwrap_or_default();
-            let ready = conditions
-                .iter()
-                .any(|c| c["type"] == "Ready" && c["status"] == "True");
-            (
-                p["spec"]["nodeName"]
-                    .as_str()
-                    .unwrap_or_default()
-                    .to_owned(),
-                ready,
-            )
+            let conditions = p["status"]["conditions"].as_array().cloned().unwrap_or_default();
+            let ready = conditions.iter().any(|c| c["type"] == "Ready" && c["status"] == "True");
+            (p["spec"]["nodeName"].as_str().unwrap_or_default().to_owned(), ready)
         })
         .collect();
     pods.sort();
@@ -60,23 +49,15 @@ fn pods(sim: &Sim, app: &str) -> Vec<(String, bool)> {
 pub fn set_members(sim: &Sim, addresses: &str) {
     let members = addresses.split(',').count();
     sim.store()
-        .modify(
-            &DEPLOYMENTS,
-            Some(central(sim).namespace()),
-            "ovn-central",
-            |d| {
-                d["spec"]["replicas"] = json!(members);
-                let env = d
-                    .pointer_mut("/spec/template/spec/containers/0/env")
-                    .and_then(Value::as_array_mut)
-                    .expect("an environment");
-                let entry = env
-                    .iter_mut()
-                    .find(|entry| entry["name"] == "NODE_IPS")
-                    .expect("NODE_IPS");
-                entry["value"] = json!(addresses);
-            },
-        )
+        .modify(&DEPLOYMENTS, Some(central(sim).namespace()), "ovn-central", |d| {
+            d["spec"]["replicas"] = json!(members);
+            let env = d
+                .pointer_mut("/spec/template/spec/containers/0/env")
+                .and_then(Value::as_array_mut)
+                .expect("an environment");
+            let entry = env.iter_mut().find(|entry| entry["name"] == "NODE_IPS").expect("NODE_IPS");
+            entry["value"] = json!(addresses);
+        })
         .expect("ovn-central");
 }
 
@@ -97,14 +78,10 @@ pub fn set_role(sim: &Sim, node: &str, member: bool) {
 pub async fn most_missing(sim: &Sim, least: usize) -> usize {
     let mut most = 0;
     until(sim, 900, "ovn-central is rolled out", async |sim| {
-        most = most.max(
-            least.saturating_sub(
-                pods(sim, "ovn-central")
-                    .iter()
-                    .filter(|(_, ready)| *ready)
-                    .count(),
-            ),
-        );
+        most =
+            most.max(least.saturating_sub(
+                pods(sim, "ovn-central").iter().filter(|(_, ready)| *ready).count(),
+            ));
         rolled_out(&deployment(sim, "ovn-central"))
     })
     .await;
@@ -118,26 +95,17 @@ async fn ovn_central_restarts_one_pod_at_a_time() {
     settle(&sim, 1).await;
     let before = deployment(&sim, "ovn-central")["metadata"]["generation"].clone();
     set_members(&sim, "172.18.0.3,172.18.0.5,172.18.0.4");
-    assert_ne!(
-        deployment(&sim, "ovn-central")["metadata"]["generation"],
-        before
-    );
+    assert_ne!(deployment(&sim, "ovn-central")["metadata"]["generation"], before);
     assert!(
         !rolled_out(&deployment(&sim, "ovn-central")),
         "right after the change, the old green is stale"
     );
     assert_eq!(most_missing(&sim, 3).await, 1);
-    assert_eq!(
-        pods(&sim, "ovn-central"),
-        NODES.map(|node| (node.to_owned(), true))
-    );
+    assert_eq!(pods(&sim, "ovn-central"), NODES.map(|node| (node.to_owned(), true)));
     let sets = sim.store().list(&REPLICASETS);
-    let sets = sets
-        .iter()
-        .filter(|s| s["metadata"]["ownerReferences"][0]["name"] == "ovn-central");
-    let mut sizes: Vec<u64> = sets
-        .map(|s| s["spec"]["replicas"].as_u64().expect("replicas"))
-        .collect();
+    let sets = sets.iter().filter(|s| s["metadata"]["ownerReferences"][0]["name"] == "ovn-central");
+    let mut sizes: Vec<u64> =
+        sets.map(|s| s["spec"]["replicas"].as_u64().expect("replicas")).collect();
     sizes.sort_unstable();
     assert_eq!(sizes, [0, 3], "the old set is kept, empty");
     for database in Database::BOTH {
@@ -148,13 +116,7 @@ async fn ovn_central_restarts_one_pod_at_a_time() {
 /// The vendor's steps for replacing a member. Catches: pods are ready as soon as they run.
 #[tokio::test(start_paused = true)]
 async fn vendor_steps_replace_a_member() {
-    let sim = start(
-        "4+0",
-        KubeOvnShape {
-            members: Some(3),
-            ..KubeOvnShape::default()
-        },
-    );
+    let sim = start("4+0", KubeOvnShape { members: Some(3), ..KubeOvnShape::default() });
     settle(&sim, 1).await;
     let gone = NODES[2];
     let new = "control-plane-3";
@@ -172,18 +134,12 @@ async fn vendor_steps_replace_a_member() {
     set_role(&sim, gone, false);
     set_members(&sim, "172.18.0.3,172.18.0.4");
     most_missing(&sim, 2).await;
-    until(&sim, 60, "the other pod is gone", async |sim| {
-        pods(sim, "ovn-central").len() == 2
-    })
-    .await;
+    until(&sim, 60, "the other pod is gone", async |sim| pods(sim, "ovn-central").len() == 2).await;
 
     set_role(&sim, new, true);
     set_members(&sim, "172.18.0.3,172.18.0.4,172.18.0.6");
     most_missing(&sim, 3).await;
-    let nodes: Vec<String> = pods(&sim, "ovn-central")
-        .into_iter()
-        .map(|(node, _)| node)
-        .collect();
+    let nodes: Vec<String> = pods(&sim, "ovn-central").into_iter().map(|(node, _)| node).collect();
     assert_eq!(nodes, [NODES[0], NODES[1], new]);
     for (database, cluster_before) in Database::BOTH.into_iter().zip(clusters) {
         for node in [NODES[0], NODES[1], new] {
@@ -198,11 +154,7 @@ async fn vendor_steps_replace_a_member() {
 }
 
 fn cluster(status: &str) -> String {
-    status
-        .lines()
-        .find_map(|line| line.strip_prefix("Cluster ID: "))
-        .expect("a cluster")
-        .to_owned()
+    status.lines().find_map(|line| line.strip_prefix("Cluster ID: ")).expect("a cluster").to_owned()
 }
 
 /// Catches: the start script does not check its own address.
@@ -225,20 +177,10 @@ async fn an_address_that_is_not_listed_crashes_and_backs_off() {
             })
         })
     };
-    until(&sim, 600, "a pod crashes again and again", async |sim| {
-        crashed(sim).is_some()
-    })
-    .await;
-    assert_eq!(
-        crashed(&sim).as_deref(),
-        Some(""),
-        "the cause is only in the log"
-    );
+    until(&sim, 600, "a pod crashes again and again", async |sim| crashed(sim).is_some()).await;
+    assert_eq!(crashed(&sim).as_deref(), Some(""), "the cause is only in the log");
     let log = "ERROR! host ip 172.18.0.5 not in env NODE_IPS 172.18.0.3,172.18.0.4,172.18.0.9";
-    assert_eq!(
-        central(&sim).health(NODES[2]),
-        Some(Health::Ended(log.into()))
-    );
+    assert_eq!(central(&sim).health(NODES[2]), Some(Health::Ended(log.into())));
     settle(&sim, 700).await;
     let output = deployment(&sim, "ovn-central")["status"]["conditions"].clone();
     let late = output
@@ -248,10 +190,7 @@ async fn an_address_that_is_not_listed_crashes_and_backs_off() {
         .any(|c| c["reason"] == "ProgressDeadlineExceeded");
     assert!(late, "{output}");
     assert_eq!(
-        pods(&sim, "ovn-central")
-            .iter()
-            .filter(|(_, ready)| *ready)
-            .count(),
+        pods(&sim, "ovn-central").iter().filter(|(_, ready)| *ready).count(),
         2,
         "and no other pod is touched"
     );
@@ -264,10 +203,8 @@ fn set_clients(sim: &Sim, addresses: &str) {
                 .pointer_mut("/spec/template/spec/containers/0/env")
                 .and_then(Value::as_array_mut)
                 .expect("an environment");
-            let entry = env
-                .iter_mut()
-                .find(|entry| entry["name"] == "OVN_DB_IPS")
-                .expect("OVN_DB_IPS");
+            let entry =
+                env.iter_mut().find(|entry| entry["name"] == "OVN_DB_IPS").expect("OVN_DB_IPS");
             entry["value"] = json!(addresses);
         })
         .expect("ovs-ovn");
@@ -299,21 +236,12 @@ async fn ovs_rolls_out_automatically_with_a_surge_pod() {
 /// Catches: OnDelete is treated as RollingUpdate.
 #[tokio::test(start_paused = true)]
 async fn older_versions_update_ovs_pods_only_on_delete() {
-    let sim = start(
-        "3+1",
-        KubeOvnShape {
-            version: "1.11.4".into(),
-            ..KubeOvnShape::default()
-        },
-    );
+    let sim = start("3+1", KubeOvnShape { version: "1.11.4".into(), ..KubeOvnShape::default() });
     settle(&sim, 1).await;
     set_clients(&sim, "172.18.0.3");
     settle(&sim, 600).await;
     let set = get(&sim, &DAEMONSETS, SYSTEM, "ovs-ovn");
-    assert_eq!(
-        set["status"]["observedGeneration"],
-        set["metadata"]["generation"]
-    );
+    assert_eq!(set["status"]["observedGeneration"], set["metadata"]["generation"]);
     assert_eq!(set["status"]["updatedNumberScheduled"], 0);
     let old = sim
         .store()
@@ -324,12 +252,7 @@ async fn older_versions_update_ovs_pods_only_on_delete() {
         .expect("a pod");
     let name = old["metadata"]["name"].as_str().expect("a name");
     sim.store()
-        .delete(
-            &PODS,
-            SYSTEM,
-            name,
-            &windlass_sim::store::Preconditions::default(),
-        )
+        .delete(&PODS, SYSTEM, name, &windlass_sim::store::Preconditions::default())
         .expect("a pod to delete");
     until(&sim, 120, "its node has a new one", async |sim| {
         get(sim, &DAEMONSETS, SYSTEM, "ovs-ovn")["status"]["updatedNumberScheduled"] == 1
@@ -353,10 +276,7 @@ async fn a_killed_pod_is_replaced_on_its_node_and_catches_up() {
     })
     .await;
     assert_ne!(central(&sim).pod(NODES[1]), Some(before));
-    assert_eq!(
-        servers(&status(&sim, NODES[1], Database::Northbound).await).len(),
-        3
-    );
+    assert_eq!(servers(&status(&sim, NODES[1], Database::Northbound).await).len(), 3);
 }
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
@@ -377,12 +297,7 @@ async fn each_installers_selection_keeps_pods_on_the_members() {
         (InstallerShape::Script, "1.16.2", None, (true, false)),
         (InstallerShape::Chart, "1.13.2", None, (true, false)),
         (InstallerShape::Chart, "1.16.2", None, (false, true)),
-        (
-            InstallerShape::ChartV2,
-            "1.16.2",
-            Some(MemberSelection::Both),
-            (true, true),
-        ),
+        (InstallerShape::ChartV2, "1.16.2", Some(MemberSelection::Both), (true, true)),
     ] {
         let version = version.into();
         let label = "example.com/ovn=db".into();
@@ -450,19 +365,12 @@ async fn required_affinity_has_all_operators_and_fields() {
         (vec![rack("Lt", &["10"])], 0..1),
         (vec![name("In", &NODES[2..]), rack("In", &["10"])], 1..3),
         (vec![both], 1..2),
-        (
-            vec![name("In", &NODES), rack("NotIn", &[]), json!({})],
-            0..0,
-        ),
+        (vec![name("In", &NODES), rack("NotIn", &[]), json!({})], 0..0),
     ] {
         change_template(&sim, "ovn-central", |spec| {
             spec["affinity"]["nodeAffinity"][REQUIRED]["nodeSelectorTerms"] = json!(terms);
         });
-        assert_eq!(
-            Vec::from_iter(central(&sim).eligible_nodes()),
-            NODES[expected],
-            "{terms:?}"
-        );
+        assert_eq!(Vec::from_iter(central(&sim).eligible_nodes()), NODES[expected], "{terms:?}");
     }
 }
 
@@ -470,14 +378,7 @@ async fn required_affinity_has_all_operators_and_fields() {
 #[tokio::test(start_paused = true)]
 async fn an_eligible_non_member_node_gets_the_pod() {
     let label = "node-role.kubernetes.io/control-plane".into();
-    let sim = start(
-        "4+1",
-        KubeOvnShape {
-            members: Some(3),
-            label,
-            ..KubeOvnShape::default()
-        },
-    );
+    let sim = start("4+1", KubeOvnShape { members: Some(3), label, ..KubeOvnShape::default() });
     let outsider = "control-plane-3";
     sim.store()
         .modify(&NODE, None, outsider, |n| {
@@ -498,32 +399,15 @@ async fn an_eligible_non_member_node_gets_the_pod() {
         spec["affinity"]["nodeAffinity"][REQUIRED]["nodeSelectorTerms"] = json!([term]);
     });
     most_missing(&sim, 3).await;
-    assert_eq!(
-        pods(&sim, "ovn-central"),
-        NODES.map(|node| (node.to_owned(), true))
-    );
+    assert_eq!(pods(&sim, "ovn-central"), NODES.map(|node| (node.to_owned(), true)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_monitor_stays_on_a_node_that_left() {
-    let sim = start(
-        "3+1",
-        KubeOvnShape {
-            monitor_member: 2,
-            ..KubeOvnShape::default()
-        },
-    );
-    assert!(
-        !deployment(&sim, "kube-ovn-monitor")
-            .to_string()
-            .contains("OVN_DB_IPS")
-    );
+    let sim = start("3+1", KubeOvnShape { monitor_member: 2, ..KubeOvnShape::default() });
+    assert!(!deployment(&sim, "kube-ovn-monitor").to_string().contains("OVN_DB_IPS"));
     let reports = async |words: &str| {
-        central(&sim)
-            .violations()
-            .await
-            .iter()
-            .any(|line| line.contains(words))
+        central(&sim).violations().await.iter().any(|line| line.contains(words))
     };
     set_members(&sim, "172.18.0.3,172.18.0.4");
     assert!(reports("can still get a pod").await);
@@ -549,11 +433,7 @@ async fn the_install_script_confines_the_controller_to_the_members() {
     ] {
         let sim = start(
             "3+1",
-            KubeOvnShape {
-                installer,
-                version: version.into(),
-                ..KubeOvnShape::default()
-            },
+            KubeOvnShape { installer, version: version.into(), ..KubeOvnShape::default() },
         );
         set_role(&sim, NODES[2], false);
         change_template(&sim, "kube-ovn-controller", |spec| {

@@ -31,14 +31,7 @@ async fn custom_upstream_serves_a_disconnected_cluster() {
             .body(http_body_util::Full::<bytes::Bytes>::default())
             .expect("a request")
     };
-    assert_eq!(
-        sim.service()
-            .handle(request())
-            .await
-            .expect("a reply")
-            .status(),
-        503
-    );
+    assert_eq!(sim.service().handle(request()).await.expect("a reply").status(), 503);
     patch(
         &sim,
         VERSION,
@@ -50,18 +43,9 @@ async fn custom_upstream_serves_a_disconnected_cluster() {
     })
     .await;
     assert!(
-        version(&sim)["status"]["availableUpdates"]
-            .as_array()
-            .is_some_and(|all| !all.is_empty())
+        version(&sim)["status"]["availableUpdates"].as_array().is_some_and(|all| !all.is_empty())
     );
-    assert_eq!(
-        sim.service()
-            .handle(request())
-            .await
-            .expect("a reply")
-            .status(),
-        200
-    );
+    assert_eq!(sim.service().handle(request()).await.expect("a reply").status(), 200);
     patch(
         &sim,
         VERSION,
@@ -76,13 +60,7 @@ async fn custom_upstream_serves_a_disconnected_cluster() {
 
 #[tokio::test(start_paused = true)]
 async fn updates_within_a_minor_and_by_one_minor_need_no_eus_channel() {
-    let sim = start(
-        ClusterShape {
-            pools: vec![],
-            ..ClusterShape::default()
-        },
-        vec![],
-    );
+    let sim = start(ClusterShape { pools: vec![], ..ClusterShape::default() }, vec![]);
     advance_minutes(&sim, 1).await;
     hop(&sim, "4.16.25").await;
     set_channel(&sim, "stable-4.17").await;
@@ -99,20 +77,12 @@ fn manual(upgradeable_to: &str) -> ClusterShape {
         upgradeable_to: upgradeable_to.into(),
         ..CredentialsShape::default()
     };
-    ClusterShape {
-        credentials,
-        ..ClusterShape::default()
-    }
+    ClusterShape { credentials, ..ClusterShape::default() }
 }
 
 async fn promise(sim: &Sim, version: &str) {
     let annotations = json!({ "cloudcredential.openshift.io/upgradeable-to": version });
-    patch(
-        sim,
-        CREDENTIAL,
-        json!({ "metadata": { "annotations": annotations } }),
-    )
-    .await;
+    patch(sim, CREDENTIAL, json!({ "metadata": { "annotations": annotations } })).await;
     advance_minutes(sim, 3).await;
 }
 
@@ -126,25 +96,12 @@ async fn manual_credentials_block_each_minor_until_annotated() {
             .map(str::is_empty),
         Some(false)
     );
-    assert!(
-        sim.store()
-            .get(&SECRETS, Some("kube-system"), "aws-creds")
-            .is_none()
-    );
-    assert_eq!(
-        operator(&sim, "cloud-credential").1,
-        "MissingUpgradeableAnnotation"
-    );
-    assert_eq!(
-        condition(&version(&sim), "Upgradeable").1,
-        "MissingUpgradeableAnnotation"
-    );
-    for (promised, status) in [
-        ("4.16.30", "False"),
-        ("soon", "False"),
-        ("4.17.11", "True"),
-        ("v4.17", "True"),
-    ] {
+    assert!(sim.store().get(&SECRETS, Some("kube-system"), "aws-creds").is_none());
+    assert_eq!(operator(&sim, "cloud-credential").1, "MissingUpgradeableAnnotation");
+    assert_eq!(condition(&version(&sim), "Upgradeable").1, "MissingUpgradeableAnnotation");
+    for (promised, status) in
+        [("4.16.30", "False"), ("soon", "False"), ("4.17.11", "True"), ("v4.17", "True")]
+    {
         promise(&sim, promised).await;
         assert_eq!(operator(&sim, "cloud-credential").0, status, "{promised}");
     }
@@ -166,37 +123,20 @@ async fn a_cloud_without_its_root_credentials_forbids_minor_updates() {
         (Platform::VSphere, Some("vsphere-creds")),
         (Platform::BareMetal, None),
     ] {
-        let sim = start(
-            ClusterShape {
-                platform,
-                ..ClusterShape::default()
-            },
-            vec![],
-        );
+        let sim = start(ClusterShape { platform, ..ClusterShape::default() }, vec![]);
         advance_minutes(&sim, 1).await;
         assert_eq!(
             get(&sim, &INFRASTRUCTURES, None, "cluster")["status"]["platform"],
             platform.name()
         );
-        assert_eq!(
-            sim.store().list(&CREDENTIALSREQUESTS).is_empty(),
-            secret.is_none()
-        );
+        assert_eq!(sim.store().list(&CREDENTIALSREQUESTS).is_empty(), secret.is_none());
         assert_eq!(operator(&sim, "cloud-credential").0, "True");
         let Some(secret) = secret else { continue };
         sim.store()
-            .delete(
-                &SECRETS,
-                Some("kube-system"),
-                secret,
-                &Preconditions::default(),
-            )
+            .delete(&SECRETS, Some("kube-system"), secret, &Preconditions::default())
             .expect("the secret is there");
         advance_minutes(&sim, 3).await;
-        assert_eq!(
-            operator(&sim, "cloud-credential").1,
-            "MissingRootCredential"
-        );
+        assert_eq!(operator(&sim, "cloud-credential").1, "MissingRootCredential");
     }
 }
 
@@ -215,10 +155,7 @@ async fn operators_declare_their_maximum_minor() {
             max_openshift: max.map(str::to_owned),
         };
         let sim = start(
-            ClusterShape {
-                installed_operators: vec![capped],
-                ..ClusterShape::default()
-            },
+            ClusterShape { installed_operators: vec![capped], ..ClusterShape::default() },
             vec![],
         );
         advance_minutes(&sim, 1).await;

@@ -20,10 +20,7 @@ pub fn shape(version: &str, pools: &str) -> ClusterShape {
 }
 
 pub fn add_config(sim: &Sim) {
-    disturb(
-        sim,
-        json!({"kind": "machine-config-added", "pool": "worker"}),
-    );
+    disturb(sim, json!({"kind": "machine-config-added", "pool": "worker"}));
 }
 
 /// Three paused workers that have a new configuration ahead of them.
@@ -89,12 +86,7 @@ async fn the_daemon_knows_no_slots_and_the_ledger_shows_that() {
 /// upstream: unavailable-nodes-use-up-slots
 #[tokio::test(start_paused = true)]
 async fn each_kind_of_unavailable_node_takes_a_slot() {
-    let kinds = [
-        "node-cordoned",
-        "node-silent",
-        "node-pressure",
-        "file-changed",
-    ];
+    let kinds = ["node-cordoned", "node-silent", "node-pressure", "file-changed"];
     for kind in kinds {
         let sim = at_rest().await;
         let free = || {
@@ -102,10 +94,7 @@ async fn each_kind_of_unavailable_node_takes_a_slot() {
             views.rfind(|it| it.pool == "worker").unwrap().free_slots
         };
         assert_eq!(free(), 1);
-        disturb(
-            &sim,
-            json!({"kind": kind, "node": "worker-1", "minutes": 10}),
-        );
+        disturb(&sim, json!({"kind": kind, "node": "worker-1", "minutes": 10}));
         advance_minutes(&sim, 5).await;
         assert_eq!((free(), counts(&sim)[1]), (0, 1), "{kind}");
         advance_minutes(&sim, 10).await;
@@ -128,10 +117,7 @@ async fn a_node_that_is_chosen_again_under_way_takes_both_targets() {
 #[tokio::test(start_paused = true)]
 async fn a_deaf_daemon_leaves_its_node_unavailable_and_not_degraded() {
     let sim = at_rest().await;
-    disturb(
-        &sim,
-        json!({"kind": "daemons-deaf", "pool": "worker", "minutes": 120}),
-    );
+    disturb(&sim, json!({"kind": "daemons-deaf", "pool": "worker", "minutes": 120}));
     advance_minutes(&sim, 1).await;
     choose(&sim, "worker-0", "worker", Value::Null).await;
     advance_minutes(&sim, 110).await;
@@ -175,10 +161,7 @@ async fn a_node_that_boots_into_a_custom_pool_waits_in_worker_until_that_is_open
             metadata()["annotations"][applied].is_string(),
         ]
     };
-    assert_eq!(
-        noted_on(&sim, "gpu-1", "firstPivotConfig"),
-        target(&sim, "gpu")
-    );
+    assert_eq!(noted_on(&sim, "gpu-1", "firstPivotConfig"), target(&sim, "gpu"));
     assert_eq!(marks(), [false; 2]);
     assert_eq!(pool(&sim, "worker")["status"]["machineCount"], 2);
     assert_eq!(counts(&sim), [1, 0, 0]);

@@ -21,27 +21,18 @@ fn is_cordoned(sim: &Sim) -> bool {
 }
 
 fn bare_metal() -> ClusterShape {
-    ClusterShape {
-        health_check_minutes: None,
-        ..small()
-    }
+    ClusterShape { health_check_minutes: None, ..small() }
 }
 
 fn new_config() -> WorldFault {
-    WorldFault::MachineConfigAdded {
-        when: When::default(),
-        pool: "worker".into(),
-    }
+    WorldFault::MachineConfigAdded { when: When::default(), pool: "worker".into() }
 }
 
 /// upstream: changed-file-degrades
 #[tokio::test(start_paused = true)]
 async fn a_changed_file_degrades_a_node_that_is_not_chosen() {
-    let edit = WorldFault::FileChanged {
-        when: When::default(),
-        node: NODE.into(),
-        minutes: Some(30.0),
-    };
+    let edit =
+        WorldFault::FileChanged { when: When::default(), node: NODE.into(), minutes: Some(30.0) };
     let sim = start(small(), vec![edit, new_config()]);
     advance_minutes(&sim, 29).await;
     assert_eq!(noted(&sim, "state"), "Degraded");
@@ -61,10 +52,7 @@ async fn a_node_stays_degraded_through_the_reboot_that_follows_a_retry() {
             node: NODE.into(),
             minutes: Some(70.0),
         };
-        let sim = start(
-            bare_metal().with_version(version),
-            vec![blocked, new_config()],
-        );
+        let sim = start(bare_metal().with_version(version), vec![blocked, new_config()]);
         let ready = |sim: &Sim| condition_status(&node(sim, NODE), "Ready");
         until(&sim, 180, "the reboot", |sim| ready(sim) == "Unknown").await;
         assert_eq!(noted(&sim, "state"), "Degraded");
@@ -82,11 +70,7 @@ async fn a_node_stays_degraded_through_the_reboot_that_follows_a_retry() {
 #[tokio::test(start_paused = true)]
 async fn a_change_without_a_drain_can_fail_until_the_node_is_sent_back() {
     let when = When::default();
-    let fails = WorldFault::ServiceFails {
-        when,
-        node: NODE.into(),
-        minutes: None,
-    };
+    let fails = WorldFault::ServiceFails { when, node: NODE.into(), minutes: None };
     let sim = start(small(), vec![fails, WorldFault::PullSecretChanged { when }]);
     advance_minutes(&sim, 30).await;
     assert_eq!(noted(&sim, "state"), "Degraded");
@@ -124,10 +108,7 @@ async fn a_drain_request_on_a_node_that_is_done_stays_until_someone_withdraws_it
 #[tokio::test(start_paused = true)]
 async fn an_update_rests_while_its_node_is_off() {
     let sim = start(bare_metal(), vec![new_config()]);
-    until(&sim, 120, "the drain", |sim| {
-        noted(sim, "lastAppliedDrain").starts_with("drain-")
-    })
-    .await;
+    until(&sim, 120, "the drain", |sim| noted(sim, "lastAppliedDrain").starts_with("drain-")).await;
     switch_off(&sim, NODE);
     advance_minutes(&sim, 120).await;
     assert_eq!(condition_status(&node(&sim, NODE), "Ready"), "Unknown");

@@ -45,12 +45,7 @@ fn seconds_since(sim: &Sim, at: DateTime<Utc>) -> i64 {
 
 /// A quiet cluster on which the target has just been requested, and the time of that.
 async fn asked(reason: PayloadFailure, minutes: Option<f64>) -> (Sim, DateTime<Utc>) {
-    let fault = WorldFault::UpdateRefused {
-        when: When::default(),
-        reason,
-        version: None,
-        minutes,
-    };
+    let fault = WorldFault::UpdateRefused { when: When::default(), reason, version: None, minutes };
     let sim = start(ClusterShape::default(), vec![fault]);
     advance_minutes(&sim, 5).await;
     request_update(&sim, TARGET).await;
@@ -93,12 +88,7 @@ async fn the_old_release_stays_accepted_during_a_fetch() {
     let before = release_accepted(&sim);
     let mirrored = image().replace("quay.io", "mirror.example.com");
     let request = json!({ "version": TARGET, "image": mirrored });
-    patch(
-        &sim,
-        VERSION,
-        json!({ "spec": { "desiredUpdate": request } }),
-    )
-    .await;
+    patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": request } })).await;
     until(&sim, 2, "acceptance", |sim| {
         assert!(is_accepted(sim) || (release_accepted(sim) == before && !is_observed(sim)));
         is_accepted(sim)
@@ -122,14 +112,8 @@ async fn a_hanging_pull_shows_after_four_minutes_and_delays_a_withdrawal() {
     until(&sim, 2, "the refusal", is_refused).await;
     assert!((240..250).contains(&seconds_since(&sim, at)));
     let (_, reason, message) = condition(&version(&sim), "ReleaseAccepted");
-    let named = format!(
-        "version=\"{TARGET}\" image=\"{}\" failure=Unable to",
-        image()
-    );
-    assert!(
-        reason == "RetrievePayload" && message.contains(&named),
-        "{reason}: {message}"
-    );
+    let named = format!("version=\"{TARGET}\" image=\"{}\" failure=Unable to", image());
+    assert!(reason == "RetrievePayload" && message.contains(&named), "{reason}: {message}");
     advance_minutes(&sim, 2).await;
     patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": null } })).await;
     advance_minutes(&sim, 2).await;
@@ -234,10 +218,7 @@ async fn a_request_that_is_withdrawn_in_a_slow_pull_is_accepted_and_turned_back(
     advance_minutes(&sim, 120).await;
     let history = version(&sim)["status"]["history"].clone();
     let newest = [0, 1].map(|at| json!([history[at]["version"], history[at]["state"]]));
-    assert_eq!(
-        newest,
-        [json!(["4.16.21", "Completed"]), json!([TARGET, "Partial"])]
-    );
+    assert_eq!(newest, [json!(["4.16.21", "Completed"]), json!([TARGET, "Partial"])]);
     assert!(sim.reboots().is_empty() && is_observed(&sim));
 
     request_update(&sim, TARGET).await;

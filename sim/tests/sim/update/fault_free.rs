@@ -19,11 +19,7 @@ fn assert_none(found: &[Violation]) {
     assert!(
         found.is_empty(),
         "{}",
-        found
-            .iter()
-            .map(ToString::to_string)
-            .collect::<Vec<_>>()
-            .join("\n")
+        found.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
     );
 }
 
@@ -40,10 +36,7 @@ async fn a_hop_moves_everything_to_the_release() {
     .await;
     let during = version(&sim);
     assert_eq!(during["status"]["history"][0]["state"], "Partial");
-    assert_eq!(
-        during["status"]["history"][0]["completionTime"],
-        Value::Null
-    );
+    assert_eq!(during["status"]["history"][0]["completionTime"], Value::Null);
     assert_eq!(condition_status(&during, "ReleaseAccepted"), "True");
     let done = until(&sim, 24 * 60, "the hop", |sim| completed(sim, "4.17.11")).await;
     let minutes = (done - accepted).num_minutes();
@@ -56,17 +49,11 @@ async fn a_hop_moves_everything_to_the_release() {
             operator["metadata"]["name"]
         );
         assert_eq!(
-            (
-                condition_status(&operator, "Progressing"),
-                condition_status(&operator, "Degraded")
-            ),
+            (condition_status(&operator, "Progressing"), condition_status(&operator, "Degraded")),
             ("False".into(), "False".into())
         );
     }
-    assert_eq!(
-        condition(&version(&sim), "Available").2,
-        "Done applying 4.17.11"
-    );
+    assert_eq!(condition(&version(&sim), "Available").2, "Done applying 4.17.11");
     assert_eq!(
         version(&sim)["status"]["observedGeneration"],
         version(&sim)["metadata"]["generation"]
@@ -74,11 +61,7 @@ async fn a_hop_moves_everything_to_the_release() {
     for name in ["infra", "worker"] {
         until(&sim, 24 * 60, name, |sim| rolled_out(sim, name)).await;
     }
-    assert!(
-        sim.reboot_counts().values().all(|n| *n == 1),
-        "{:?}",
-        sim.reboot_counts()
-    );
+    assert!(sim.reboot_counts().values().all(|n| *n == 1), "{:?}", sim.reboot_counts());
     let kubelets: BTreeSet<String> = sim
         .store()
         .list(&NODES)
@@ -92,13 +75,7 @@ async fn a_hop_moves_everything_to_the_release() {
 #[tokio::test(start_paused = true)]
 async fn two_hops_with_paused_workers_reboot_each_worker_once() {
     for seed in 1..=5 {
-        let sim = start(
-            ClusterShape {
-                seed,
-                ..ClusterShape::default()
-            },
-            vec![],
-        );
+        let sim = start(ClusterShape { seed, ..ClusterShape::default() }, vec![]);
         let before = ClusterBaseline::of(&sim);
         eus_update(&sim).await;
         advance_minutes(&sim, 5).await;
@@ -117,10 +94,7 @@ async fn paused_pools_render_and_their_nodes_stay() {
     assert_ne!(worker["spec"]["configuration"]["name"], old);
     assert_eq!(worker["status"]["configuration"]["name"], old);
     assert_eq!(
-        (
-            condition_status(&worker, "Updated"),
-            condition_status(&worker, "Updating")
-        ),
+        (condition_status(&worker, "Updated"), condition_status(&worker, "Updating")),
         ("False".into(), "False".into())
     );
     assert!(
@@ -134,9 +108,7 @@ async fn paused_pools_render_and_their_nodes_stay() {
     );
     let reboots = sim.reboot_counts();
     assert!(
-        reboots
-            .iter()
-            .all(|(n, times)| *times == usize::from(n.starts_with("master"))),
+        reboots.iter().all(|(n, times)| *times == usize::from(n.starts_with("master"))),
         "{reboots:?}"
     );
 }
@@ -152,20 +124,13 @@ async fn pool_status_is_briefly_stale_after_a_render() {
         pool(sim, "worker")["spec"]["configuration"]["name"] != old
     })
     .await;
-    assert_eq!(
-        condition_status(&pool(&sim, "worker"), "Updated"),
-        "True",
-        "the green is stale"
-    );
+    assert_eq!(condition_status(&pool(&sim, "worker"), "Updated"), "True", "the green is stale");
     let seen = until(&sim, 5, "the true colour", |sim| {
         condition_status(&pool(sim, "worker"), "Updated") == "False"
     })
     .await;
     let stale = seen - rendered;
-    assert!(
-        (TimeDelta::seconds(10)..=TimeDelta::seconds(60)).contains(&stale),
-        "{stale}"
-    );
+    assert!((TimeDelta::seconds(10)..=TimeDelta::seconds(60)).contains(&stale), "{stale}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,14 +142,9 @@ async fn repeating_an_update_request_changes_nothing() {
     let before = version(&sim)["status"]["history"].clone();
     request_update(&sim, "4.17.11").await;
     sim.store()
-        .modify(
-            &windlass_sim::store::resources::CLUSTERVERSIONS,
-            None,
-            "version",
-            |v| {
-                v["spec"]["desiredUpdate"]["force"] = json!(false);
-            },
-        )
+        .modify(&windlass_sim::store::resources::CLUSTERVERSIONS, None, "version", |v| {
+            v["spec"]["desiredUpdate"]["force"] = json!(false);
+        })
         .expect("a write");
     advance_minutes(&sim, 120).await;
     assert_eq!(version(&sim)["status"]["history"], before);
@@ -221,20 +181,13 @@ async fn evicted_pods_come_back_on_other_nodes() {
     advance_minutes(&sim, 1).await;
     let pods = |sim: &windlass_sim::Sim| {
         let all = sim.store().list(&PODS);
-        let running = all
-            .iter()
-            .filter(|p| condition_status(p, "Ready") == "True")
-            .count();
+        let running = all.iter().filter(|p| condition_status(p, "Ready") == "True").count();
         (all.len(), running)
     };
     let before = pods(&sim);
     release(&sim).await;
     advance_minutes(&sim, 10).await;
-    assert_eq!(
-        pods(&sim),
-        before,
-        "as many pods as before, all of them ready"
-    );
+    assert_eq!(pods(&sim), before, "as many pods as before, all of them ready");
     let drained = get(&sim, &NODES, None, "worker-0");
     assert_eq!(drained["spec"]["unschedulable"], Value::Null);
     assert_eq!(drained["spec"]["taints"], Value::Null);
@@ -242,30 +195,16 @@ async fn evicted_pods_come_back_on_other_nodes() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pool_updates_as_many_nodes_at_once_as_it_allows() {
-    let wide = PoolShape {
-        max_unavailable: "25%".into(),
-        ..PoolShape::new("worker", 12)
-    };
-    let shape = ClusterShape {
-        pools: vec![wide],
-        ..ClusterShape::default()
-    };
+    let wide = PoolShape { max_unavailable: "25%".into(), ..PoolShape::new("worker", 12) };
+    let shape = ClusterShape { pools: vec![wide], ..ClusterShape::default() };
     let sim = start(shape, vec![]);
     pause_health_check(&sim, true).await;
     set_channel(&sim, "eus-4.18").await;
     advance_minutes(&sim, 1).await;
     hop(&sim, "4.17.11").await;
-    until(&sim, 24 * 60, "the workers", |sim| {
-        rolled_out(sim, "worker")
-    })
-    .await;
-    let most = sim
-        .ledger()
-        .pool_loads
-        .iter()
-        .filter(|d| d.pool == "worker")
-        .map(|d| d.updating)
-        .max();
+    until(&sim, 24 * 60, "the workers", |sim| rolled_out(sim, "worker")).await;
+    let most =
+        sim.ledger().pool_loads.iter().filter(|d| d.pool == "worker").map(|d| d.updating).max();
     assert_eq!(most, Some(3));
     assert_none(&windlass_sim::check::budgets_kept(&sim.ledger()));
     pause(&sim, "worker", true).await;

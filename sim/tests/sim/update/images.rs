@@ -61,10 +61,7 @@ async fn a_node_that_is_chosen_before_the_build_needs_a_second_drain() {
     choose(&sim, NODE, "worker", image(&sim)).await;
     advance_minutes(&sim, 80).await;
     assert_eq!((build(&sim), &image(&sim)), (Value::Null, &old));
-    assert_eq!(
-        noted_on(&sim, NODE, "currentConfig"),
-        target(&sim, "worker")
-    );
+    assert_eq!(noted_on(&sim, NODE, "currentConfig"), target(&sim, "worker"));
     assert_eq!(noted_on(&sim, NODE, "currentImage"), old);
     assert_eq!(counts(&sim), [0, 0, 0]);
     advance_minutes(&sim, 40).await;
@@ -87,9 +84,7 @@ async fn a_pool_that_goes_back_gets_its_old_image_without_a_build() {
     assert_eq!(build(&sim), Value::Null);
     until(&sim, 20, "the build", |sim| image(sim) != old).await;
     let configs = sim.store().list(&MACHINECONFIGS);
-    let mut names = configs
-        .iter()
-        .filter_map(|it| it["metadata"]["name"].as_str());
+    let mut names = configs.iter().filter_map(|it| it["metadata"]["name"].as_str());
     let added = names.find(|name| name.contains("-added-")).unwrap();
     let path = format!("{API}/machineconfigs/{added}");
     send(&sim, Method::DELETE, &path, None).await;
@@ -119,10 +114,7 @@ async fn a_failed_build_holds_even_an_open_pool_until_it_is_rebuilt() {
         pause(&sim, "worker", false).await;
         advance_minutes(&sim, 120).await;
         assert_eq!(condition_status(&build(&sim), "Failed"), "True");
-        assert_eq!(
-            condition_status(&pool(&sim, "worker"), "Degraded"),
-            degraded
-        );
+        assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), degraded);
         assert_eq!((image(&sim), drains(&sim)), (old, 0));
         rebuild(&sim).await;
         until(&sim, 90, "the image", |sim| rolled_out(sim, "worker")).await;

@@ -28,10 +28,7 @@ fn same_hash(sim: &Sim) -> bool {
 
 fn booted_with(sim: &Sim, node: &str) -> Vec<u32> {
     let reboots = sim.reboots().into_iter();
-    reboots
-        .filter(|reboot| reboot.node == node)
-        .map(|reboot| reboot.max_pods)
-        .collect()
+    reboots.filter(|reboot| reboot.node == node).map(|reboot| reboot.max_pods).collect()
 }
 
 async fn add_config(sim: &Sim, name: &str, role: &str, spec: Value) {
@@ -66,10 +63,7 @@ async fn a_custom_pool_loses_the_kubelet_config_of_the_workers_in_a_hop() {
     release(&sim).await;
     assert_eq!(["worker-0", "worker-2"].map(capacity), ["250", "500"]);
     label(&sim, "worker-0", "canary", Value::Null).await;
-    until(&sim, 60, "a second reboot", |sim| {
-        sim.reboot_counts()["worker-0"] == 2
-    })
-    .await;
+    until(&sim, 60, "a second reboot", |sim| sim.reboot_counts()["worker-0"] == 2).await;
     assert_eq!(booted_with(&sim, "worker-0"), [250, 500]);
     assert_eq!(booted_with(&sim, "worker-2"), [500]);
 }
@@ -99,10 +93,7 @@ async fn a_rollout_of_the_control_plane_generates_them_too() {
     with_canaries(&sim).await;
     let spec = json!({ "kernelArguments": ["quiet"] });
     add_config(&sim, "99-master-quiet", "master", spec).await;
-    until(&sim, 5, "the configs", |sim| {
-        generated(sim, "canary") == [true, true]
-    })
-    .await;
+    until(&sim, 5, "the configs", |sim| generated(sim, "canary") == [true, true]).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,10 +155,7 @@ async fn nodes_with_their_own_image_keep_their_kubelet_until_it_is_rebuilt() {
     assert_eq!(rendered["spec"]["osImageURL"], source["spec"]["osImageURL"]);
     assert_eq!(rendered["metadata"]["annotations"][OVERRIDDEN], "true");
     assert_eq!(sim.reboot_counts()["worker-0"], 1);
-    assert_eq!(
-        ["worker-0", "infra-0"].map(system),
-        [old.clone(), old.clone()]
-    );
+    assert_eq!(["worker-0", "infra-0"].map(system), [old.clone(), old.clone()]);
     assert_ne!(system("master-0"), old);
     let spec = json!({ "osImageURL": "registry.example.com/rebuilt@sha256:0a" });
     add_config(&sim, "61-worker-rebuilt", "worker", spec).await;
@@ -194,12 +182,7 @@ async fn an_update_completes_without_the_pool_of_a_failed_kubelet_config() {
     assert_eq!(release_of_target(&sim, "infra"), "4.16.25");
 
     let repair = json!({ "spec": { "kubeletConfig": { "featureGates": null } } });
-    patch(
-        &sim,
-        &format!("{API}/kubeletconfigs/worker-reserve"),
-        repair,
-    )
-    .await;
+    patch(&sim, &format!("{API}/kubeletconfigs/worker-reserve"), repair).await;
     advance_minutes(&sim, 1).await;
     assert_eq!(release_of_target(&sim, "worker"), "4.16.25");
     let config = get(&sim, &KUBELETCONFIGS, None, "worker-reserve");
@@ -213,13 +196,7 @@ async fn a_pool_renders_only_if_its_runtime_configs_have_succeeded() {
     let workers = json!({ "matchLabels": labels });
     for (version, selector, pids, annotation, renders) in [
         ("4.16.21", &workers, 4096, "note", true),
-        (
-            "4.16.21",
-            &workers,
-            4096,
-            "sim.windlass.dev/unobserved",
-            false,
-        ),
+        ("4.16.21", &workers, 4096, "sim.windlass.dev/unobserved", false),
         ("4.16.21", &workers, 5, "note", false),
         ("4.16.21", &json!({}), 4096, "note", false),
         ("4.16.21", &Value::Null, 4096, "note", true),
@@ -236,18 +213,8 @@ async fn a_pool_renders_only_if_its_runtime_configs_have_succeeded() {
         });
         let path = format!("{API}/containerruntimeconfigs");
         send(&sim, Method::POST, &path, Some(config.clone())).await;
-        add_config(
-            &sim,
-            "50-quiet",
-            "worker",
-            json!({ "kernelArguments": ["quiet"] }),
-        )
-        .await;
+        add_config(&sim, "50-quiet", "worker", json!({ "kernelArguments": ["quiet"] })).await;
         advance_minutes(&sim, 1).await;
-        assert_eq!(
-            target(&sim, "worker") != before,
-            renders,
-            "{version} {config}"
-        );
+        assert_eq!(target(&sim, "worker") != before, renders, "{version} {config}");
     }
 }

@@ -23,10 +23,7 @@ async fn pin(sim: &Sim, images: &[String]) -> u16 {
         "metadata": { "name": "next", "labels": labels },
         "spec": { "pinnedImages": images },
     });
-    call(sim, Method::POST, SETS, "", &set)
-        .await
-        .expect("a reply")
-        .0
+    call(sim, Method::POST, SETS, "", &set).await.expect("a reply").0
 }
 
 fn images() -> Vec<String> {
@@ -41,20 +38,12 @@ fn report(sim: &Sim, node: &str) -> Value {
 /// Whether the pool is degraded, and whether the operator allows a minor update.
 fn verdict(sim: &Sim) -> [String; 2] {
     let operator = get(sim, &CLUSTEROPERATORS, None, "machine-config");
-    [
-        condition_status(&pool(sim, "worker"), "Degraded"),
-        condition_status(&operator, "Upgradeable"),
-    ]
+    [condition_status(&pool(sim, "worker"), "Degraded"), condition_status(&operator, "Upgradeable")]
 }
 
 async fn update(sim: &Sim, version: &str) {
     let desired = json!({ "version": version, "image": Release::unlisted(version).image() });
-    patch(
-        sim,
-        VERSION,
-        json!({ "spec": { "desiredUpdate": desired } }),
-    )
-    .await;
+    patch(sim, VERSION, json!({ "spec": { "desiredUpdate": desired } })).await;
     until(sim, 600, version, |sim| completed(sim, version)).await;
 }
 
@@ -73,40 +62,21 @@ async fn a_paused_pool_pulls_and_reports_a_long_pull_as_an_error() {
     assert!(error.contains("incomplete after timeout"), "{error}");
     advance_minutes(&sim, 5).await;
     let done = json!({ "name": "next", "desiredGeneration": 1, "currentGeneration": 1 });
-    assert_eq!(
-        [report(&sim, "worker-1"), report(&sim, "master-0")],
-        [done, Value::Null]
-    );
+    assert_eq!([report(&sim, "worker-1"), report(&sim, "master-0")], [done, Value::Null]);
     let worker = pool(&sim, "worker");
-    assert_eq!(
-        worker["spec"]["pinnedImageSets"],
-        json!([{ "name": "next" }])
-    );
+    assert_eq!(worker["spec"]["pinnedImageSets"], json!([{ "name": "next" }]));
     assert_eq!(worker["spec"]["configuration"], config);
-    assert_eq!(
-        worker["status"]["poolSynchronizersStatus"][0]["updatedMachineCount"],
-        2
-    );
+    assert_eq!(worker["status"]["poolSynchronizersStatus"][0]["updatedMachineCount"], 2);
     let revision = sim.store().revision();
     advance_minutes(&sim, 60).await;
-    let changes = sim
-        .store()
-        .changes_since(revision, usize::MAX)
-        .expect("a short log");
-    assert!(
-        changes
-            .iter()
-            .all(|change| change.resource != MACHINECONFIGNODES)
-    );
+    let changes = sim.store().changes_since(revision, usize::MAX).expect("a short log");
+    assert!(changes.iter().all(|change| change.resource != MACHINECONFIGNODES));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_pull_shows_only_on_the_nodes_and_is_retried() {
-    let fault = WorldFault::PullFails {
-        when: When::default(),
-        degrades_pool: false,
-        minutes: Some(30.0),
-    };
+    let fault =
+        WorldFault::PullFails { when: When::default(), degrades_pool: false, minutes: Some(30.0) };
     let sim = start(small().with_version("4.20.8"), vec![fault]);
     pin(&sim, &images()).await;
     advance_minutes(&sim, 20).await;
@@ -178,10 +148,7 @@ async fn a_release_image_prints_its_image_list() {
     let pods = "/api/v1/namespaces/default/pods";
     send(&sim, Method::POST, pods, Some(pod)).await;
     advance_minutes(&sim, 1).await;
-    assert_eq!(
-        get(&sim, &PODS, Some("default"), "list")["status"]["phase"],
-        "Succeeded"
-    );
+    assert_eq!(get(&sim, &PODS, Some("default"), "list")["status"]["phase"], "Succeeded");
     let list = send(&sim, Method::GET, &format!("{pods}/list/log"), None).await;
     assert_eq!(list["spec"]["tags"][0]["from"]["name"], images()[0]);
 }

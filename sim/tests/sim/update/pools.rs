@@ -22,23 +22,13 @@ async fn create_pool(sim: &Sim, name: &str) {
         },
         "nodeSelector": { "matchLabels": { format!("node-role.kubernetes.io/{name}"): "" } },
     });
-    send(
-        sim,
-        Method::POST,
-        POOLS,
-        Some(json!({ "metadata": { "name": name }, "spec": spec })),
-    )
-    .await;
+    send(sim, Method::POST, POOLS, Some(json!({ "metadata": { "name": name }, "spec": spec })))
+        .await;
 }
 
 pub async fn label(sim: &Sim, node: &str, pool: &str, value: Value) {
     let labels = json!({ format!("node-role.kubernetes.io/{pool}"): value });
-    patch(
-        sim,
-        &format!("/api/v1/nodes/{node}"),
-        json!({ "metadata": { "labels": labels } }),
-    )
-    .await;
+    patch(sim, &format!("/api/v1/nodes/{node}"), json!({ "metadata": { "labels": labels } })).await;
 }
 
 pub async fn delete_pool(sim: &Sim, name: &str) {
@@ -46,16 +36,11 @@ pub async fn delete_pool(sim: &Sim, name: &str) {
 }
 
 fn count(sim: &Sim, name: &str) -> u64 {
-    pool(sim, name)["status"]["machineCount"]
-        .as_u64()
-        .unwrap_or(0)
+    pool(sim, name)["status"]["machineCount"].as_u64().unwrap_or(0)
 }
 
 pub fn target(sim: &Sim, name: &str) -> String {
-    pool(sim, name)["spec"]["configuration"]["name"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned()
+    pool(sim, name)["spec"]["configuration"]["name"].as_str().unwrap_or_default().to_owned()
 }
 
 pub fn suffix(rendered: &str) -> &str {
@@ -75,10 +60,7 @@ pub async fn with_canaries(sim: &Sim) {
     for name in ["worker-0", "worker-1"] {
         label(sim, name, "canary", json!("")).await;
     }
-    until(sim, 20, "the canaries", |sim| {
-        settled(sim, "canary") && count(sim, "canary") == 2
-    })
-    .await;
+    until(sim, 20, "the canaries", |sim| settled(sim, "canary") && count(sim, "canary") == 2).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -109,10 +91,7 @@ async fn empty_pool_renders_the_worker_config_and_is_updated() {
         ),
         ("False".into(), "False".into())
     );
-    assert_eq!(
-        status["observedGeneration"],
-        pool(&sim, "canary")["metadata"]["generation"]
-    );
+    assert_eq!(status["observedGeneration"], pool(&sim, "canary")["metadata"]["generation"]);
     assert!(status["certExpirys"].is_array());
 }
 
@@ -132,16 +111,10 @@ async fn nodes_move_to_a_pool_and_back_without_a_reboot() {
     for name in ["worker-0", "worker-1"] {
         label(&sim, name, "canary", Value::Null).await;
     }
-    until(&sim, 20, "the workers", |sim| {
-        settled(sim, "worker") && count(sim, "worker") == 4
-    })
-    .await;
+    until(&sim, 20, "the workers", |sim| settled(sim, "worker") && count(sim, "worker") == 4).await;
     advance_minutes(&sim, 5).await;
     assert_eq!(
-        (
-            count(&sim, "canary"),
-            condition_status(&pool(&sim, "canary"), "Updated")
-        ),
+        (count(&sim, "canary"), condition_status(&pool(&sim, "canary"), "Updated")),
         (0, "True".into())
     );
     delete_pool(&sim, "canary").await;
@@ -154,12 +127,7 @@ async fn nodes_move_to_a_pool_and_back_without_a_reboot() {
     );
     assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), "False");
     assert!(sim.reboots().is_empty(), "{:?}", sim.reboots());
-    assert!(
-        sim.store()
-            .list(&NODES)
-            .iter()
-            .all(|n| n["spec"]["unschedulable"].is_null())
-    );
+    assert!(sim.store().list(&NODES).iter().all(|n| n["spec"]["unschedulable"].is_null()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -179,20 +147,11 @@ async fn moving_to_a_different_config_reboots_nodes_both_ways() {
     .await;
     create_pool(&sim, "canary").await;
     label(&sim, "worker-0", "canary", json!("")).await;
-    until(&sim, 60, "the canary", |sim| {
-        settled(sim, "canary") && count(sim, "canary") == 1
-    })
-    .await;
-    assert_ne!(
-        suffix(&target(&sim, "canary")),
-        suffix(&target(&sim, "worker"))
-    );
+    until(&sim, 60, "the canary", |sim| settled(sim, "canary") && count(sim, "canary") == 1).await;
+    assert_ne!(suffix(&target(&sim, "canary")), suffix(&target(&sim, "worker")));
     assert_eq!(sim.reboot_counts()["worker-0"], 1);
     label(&sim, "worker-0", "canary", Value::Null).await;
-    until(&sim, 60, "the worker", |sim| {
-        settled(sim, "worker") && count(sim, "worker") == 4
-    })
-    .await;
+    until(&sim, 60, "the worker", |sim| settled(sim, "worker") && count(sim, "worker") == 4).await;
     let counts = sim.reboot_counts();
     assert_eq!((counts["worker-0"], counts.values().sum::<usize>()), (2, 2));
 }
@@ -206,10 +165,7 @@ async fn a_paused_pool_takes_its_nodes_in_and_leaves_their_config_alone() {
     label(&sim, "worker-0", "canary", json!("")).await;
     advance_minutes(&sim, 30).await;
     assert_eq!(count(&sim, "canary"), 1);
-    assert_eq!(
-        noted_on(&sim, "worker-0", "desiredConfig"),
-        target(&sim, "worker")
-    );
+    assert_eq!(noted_on(&sim, "worker-0", "desiredConfig"), target(&sim, "worker"));
     assert_eq!(condition_status(&pool(&sim, "canary"), "Updated"), "False");
 }
 
@@ -228,31 +184,21 @@ async fn deleting_a_pool_under_its_nodes_degrades_them_until_it_is_back() {
     for name in ["worker-0", "worker-1"] {
         assert_eq!(noted_on(&sim, name, "state"), "Degraded");
         let reason = noted_on(&sim, name, "reason");
-        assert!(
-            reason.contains(&rendered) && reason.ends_with("not found"),
-            "{reason}"
-        );
+        assert!(reason.contains(&rendered) && reason.ends_with("not found"), "{reason}");
     }
     let worker = pool(&sim, "worker");
     assert_eq!(
-        (
-            &worker["status"]["machineCount"],
-            &worker["status"]["degradedMachineCount"]
-        ),
+        (&worker["status"]["machineCount"], &worker["status"]["degradedMachineCount"]),
         (&json!(4), &json!(2))
     );
     assert!(
-        condition(&worker, "NodeDegraded")
-            .2
-            .contains("worker-1 is reporting"),
+        condition(&worker, "NodeDegraded").2.contains("worker-1 is reporting"),
         "{}",
         condition(&worker, "NodeDegraded").2
     );
     create_pool(&sim, "canary").await;
-    until(&sim, 20, "the recovery", |sim| {
-        settled(sim, "canary") && count(sim, "canary") == 2
-    })
-    .await;
+    until(&sim, 20, "the recovery", |sim| settled(sim, "canary") && count(sim, "canary") == 2)
+        .await;
     assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), "False");
     assert!(sim.reboots().is_empty());
 }
@@ -283,20 +229,12 @@ async fn a_selector_that_selects_no_config_degrades_the_pool() {
         "machineConfigSelector": { "matchLabels": { "role": "unused" } },
         "nodeSelector": { "matchLabels": { "a": "b" } },
     });
-    send(
-        &sim,
-        Method::POST,
-        POOLS,
-        Some(json!({ "metadata": { "name": "odd" }, "spec": spec })),
-    )
-    .await;
+    send(&sim, Method::POST, POOLS, Some(json!({ "metadata": { "name": "odd" }, "spec": spec })))
+        .await;
     advance_minutes(&sim, 2).await;
     let (status, _, message) = condition(&pool(&sim, "odd"), "RenderDegraded");
     assert_eq!(
-        (
-            status.as_str(),
-            condition_status(&pool(&sim, "odd"), "Degraded").as_str()
-        ),
+        (status.as_str(), condition_status(&pool(&sim, "odd"), "Degraded").as_str()),
         ("True", "True")
     );
     assert!(message.contains("no MachineConfigs found"), "{message}");
@@ -312,32 +250,19 @@ async fn canaries_update_separately_and_rejoin_without_another_reboot() {
     pause(&sim, "canary", false).await;
     until(&sim, 600, "the canaries", |sim| settled(sim, "canary")).await;
     let reboots = sim.reboot_counts();
-    assert_eq!(
-        ["worker-0", "worker-1", "worker-2"].map(|n| reboots[n]),
-        [1, 1, 0]
-    );
+    assert_eq!(["worker-0", "worker-1", "worker-2"].map(|n| reboots[n]), [1, 1, 0]);
     pause(&sim, "worker", false).await;
     until(&sim, 600, "the workers", |sim| settled(sim, "worker")).await;
     for name in ["worker-0", "worker-1"] {
         label(&sim, name, "canary", Value::Null).await;
     }
-    until(&sim, 20, "the way home", |sim| {
-        settled(sim, "worker") && count(sim, "worker") == 4
-    })
-    .await;
+    until(&sim, 20, "the way home", |sim| settled(sim, "worker") && count(sim, "worker") == 4)
+        .await;
     sim.store()
-        .delete(
-            &MACHINECONFIGPOOLS,
-            None,
-            "canary",
-            &Preconditions::default(),
-        )
+        .delete(&MACHINECONFIGPOOLS, None, "canary", &Preconditions::default())
         .expect("the pool is there");
     advance_minutes(&sim, 10).await;
     let reboots = sim.reboot_counts();
-    assert!(
-        (0..4).all(|i| reboots[&format!("worker-{i}")] == 1),
-        "{reboots:?}"
-    );
+    assert!((0..4).all(|i| reboots[&format!("worker-{i}")] == 1), "{reboots:?}");
     assert_eq!(condition_status(&pool(&sim, "worker"), "Degraded"), "False");
 }

@@ -22,20 +22,12 @@ async fn check_refused(
     words: &str,
 ) {
     let from = shape.version.clone();
-    let image = shape
-        .update_graph()
-        .release(to)
-        .expect("a release of the graph")
-        .image();
+    let image = shape.update_graph().release(to).expect("a release of the graph").image();
     let sim = start(shape, faults);
     set_channel(&sim, "eus-4.18").await;
     advance_minutes(&sim, 1).await;
-    patch(
-        &sim,
-        VERSION,
-        json!({ "spec": { "desiredUpdate": { "version": to, "image": image } } }),
-    )
-    .await;
+    patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": to, "image": image } } }))
+        .await;
     until(&sim, 10, "a refusal", |sim| {
         condition_status(&version(sim), "ReleaseAccepted") == "False"
     })
@@ -43,18 +35,11 @@ async fn check_refused(
     advance_minutes(&sim, 30).await;
     let refused = version(&sim);
     let (status, seen, message) = condition(&refused, "ReleaseAccepted");
-    assert_eq!(
-        (status.as_str(), seen.as_str()),
-        ("False", reason),
-        "{message}"
-    );
+    assert_eq!((status.as_str(), seen.as_str()), ("False", reason), "{message}");
     assert!(message.contains(words), "{message}");
     assert_eq!(refused["status"]["desired"]["version"], from.as_str());
     assert_eq!(refused["status"]["history"][0]["version"], from.as_str());
-    assert_eq!(
-        refused["status"]["observedGeneration"],
-        refused["metadata"]["generation"]
-    );
+    assert_eq!(refused["status"]["observedGeneration"], refused["metadata"]["generation"]);
     assert!(sim.reboots().is_empty());
 }
 
@@ -98,10 +83,7 @@ async fn releases_that_cannot_be_loaded_are_refused() {
 #[tokio::test(start_paused = true)]
 async fn preconditions_refuse_minor_updates() {
     let plain = ClusterShape::default;
-    let newer = ClusterShape {
-        version: "4.19.21".into(),
-        ..plain()
-    };
+    let newer = ClusterShape { version: "4.19.21".into(), ..plain() };
     check_refused(
         newer,
         vec![],
@@ -110,18 +92,9 @@ async fn preconditions_refuse_minor_updates() {
         "more than one minor version beyond",
     )
     .await;
-    check_refused(
-        plain(),
-        vec![],
-        "4.16.15",
-        "PreconditionChecks",
-        "only supported rollback",
-    )
-    .await;
-    let overrides = ClusterShape {
-        overrides: true,
-        ..plain()
-    };
+    check_refused(plain(), vec![], "4.16.15", "PreconditionChecks", "only supported rollback")
+        .await;
+    let overrides = ClusterShape { overrides: true, ..plain() };
     check_refused(
         overrides.clone(),
         vec![],
@@ -131,14 +104,8 @@ async fn preconditions_refuse_minor_updates() {
     )
     .await;
     // Up to 4.21, overrides are the only blocker that also applies to patch updates.
-    check_refused(
-        overrides,
-        vec![],
-        "4.16.25",
-        "PreconditionChecks",
-        "ClusterVersionOverridesSet",
-    )
-    .await;
+    check_refused(overrides, vec![], "4.16.25", "PreconditionChecks", "ClusterVersionOverridesSet")
+        .await;
     let mut capped = plain();
     capped.installed_operators[0].max_openshift = Some("4.16".into());
     check_refused(
@@ -151,14 +118,7 @@ async fn preconditions_refuse_minor_updates() {
     .await;
     let mut gated = plain();
     gated.admin_gates.push(AdminGate::api_removals(16));
-    check_refused(
-        gated,
-        vec![],
-        "4.17.11",
-        "PreconditionChecks",
-        "AdminAckRequired",
-    )
-    .await;
+    check_refused(gated, vec![], "4.17.11", "PreconditionChecks", "AdminAckRequired").await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,10 +137,8 @@ async fn a_release_that_loads_later_is_accepted_then() {
         condition_status(&version(sim), "ReleaseAccepted") == "False"
     })
     .await;
-    until(&sim, 20, "acceptance", |sim| {
-        version(sim)["status"]["desired"]["version"] == "4.17.11"
-    })
-    .await;
+    until(&sim, 20, "acceptance", |sim| version(sim)["status"]["desired"]["version"] == "4.17.11")
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -202,20 +160,12 @@ async fn the_gate_of_the_second_hop_appears_after_the_first() {
         condition_status(&version(sim), "ReleaseAccepted") == "False"
     })
     .await;
-    assert!(
-        condition(&version(&sim), "ReleaseAccepted")
-            .2
-            .contains("AdminAckRequired")
-    );
+    assert!(condition(&version(&sim), "ReleaseAccepted").2.contains("AdminAckRequired"));
     advance_minutes(&sim, 60).await;
     assert_eq!(version(&sim)["status"]["desired"]["version"], "4.17.11");
     acknowledge(&sim).await;
     advance_minutes(&sim, 1).await;
-    assert_eq!(
-        condition_status(&version(&sim), "Upgradeable"),
-        "",
-        "an acknowledged gate opens"
-    );
+    assert_eq!(condition_status(&version(&sim), "Upgradeable"), "", "an acknowledged gate opens");
     until(&sim, 24 * 60, "the hop", |sim| completed(sim, "4.18.5")).await;
 }
 
@@ -234,28 +184,14 @@ async fn multiple_blockers_are_summarized_and_allow_patch_updates() {
     let mut shape = twice_objecting();
     let sim = start(shape.clone(), vec![]);
     advance_minutes(&sim, 5).await;
-    assert_eq!(
-        condition(&version(&sim), "Upgradeable").1,
-        "ClusterOperatorsNotUpgradeable"
-    );
+    assert_eq!(condition(&version(&sim), "Upgradeable").1, "ClusterOperatorsNotUpgradeable");
     hop(&sim, "4.16.25").await;
     shape.admin_gates.push(AdminGate::api_removals(16));
     let sim = start(shape, vec![]);
     advance_minutes(&sim, 5).await;
-    let reasons = [
-        "Upgradeable",
-        "UpgradeableAdminAckRequired",
-        "UpgradeableClusterOperators",
-    ]
-    .map(|kind| condition(&version(&sim), kind).1);
-    assert_eq!(
-        reasons,
-        [
-            "MultipleReasons",
-            "AdminAckRequired",
-            "ClusterOperatorsNotUpgradeable"
-        ]
-    );
+    let reasons = ["Upgradeable", "UpgradeableAdminAckRequired", "UpgradeableClusterOperators"]
+        .map(|kind| condition(&version(&sim), kind).1);
+    assert_eq!(reasons, ["MultipleReasons", "AdminAckRequired", "ClusterOperatorsNotUpgradeable"]);
 }
 
 /// upstream: upgradeable-during-update
@@ -267,11 +203,7 @@ async fn update_blocks_the_next_one_until_two_minutes_after_it_ends() {
         ..ClusterShape::default()
     };
     shape.installed_operators.clear();
-    let image = shape
-        .update_graph()
-        .release("4.19.25")
-        .expect("a release of the graph")
-        .image();
+    let image = shape.update_graph().release("4.19.25").expect("a release of the graph").image();
     let sim = start(shape, vec![]);
     advance_minutes(&sim, 5).await;
     assert_eq!(condition_status(&version(&sim), "Upgradeable"), "");
@@ -306,11 +238,7 @@ async fn a_minor_update_waits_for_a_backup_of_etcd_up_to_4_14() {
         channel: "stable-4.14".into(),
         ..ClusterShape::default()
     };
-    let image = shape
-        .update_graph()
-        .release("4.14.11")
-        .expect("a release of the graph")
-        .image();
+    let image = shape.update_graph().release("4.14.11").expect("a release of the graph").image();
     let sim = start(shape, vec![]);
     let backup = |sim: &windlass_sim::Sim| {
         condition(&get(sim, &CLUSTEROPERATORS, None, "etcd"), "RecentBackup").1
@@ -336,11 +264,7 @@ async fn a_minor_update_waits_for_a_backup_of_etcd_up_to_4_14() {
         version(sim)["status"]["desired"]["version"] == "4.14.11"
     })
     .await;
-    assert!(
-        accepted - refused > TimeDelta::minutes(1),
-        "{}",
-        accepted - refused
-    );
+    assert!(accepted - refused > TimeDelta::minutes(1), "{}", accepted - refused);
     assert_eq!(backup(&sim), "UpgradeBackupSuccessful");
 }
 
@@ -348,23 +272,10 @@ async fn a_minor_update_waits_for_a_backup_of_etcd_up_to_4_14() {
 async fn a_version_alone_must_be_on_offer() {
     let sim = calm();
     advance_minutes(&sim, 1).await;
-    patch(
-        &sim,
-        VERSION,
-        json!({ "spec": { "desiredUpdate": { "version": "4.17.11" } } }),
-    )
-    .await;
-    until(&sim, 2, "the verdict", |sim| {
-        condition_status(&version(sim), "Invalid") == "True"
-    })
-    .await;
+    patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": "4.17.11" } } })).await;
+    until(&sim, 2, "the verdict", |sim| condition_status(&version(sim), "Invalid") == "True").await;
     assert_eq!(version(&sim)["status"]["desired"]["version"], "4.16.21");
-    patch(
-        &sim,
-        VERSION,
-        json!({ "spec": { "desiredUpdate": { "version": "4.16.25" } } }),
-    )
-    .await;
+    patch(&sim, VERSION, json!({ "spec": { "desiredUpdate": { "version": "4.16.25" } } })).await;
     until(&sim, 24 * 60, "the update", |sim| completed(sim, "4.16.25")).await;
     assert_eq!(condition_status(&version(&sim), "Invalid"), "");
 }
@@ -372,10 +283,7 @@ async fn a_version_alone_must_be_on_offer() {
 #[tokio::test(start_paused = true)]
 async fn a_channel_changes_what_is_offered_after_a_moment() {
     let fault = WorldFault::EdgeWithdrawn {
-        when: When {
-            after_minutes: 30.0,
-            ..When::default()
-        },
+        when: When { after_minutes: 30.0, ..When::default() },
         from: "4.16.21".into(),
         to: "4.17.11".into(),
     };
@@ -392,15 +300,9 @@ async fn a_channel_changes_what_is_offered_after_a_moment() {
     advance_minutes(&sim, 1).await;
     assert!(offered(&sim, "4.17.11"));
     advance_minutes(&sim, 40).await;
-    assert!(
-        !offered(&sim, "4.17.11"),
-        "a withdrawn update is not offered any more"
-    );
+    assert!(!offered(&sim, "4.17.11"), "a withdrawn update is not offered any more");
     set_channel(&sim, "stable-4.12").await;
     advance_minutes(&sim, 1).await;
-    assert_eq!(
-        condition(&version(&sim), "RetrievedUpdates").1,
-        "VersionNotFound"
-    );
+    assert_eq!(condition(&version(&sim), "RetrievedUpdates").1, "VersionNotFound");
     assert!(version(&sim)["status"]["availableUpdates"].is_null());
 }

@@ -26,9 +26,7 @@ fn launch(sim: &Sim, program: &str, arguments: &[&str]) -> ProgramExit {
     let program = sim.service().outside().program(program);
     let arguments: Vec<String> = arguments.iter().map(|one| (*one).to_owned()).collect();
     let end = ProgramExit::default();
-    program
-        .expect("it is played")
-        .start(&arguments, end.clone());
+    program.expect("it is played").start(&arguments, end.clone());
     end
 }
 

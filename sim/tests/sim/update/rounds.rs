@@ -33,10 +33,7 @@ async fn at_rest(shape: ClusterShape) -> Sim {
 }
 
 async fn retarget(sim: &Sim) {
-    sim.disturb(WorldFault::MachineConfigAdded {
-        when: When::default(),
-        pool: "worker".into(),
-    });
+    sim.disturb(WorldFault::MachineConfigAdded { when: When::default(), pool: "worker".into() });
     advance_minutes(sim, 5).await;
 }
 

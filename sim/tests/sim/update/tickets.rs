@@ -53,10 +53,7 @@ async fn guarded() -> Sim {
 /// A guarded cluster in which this pool is open and has a new config.
 async fn retargeted(pool: &str) -> Sim {
     let sim = guarded().await;
-    sim.disturb(WorldFault::MachineConfigAdded {
-        when: When::default(),
-        pool: pool.into(),
-    });
+    sim.disturb(WorldFault::MachineConfigAdded { when: When::default(), pool: pool.into() });
     advance_minutes(&sim, 5).await;
     sim
 }
@@ -104,9 +101,7 @@ fn target(sim: &Sim, name: &str) -> String {
 fn chosen(sim: &Sim, pool: &str) -> usize {
     let target = target(sim, pool);
     let nodes = sim.store().list(&NODES).into_iter();
-    nodes
-        .filter(|node| node["metadata"]["annotations"][DESIRED] == target)
-        .count()
+    nodes.filter(|node| node["metadata"]["annotations"][DESIRED] == target).count()
 }
 
 #[tokio::test(start_paused = true)]
@@ -201,10 +196,7 @@ async fn only_windlass_changes_the_requested_release() {
         let (code, reply) = try_patch(&sim, &format!("{VERSION}{query}"), MERGE, body).await;
         assert_eq!(code, expected, "{query} {body}: {reply}");
     }
-    let how = Edit {
-        scope: Scope::Main,
-        dry_run: false,
-    };
+    let how = Edit { scope: Scope::Main, dry_run: false };
     let store = sim.store();
     let direct = store.edit(&CLUSTERVERSIONS, None, "version", how, |old| {
         let mut new = old.unwrap().clone();

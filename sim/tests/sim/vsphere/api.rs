@@ -88,10 +88,7 @@ async fn the_objects_name_the_vcenter_as_the_installer_of_their_release_did() {
         ("4.16.21", false, true, 1),
         ("4.16.21", true, false, 0),
     ] {
-        let vsphere = VsphereShape {
-            legacy,
-            ..VsphereShape::default()
-        };
+        let vsphere = VsphereShape { legacy, ..VsphereShape::default() };
         let admin = Admin::of(shape(vsphere).with_version(version));
         let store = admin.sim.store();
         let infrastructure = get(&admin.sim, &INFRASTRUCTURES, None, "cluster");

@@ -37,10 +37,7 @@ impl Admin {
     }
 
     fn of(shape: ClusterShape) -> Self {
-        let mut admin = Self {
-            sim: start(shape, vec![]),
-            cookie: String::new(),
-        };
+        let mut admin = Self { sim: start(shape, vec![]), cookie: String::new() };
         admin.log_in();
         admin
     }

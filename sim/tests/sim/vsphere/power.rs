@@ -37,10 +37,7 @@ async fn a_node_is_still_ready_after_a_quick_upgrade_and_later_has_a_new_boot() 
     admin.call("worker-0", "PowerOnVM_Task", "").await;
     let vm = admin.vcenter().vm("worker-0").unwrap();
     assert_eq!((vm.version, vm.power), (19, Power::On));
-    assert_eq!(
-        (ready(sim, "worker-0").as_str(), &info(sim)),
-        ("True", &before)
-    );
+    assert_eq!((ready(sim, "worker-0").as_str(), &info(sim)), ("True", &before));
     let early = admin.call("worker-0", "ShutdownGuest", "").await;
     assert!(early.contains("ToolsUnavailableFault"), "{early}");
     admin.wait(10).await;
@@ -64,10 +61,7 @@ async fn etcd_and_the_operators_report_a_member_late_and_two_take_the_api() {
     admin.wait(3 * 60).await;
     let expected = "2 of 3 members are available, master-1 is unhealthy";
     assert_eq!(members().2, expected);
-    assert_eq!(
-        [degraded("kube-apiserver"), degraded("etcd")],
-        ["True", "False"]
-    );
+    assert_eq!([degraded("kube-apiserver"), degraded("etcd")], ["True", "False"]);
     assert!(sim.ledger().api_outages.is_empty());
     admin.call("master-2", "PowerOffVM_Task", "").await;
     let second = last_power_off(sim);
@@ -79,10 +73,7 @@ async fn etcd_and_the_operators_report_a_member_late_and_two_take_the_api() {
     }
     admin.wait(15 * 60).await;
     assert!(sim.ledger().api_outages[0].to.is_some());
-    assert_eq!(
-        [members().0, degraded("kube-apiserver"), degraded("etcd")],
-        ["False"; 3]
-    );
+    assert_eq!([members().0, degraded("kube-apiserver"), degraded("etcd")], ["False"; 3]);
 }
 
 /// Catches: a stale Ready counts as up.
@@ -136,26 +127,17 @@ async fn a_health_check_replaces_a_worker_that_stays_off_by_a_clone_of_the_templ
     let clone = admin.vcenter().vm("worker-3").unwrap();
     assert_eq!(clone.version, 19);
     let id = format!("vsphere://{}", clone.uuid);
-    let machine = get(
-        &admin.sim,
-        &MACHINES,
-        Some("openshift-machine-api"),
-        &clone.name,
-    );
+    let machine = get(&admin.sim, &MACHINES, Some("openshift-machine-api"), &clone.name);
     assert_eq!(machine["spec"]["providerID"], id);
     assert_eq!(node(&admin.sim, "worker-3")["spec"]["providerID"], id);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_update_runs_a_schedule_only_if_a_restart_counts() {
-    for (restart_upgrades, expected) in [
-        (true, (19, UpgradeStatus::Success)),
-        (false, (15, UpgradeStatus::Pending)),
-    ] {
-        let admin = Admin::of(shape(VsphereShape {
-            restart_upgrades,
-            ..VsphereShape::default()
-        }));
+    for (restart_upgrades, expected) in
+        [(true, (19, UpgradeStatus::Success)), (false, (15, UpgradeStatus::Pending))]
+    {
+        let admin = Admin::of(shape(VsphereShape { restart_upgrades, ..VsphereShape::default() }));
         admin.schedule("master-0", "onSoftPowerOff").await;
         prepare(&admin.sim).await;
         hop(&admin.sim, "4.17.11").await;
@@ -168,34 +150,10 @@ async fn an_update_runs_a_schedule_only_if_a_restart_counts() {
 #[tokio::test(start_paused = true)]
 async fn a_schedule_follows_its_policy_and_needs_a_host_that_is_new_enough() {
     for (policy, method, host, version, status) in [
-        (
-            "onSoftPowerOff",
-            "ShutdownGuest",
-            "7.0.2",
-            19,
-            UpgradeStatus::Success,
-        ),
-        (
-            "onSoftPowerOff",
-            "ShutdownGuest",
-            "7.0.1",
-            15,
-            UpgradeStatus::Failed,
-        ),
-        (
-            "onSoftPowerOff",
-            "PowerOffVM_Task",
-            "7.0.2",
-            15,
-            UpgradeStatus::Pending,
-        ),
-        (
-            "always",
-            "PowerOffVM_Task",
-            "7.0.2",
-            19,
-            UpgradeStatus::Success,
-        ),
+        ("onSoftPowerOff", "ShutdownGuest", "7.0.2", 19, UpgradeStatus::Success),
+        ("onSoftPowerOff", "ShutdownGuest", "7.0.1", 15, UpgradeStatus::Failed),
+        ("onSoftPowerOff", "PowerOffVM_Task", "7.0.2", 15, UpgradeStatus::Pending),
+        ("always", "PowerOffVM_Task", "7.0.2", 19, UpgradeStatus::Success),
         ("never", "ShutdownGuest", "7.0.2", 15, UpgradeStatus::None),
     ] {
         let admin = Admin::of(shape(VsphereShape {

@@ -15,10 +15,7 @@ use crate::support::get;
 /// The interpreter that Debian's packages are installed for.
 const PYTHON: &str = "/usr/bin/python3";
 
-const SCRIPT: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/sim/vsphere/second_client.py"
-);
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/vsphere/second_client.py");
 
 /// The number of methods that the vCenter has.
 const METHODS: usize = 20;
@@ -41,9 +38,7 @@ fn obey(sim: &Sim, vcenter: &Vcenter, request: &str) -> String {
     match verb {
         "uuid" => return vm().uuid,
         "name" => return vm().name,
-        "wait" => sim
-            .clock()
-            .jump(word.parse::<i64>().expect("seconds") * 1000),
+        "wait" => sim.clock().jump(word.parse::<i64>().expect("seconds") * 1000),
         "copy" => vcenter.copy_vm(word),
         "deny" => vcenter.deny(word),
         "fail" => vcenter.fail_next(word),

@@ -59,10 +59,7 @@ pub(super) fn show_accepted(
         v["status"]["desired"] = release.reported_by(release.ordinal());
         v["status"]["desired"]["image"] = json!(image);
         if let Some(history) = v["status"]["history"].as_array_mut() {
-            if let Some(open) = history
-                .first_mut()
-                .filter(|h| h["completionTime"].is_null())
-            {
+            if let Some(open) = history.first_mut().filter(|h| h["completionTime"].is_null()) {
                 open["completionTime"] = json!(rfc3339(cx.now));
             }
             history.insert(0, entry);
@@ -82,10 +79,7 @@ pub(super) fn show_accepted(
 }
 
 pub(super) fn complete(version: &mut Value, release: &Release, now: DateTime<Utc>) {
-    if let Some(entry) = version["status"]["history"]
-        .as_array_mut()
-        .and_then(|h| h.first_mut())
-    {
+    if let Some(entry) = version["status"]["history"].as_array_mut().and_then(|h| h.first_mut()) {
         entry["state"] = json!("Completed");
         entry["completionTime"] = json!(rfc3339(now));
     }
@@ -99,11 +93,7 @@ pub(super) fn complete(version: &mut Value, release: &Release, now: DateTime<Utc
     set_condition(
         version,
         "Progressing",
-        &ConditionValue::new(
-            "False",
-            "",
-            format!("Cluster version is {}", release.version),
-        ),
+        &ConditionValue::new("False", "", format!("Cluster version is {}", release.version)),
         now,
     );
     set_condition(version, "Failing", &ConditionValue::no(), now);

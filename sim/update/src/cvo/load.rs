@@ -222,9 +222,7 @@ impl PayloadLoad {
                 ),
                 detail: None,
             }),
-            (true, true) => Ok(Some(format!(
-                "Forced through blocking failures: {described}"
-            ))),
+            (true, true) => Ok(Some(format!("Forced through blocking failures: {described}"))),
             (false, _) => Ok(Some(described)),
         }
     }
@@ -247,11 +245,7 @@ impl PayloadLoad {
             "{doing} payload failed version=\"{}\" image=\"{}\" failure={failure}",
             self.request.version, self.image
         );
-        LoadFailure {
-            reason,
-            message,
-            detail: None,
-        }
+        LoadFailure { reason, message, detail: None }
     }
 }
 

@@ -150,13 +150,7 @@ fn write_conditions(cx: &ReconcileContext<'_>, version: &Value, f: impl Fn(&mut 
 
 fn request_of(version: &Value) -> Option<UpdateRequest> {
     let desired = version["spec"]["desiredUpdate"].as_object()?;
-    let field = |key: &str| {
-        desired
-            .get(key)
-            .and_then(Value::as_str)
-            .unwrap_or_default()
-            .to_owned()
-    };
+    let field = |key: &str| desired.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
     Some(UpdateRequest {
         version: field("version"),
         image: field("image"),
@@ -188,9 +182,7 @@ impl Cvo {
             self.sync_at = None;
             return;
         }
-        let at = *self
-            .sync_at
-            .get_or_insert_with(|| cx.in_seconds(self.rng.range(1..5)));
+        let at = *self.sync_at.get_or_insert_with(|| cx.in_seconds(self.rng.range(1..5)));
         if at > cx.now
             || self.turn_back.is_some()
             || self.load.as_ref().is_some_and(PayloadLoad::hangs)
@@ -224,9 +216,7 @@ impl Cvo {
         let target = request.as_ref().map(|r| resolve(cx, version, r));
         match (request, target) {
             (Some(request), Some(Ok(release)))
-                if release
-                    .as_ref()
-                    .is_none_or(|r| digest(&r.image()) != digest(current)) =>
+                if release.as_ref().is_none_or(|r| digest(&r.image()) != digest(current)) =>
             {
                 self.load = Some(PayloadLoad::new(request, release, cx.now));
             }
@@ -287,11 +277,7 @@ impl Cvo {
             Err(refusal) => {
                 let young =
                     refusal.reason == PRECONDITIONS && cx.now - load.since < UPGRADEABLE_EVERY;
-                let pause = if young {
-                    UPGRADEABLE_AFTER_REFUSAL
-                } else {
-                    RETRY_EVERY
-                };
+                let pause = if young { UPGRADEABLE_AFTER_REFUSAL } else { RETRY_EVERY };
                 refusal.announce(cx);
                 let value = ConditionValue::new("False", refusal.reason, refusal.message);
                 write(cx, |v| {
@@ -315,18 +301,10 @@ impl Cvo {
         let update = Kind::Update(release.version.clone());
         cx.store.note_disruption(update, "", "", Cause::Client);
         cx.shared.accepted.push(cx.now);
-        cx.shared.ledger().accepted.push(Accepted {
-            version: release.version.clone(),
-            at: cx.now,
-        });
+        cx.shared.ledger().accepted.push(Accepted { version: release.version.clone(), at: cx.now });
         cx.shared.wake("disruptions");
-        self.rollout = Some(PayloadRollout::new(
-            cx,
-            release,
-            image.clone(),
-            self.revision,
-            &mut self.rng,
-        ));
+        self.rollout =
+            Some(PayloadRollout::new(cx, release, image.clone(), self.revision, &mut self.rng));
         self.revision += 1;
         // The release's own version operator takes over.
         self.pass_at = Some(cx.now);
@@ -378,15 +356,9 @@ impl Cvo {
             && self.sync_at.is_none()
         {
             // A new channel is queried immediately; changes in the service show up minutes later.
-            let same_service = self
-                .retrieved
-                .as_ref()
-                .is_some_and(|(service, _)| *service == wanted.0);
-            let pause = if same_service {
-                self.rng.range(60..240)
-            } else {
-                self.rng.range(1..4)
-            };
+            let same_service =
+                self.retrieved.as_ref().is_some_and(|(service, _)| *service == wanted.0);
+            let pause = if same_service { self.rng.range(60..240) } else { self.rng.range(1..4) };
             self.retrieve_at = Some(cx.in_seconds(pause));
         }
         if self.retrieve_at.is_some_and(|at| at <= cx.now) {
@@ -435,17 +407,9 @@ impl Cvo {
         let mut due = None;
         let mut failing = vec![];
         let operators = cx.store.list(&CLUSTEROPERATORS);
-        let unavailable = operators
-            .iter()
-            .find(|o| condition_is(o, "Available", "False"));
-        for operator in operators
-            .iter()
-            .filter(|o| condition_is(o, "Degraded", "True"))
-        {
-            let conditions = operator["status"]["conditions"]
-                .as_array()
-                .into_iter()
-                .flatten();
+        let unavailable = operators.iter().find(|o| condition_is(o, "Available", "False"));
+        for operator in operators.iter().filter(|o| condition_is(o, "Degraded", "True")) {
+            let conditions = operator["status"]["conditions"].as_array().into_iter().flatten();
             let since = conditions
                 .filter(|c| c["type"] == "Degraded")
                 .find_map(|c| time(c, "/lastTransitionTime"));
@@ -514,8 +478,7 @@ fn resolve(
         return Ok(cx.shared.graph.by_image(&request.image).cloned());
     }
     let listed = |list: &Value, at: &str| {
-        list.as_array()
-            .is_some_and(|all| all.iter().any(|u| text(u, at) == request.version))
+        list.as_array().is_some_and(|all| all.iter().any(|u| text(u, at) == request.version))
     };
     let status = &version["status"];
     let known = listed(&status["availableUpdates"], "/version")

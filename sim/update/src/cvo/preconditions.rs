@@ -20,13 +20,8 @@ const RETARGET_IS_RISK_SINCE: u64 = 19;
 
 /// The newest version that was completed, or the oldest one that was tried.
 pub(super) fn current_version(version: &Value) -> Version {
-    let history = version["status"]["history"]
-        .as_array()
-        .map_or_default(Vec::as_slice);
-    let completed = history
-        .iter()
-        .find(|h| h["state"] == "Completed")
-        .or(history.last());
+    let history = version["status"]["history"].as_array().map_or_default(Vec::as_slice);
+    let completed = history.iter().find(|h| h["state"] == "Completed").or(history.last());
     parse(completed.map_or("", |h| text(h, "/version")))
 }
 
@@ -42,19 +37,11 @@ pub(super) struct PreconditionFailure {
 
 impl PreconditionFailure {
     fn blocking(precondition: &'static str, reason: &str, message: String) -> Self {
-        Self {
-            precondition,
-            reason: reason.into(),
-            message,
-            blocks: true,
-        }
+        Self { precondition, reason: reason.into(), message, blocks: true }
     }
 
     fn warning(precondition: &'static str, reason: &str, message: String) -> Self {
-        Self {
-            blocks: false,
-            ..Self::blocking(precondition, reason, message)
-        }
+        Self { blocks: false, ..Self::blocking(precondition, reason, message) }
     }
 
     fn sentence(&self) -> String {
@@ -71,10 +58,7 @@ pub(super) fn summary(unmet: &[PreconditionFailure]) -> String {
         return one.sentence();
     }
     let all: Vec<String> = unmet.iter().map(PreconditionFailure::sentence).collect();
-    format!(
-        "Multiple precondition checks failed:\n* {}",
-        all.join("\n* ")
-    )
+    format!("Multiple precondition checks failed:\n* {}", all.join("\n* "))
 }
 
 /// The preconditions that `target` fails, given the ClusterVersion and the etcd ClusterOperator.
@@ -87,12 +71,8 @@ pub(super) fn check(
     let to = parse(target);
     let running = ordinal(&now);
     let checks = [
-        (running >= ROLLBACK_SINCE)
-            .then(|| rollback(version, &now, &to))
-            .flatten(),
-        (running >= GIANT_HOP_SINCE)
-            .then(|| giant_hop(&now, &to))
-            .flatten(),
+        (running >= ROLLBACK_SINCE).then(|| rollback(version, &now, &to)).flatten(),
+        (running >= GIANT_HOP_SINCE).then(|| giant_hop(&now, &to)).flatten(),
         upgradeable(version, &now, &to),
         (running <= BACKUP_UNTIL && ordinal(&to) > ordinal(&current_version(version)))
             .then(|| recent_backup(etcd))
@@ -107,10 +87,7 @@ fn rollback(version: &Value, now: &Version, to: &Version) -> Option<Precondition
     if to >= now {
         return None;
     }
-    let history = version["status"]["history"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let history = version["status"]["history"].as_array().into_iter().flatten();
     let previous = history
         .map(|entry| (parse(text(entry, "/version")), text(entry, "/image")))
         .find(|(v, _)| v != now);
@@ -132,20 +109,12 @@ fn rollback(version: &Value, now: &Version, to: &Version) -> Option<Precondition
         }
     };
     let message = format!("{to} is less than the current target {now}{why}");
-    Some(PreconditionFailure::blocking(
-        "ClusterVersionRollback",
-        "LowDesiredVersion",
-        message,
-    ))
+    Some(PreconditionFailure::blocking("ClusterVersionRollback", "LowDesiredVersion", message))
 }
 
 fn giant_hop(now: &Version, to: &Version) -> Option<PreconditionFailure> {
     let unmet = |reason, message| {
-        Some(PreconditionFailure::blocking(
-            "ClusterVersionGiantHop",
-            reason,
-            message,
-        ))
+        Some(PreconditionFailure::blocking("ClusterVersionGiantHop", reason, message))
     };
     if to.major > now.major {
         // Every 4.x release may update to 5.0.
@@ -159,11 +128,7 @@ fn giant_hop(now: &Version, to: &Version) -> Option<PreconditionFailure> {
              updates within the current major version{but_5_0} are supported.",
             to.major, now.major
         );
-        return if allowed {
-            None
-        } else {
-            unmet("MajorVersionUpdate", message)
-        };
+        return if allowed { None } else { unmet("MajorVersionUpdate", message) };
     }
     if to.minor <= now.minor + 1 {
         return None;
@@ -183,11 +148,7 @@ fn upgradeable(version: &Value, now: &Version, to: &Version) -> Option<Precondit
     let objection = condition(version, "Upgradeable").filter(|c| c["status"] == "False")?;
     let running = ordinal(now);
     let completed = current_version(version);
-    let from = if running <= FROM_COMPLETED_UNTIL {
-        &completed
-    } else {
-        now
-    };
+    let from = if running <= FROM_COMPLETED_UNTIL { &completed } else { now };
     if to > from && (to.major, to.minor) != (from.major, from.minor) {
         return Some(PreconditionFailure::blocking(
             NAME,
@@ -235,10 +196,7 @@ fn recent_backup(etcd: Option<&Value>) -> Option<PreconditionFailure> {
         );
     };
     match condition(etcd, "RecentBackup") {
-        None => unmet(
-            "EtcdRecentBackupNotSet",
-            "etcd backup condition is not set.",
-        ),
+        None => unmet("EtcdRecentBackupNotSet", "etcd backup condition is not set."),
         Some(backup) if backup["status"] == "True" => None,
         Some(backup) => unmet(text(backup, "/reason"), text(backup, "/message")),
     }
@@ -247,20 +205,11 @@ fn recent_backup(etcd: Option<&Value>) -> Option<PreconditionFailure> {
 /// A release that is not recommended is still applied; the history records the reason.
 fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
     let warn = |reason: &str, message: String| {
-        Some(PreconditionFailure::warning(
-            "ClusterVersionRecommendedUpdate",
-            reason,
-            message,
-        ))
+        Some(PreconditionFailure::warning("ClusterVersionRecommendedUpdate", reason, message))
     };
     let status = &version["status"];
     let from = text(version, "/status/desired/version");
-    if status["availableUpdates"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|u| u["version"] == target)
-    {
+    if status["availableUpdates"].as_array().into_iter().flatten().any(|u| u["version"] == target) {
         return None;
     }
     let conditional = status["conditionalUpdates"]
@@ -289,10 +238,7 @@ fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
     let unknown =
         format!("so the recommended status of updating from {from} to {target} is unknown.");
     if text(version, "/spec/channel").is_empty() {
-        return warn(
-            "NoChannel",
-            format!("Configured channel is unset, {unknown}"),
-        );
+        return warn("NoChannel", format!("Configured channel is unset, {unknown}"));
     }
     let message = match condition(version, "RetrievedUpdates") {
         None => format!("No RetrievedUpdates, {unknown}"),
@@ -301,11 +247,9 @@ fn recommended(version: &Value, target: &str) -> Option<PreconditionFailure> {
              neither recommended nor supported.",
             text(c, "/reason")
         ),
-        Some(c) => format!(
-            "RetrievedUpdates={} ({}), {unknown}",
-            text(c, "/status"),
-            text(c, "/reason")
-        ),
+        Some(c) => {
+            format!("RetrievedUpdates={} ({}), {unknown}", text(c, "/status"), text(c, "/reason"))
+        }
     };
     warn("UnknownUpdate", message)
 }
@@ -339,11 +283,7 @@ mod tests {
     }
 
     fn blocking(version: &Value, to: &str) -> Vec<&'static str> {
-        check(version, to, None)
-            .iter()
-            .filter(|u| u.blocks)
-            .map(|u| u.precondition)
-            .collect()
+        check(version, to, None).iter().filter(|u| u.blocks).map(|u| u.precondition).collect()
     }
 
     #[test]
@@ -364,11 +304,7 @@ mod tests {
             ("5.0.3", "5.1.3", &[]),
         ] {
             let before = format!("{}18", &from[..5]);
-            assert_eq!(
-                blocking(&version(from, &before), to),
-                expected,
-                "{from} to {to}"
-            );
+            assert_eq!(blocking(&version(from, &before), to), expected, "{from} to {to}");
         }
     }
 

@@ -83,11 +83,7 @@ impl PayloadRollout {
         }
         let tasks = OPERATORS
             .iter()
-            .map(|operator| Task {
-                operator,
-                state: TaskProgress::Waiting,
-                pull_at: None,
-            })
+            .map(|operator| Task { operator, state: TaskProgress::Waiting, pull_at: None })
             .collect();
         Self {
             release,
@@ -114,10 +110,8 @@ impl PayloadRollout {
             .filter(|t| t.state != TaskProgress::Done)
             .map(|t| t.operator.level)
             .min()?;
-        let waiting = self
-            .tasks
-            .iter()
-            .any(|t| t.operator.level == open && t.state == TaskProgress::Waiting);
+        let waiting =
+            self.tasks.iter().any(|t| t.operator.level == open && t.state == TaskProgress::Waiting);
         if waiting && self.next_level_at > cx.now {
             return Some(self.next_level_at);
         }
@@ -154,10 +148,7 @@ impl PayloadRollout {
                 m["data"] = data;
             });
         }
-        let share = LEVELS
-            .iter()
-            .find(|(l, _)| *l == level)
-            .map_or(0.0, |(_, share)| *share);
+        let share = LEVELS.iter().find(|(l, _)| *l == level).map_or(0.0, |(_, share)| *share);
         for task in self
             .tasks
             .iter_mut()
@@ -209,10 +200,7 @@ impl PayloadRollout {
                     let name = task.operator.name;
                     waiting.on.push(name);
                     let long = |limit| cx.now - since >= limit;
-                    let object = cx
-                        .store
-                        .get(&CLUSTEROPERATORS, None, name)
-                        .unwrap_or_default();
+                    let object = cx.store.get(&CLUSTEROPERATORS, None, name).unwrap_or_default();
                     if condition_is(&object, "Available", "False") {
                         waiting.unavailable = Some(name);
                     } else if condition_is(&object, "Degraded", "True") && long(FAILING_AFTER) {
@@ -272,10 +260,7 @@ impl RolloutWait {
             message.push_str(&self.on.join(", "));
         }
         if !self.slow.is_empty() {
-            let over = format!(
-                " over {} minutes which is longer than expected",
-                self.limit()
-            );
+            let over = format!(" over {} minutes which is longer than expected", self.limit());
             message.push_str(&over);
         }
         message
@@ -283,11 +268,7 @@ impl RolloutWait {
 
     fn limit(&self) -> i64 {
         let nodes = self.slow.iter().all(|o| *o == MACHINE_CONFIG);
-        if nodes {
-            SLOW_NODES_AFTER.num_minutes()
-        } else {
-            SLOW_AFTER.num_minutes()
-        }
+        if nodes { SLOW_NODES_AFTER.num_minutes() } else { SLOW_AFTER.num_minutes() }
     }
 
     pub(super) fn reason(&self) -> &'static str {
@@ -339,11 +320,7 @@ pub(super) fn not_available(operator: &str) -> ConditionValue {
 }
 
 fn slow_after(operator: &PayloadOperator) -> TimeDelta {
-    if operator.name == MACHINE_CONFIG {
-        SLOW_NODES_AFTER
-    } else {
-        SLOW_AFTER
-    }
+    if operator.name == MACHINE_CONFIG { SLOW_NODES_AFTER } else { SLOW_AFTER }
 }
 
 fn control_plane_size(cx: &ReconcileContext<'_>) -> usize {
@@ -355,14 +332,11 @@ fn control_plane_size(cx: &ReconcileContext<'_>) -> usize {
 }
 
 fn runs(cx: &ReconcileContext<'_>, operator: &PayloadOperator, version: &str) -> bool {
-    cx.store
-        .get(&CLUSTEROPERATORS, None, operator.name)
-        .is_some_and(|o| {
-            o["status"]["versions"].as_array().is_some_and(|all| {
-                all.iter()
-                    .any(|v| text(v, "/name") == "operator" && text(v, "/version") == version)
-            })
+    cx.store.get(&CLUSTEROPERATORS, None, operator.name).is_some_and(|o| {
+        o["status"]["versions"].as_array().is_some_and(|all| {
+            all.iter().any(|v| text(v, "/name") == "operator" && text(v, "/version") == version)
         })
+    })
 }
 
 fn start(

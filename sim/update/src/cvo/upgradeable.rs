@@ -51,14 +51,9 @@ pub(super) fn write(
         .into_iter()
         .flatten()
         .filter_map(|c| c["type"].as_str());
-    let old: Vec<String> = known
-        .filter(|kind| kind.starts_with("Upgradeable"))
-        .map(str::to_owned)
-        .collect();
-    for kind in old
-        .iter()
-        .filter(|kind| conditions.iter().all(|(wanted, _)| wanted != kind))
-    {
+    let old: Vec<String> =
+        known.filter(|kind| kind.starts_with("Upgradeable")).map(str::to_owned).collect();
+    for kind in old.iter().filter(|kind| conditions.iter().all(|(wanted, _)| wanted != kind)) {
         drop_condition(version, kind);
     }
     for (kind, value) in conditions {
@@ -71,12 +66,7 @@ fn summed(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionValue)>
     if found.len() < 2 {
         return found
             .pop()
-            .map(|o| {
-                (
-                    "Upgradeable",
-                    ConditionValue::new("False", o.reason, o.message),
-                )
-            })
+            .map(|o| ("Upgradeable", ConditionValue::new("False", o.reason, o.message)))
             .into_iter()
             .collect();
     }
@@ -87,23 +77,13 @@ fn summed(mut found: Vec<UpgradeBlocker>) -> Vec<(&'static str, ConditionValue)>
         reasons.join(","),
         messages.join("\n* ")
     );
-    let sum = (
-        "Upgradeable",
-        ConditionValue::new("False", "MultipleReasons", message),
-    );
+    let sum = ("Upgradeable", ConditionValue::new("False", "MultipleReasons", message));
     // The condition for an update in progress is `True`.
     let status = |o: &UpgradeBlocker| {
-        if o.reason == "UpdateInProgress" {
-            "True"
-        } else {
-            "False"
-        }
+        if o.reason == "UpdateInProgress" { "True" } else { "False" }
     };
     let parts = found.iter().map(|o| {
-        (
-            o.condition,
-            ConditionValue::new(status(o), o.reason.clone(), o.message.clone()),
-        )
+        (o.condition, ConditionValue::new(status(o), o.reason.clone(), o.message.clone()))
     });
     std::iter::once(sum).chain(parts).collect()
 }
@@ -151,31 +131,19 @@ fn checks(cx: &ReconcileContext<'_>, version: &Value, running: u64) -> Vec<Upgra
     if !missing.is_empty() {
         let mut texts: Vec<String> = missing.into_iter().map(|(_, text)| text).collect();
         texts.sort();
-        found.push(one(
-            "UpgradeableAdminAckRequired",
-            "AdminAckRequired",
-            texts.join(" "),
-        ));
+        found.push(one("UpgradeableAdminAckRequired", "AdminAckRequired", texts.join(" ")));
     }
     found.extend(operators(&objecting(cx)));
     if running >= OBJECTS_WHILE_UPDATING && condition_is(version, "Progressing", "True") {
         let message =
             "An update is already in progress and the details are in the Progressing condition";
-        found.push(one(
-            "UpgradeableUpgradeInProgress",
-            "UpdateInProgress",
-            message.into(),
-        ));
+        found.push(one("UpgradeableUpgradeInProgress", "UpdateInProgress", message.into()));
     }
     found
 }
 
 fn risks(cx: &ReconcileContext<'_>, version: &Value) -> Vec<UpgradeBlocker> {
-    let risk = |reason: String, message: String| UpgradeBlocker {
-        condition: "",
-        reason,
-        message,
-    };
+    let risk = |reason: String, message: String| UpgradeBlocker { condition: "", reason, message };
     let mut found = vec![];
     if condition_is(version, "Progressing", "True") {
         let message =
@@ -195,21 +163,15 @@ fn risks(cx: &ReconcileContext<'_>, version: &Value) -> Vec<UpgradeBlocker> {
             .map(|(key, text)| risk(format!("AdminAck-{key}"), text)),
     );
     let operators = objecting(cx).into_iter();
-    found.extend(operators.map(|o| {
-        risk(
-            format!("ClusterOperatorUpgradeable-{}", o.operator),
-            o.message,
-        )
-    }));
+    found.extend(
+        operators.map(|o| risk(format!("ClusterOperatorUpgradeable-{}", o.operator), o.message)),
+    );
     found
 }
 
 /// A minor release's unacknowledged gates: key and text, sorted by key.
 fn missing_acks(cx: &ReconcileContext<'_>, current: u64) -> Vec<(String, String)> {
-    let Some(gates) = cx
-        .store
-        .get(&CONFIGMAPS, Some(ADMIN_GATES.0), ADMIN_GATES.1)
-    else {
+    let Some(gates) = cx.store.get(&CONFIGMAPS, Some(ADMIN_GATES.0), ADMIN_GATES.1) else {
         return vec![];
     };
     let acks = cx.store.get(&CONFIGMAPS, Some(ADMIN_ACKS.0), ADMIN_ACKS.1);
@@ -226,8 +188,7 @@ fn missing_acks(cx: &ReconcileContext<'_>, current: u64) -> Vec<(String, String)
         .into_iter()
         .flatten()
         .filter(|(key, _)| concerns(key) && !given(key));
-    all.filter_map(|(key, text)| Some((key.clone(), text.as_str()?.to_owned())))
-        .collect()
+    all.filter_map(|(key, text)| Some((key.clone(), text.as_str()?.to_owned()))).collect()
 }
 
 /// An operator that reports `Upgradeable=False`.
@@ -240,9 +201,7 @@ struct BlockingOperator {
 fn objecting(cx: &ReconcileContext<'_>) -> Vec<BlockingOperator> {
     let operators = cx.store.list(&CLUSTEROPERATORS);
     let value = operators.iter().filter_map(|o| {
-        condition(o, "Upgradeable")
-            .filter(|c| c["status"] == "False")
-            .map(|c| (o, c))
+        condition(o, "Upgradeable").filter(|c| c["status"] == "False").map(|c| (o, c))
     });
     value
         .map(|(o, c)| BlockingOperator {
@@ -282,11 +241,7 @@ fn operators(objecting: &[BlockingOperator]) -> Option<UpgradeBlocker> {
             ("ClusterOperatorsNotUpgradeable".to_owned(), message)
         }
     };
-    Some(UpgradeBlocker {
-        condition: "UpgradeableClusterOperators",
-        reason,
-        message,
-    })
+    Some(UpgradeBlocker { condition: "UpgradeableClusterOperators", reason, message })
 }
 
 #[cfg(test)]
@@ -296,20 +251,13 @@ mod tests {
     use super::*;
 
     fn objection(condition: &'static str, reason: &str) -> UpgradeBlocker {
-        UpgradeBlocker {
-            condition,
-            reason: reason.into(),
-            message: format!("because of {reason}"),
-        }
+        UpgradeBlocker { condition, reason: reason.into(), message: format!("because of {reason}") }
     }
 
     #[test]
     fn multiple_blockers_get_a_summary_and_a_condition_each() {
         let ack = objection("UpgradeableAdminAckRequired", "AdminAckRequired");
-        let credentials = objection(
-            "UpgradeableClusterOperators",
-            "MissingUpgradeableAnnotation",
-        );
+        let credentials = objection("UpgradeableClusterOperators", "MissingUpgradeableAnnotation");
         let updating = objection("UpgradeableUpgradeInProgress", "UpdateInProgress");
         let seen = |found: Vec<UpgradeBlocker>| -> Vec<(&str, &str, String)> {
             summed(found)
@@ -323,15 +271,9 @@ mod tests {
             [("Upgradeable", "False", "UpdateInProgress".to_owned())]
         );
         let three = seen(vec![ack, credentials, updating]);
+        assert_eq!(three[0], ("Upgradeable", "False", "MultipleReasons".to_owned()));
         assert_eq!(
-            three[0],
-            ("Upgradeable", "False", "MultipleReasons".to_owned())
-        );
-        assert_eq!(
-            three[1..]
-                .iter()
-                .map(|(kind, status, _)| (*kind, *status))
-                .collect::<Vec<_>>(),
+            three[1..].iter().map(|(kind, status, _)| (*kind, *status)).collect::<Vec<_>>(),
             [
                 ("UpgradeableAdminAckRequired", "False"),
                 ("UpgradeableClusterOperators", "False"),
@@ -347,42 +289,23 @@ mod tests {
         let overrides = objection("", "ClusterVersionOverrides");
         let ack = objection("", "AdminAck-ack-5.0-kube-1.37-api-removals-in-5.1");
         assert_eq!(reason(vec![]), None);
-        assert_eq!(
-            reason(vec![overrides.clone()]).as_deref(),
-            Some("ClusterVersionOverrides")
-        );
+        assert_eq!(reason(vec![overrides.clone()]).as_deref(), Some("ClusterVersionOverrides"));
         assert_eq!(
             reason(vec![ack.clone()]).as_deref(),
             Some("RiskNameNotCompatibleWithReasonProperty")
         );
-        assert_eq!(
-            reason(vec![overrides, ack]).as_deref(),
-            Some("MultipleReasons")
-        );
+        assert_eq!(reason(vec![overrides, ack]).as_deref(), Some("MultipleReasons"));
     }
 
     #[test]
     fn conditions_of_resolved_blockers_are_removed() {
         let mut version = json!({});
         let ack = objection("UpgradeableAdminAckRequired", "AdminAckRequired");
-        let credentials = objection(
-            "UpgradeableClusterOperators",
-            "MissingUpgradeableAnnotation",
-        );
-        write(
-            &mut version,
-            &summed(vec![ack.clone(), credentials]),
-            DateTime::UNIX_EPOCH,
-        );
-        assert_eq!(
-            version["status"]["conditions"].as_array().map(Vec::len),
-            Some(3)
-        );
+        let credentials = objection("UpgradeableClusterOperators", "MissingUpgradeableAnnotation");
+        write(&mut version, &summed(vec![ack.clone(), credentials]), DateTime::UNIX_EPOCH);
+        assert_eq!(version["status"]["conditions"].as_array().map(Vec::len), Some(3));
         write(&mut version, &summed(vec![ack]), DateTime::UNIX_EPOCH);
-        assert_eq!(
-            version["status"]["conditions"].as_array().map(Vec::len),
-            Some(1)
-        );
+        assert_eq!(version["status"]["conditions"].as_array().map(Vec::len), Some(1));
         write(&mut version, &[], DateTime::UNIX_EPOCH);
         assert_eq!(version["status"]["conditions"], json!([]));
     }

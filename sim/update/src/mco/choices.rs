@@ -34,10 +34,7 @@ pub(super) struct Choices {
 
 /// What a node's annotations tell it to run.
 pub(super) fn desired(node: &NodeFacts) -> NodeTarget {
-    NodeTarget {
-        config: node.desired_config.to_string(),
-        image: node.desired_image.clone(),
-    }
+    NodeTarget { config: node.desired_config.to_string(), image: node.desired_image.clone() }
 }
 
 impl Choices {

@@ -33,9 +33,7 @@ pub(super) enum ConfigChange {
 /// The release of the operator's pod.
 pub(super) fn release(cx: &ReconcileContext<'_>) -> Release {
     let images = cx.store.get(&CONFIGMAPS, Some(MCO_IMAGES.0), MCO_IMAGES.1);
-    let version = images
-        .as_ref()
-        .map_or("", |m| text(m, "/data/releaseVersion"));
+    let version = images.as_ref().map_or("", |m| text(m, "/data/releaseVersion"));
     find_release(cx, version)
 }
 
@@ -43,11 +41,8 @@ pub(super) fn release(cx: &ReconcileContext<'_>) -> Release {
 pub(super) fn change_on(cx: &ReconcileContext<'_>, node: &str, target: &str) -> ConfigChange {
     let node = cx.informer.nodes.get(node);
     let current = node.map_or("", |node| annotation(node, &mco("currentConfig")));
-    let config = |name: &str| {
-        cx.store
-            .get(&MACHINECONFIGS, None, name)
-            .ok_or_else(|| name.to_owned())
-    };
+    let config =
+        |name: &str| cx.store.get(&MACHINECONFIGS, None, name).ok_or_else(|| name.to_owned());
     match (config(current), config(target)) {
         (Err(missing), _) | (_, Err(missing)) => ConfigChange::Missing(missing),
         (Ok(old), Ok(new)) if old["spec"] == new["spec"] => ConfigChange::Rename,
@@ -90,22 +85,12 @@ pub(super) fn not_found(config: &str) -> String {
 
 /// Garbage-collects a deleted pool's rendered configs.
 pub(super) fn collect(cx: &ReconcileContext<'_>, pool_uid: &Value) {
-    delete_where(cx, |mc| {
-        mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid)
-    });
+    delete_where(cx, |mc| mc.pointer("/metadata/ownerReferences/0/uid") == Some(pool_uid));
 }
 
 pub(super) fn delete_where(cx: &ReconcileContext<'_>, goes: impl Fn(&Value) -> bool) {
     for config in cx.store.list(&MACHINECONFIGS).iter().filter(|mc| goes(mc)) {
-        if cx
-            .store
-            .delete(
-                &MACHINECONFIGS,
-                None,
-                name(config),
-                &Preconditions::default(),
-            )
-            .is_err()
+        if cx.store.delete(&MACHINECONFIGS, None, name(config), &Preconditions::default()).is_err()
         {
             tracing::debug!(config = name(config), "a machine config was already gone");
         }
@@ -114,16 +99,10 @@ pub(super) fn delete_where(cx: &ReconcileContext<'_>, goes: impl Fn(&Value) -> b
 
 /// Flags nodes whose configs are missing, and recovers those whose configs are back.
 pub(super) fn check_node_configs(cx: &ReconcileContext<'_>) {
-    for (node, object) in cx
-        .informer
-        .nodes
-        .iter()
-        .filter(|(_, object)| !is_windows(object))
-    {
+    for (node, object) in cx.informer.nodes.iter().filter(|(_, object)| !is_windows(object)) {
         let named = ["currentConfig", "desiredConfig"].map(|key| annotation(object, &mco(key)));
-        let missing = named
-            .into_iter()
-            .find(|config| cx.store.get(&MACHINECONFIGS, None, config).is_none());
+        let missing =
+            named.into_iter().find(|config| cx.store.get(&MACHINECONFIGS, None, config).is_none());
         let is_missing = annotation(object, &mco("reason")).ends_with(NOT_FOUND);
         let (state, reason) = match missing {
             Some(config) => ("Degraded", not_found(config)),

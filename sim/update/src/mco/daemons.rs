@@ -46,12 +46,7 @@ impl Daemons {
         self.updates.retain(|node, update| {
             cx.informer.nodes.contains_key(node) && !update.step(cx, node, rng)
         });
-        for node in cx
-            .change_set
-            .nodes
-            .iter()
-            .filter(|it| !self.is_updating(it))
-        {
+        for node in cx.change_set.nodes.iter().filter(|it| !self.is_updating(it)) {
             follow_uncordon_request(cx, node);
         }
         for (node, at) in std::mem::take(&mut self.chosen) {

@@ -30,12 +30,7 @@ pub(super) struct Drain {
 
 impl Drain {
     pub(super) fn new(now: DateTime<Utc>) -> Self {
-        Self {
-            since: now,
-            attempt: now,
-            next: now,
-            reported: false,
-        }
+        Self { since: now, attempt: now, next: now, reported: false }
     }
 
     /// Tries to evict the remaining pods; returns whether the node is empty.
@@ -58,11 +53,7 @@ impl Drain {
             self.next = now + WITHIN;
             return;
         }
-        let pause = if now - self.since < BACK_OFF_AFTER {
-            SOON
-        } else {
-            LATER
-        };
+        let pause = if now - self.since < BACK_OFF_AFTER { SOON } else { LATER };
         self.next = now + pause;
         self.attempt = self.next;
         if !self.reported {
@@ -95,9 +86,6 @@ mod tests {
         assert_eq!(between(0, 90), 18);
         assert_eq!(between(91, 150), 0);
         assert!(between(600, 900) < between(0, 300));
-        assert!(
-            between(3601, 4500) <= 4,
-            "one question an attempt after the report"
-        );
+        assert!(between(3601, 4500) <= 4, "one question an attempt after the report");
     }
 }

@@ -30,12 +30,7 @@ pub(super) struct Generator {
 
 impl Generator {
     pub(super) fn new(rng: Rng) -> Self {
-        Self {
-            rng,
-            release: None,
-            starts_at: None,
-            recovers_at: None,
-        }
+        Self { rng, release: None, starts_at: None, recovers_at: None }
     }
 
     pub(super) fn restart(&mut self, now: DateTime<Utc>) {

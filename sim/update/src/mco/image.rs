@@ -24,9 +24,8 @@ pub(super) enum Image {
 impl Image {
     pub(super) fn of_pool(cx: &ReconcileContext<'_>, pool: &Value) -> Self {
         let configs = cx.store.list(&MACHINEOSCONFIGS);
-        let Some(config) = configs
-            .iter()
-            .find(|c| text(c, "/spec/machineConfigPool/name") == name(pool))
+        let Some(config) =
+            configs.iter().find(|c| text(c, "/spec/machineConfigPool/name") == name(pool))
         else {
             return Self::Plain;
         };

@@ -14,10 +14,8 @@ use windlass_sim_common::world::pools::REQUIRED;
 use super::membership::PoolAssignments;
 
 /// Every node of a side pool has one of these labels.
-const SIDE_LABELS: [&str; 2] = [
-    "node-role.kubernetes.io/infra",
-    "cluster.ocs.openshift.io/openshift-storage",
-];
+const SIDE_LABELS: [&str; 2] =
+    ["node-role.kubernetes.io/infra", "cluster.ocs.openshift.io/openshift-storage"];
 
 /// A run puts this annotation on the pool that it creates for a canary wave.
 const WAVE_OWNER: &str = "windlass.dev/owner";

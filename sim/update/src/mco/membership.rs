@@ -35,10 +35,7 @@ impl PoolAssignments {
         let primed = self.homes.is_some();
         let homes = self.homes.get_or_insert_default();
         let mut touched = BTreeSet::new();
-        let all = reshaped
-            .then(|| cx.informer.nodes.keys())
-            .into_iter()
-            .flatten();
+        let all = reshaped.then(|| cx.informer.nodes.keys()).into_iter().flatten();
         for node in cx.change_set.nodes.iter().chain(all) {
             let object = cx.informer.nodes.get(node);
             let home = object.and_then(|o| pool_of(pools, o)).map(str::to_owned);
@@ -66,12 +63,7 @@ impl PoolAssignments {
             }
         }
         if !primed {
-            touched.extend(
-                pools
-                    .iter()
-                    .filter(|p| !counts(p, homes))
-                    .map(|p| name(p).to_owned()),
-            );
+            touched.extend(pools.iter().filter(|p| !counts(p, homes)).map(|p| name(p).to_owned()));
         }
         touched
     }
@@ -116,10 +108,7 @@ fn counts(pool: &Value, homes: &BTreeMap<String, String>) -> bool {
 }
 
 fn custom_pools(pools: &[Arc<Value>], node: &Value) -> usize {
-    pools_selecting(pools, node)
-        .into_iter()
-        .filter(|p| *p != "worker")
-        .count()
+    pools_selecting(pools, node).into_iter().filter(|p| *p != "worker").count()
 }
 
 /// Emits an event for a node that has no pool because several claim it.

@@ -187,9 +187,10 @@ impl Controller for Mco {
             self.is_reported = timeout.is_none();
         }
         let due = earlier(timeout, self.generator.due());
-        let pools = self.pools.values().fold(due, |due, p| {
-            earlier(due, earlier(p.render_at, p.sync_due()))
-        });
+        let pools = self
+            .pools
+            .values()
+            .fold(due, |due, p| earlier(due, earlier(p.render_at, p.sync_due())));
         earlier(pools, self.daemons.due())
     }
 }
@@ -214,12 +215,8 @@ impl Mco {
     /// Drops deleted pools and their rendered configs; returns whether there were any.
     fn forget_deleted(&mut self, cx: &ReconcileContext<'_>, pools: &[Arc<Value>]) -> bool {
         let lives = |state: &PoolSync| pools.iter().any(|p| p["metadata"]["uid"] == state.uid);
-        let gone: Vec<Value> = self
-            .pools
-            .values()
-            .filter(|s| !lives(s))
-            .map(|s| s.uid.clone())
-            .collect();
+        let gone: Vec<Value> =
+            self.pools.values().filter(|s| !lives(s)).map(|s| s.uid.clone()).collect();
         self.pools.retain(|_, state| !gone.contains(&state.uid));
         for uid in &gone {
             configs::collect(cx, uid);
@@ -263,10 +260,8 @@ impl Mco {
         let configs = cx.store.list(&MACHINECONFIGS);
         let network = self.network(cx);
         for pool in pools {
-            let sources = selected(
-                &pool["spec"]["machineConfigSelector"],
-                configs.iter().map(|mc| &**mc),
-            );
+            let sources =
+                selected(&pool["spec"]["machineConfigSelector"], configs.iter().map(|mc| &**mc));
             let Some(state) = self.pools.get_mut(name(pool)) else {
                 continue;
             };
@@ -300,10 +295,8 @@ impl Mco {
                 continue;
             }
             let configs = cx.store.list(&MACHINECONFIGS);
-            let sources = selected(
-                &pool["spec"]["machineConfigSelector"],
-                configs.iter().map(|mc| &**mc),
-            );
+            let sources =
+                selected(&pool["spec"]["machineConfigSelector"], configs.iter().map(|mc| &**mc));
             let mut rendered = rendered_object(name(pool), &sources, release, network);
             rendered["metadata"]["ownerReferences"] = json!([{
                 "apiVersion": "machineconfiguration.openshift.io/v1",

@@ -41,11 +41,8 @@ pub(super) fn report(
     let pools: Vec<&Value> = pools.iter().map(|p| &**p).collect();
     let running = operator_version(&object);
     let is_updating = running != release.version;
-    let obstacle = if is_updating {
-        pools.iter().find_map(|pool| obstacle(cx, pool, release))
-    } else {
-        None
-    };
+    let obstacle =
+        if is_updating { pools.iter().find_map(|pool| obstacle(cx, pool, release)) } else { None };
     let required: u64 = pools
         .iter()
         .filter(|p| is_required(p))
@@ -67,12 +64,7 @@ pub(super) fn report(
         .unwrap_or_else(ConditionValue::no);
     let available = availability(&object, passes, release);
     let scripted = cx.shared.faults.degraded(MACHINE_CONFIG);
-    let objection = cx
-        .shared
-        .shape
-        .not_upgradeable
-        .iter()
-        .any(|o| o.operator == MACHINE_CONFIG);
+    let objection = cx.shared.shape.not_upgradeable.iter().any(|o| o.operator == MACHINE_CONFIG);
     let found = pools.iter().map(|p| (name(p), json!(summary(p))));
     let last_error = obstacle.iter().map(|o| ("lastSyncError", json!(o.message)));
     let extension: Value = found.chain(last_error).collect();
@@ -147,18 +139,8 @@ fn show_complete(
 ) {
     let [available, progressing, _] = operator.healthy(&release.version, 0, 0);
     object["status"]["versions"] = operator.versions(&release.version, &release.kubelet());
-    set_condition(
-        object,
-        "Available",
-        &ConditionValue::new("True", "AsExpected", available),
-        now,
-    );
-    set_condition(
-        object,
-        "Progressing",
-        &ConditionValue::new("False", "", progressing),
-        now,
-    );
+    set_condition(object, "Available", &ConditionValue::new("True", "AsExpected", available), now);
+    set_condition(object, "Progressing", &ConditionValue::new("False", "", progressing), now);
 }
 
 /// A required pool that is paused with a config pending degrades the operator outside of updates,
@@ -210,12 +192,7 @@ impl Obstacle {
 
 /// Why a pool blocks the operator: it is degraded, or it is required and not yet on the release.
 fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &Release) -> Option<Obstacle> {
-    let wait = |message| {
-        Some(Obstacle {
-            message,
-            is_final: false,
-        })
-    };
+    let wait = |message| Some(Obstacle { message, is_final: false });
     let pool_name = name(pool);
     let counts = counts(pool);
     if condition_is(pool, "Degraded", "True") {
@@ -230,10 +207,7 @@ fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &Release) -> Optio
     let current = text(pool, "/status/configuration/name");
     let rendered = cx.store.get(&MACHINECONFIGS, None, current);
     let expected = controller_version(release);
-    let has = rendered
-        .as_ref()
-        .map_or("", |mc| annotation(mc, GENERATED_BY))
-        .to_owned();
+    let has = rendered.as_ref().map_or("", |mc| annotation(mc, GENERATED_BY)).to_owned();
     if rendered.is_none_or(|mc| mc["metadata"]["annotations"][RELEASE] != release.version.as_str())
     {
         return wait(format!(
@@ -252,10 +226,7 @@ fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &Release) -> Optio
             "error required MachineConfigPool {pool_name} is paused and cannot sync until it is \
              unpaused"
         );
-        return Some(Obstacle {
-            message,
-            is_final: true,
-        });
+        return Some(Obstacle { message, is_final: true });
     }
     let degraded = pool["status"]["degradedMachineCount"].as_u64().unwrap_or(0);
     wait(format!(
@@ -265,21 +236,14 @@ fn obstacle(cx: &ReconcileContext<'_>, pool: &Value, release: &Release) -> Optio
 }
 
 fn counts(pool: &Value) -> String {
-    let [total, ready, updated, unavailable] = [
-        "machineCount",
-        "readyMachineCount",
-        "updatedMachineCount",
-        "unavailableMachineCount",
-    ]
-    .map(|key| pool["status"][key].as_u64().unwrap_or(0));
+    let [total, ready, updated, unavailable] =
+        ["machineCount", "readyMachineCount", "updatedMachineCount", "unavailableMachineCount"]
+            .map(|key| pool["status"][key].as_u64().unwrap_or(0));
     format!("total: {total}, ready {ready}, updated: {updated}, unavailable: {unavailable}")
 }
 
 fn operator_version(object: &Value) -> String {
-    let versions = object["status"]["versions"]
-        .as_array()
-        .into_iter()
-        .flatten();
+    let versions = object["status"]["versions"].as_array().into_iter().flatten();
     versions
         .filter(|v| v["name"] == "operator")
         .map(|v| text(v, "/version").to_owned())

@@ -86,12 +86,7 @@ pub(super) fn silent_daemons(cx: &ReconcileContext<'_>) -> Vec<DateTime<Utc>> {
 }
 
 fn daemons_error(cx: &ReconcileContext<'_>, unavailable: usize) -> String {
-    let all = cx
-        .informer
-        .nodes
-        .values()
-        .filter(|it| !is_windows(it))
-        .count();
+    let all = cx.informer.nodes.values().filter(|it| !is_windows(it)).count();
     format!(
         "error during waitForDaemonsetRollout: [context deadline exceeded, daemonset \
          machine-config-daemon is not ready. status: (desired: {all}, updated: {all}, ready: {}, \

@@ -187,9 +187,7 @@ impl Prefetch {
     ) -> Option<DateTime<Utc>> {
         let wanted: Vec<SetVersion> = sets.iter().map(|set| version_of(set)).collect();
         let is_pull_fault = |fault: &WorldFault| matches!(fault, WorldFault::PullFails { .. });
-        let pinned = sets
-            .iter()
-            .filter_map(|set| set["spec"]["pinnedImages"].as_array());
+        let pinned = sets.iter().filter_map(|set| set["spec"]["pinnedImages"].as_array());
         let mut pinned = pinned.flatten().map(|image| text(image, "/name"));
         let absent = pinned.find(|image| cx.pull_on(node, image).is_err());
         let fails = cx.shared.faults.log.strikes(is_pull_fault) || absent.is_some();
@@ -207,9 +205,7 @@ impl Prefetch {
         if self.has_failed {
             return retry;
         }
-        let missing = sets
-            .iter()
-            .filter(|s| !self.pulled.contains(&version_of(s)));
+        let missing = sets.iter().filter(|s| !self.pulled.contains(&version_of(s)));
         let images = missing.filter_map(|set| set["spec"]["pinnedImages"].as_array());
         let images: Vec<&Value> = images.flatten().collect();
         let slowness = 1 + u64::from(cx.informer.masters.contains(node));
@@ -300,11 +296,7 @@ fn show_config(report: &mut Value, node: &Value, pool: &str, now: DateTime<Utc>)
     let updated = if current == desired {
         ConditionValue::new("True", "Updated", format!("Node {} Updated", name(node)))
     } else {
-        ConditionValue::new(
-            "False",
-            "Updated",
-            "This node has not yet completed its update",
-        )
+        ConditionValue::new("False", "Updated", "This node has not yet completed its update")
     };
     set_condition(report, "Updated", &updated, now);
 }

@@ -59,11 +59,7 @@ enum PlaybookTask {
 
 impl Playbooks {
     pub fn new(rng: Rng, hosts: RhelHosts) -> Self {
-        Self {
-            rng,
-            hosts,
-            running: BTreeMap::new(),
-        }
+        Self { rng, hosts, running: BTreeMap::new() }
     }
 
     /// Returns the next task and the seconds until it, or how the run ends.
@@ -83,9 +79,9 @@ impl Playbooks {
                 Err(PlaybookEnd::Unreachable)
             }
             (_, Some(PlaybookFault::Unreachable)) => Err(PlaybookEnd::Unreachable),
-            (_, Some(PlaybookFault::LocalBecome)) => Err(PlaybookEnd::Failed(
-                "'dict object' has no attribute 'stdout'",
-            )),
+            (_, Some(PlaybookFault::LocalBecome)) => {
+                Err(PlaybookEnd::Failed("'dict object' has no attribute 'stdout'"))
+            }
             (_, Some(PlaybookFault::SkipsWork)) => Err(PlaybookEnd::Succeeded),
             (PlaybookTask::Cordon, _) => {
                 // A node that is not ready is out of service already.
@@ -170,10 +166,7 @@ fn start_kubelet(cx: &mut ReconcileContext<'_>, node: &str, release: Release) {
             it["status"]["nodeInfo"]["bootID"] = json!(boot);
         }
     });
-    let packages = RhelPackages {
-        release,
-        kubelet_starts: true,
-    };
+    let packages = RhelPackages { release, kubelet_starts: true };
     cx.shared.rhel.insert(node.to_owned(), packages);
     let host = Host::Starting { ready_at: cx.now };
     cx.shared.hosts.insert(node.to_owned(), host);

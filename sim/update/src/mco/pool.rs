@@ -37,11 +37,7 @@ pub(super) fn pool_of<'a>(pools: &'a [Arc<Value>], node: &Value) -> Option<&'a s
     if let Some(master) = selecting.iter().find(|p| **p == "master") {
         return Some(master);
     }
-    let custom: Vec<&str> = selecting
-        .iter()
-        .copied()
-        .filter(|p| *p != "worker")
-        .collect();
+    let custom: Vec<&str> = selecting.iter().copied().filter(|p| *p != "worker").collect();
     match custom.as_slice() {
         [] => selecting.first().copied(),
         [one] => Some(one),
@@ -124,9 +120,7 @@ impl NodeCounts {
             counts.ready += usize::from(is_updated && node.is_fit && !node.cordoned);
             counts.unavailable += usize::from(!node.is_available());
             let failure = node.failure.clone();
-            counts
-                .failing
-                .extend(failure.map(|why| (node.name.clone(), why)));
+            counts.failing.extend(failure.map(|why| (node.name.clone(), why)));
         }
         counts
     }
@@ -136,13 +130,7 @@ impl NodeCounts {
 pub(super) fn write_status(pool: &mut Value, counts: &NodeCounts, now: DateTime<Utc>) {
     let target = text(pool, "/spec/configuration/name").to_owned();
     let paused = pool["spec"]["paused"] == true;
-    let &NodeCounts {
-        all,
-        updated,
-        ready,
-        unavailable,
-        ref failing,
-    } = counts;
+    let &NodeCounts { all, updated, ready, unavailable, ref failing } = counts;
     let settled = updated == all && ready == all && unavailable == 0;
     let generation = pool["metadata"]["generation"].clone();
     let status = &mut pool["status"];
@@ -156,24 +144,17 @@ pub(super) fn write_status(pool: &mut Value, counts: &NodeCounts, now: DateTime<
         status["configuration"] = json!({ "name": target });
     }
     let (is_updated, is_updating) = update_conditions(&target, settled, paused);
-    let reports: Vec<String> = failing
-        .iter()
-        .map(|(node, why)| format!("Node {node} is reporting: \"{why}\""))
-        .collect();
+    let reports: Vec<String> =
+        failing.iter().map(|(node, why)| format!("Node {node} is reporting: \"{why}\"")).collect();
     let node_degraded = if failing.is_empty() {
         ConditionValue::no()
     } else {
-        let reason = format!(
-            "{} nodes are reporting degraded status on sync",
-            failing.len()
-        );
+        let reason = format!("{} nodes are reporting degraded status on sync", failing.len());
         ConditionValue::new("True", reason, reports.join(", "))
     };
-    for (kind, value) in [
-        ("Updated", is_updated),
-        ("Updating", is_updating),
-        ("NodeDegraded", node_degraded),
-    ] {
+    for (kind, value) in
+        [("Updated", is_updated), ("Updating", is_updating), ("NodeDegraded", node_degraded)]
+    {
         set_condition(pool, kind, &value, now);
     }
     show_degraded(pool, now);
@@ -227,22 +208,13 @@ pub(super) fn show_build(pool: &mut Value, failed: Option<&str>, now: DateTime<U
 
 /// Writes the condition that sums up why a pool is degraded.
 pub(super) fn show_degraded(pool: &mut Value, now: DateTime<Utc>) {
-    let degraded = [
-        "RenderDegraded",
-        "NodeDegraded",
-        PINNING_DEGRADED,
-        BUILD_DEGRADED,
-    ]
-    .iter()
-    .any(|kind| condition_is(pool, kind, "True"));
+    let degraded = ["RenderDegraded", "NodeDegraded", PINNING_DEGRADED, BUILD_DEGRADED]
+        .iter()
+        .any(|kind| condition_is(pool, kind, "True"));
     set_condition(
         pool,
         "Degraded",
-        &if degraded {
-            ConditionValue::yes()
-        } else {
-            ConditionValue::no()
-        },
+        &if degraded { ConditionValue::yes() } else { ConditionValue::no() },
         now,
     );
 }
@@ -284,28 +256,12 @@ mod tests {
     #[test]
     fn unavailable_nodes_count_against_budget_and_zones_go_in_order() {
         let fresh = |name, zone| node(name, zone, "r0", true, false);
-        check(
-            &[fresh("b", "2"), fresh("a", "2"), fresh("c", "1")],
-            1,
-            &["c"],
-        );
-        check(
-            &[fresh("b", "2"), fresh("a", "2"), fresh("c", "1")],
-            2,
-            &["c", "a"],
-        );
+        check(&[fresh("b", "2"), fresh("a", "2"), fresh("c", "1")], 1, &["c"]);
+        check(&[fresh("b", "2"), fresh("a", "2"), fresh("c", "1")], 2, &["c", "a"]);
         check(&[fresh("a", ""), fresh("b", "2")], 1, &["b"]);
         check(&[fresh("a", "1"), node("b", "1", "r0", true, true)], 1, &[]);
-        check(
-            &[fresh("a", "1"), node("b", "1", "r1", false, false)],
-            1,
-            &[],
-        );
-        check(
-            &[fresh("a", "1"), node("b", "1", "r1", true, false)],
-            1,
-            &["a"],
-        );
+        check(&[fresh("a", "1"), node("b", "1", "r1", false, false)], 1, &[]);
+        check(&[fresh("a", "1"), node("b", "1", "r1", true, false)], 1, &["a"]);
     }
 
     #[test]
@@ -314,10 +270,8 @@ mod tests {
             Arc::new(json!({ "metadata": { "name": name }, "spec": { "nodeSelector": selector } }))
         };
         let role = |role: &str| json!({ "matchLabels": { role: "" } });
-        let mut pools: Vec<Arc<Value>> = ["master", "worker", "canary", "gpu"]
-            .iter()
-            .map(|p| pool(p, role(p)))
-            .collect();
+        let mut pools: Vec<Arc<Value>> =
+            ["master", "worker", "canary", "gpu"].iter().map(|p| pool(p, role(p))).collect();
         pools.push(pool("unfinished", Value::Null));
         for (labels, expected) in [
             (&["worker"][..], Some("worker")),
@@ -327,10 +281,8 @@ mod tests {
             (&["master", "worker", "canary", "gpu"], Some("master")),
             (&[], None),
         ] {
-            let labels_of: serde_json::Map<String, Value> = labels
-                .iter()
-                .map(|l| ((*l).to_owned(), json!("")))
-                .collect();
+            let labels_of: serde_json::Map<String, Value> =
+                labels.iter().map(|l| ((*l).to_owned(), json!(""))).collect();
             assert_eq!(
                 pool_of(&pools, &json!({ "metadata": { "labels": labels_of } })),
                 expected,

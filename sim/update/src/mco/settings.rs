@@ -21,13 +21,8 @@ const NEW_POOLS_WAIT_SINCE: u64 = 20;
 /// How many conditions an object keeps.
 const KEPT_CONDITIONS: usize = 3;
 
-const RESERVED: [&str; 5] = [
-    "cgroupDriver",
-    "clusterDNS",
-    "clusterDomain",
-    "featureGates",
-    "staticPodPath",
-];
+const RESERVED: [&str; 5] =
+    ["cgroupDriver", "clusterDNS", "clusterDomain", "featureGates", "staticPodPath"];
 const LOG_LEVELS: [&str; 7] = ["error", "fatal", "panic", "warn", "info", "debug", "trace"];
 const MIN_PIDS_LIMIT: i64 = 20;
 
@@ -85,10 +80,7 @@ pub(super) fn report(cx: &ReconcileContext<'_>, pools: &[Arc<Value>]) {
 fn status_with(config: &Value, condition: Value) -> Value {
     let earlier = config["status"]["conditions"].as_array();
     let mut all = earlier.cloned().unwrap_or_default();
-    if all
-        .last()
-        .is_none_or(|last| last["message"] != condition["message"])
-    {
+    if all.last().is_none_or(|last| last["message"] != condition["message"]) {
         all.push(condition);
     }
     let kept = &all[all.len().saturating_sub(KEPT_CONDITIONS)..];
@@ -121,9 +113,7 @@ fn validate(config: &Value, pools: &[Arc<Value>]) -> Result<(), String> {
         return Ok(());
     }
     let kind = text(config, "/kind");
-    Err(format!(
-        "could not find any MachineConfigPool set for {kind}"
-    ))
+    Err(format!("could not find any MachineConfigPool set for {kind}"))
 }
 
 fn is_set(value: &Value) -> bool {

@@ -12,10 +12,8 @@ use super::sync::Choice;
 
 const POLICY: &str = "windlass-tickets";
 
-const EXEMPT_LABELS: [&str; 2] = [
-    "node-role.kubernetes.io/master",
-    "node-role.kubernetes.io/arbiter",
-];
+const EXEMPT_LABELS: [&str; 2] =
+    ["node-role.kubernetes.io/master", "node-role.kubernetes.io/arbiter"];
 
 /// About the longest back-off of the real controller.
 const RETRY_SECONDS: i64 = 80;

@@ -72,10 +72,7 @@ enum NodeUpdatePhase {
 impl NodeUpdatePhase {
     /// Whether the daemon takes this step, and not the controller.
     fn needs_daemon(self) -> bool {
-        !matches!(
-            self,
-            Self::Asked(_) | Self::Draining(_) | Self::Uncordoning(_)
-        )
+        !matches!(self, Self::Asked(_) | Self::Draining(_) | Self::Uncordoning(_))
     }
 }
 
@@ -260,11 +257,7 @@ impl NodeUpdate {
         rng: &mut Rng,
     ) -> bool {
         // Another image is written and booted, even if the config is the same.
-        let reimaged = cx
-            .informer
-            .nodes
-            .get(node)
-            .is_some_and(|n| !image::is_done(n));
+        let reimaged = cx.informer.nodes.get(node).is_some_and(|n| !image::is_done(n));
         match configs::change_on(cx, node, &self.target.config) {
             ConfigChange::Rename | ConfigChange::Reload { .. } if reimaged => {
                 self.request_drain(cx, node, rng);
@@ -274,12 +267,7 @@ impl NodeUpdate {
                 self.request_drain(cx, node, rng);
             }
             ConfigChange::Missing(config) => {
-                return self.fail(
-                    cx,
-                    node,
-                    &configs::not_found(&config),
-                    NodeUpdatePhase::Told,
-                );
+                return self.fail(cx, node, &configs::not_found(&config), NodeUpdatePhase::Told);
             }
             ConfigChange::Rename => {
                 begin_work(cx, node, None);
@@ -392,11 +380,7 @@ fn uncordon(cx: &ReconcileContext<'_>, node: &str, target: &NodeTarget) {
     cx.modify(&NODES, None, node, |n| {
         make_schedulable(n);
         let applied = n["metadata"]["annotations"][mco("desiredDrain")].clone();
-        annotate(
-            n,
-            &mco("lastAppliedDrain"),
-            applied.as_str().unwrap_or_default(),
-        );
+        annotate(n, &mco("lastAppliedDrain"), applied.as_str().unwrap_or_default());
         annotate(n, &mco("currentConfig"), &target.config);
         image::annotate_image(n, "currentImage", &target.image);
         annotate(n, &mco("state"), "Done");

@@ -25,10 +25,7 @@ const SUDO_REFUSED: &str = r#"FAILED! => {
 "#;
 
 fn exit(end: &ProgramExit, code: i32, output: &str) {
-    end.get_or_init(|| Output {
-        code,
-        ..Output::success(output)
-    });
+    end.get_or_init(|| Output { code, ..Output::success(output) });
 }
 
 /// The value of an option with these spellings.
@@ -96,9 +93,8 @@ impl AdHoc {
             (0, "SUCCESS => {\n    \"changed\": false\n}\n")
         };
         let workers = self.0.inventory().into_iter().filter(|(_, is_in)| *is_in);
-        let lines: Vec<String> = workers
-            .map(|(node, _)| format!("{node}{DOMAIN} | {result}"))
-            .collect();
+        let lines: Vec<String> =
+            workers.map(|(node, _)| format!("{node}{DOMAIN} | {result}")).collect();
         exit(end, code, &lines.concat());
     }
 
@@ -156,11 +152,9 @@ impl OutsideProgram for PlaybookProgram {
                 "ERROR! Specified inventory, host pattern and/or --limit leaves us with no hosts \
                  to target.\n",
             ),
-            (None, Some(_)) => exit(
-                &end,
-                0,
-                "PLAY [upgrade nodes]\nskipping: no hosts matched\n\nPLAY RECAP\n",
-            ),
+            (None, Some(_)) => {
+                exit(&end, 0, "PLAY [upgrade nodes]\nskipping: no hosts matched\n\nPLAY RECAP\n")
+            }
         }
     }
 }

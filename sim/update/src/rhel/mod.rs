@@ -94,11 +94,7 @@ struct RhelState {
 
 impl RhelHosts {
     pub fn install(service: &ApiService, units: Arc<Units>) -> Self {
-        let hosts = Self {
-            store: service.store().clone(),
-            units,
-            state: Arc::default(),
-        };
+        let hosts = Self { store: service.store().clone(), units, state: Arc::default() };
         let outside = service.outside();
         outside.play("ansible", Arc::new(AdHoc(hosts.clone())));
         outside.play("ansible-playbook", Arc::new(PlaybookProgram(hosts.clone())));

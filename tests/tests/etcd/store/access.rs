@@ -15,9 +15,7 @@ use super::support::{changes, connect, generous, started, step};
 fn open(address: &str, variables: &[(&str, &str)]) -> Result<EtcdStore, EtcdError> {
     let options = EtcdOptions::from_variables(&|name| {
         let mut known = variables.iter().rev();
-        known
-            .find(|(key, _)| *key == name)
-            .map(|(_, value)| (*value).to_owned())
+        known.find(|(key, _)| *key == name).map(|(_, value)| (*value).to_owned())
     })?;
     assert!(!format!("{options:?}").contains("secret"));
     EtcdStore::connect(&address.parse()?, &generous(options))
@@ -26,19 +24,13 @@ fn open(address: &str, variables: &[(&str, &str)]) -> Result<EtcdStore, EtcdErro
 #[track_caller]
 fn assert_says<T: std::fmt::Debug>(outcome: Result<T, EtcdError>, phrase: &str) {
     let error = outcome.unwrap_err().to_string();
-    assert!(
-        error.contains(phrase) && !error.contains("secret"),
-        "{error}"
-    );
+    assert!(error.contains(phrase) && !error.contains("secret"), "{error}");
 }
 
 #[test]
 fn addresses_are_normalized_or_refused() {
     let address: EtcdAddress = "etcd://One,[::1],two:12379/a/b/".parse().unwrap();
-    assert_eq!(
-        address.to_string(),
-        "etcd://one:2379,[::1]:2379,two:12379/a/b"
-    );
+    assert_eq!(address.to_string(), "etcd://one:2379,[::1]:2379,two:12379/a/b");
     for (text, phrase) in [
         ("etcd://ada:secret@one/p", "contains a login"),
         ("etcd://ada:secret/x@one/p", "contains a login"),
@@ -61,56 +53,35 @@ fn bad_variables_are_refused_before_connecting() {
     check(&[("ETCDCTL_USER", "ada:secret")], "sent unencrypted");
     check(&[("ETCDCTL_USER", "ada")], "set ETCDCTL_PASSWORD");
     check(&[("ETCDCTL_CERT", "a.crt")], "set both");
-    check(
-        &[("ETCDCTL_CACERT", "/no/such/file")],
-        "check ETCDCTL_CACERT",
-    );
+    check(&[("ETCDCTL_CACERT", "/no/such/file")], "check ETCDCTL_CACERT");
     check(&[("ETCDCTL_INSECURE_TRANSPORT", "no")], "true or false");
 }
 
 #[test]
 fn certificates_and_logins_work_and_their_failures_are_explained() {
-    let setup = EtcdSetup {
-        client_certificates: true,
-        ..EtcdSetup::default()
-    };
+    let setup = EtcdSetup { client_certificates: true, ..EtcdSetup::default() };
     let Some(mut etcd) = EtcdMembers::with(&setup) else {
         return;
     };
     let address = etcd.journal("p");
     let files = etcd.environment();
-    let files: Vec<_> = files
-        .iter()
-        .map(|(name, file)| (*name, file.to_str().unwrap()))
-        .collect();
+    let files: Vec<_> = files.iter().map(|(name, file)| (*name, file.to_str().unwrap())).collect();
     let with = |more: &[(&str, &str)]| open(&address, &[&files, more].concat()).unwrap();
     let fails = |variables: &[(&str, &str)], phrase| {
-        let lookup = |name: &str| {
-            variables
-                .iter()
-                .find(|v| v.0 == name)
-                .map(|v| v.1.to_owned())
-        };
+        let lookup = |name: &str| variables.iter().find(|v| v.0 == name).map(|v| v.1.to_owned());
         let mut options = EtcdOptions::from_variables(&lookup).unwrap();
         options.time_limit = Duration::from_millis(1);
         let store = EtcdStore::connect(&address.parse().unwrap(), &options).unwrap();
         // On a loaded machine an attempt can time out first.
         windlass_tests::served::try_until(phrase, || {
             let error = store.journal_id().unwrap_err().to_string();
-            if error.contains(phrase) {
-                Ok(())
-            } else {
-                Err(error)
-            }
+            if error.contains(phrase) { Ok(()) } else { Err(error) }
         });
     };
     fails(&[], "set ETCDCTL_CACERT");
     fails(&files[..1], "check ETCDCTL_CERT and ETCDCTL_KEY");
     fails(&[("ETCDCTL_CACERT", files[1].1)], "check ETCDCTL_CACERT");
-    let unverified = [
-        ("ETCDCTL_CACERT", ""),
-        ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true"),
-    ];
+    let unverified = [("ETCDCTL_CACERT", ""), ("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true")];
     assert_eq!(with(&unverified).journal_id(), Ok(None));
 
     // Authentication is enabled, and later the token is invalidated, under a running worker.
@@ -126,16 +97,10 @@ fn certificates_and_logins_work_and_their_failures_are_explained() {
     step(&mut journal, run(1), 2).unwrap();
     assert_eq!(changes(&mut watch, 1), ["01010101 2"]);
     store.session("b").unwrap();
-    assert_says(
-        with(&[("ETCDCTL_USER", "ada:secret2")]).journal_id(),
-        "wrong user or password",
-    );
+    assert_says(with(&[("ETCDCTL_USER", "ada:secret2")]).journal_id(), "wrong user or password");
     assert_says(with(&[]).journal_id(), "demands a login");
     let elsewhere = [&files[..], &[("ETCDCTL_USER", "ada:secret")]].concat();
-    assert_says(
-        open(&etcd.journal("q"), &elsewhere).unwrap().journal_id(),
-        "permission denied",
-    );
+    assert_says(open(&etcd.journal("q"), &elsewhere).unwrap().journal_id(), "permission denied");
 }
 
 /// Passes requests on with one field misspelt.
@@ -152,10 +117,8 @@ fn misspelling_relay(member: SocketAddr) -> SocketAddr {
                 let mut buffer = [0; 16_384];
                 while let Ok(length @ 1..) = client.read(&mut buffer) {
                     let text = String::from_utf8_lossy(&buffer[..length]);
-                    server.write_all(
-                        text.replace("create_revision", "create_revisiom")
-                            .as_bytes(),
-                    )?;
+                    server
+                        .write_all(text.replace("create_revision", "create_revisiom").as_bytes())?;
                 }
                 server.shutdown(Shutdown::Both)
             });
@@ -181,13 +144,7 @@ fn a_worker_refuses_a_server_that_ignores_a_comparison() {
 fn old_versions_and_large_databases_get_a_warning() {
     let count = |version: &str, database_bytes| {
         let version = version.to_owned();
-        ServerReport {
-            version,
-            database_bytes,
-            quota_bytes: 0,
-        }
-        .warnings()
-        .len()
+        ServerReport { version, database_bytes, quota_bytes: 0 }.warnings().len()
     };
     let old = ["3.4.23", "3.5.22", "3.6.0-rc.1"].map(|version| count(version, 0));
     let good = ["3.4.38", "3.5.23", "3.6.5"].map(|version| count(version, 0));

@@ -48,10 +48,7 @@ fn await_error(etcd: &EtcdMembers, phrase: &str) {
 #[test]
 fn the_gateways_demands_on_certificates_are_named() {
     use ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-    let setup = EtcdSetup {
-        client_certificates: true,
-        ..EtcdSetup::default()
-    };
+    let setup = EtcdSetup { client_certificates: true, ..EtcdSetup::default() };
     let Some(mut etcd) = EtcdMembers::with(&setup) else {
         return;
     };

@@ -30,10 +30,7 @@ fn a_stale_owner_writes_nothing() {
     holder_of_lock(stale.append(&[noted(run(1), 2, &"x".repeat(600_000))]));
     assert!(old_claim.is_lost() && !old.holds(CLUSTER));
     assert_eq!(old_claim.put_value("progress", "stale"), Ok(false));
-    assert!(
-        old.claim(CLUSTER).unwrap().is_err(),
-        "its worker may still run"
-    );
+    assert!(old.claim(CLUSTER).unwrap().is_err(), "its worker may still run");
     assert_eq!(etcd.revision(), revision);
 
     let (new, new_claim) = worker(&address, "new");
@@ -69,9 +66,7 @@ fn a_command_appends_only_while_no_worker_has_the_cluster() {
     assert_eq!(other.claim(CLUSTER).unwrap().unwrap_err().host, "a");
 
     drop(claim);
-    poll("the dropped claim to go", || {
-        store.claims().unwrap().is_empty().then_some(())
-    });
+    poll("the dropped claim to go", || store.claims().unwrap().is_empty().then_some(()));
     let mut unclaimed = session.journal();
     step(&mut unclaimed, run(1), 2).unwrap();
     step(&mut command, run(1), 3).unwrap();
@@ -88,9 +83,7 @@ fn a_lost_lease_is_signalled_and_replaced() {
     };
     let mut options = generous(EtcdOptions::default());
     options.lease = Duration::from_secs(6);
-    let session = connect_with(&etcd.journal("p"), &options)
-        .session("a")
-        .unwrap();
+    let session = connect_with(&etcd.journal("p"), &options).session("a").unwrap();
     let claim = session.claim(CLUSTER).unwrap().unwrap();
     session.put_value("worker", "a").unwrap();
     let lease = session.lease();

@@ -45,10 +45,7 @@ fn a_write_whose_answer_is_lost_takes_place_once() {
 
 #[test]
 fn an_etcd_that_has_lost_its_data_is_refused() {
-    let setup = EtcdSetup {
-        tls: true,
-        ..EtcdSetup::default()
-    };
+    let setup = EtcdSetup { tls: true, ..EtcdSetup::default() };
     let Some(mut etcd) = EtcdMembers::with(&setup) else {
         return;
     };
@@ -101,11 +98,7 @@ fn appends_and_watches_outlast_a_frozen_and_a_killed_leader() {
 
 #[test]
 fn appends_and_watches_outlast_a_leader_that_is_cut_off() {
-    let setup = EtcdSetup {
-        members: 3,
-        namespaces: true,
-        ..EtcdSetup::default()
-    };
+    let setup = EtcdSetup { members: 3, namespaces: true, ..EtcdSetup::default() };
     let Some(mut etcd) = EtcdMembers::with(&setup) else {
         return;
     };
@@ -133,13 +126,9 @@ fn a_reader_gives_up_and_a_worker_waits_until_it_is_stopped() {
     let append = thread::spawn(move || (step(&mut journal, run(1), 2), journal));
     assert!(matches!(reader.heads(), Err(EtcdError::Unavailable(_))));
     let store = session.store();
-    poll("a second attempt", || {
-        store.waiting().filter(|age| age.as_secs() >= 2)
-    });
+    poll("a second attempt", || store.waiting().filter(|age| age.as_secs() >= 2));
     store.stop_waiting();
-    poll("the append to give up", || {
-        append.is_finished().then_some(())
-    });
+    poll("the append to give up", || append.is_finished().then_some(()));
     let (outcome, mut journal) = append.join().unwrap();
     assert!(matches!(outcome, Err(JournalError::SyncFailed { .. })));
     etcd.thaw(0);
@@ -150,10 +139,7 @@ fn a_reader_gives_up_and_a_worker_waits_until_it_is_stopped() {
 
 #[test]
 fn a_worker_waits_for_space_and_a_command_says_how_to_make_it() {
-    let setup = EtcdSetup {
-        quota_bytes: Some(2 << 20),
-        ..EtcdSetup::default()
-    };
+    let setup = EtcdSetup { quota_bytes: Some(2 << 20), ..EtcdSetup::default() };
     let Some(etcd) = EtcdMembers::with(&setup) else {
         return;
     };
@@ -162,16 +148,12 @@ fn a_worker_waits_for_space_and_a_command_says_how_to_make_it() {
     let mut journal = session.journal();
     journal.append(&[started(run(1)), started(run(2))]).unwrap();
     let filler = "x".repeat(300_000);
-    journal
-        .append(&[noted(run(2), 2, &filler), ending(run(2), 3)])
-        .unwrap();
+    journal.append(&[noted(run(2), 2, &filler), ending(run(2), 3)]).unwrap();
     let full = poll("the alarm", || store.put_value("filler", &filler).err());
     assert!(full.to_string().contains("etcdctl alarm disarm"), "{full}");
 
     let append = thread::spawn(move || step(&mut journal, run(1), 2));
-    poll("a repeated append", || {
-        store.waiting().filter(|age| age.as_secs() >= 1)
-    });
+    poll("a repeated append", || store.waiting().filter(|age| age.as_secs() >= 1));
     assert_eq!(store.remove(run(2)), Ok(true));
     store.delete_value("filler").unwrap();
     assert!(etcd.etcdctl(&["alarm", "list"]).contains("NOSPACE"));
@@ -185,10 +167,7 @@ fn a_member_of_another_cluster_is_refused() {
     let Some((mut one, other)) = EtcdMembers::start(1).zip(EtcdMembers::start(1)) else {
         return;
     };
-    let store = connect(&journal_at(
-        &[one.addresses()[0], other.addresses()[0]],
-        "p",
-    ));
+    let store = connect(&journal_at(&[one.addresses()[0], other.addresses()[0]], "p"));
     // Under load the first call can fail over, and either member is then the first.
     let error = store.create().err().unwrap_or_else(|| {
         let mut other = other;

@@ -18,9 +18,7 @@ fn send(store: &EtcdStore, of: u8) -> JoinHandle<Result<InboxOutcome, EtcdError>
         run: run(of),
         by: "ada".to_owned(),
         reason: None,
-        what: Action::Note {
-            text: "step 2".to_owned(),
-        },
+        what: Action::Note { text: "step 2".to_owned() },
     };
     thread::spawn(move || store.send(CLUSTER, &request))
 }
@@ -50,10 +48,7 @@ fn a_sender_learns_of_the_effect_although_the_worker_dies_before_answering() {
     let answer = decide(&session, &request).unwrap();
     session.answer(&request, &answer).unwrap();
     let refusal = Refusal::NoSuchRun { run: run(9) };
-    assert_eq!(
-        sender.join().unwrap(),
-        Ok(InboxOutcome::Answered(Err(refusal)))
-    );
+    assert_eq!(sender.join().unwrap(), Ok(InboxOutcome::Answered(Err(refusal))));
 
     let proxy = EtcdProxy::to(etcd.addresses()[0]);
     proxy.swallow_answer("request_put");
@@ -72,10 +67,7 @@ fn a_request_that_a_dead_worker_took_is_withdrawn_and_never_recorded() {
         return;
     };
     let address = etcd.journal("p");
-    assert_eq!(
-        send(&connect(&address), 1).join().unwrap(),
-        Ok(InboxOutcome::Unclaimed)
-    );
+    assert_eq!(send(&connect(&address), 1).join().unwrap(), Ok(InboxOutcome::Unclaimed));
     let (session, claim) = worker(&address, "a");
     session.journal().append(&[started(run(1))]).unwrap();
     let sender = send(&connect(&address), 1);

@@ -47,32 +47,18 @@ fn large_events_and_wide_appends_are_split() {
     let starts: Vec<NewEvent> = (0..200).rev().map(|n| started(run(n))).collect();
     journal.append(&starts).unwrap();
     let heads = journal.runs().unwrap();
-    assert!(
-        heads
-            .iter()
-            .map(|head| head.run)
-            .eq((0..200).rev().map(run))
-    );
+    assert!(heads.iter().map(|head| head.run).eq((0..200).rev().map(run)));
     let medium = "m".repeat(100_000);
     let wide: Vec<NewEvent> = (1..20).map(|n| noted(run(n), 2, &medium)).collect();
     journal.append(&wide).unwrap();
 
     let large = noted(run(0), 2, &"é".repeat(MAX_PAYLOAD_BYTES / 2 - 100));
     journal.append(std::slice::from_ref(&large)).unwrap();
-    assert_eq!(
-        session.store().history(run(0)).unwrap()[1].event,
-        large.event
-    );
+    assert_eq!(session.store().history(run(0)).unwrap()[1].event, large.event);
     let refused = journal.append(&[noted(run(0), 3, &"x".repeat(MAX_PAYLOAD_BYTES))]);
-    assert!(matches!(
-        refused,
-        Err(JournalError::TooLarge { seq: 3, .. })
-    ));
+    assert!(matches!(refused, Err(JournalError::TooLarge { seq: 3, .. })));
     let report = session.store().verify().unwrap();
-    assert_eq!(
-        (report.runs, report.events, report.damage),
-        (200, 220, vec![])
-    );
+    assert_eq!((report.runs, report.events, report.damage), (200, 220, vec![]));
 }
 
 #[test]
@@ -89,9 +75,7 @@ fn a_list_shows_what_folding_the_history_shows() {
             site: String::new(),
         };
         let mut journal = store.journal().unwrap();
-        journal
-            .append(&[started(run(n)), at(run(n), 2, gate)])
-            .unwrap();
+        journal.append(&[started(run(n)), at(run(n), 2, gate)]).unwrap();
         step(&mut store.journal().unwrap(), run(n), 3).unwrap();
     }
     let folded = [1, 2].map(|n| OpenRun::fold(&store.history(run(n)).unwrap()));
@@ -129,10 +113,7 @@ fn changed_and_missing_events_are_found() {
         (run(3), format!("{}: it is missing", key(3, 3))),
     ];
     assert_eq!(store.verify().unwrap().damage, expected);
-    assert!(matches!(
-        store.history(run(1)),
-        Err(EtcdError::Damaged { .. })
-    ));
+    assert!(matches!(store.history(run(1)), Err(EtcdError::Damaged { .. })));
     assert_steps(&store, run(4), 3);
 }
 
@@ -180,10 +161,7 @@ fn a_run_is_imported_whole_and_removed_whole() {
     etcd.etcdctl(&["put", &format!("/to/ev/{}/{:016x}", run(1), 2), "half"]);
     let store = connect(&etcd.journal("to"));
     let mut journal = store.journal().unwrap();
-    assert_eq!(
-        (store.heads(), store.history(run(1))),
-        (Ok(vec![]), Ok(vec![]))
-    );
+    assert_eq!((store.heads(), store.history(run(1))), (Ok(vec![]), Ok(vec![])));
     let error = journal.append(&[started(run(1))]).unwrap_err().to_string();
     assert!(error.contains("only partly copied"), "{error}");
     assert!(store.import(&records[1..]).is_err());
@@ -194,10 +172,7 @@ fn a_run_is_imported_whole_and_removed_whole() {
     let error = store.remove(run(1)).unwrap_err().to_string();
     assert!(error.contains("has not ended"), "{error}");
     journal.append(&[ending(run(1), 41)]).unwrap();
-    assert_eq!(
-        (store.remove(run(1)), store.remove(run(1))),
-        (Ok(true), Ok(false))
-    );
+    assert_eq!((store.remove(run(1)), store.remove(run(1))), (Ok(true), Ok(false)));
     assert_eq!(etcd.keys("/to/"), ["/to/meta", "/to/starts"]);
 }
 

@@ -48,12 +48,7 @@ pub(super) fn worker(address: &str, host: &str) -> (EtcdSession, EtcdClaim) {
 
 pub(super) fn at(run: RunId, seq: u64, event: Event) -> NewEvent {
     let at = Timestamp::from_micros(seq.try_into().unwrap());
-    NewEvent {
-        run,
-        seq,
-        at,
-        event,
-    }
+    NewEvent { run, seq, at, event }
 }
 
 pub(super) fn started(run: RunId) -> NewEvent {
@@ -81,9 +76,7 @@ pub(super) fn step(journal: &mut dyn Journal, run: RunId, seq: u64) -> Result<()
 /// Asserts that the run has its start and then each step once, with an intact chain.
 pub(super) fn assert_steps(store: &EtcdStore, run: RunId, last: u64) {
     let found = store.history(run).unwrap().into_iter();
-    let found: Vec<_> = found
-        .map(|record| at(run, record.seq, record.event))
-        .collect();
+    let found: Vec<_> = found.map(|record| at(run, record.seq, record.event)).collect();
     let steps = (2..=last).map(|seq| noted(run, seq, &format!("step {seq}")));
     let expected: Vec<_> = [started(run)].into_iter().chain(steps).collect();
     assert_eq!(found, expected);

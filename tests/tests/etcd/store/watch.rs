@@ -18,17 +18,11 @@ fn a_watch_delivers_the_present_state_and_then_each_change() {
     journal.append(&[started(run(1))]).unwrap();
     store.put_value("k", "old").unwrap();
     let mut watch = connect(&etcd.journal("p")).watch().unwrap();
-    let present = [
-        r#"claim cluster-a Some("a")"#,
-        r#"value k Some("old")"#,
-        "synced",
-    ];
+    let present = [r#"claim cluster-a Some("a")"#, r#"value k Some("old")"#, "synced"];
     assert_eq!(changes(&mut watch, 3), present);
 
     let large = noted(run(1), 2, &"x".repeat(2_500_000));
-    journal
-        .append(&[large, started(run(2)), ending(run(1), 3)])
-        .unwrap();
+    journal.append(&[large, started(run(2)), ending(run(1), 3)]).unwrap();
     let recorded = ["01010101 2", "01010101 3", "02020202 1"];
     assert_eq!(changes(&mut watch, 3), recorded);
     let records = store.history(run(1)).unwrap();
@@ -38,10 +32,7 @@ fn a_watch_delivers_the_present_state_and_then_each_change() {
     let deleted = ["01010101 removed", "value k None", "claim cluster-a None"];
     assert_eq!(changes(&mut watch, 3), deleted);
     store.import(&records).unwrap();
-    assert_eq!(
-        changes(&mut watch, 3),
-        ["01010101 1", "01010101 2", "01010101 3"]
-    );
+    assert_eq!(changes(&mut watch, 3), ["01010101 1", "01010101 2", "01010101 3"]);
 }
 
 #[test]
@@ -65,14 +56,9 @@ fn a_watch_survives_a_restart_and_a_compaction() {
     claim.release().unwrap();
     etcd.compact();
 
-    let mut expected: Vec<_> = (2..=BACKLOG + 3)
-        .map(|seq| format!("01010101 {seq}"))
-        .collect();
+    let mut expected: Vec<_> = (2..=BACKLOG + 3).map(|seq| format!("01010101 {seq}")).collect();
     expected.push("claim cluster-a None".to_owned());
     assert_eq!(changes(&mut watch, expected.len()), expected);
     step(&mut journal, run(1), BACKLOG + 4).unwrap();
-    assert_eq!(
-        changes(&mut watch, 1),
-        [format!("01010101 {}", BACKLOG + 4)]
-    );
+    assert_eq!(changes(&mut watch, 1), [format!("01010101 {}", BACKLOG + 4)]);
 }

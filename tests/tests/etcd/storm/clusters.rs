@@ -50,10 +50,7 @@ pub(super) async fn start(
     let mut entries = Vec::new();
     for number in 1..=count {
         let context = format!("sim-{number}");
-        let shape = ClusterShape {
-            seed: seed * 100 + number,
-            ..ClusterShape::default()
-        };
+        let shape = ClusterShape { seed: seed * 100 + number, ..ClusterShape::default() };
         let shape = shape.with_nodes("3+2").expect("it is a valid size");
         let sim = Sim::start(shape, Scenario::default(), clock.clone()).expect("it can be built");
         let before = ClusterBaseline::of(&sim);
@@ -78,12 +75,7 @@ pub(super) async fn start(
             workers: workers.clone(),
         };
         tokio::spawn(accept(listener, front));
-        clusters.push(StormCluster {
-            context,
-            sim,
-            before,
-            _server: server,
-        });
+        clusters.push(StormCluster { context, sim, before, _server: server });
     }
     let list = |part: &str| -> Vec<Value> {
         let named = |entry: &Value| json!({"name": entry["name"], part: entry[part]});
@@ -152,9 +144,7 @@ async fn converse(stream: TcpStream, front: ClusterFront) -> Option<()> {
             let agent = format!("{agent} pid/{pid}").parse().unwrap();
             request.headers_mut().insert(USER_AGENT, agent);
         }
-        request
-            .headers_mut()
-            .insert(AUTHORIZATION, front.login.clone());
+        request.headers_mut().insert(AUTHORIZATION, front.login.clone());
         let service = front.service.clone();
         async move { service.handle(request).await }
     });

@@ -23,9 +23,8 @@ pub(super) fn histories(
 ) -> PrintedHistories {
     let runs = try_until("the list", || machine.json(&["list", "--all"]));
     let runs = runs.as_array().expect("it is a list");
-    let completed = runs
-        .iter()
-        .filter(|run| run["workflow"] == "eus-update" && run["state"] == "completed");
+    let completed =
+        runs.iter().filter(|run| run["workflow"] == "eus-update" && run["state"] == "completed");
     let updates = completed.count();
     if updates as u64 > clusters {
         tally.find(format!("{clusters} clusters have {updates} updates"));
@@ -50,10 +49,7 @@ pub(super) fn histories(
         // A note can come just after the run's end. It is then printed last, and is no event.
         let is_late = |line: &&Value| line["type"] == "NoteAfterEnd";
         let recorded = &events[..events.len() - events.iter().rev().take_while(is_late).count()];
-        if let Some((seq, event)) = (1..)
-            .zip(recorded)
-            .find(|(seq, event)| event["seq"] != *seq)
-        {
+        if let Some((seq, event)) = (1..).zip(recorded).find(|(seq, event)| event["seq"] != *seq) {
             tally.find(format!("run {run} has {event} in place {seq}"));
         }
         if let Err(error) = machine.run(&["check", run]) {
@@ -81,10 +77,7 @@ pub(super) fn notes(
             1 if note.is_acknowledged => tally.add("notes", 1),
             0 | 1 if !note.is_acknowledged => tally.add("notes not acknowledged", 1),
             0 if restore.is_some_and(|at| note.sent_at < at) => tally.add("notes lost", 1),
-            times => tally.find(format!(
-                "run {} has {:?} {times} times",
-                note.run, note.text
-            )),
+            times => tally.find(format!("run {} has {:?} {times} times", note.run, note.text)),
         }
     }
 }

@@ -69,10 +69,6 @@ fn a_storm_loses_and_repeats_nothing() {
 
 /// On loopback where namespaces are not permitted; then nothing is cut off.
 fn members() -> Option<EtcdMembers> {
-    let setup = EtcdSetup {
-        members: 3,
-        namespaces: true,
-        ..EtcdSetup::default()
-    };
+    let setup = EtcdSetup { members: 3, namespaces: true, ..EtcdSetup::default() };
     EtcdMembers::with(&setup).or_else(|| EtcdMembers::start(3))
 }

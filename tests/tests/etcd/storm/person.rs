@@ -103,14 +103,7 @@ impl<'a> StormPerson<'a> {
         if plan["action"] == "none" {
             return Some(false);
         }
-        let apply = [
-            "apply",
-            "-f",
-            "fleet.yaml",
-            "--detach",
-            "--digest",
-            text(&plan, "digest"),
-        ];
+        let apply = ["apply", "-f", "fleet.yaml", "--detach", "--digest", text(&plan, "digest")];
         self.outcome(self.machine.run(&apply))?;
         self.tally.add("applications", 1);
         Some(true)
@@ -146,11 +139,7 @@ impl<'a> StormPerson<'a> {
             let name = text(gate, "name");
             self.outcome(self.machine.run(&["approve", run, name]))?;
             let is_planned = PLANNED_GATES.contains(&name);
-            let what = if is_planned {
-                "approvals"
-            } else {
-                "unplanned gates"
-            };
+            let what = if is_planned { "approvals" } else { "unplanned gates" };
             self.tally.add(what, 1);
         }
         let parked = status["parked"].as_str()?;

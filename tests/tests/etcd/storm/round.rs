@@ -58,12 +58,7 @@ pub(super) fn run(
     });
     etcd.await_healthy();
     let histories = judge::histories(&laptop, count, &mut tally);
-    judge::notes(
-        &histories,
-        &person.notes,
-        restore.get().copied(),
-        &mut tally,
-    );
+    judge::notes(&histories, &person.notes, restore.get().copied(), &mut tally);
     let changes = stale::revisions(&etcd, dir);
     stale::appends(&changes, &histories, &mut tally);
     for cluster in &clusters {

@@ -70,9 +70,7 @@ fn change(pair: &Value) -> Option<KeyChange> {
     if let Some(unit) = key.strip_prefix("/claim/") {
         let pid = bytes("value").map(|holder| {
             let holder: Value = serde_json::from_slice(&holder).unwrap();
-            holder["owner"]["pid"]
-                .as_u64()
-                .expect("a claim names its process")
+            holder["owner"]["pid"].as_u64().expect("a claim names its process")
         });
         return Some(KeyChange::Claim(unit.to_owned(), pid));
     }
@@ -185,22 +183,11 @@ fn the_judge_finds_a_write_after_the_lease_has_passed_on() {
     };
     let take = |pid: u32| {
         let metadata = json!({"annotations": {"windlass.dev/pid": pid.to_string()}});
-        write(
-            pid,
-            0,
-            json!({"metadata": metadata, "spec": {"leaseTransitions": pid}}),
-        )
+        write(pid, 0, json!({"metadata": metadata, "spec": {"leaseTransitions": pid}}))
     };
     for (pid, minutes, findings) in [(8, 31, 0), (7, 30, 0), (7, 31, 1), (9, 1, 1)] {
         let mut tally = StormTally::default();
-        writes(
-            &[take(7), take(8), write(pid, minutes, Value::Null)],
-            &mut tally,
-        );
-        assert_eq!(
-            tally.findings().len(),
-            findings,
-            "{pid} after {minutes} min"
-        );
+        writes(&[take(7), take(8), write(pid, minutes, Value::Null)], &mut tally);
+        assert_eq!(tally.findings().len(), findings, "{pid} after {minutes} min");
     }
 }

@@ -78,10 +78,7 @@ impl StormWeather<'_> {
     pub(super) fn blow(mut self, duration: Duration, is_over: impl Fn() -> bool) -> StormTally {
         // Before that, the first two disturbances would spare the worker that gets all clusters.
         poll("a worker for each cluster", || {
-            self.clusters
-                .iter()
-                .all(|it| it.holder().is_some())
-                .then_some(())
+            self.clusters.iter().all(|it| it.holder().is_some()).then_some(())
         });
         let calm = Instant::now() + duration;
         let mut active: Vec<ActiveHarm> = Vec::new();
@@ -100,9 +97,7 @@ impl StormWeather<'_> {
                 self.undo(&over);
             }
             if turn_back.is_some_and(|due| due <= now) {
-                turn_back = self
-                    .turn_back(&mut active)
-                    .map(|wait| Instant::now() + wait);
+                turn_back = self.turn_back(&mut active).map(|wait| Instant::now() + wait);
             }
             if (next..calm).contains(&now) {
                 let harm = first.pop().unwrap_or_else(|| HARMS[self.below(7)]);
@@ -146,10 +141,7 @@ impl StormWeather<'_> {
         calm: Instant,
     ) -> Option<ActiveHarm> {
         let victim = self.victim(harm, active)?;
-        let long = [
-            (StormHarm::SuspendWorker, SLEEP_MILLIS),
-            (StormHarm::CutWorker, CUT_MILLIS),
-        ];
+        let long = [(StormHarm::SuspendWorker, SLEEP_MILLIS), (StormHarm::CutWorker, CUT_MILLIS)];
         let long = long.into_iter().find(|(kind, _)| *kind == harm);
         let until = Instant::now() + self.span(long.map_or(BRIEF_MILLIS, |(_, millis)| millis));
         match harm {
@@ -170,11 +162,7 @@ impl StormWeather<'_> {
         }
         self.tally.add(harm.label(), 1);
         self.record("begins", harm, victim);
-        Some(ActiveHarm {
-            harm,
-            victim,
-            until,
-        })
+        Some(ActiveHarm { harm, victim, until })
     }
 
     fn undo(&mut self, &ActiveHarm { harm, victim, .. }: &ActiveHarm) {
@@ -233,10 +221,7 @@ impl StormWeather<'_> {
 
 impl StormHarm {
     fn is_of_etcd(self) -> bool {
-        matches!(
-            self,
-            Self::KillMember | Self::FreezeMember | Self::CutMember
-        )
+        matches!(self, Self::KillMember | Self::FreezeMember | Self::CutMember)
     }
 
     fn label(self) -> &'static str {

@@ -36,11 +36,7 @@ impl StormMachine {
     pub(super) fn new(dir: &Path, name: &str, journal: &str) -> Self {
         let home = dir.join(name);
         std::fs::create_dir(&home).unwrap();
-        Self {
-            home,
-            kubeconfig: kubeconfig(dir),
-            journal: journal.to_owned(),
-        }
+        Self { home, kubeconfig: kubeconfig(dir), journal: journal.to_owned() }
     }
 
     /// Its stdout; or its exit status and all that it printed.

@@ -60,10 +60,7 @@ fn a_waiting_append_holds_no_write_back_and_none_leaves_after_a_takeover() {
 
     let events = BASE64_STANDARD.encode("/night/ev");
     link.cut_at(&format!(r#""request_put":{{"key":"{events}"#));
-    let note = first.post(
-        &format!("/api/v1/runs/{run}/note"),
-        &json!({"text": "late"}),
-    );
+    let note = first.post(&format!("/api/v1/runs/{run}/note"), &json!({"text": "late"}));
     assert_eq!(note.status, 503, "{}", note.body);
     assert!(note.body.contains("does not answer"), "{}", note.body);
     let since = site.unpause_by_hand();
@@ -87,10 +84,7 @@ fn a_waiting_append_holds_no_write_back_and_none_leaves_after_a_takeover() {
     });
     let takes_lease = |write: &Value| write["body"]["spec"]["leaseTransitions"].is_u64();
     let taken = writes.iter().position(takes_lease).expect("a takeover");
-    assert!(
-        Some(taken) < writes.iter().position(pauses_pool),
-        "{writes:#?}"
-    );
+    assert!(Some(taken) < writes.iter().position(pauses_pool), "{writes:#?}");
     site.assert_driven_by(run, &first);
 }
 
@@ -114,9 +108,7 @@ fn a_server_yields_its_cluster_only_to_one_that_has_reached_it() {
     other_link.cut();
     other.serve(&[]);
     holder_link.cut();
-    poll("the other to try", || {
-        (other_link.dropped() > 0).then_some(())
-    });
+    poll("the other to try", || (other_link.dropped() > 0).then_some(()));
     // The length of the outage is the input: three times what a holder waits at this speed.
     std::thread::sleep(Duration::from_secs(5));
     assert_eq!(claim(), held);

@@ -33,8 +33,7 @@ fn plan(served: &Served) -> Value {
         let output = served.run(&["plan", "-f", "patch.yaml", "-o", "json"]);
         assert_ne!(output.status.code(), Some(2), "{}", stderr(&output));
         let plan = serde_json::from_slice(&output.stdout).ok();
-        plan.filter(|_| output.status.success())
-            .ok_or_else(|| stderr(&output))
+        plan.filter(|_| output.status.success()).ok_or_else(|| stderr(&output))
     })
 }
 
@@ -76,24 +75,14 @@ fn one_cluster_is_started_continued_and_then_done() {
     assert_ends(&changed, 3, "+ approve: release-*");
     assert_ends(&changed, 3, "is under way");
 
-    served.succeed(&[
-        "reject",
-        "latest",
-        "release-pool-worker",
-        "--reason",
-        "not tonight",
-    ]);
+    served.succeed(&["reject", "latest", "release-pool-worker", "--reason", "not tonight"]);
     assert_ends(&apply(&served, &["--yes"]), 1, "rejected");
     assert_ends(&apply(&served, &["--yes"]), 3, "rejected by ana");
     assert_eq!(served.runs().len(), 1);
 
     write(&served, "patch.yaml", &approving);
     assert_ends(&apply(&served, &["--yes"]), 3, "rejected by ana");
-    assert_ends(
-        &apply(&served, &["--digest", &digest(&served)]),
-        0,
-        "completed",
-    );
+    assert_ends(&apply(&served, &["--digest", &digest(&served)]), 0, "completed");
     assert_ends(&apply(&served, &["--yes"]), 0, "nothing to do");
     assert_eq!((served.runs().len(), requests(&served, 0)), (2, 1));
 }
@@ -106,11 +95,7 @@ fn a_changed_file_is_shown_and_replaces_its_run_only_with_consent() {
     let fleet = "clusters: {contexts: sim-*}\n";
     let window = format!("window: {} 00:00-23:00 UTC", day(34));
     write(&served, "calendar.yaml", &calendar(day(30)));
-    write(
-        &served,
-        "patch.yaml",
-        &format!("{ONE}  windows: calendar.yaml\n{fleet}"),
-    );
+    write(&served, "patch.yaml", &format!("{ONE}  windows: calendar.yaml\n{fleet}"));
     let reviewed = digest(&served);
     let args = ["--detach", "--digest", &reviewed];
     assert_ends(&apply(&served, &args), 0, "");
@@ -120,17 +105,9 @@ fn a_changed_file_is_shown_and_replaces_its_run_only_with_consent() {
     write(&served, "patch.yaml", &tidied.replace('\n', "\r\n"));
     assert_ends(&apply(&served, &args), 0, "of this file is open");
     write(&served, "calendar.yaml", &calendar(day(32)));
-    assert_ends(
-        &apply(&served, &args),
-        3,
-        "+ options.windows: calendar.yaml has",
-    );
+    assert_ends(&apply(&served, &args), 3, "+ options.windows: calendar.yaml has");
 
-    write(
-        &served,
-        "other.yaml",
-        &format!("{}  {window}\n{fleet}", ONE.replace("patch", "other")),
-    );
+    write(&served, "other.yaml", &format!("{}  {window}\n{fleet}", ONE.replace("patch", "other")));
     let other = served.run(&["apply", "-f", "other.yaml", "--yes", "--detach"]);
     assert_ends(&other, 5, "fleet patch");
 
@@ -151,19 +128,11 @@ fn a_changed_file_is_shown_and_replaces_its_run_only_with_consent() {
     write(&served, "moved.yaml", &elsewhere);
     let moved = served.run(&["--kubeconfig", "away", "apply", "-f", "moved.yaml", "--yes"]);
     assert_ends(&moved, 3, "+ clusters.contexts: sim-9");
-    let agreed = apply(
-        &served,
-        &["--yes", "--detach", "--digest", &digest(&served)],
-    );
+    let agreed = apply(&served, &["--yes", "--detach", "--digest", &digest(&served)]);
     assert_ends(&agreed, 0, "has ended");
     assert_ends(&agreed, 0, "This pause stays on its cluster's list");
-    assert!(matches!(
-        served.await_end(child),
-        Event::RunCancelled { .. }
-    ));
-    let second = poll("the new fleet's first run", || {
-        served.runs().get(3).copied()
-    });
+    assert!(matches!(served.await_end(child), Event::RunCancelled { .. }));
+    let second = poll("the new fleet's first run", || served.runs().get(3).copied());
 
     // A person's cancel holds against the next pipeline, and against the digest of the review.
     let new_fleet = served.runs()[2];
@@ -205,18 +174,10 @@ fn blackouts_reach_the_open_run_and_its_cancel_outlasts_the_journal() {
     write(&served, "patch.yaml", &format!("{file}approve: '*'\n"));
     assert_eq!(plan(&served)["under_way"], false);
 
-    write(
-        &served,
-        "patch.yaml",
-        &format!("{file}  blackout: {}\n", day(30)),
-    );
+    write(&served, "patch.yaml", &format!("{file}  blackout: {}\n", day(30)));
     assert_eq!(plan(&served)["action"], "reschedule");
     assert_ends(&apply(&served, &["--detach"]), 3, "was not changed");
-    assert_ends(
-        &apply(&served, &["--yes", "--detach"]),
-        0,
-        "calendar changed",
-    );
+    assert_ends(&apply(&served, &["--yes", "--detach"]), 0, "calendar changed");
     await_start_on(31);
 
     let days = [31, 32].map(|ahead| day(ahead).to_string());
@@ -224,16 +185,9 @@ fn blackouts_reach_the_open_run_and_its_cancel_outlasts_the_journal() {
     assert_ends(&typed, 0, "next window");
     let post = |body| served.post(&format!("{url}/reschedule"), &body).status;
     assert_eq!(post(json!({"reason": "nothing"})), 400);
-    assert_eq!(
-        post(json!({"lift_blackout": days[1], "reason": "typo"})),
-        409
-    );
+    assert_eq!(post(json!({"lift_blackout": days[1], "reason": "typo"})), 409);
     assert_eq!(post(json!({"blackout": [days[1]], "reason": "sale"})), 200);
-    assert_ends(
-        &apply(&served, &["--yes", "--detach"]),
-        0,
-        "of this file is open",
-    );
+    assert_ends(&apply(&served, &["--yes", "--detach"]), 0, "of this file is open");
     await_start_on(33);
     let history = served.succeed(&["history"]);
     assert!(history.contains("changed the calendar to"), "{history}");
@@ -242,10 +196,7 @@ fn blackouts_reach_the_open_run_and_its_cancel_outlasts_the_journal() {
     served.succeed(&["reschedule", "--window", &noon, "--reason", "lunch"]);
     let changed = format!("{file}  blackout: {}\n", day(40));
     write(&served, "patch.yaml", &changed);
-    assert_eq!(
-        plan(&served)["widened_clusters"].as_array().unwrap().len(),
-        1
-    );
+    assert_eq!(plan(&served)["widened_clusters"].as_array().unwrap().len(), 1);
 
     let approve = ["approve", "latest", "release-pool-worker"];
     served.succeed(&[&approve[..], &["--ahead"]].concat());
@@ -260,13 +211,8 @@ fn blackouts_reach_the_open_run_and_its_cancel_outlasts_the_journal() {
     assert_ends(&refused, 3, "(fair); a new run has only the file's");
     assert_ends(&refused, 3, "withdrawal: in run ");
     let printed = String::from_utf8_lossy(&[refused.stdout, refused.stderr].concat()).into_owned();
-    let mut lines = printed
-        .lines()
-        .filter(|it| it.contains("calendar changed by"));
-    assert!(
-        lines.all(|it| it.contains(");")),
-        "the file's own has no reason: {printed}"
-    );
+    let mut lines = printed.lines().filter(|it| it.contains("calendar changed by"));
+    assert!(lines.all(|it| it.contains(");")), "the file's own has no reason: {printed}");
     served.terminate();
     let forgetful = ["--journal", "other", "apply", "-f", "patch.yaml", "--yes"];
     let lost = format!("sim: run {run:#} was cancelled by");
@@ -287,16 +233,8 @@ fn a_workflow_without_a_goal_runs_once_under_each_name() {
     let fleet = format!("{file}clusters: {{contexts: sim}}\n");
     write(&served, "patch.yaml", &fleet);
     assert_ends(&apply(&served, &["--yes"]), 0, "nothing to do");
-    write(
-        &served,
-        "patch.yaml",
-        &fleet.replace("shop}", "shop, alerts: 'off'}"),
-    );
-    assert_ends(
-        &apply(&served, &["--yes"]),
-        3,
-        "has completed, with other options",
-    );
+    write(&served, "patch.yaml", &fleet.replace("shop}", "shop, alerts: 'off'}"));
+    assert_ends(&apply(&served, &["--yes"]), 3, "has completed, with other options");
     write(&served, "patch.yaml", &format!("{fleet}name: again\n"));
     assert_ends(&apply(&served, &["--yes"]), 0, "completed");
     assert_ends(&apply(&served, &["--yes"]), 0, "nothing to do");
@@ -304,27 +242,13 @@ fn a_workflow_without_a_goal_runs_once_under_each_name() {
 
     // Another run's success says nothing about a person's no.
     let update = "name: new\nworkflow: hosted-restart\noptions:\n  cluster: clusters/shop\n";
-    write(
-        &served,
-        "patch.yaml",
-        &format!("{update}  window: {} 00:00-23:00 UTC\n", day(30)),
-    );
+    write(&served, "patch.yaml", &format!("{update}  window: {} 00:00-23:00 UTC\n", day(30)));
     served.serve(&[]);
     assert_ends(&apply(&served, &["--yes", "--detach"]), 0, "");
     served.succeed(&["cancel", "latest", "--reason", "its file has changed"]);
     served.await_end(served.runs()[3]);
-    served.succeed(&[
-        "start",
-        "hosted-restart",
-        "--cluster",
-        "clusters/shop",
-        "--yes",
-    ]);
-    assert_ends(
-        &apply(&served, &["--yes", "--detach"]),
-        3,
-        "cancelled by ana",
-    );
+    served.succeed(&["start", "hosted-restart", "--cluster", "clusters/shop", "--yes"]);
+    assert_ends(&apply(&served, &["--yes", "--detach"]), 3, "cancelled by ana");
 }
 
 /// Catches: on a cluster that is half-way, the approval of the first hop passes for the second.
@@ -341,11 +265,7 @@ fn an_approval_in_the_file_stays_with_its_hop() {
 
     let half_way = plan(&served);
     assert_eq!(half_way["approvals"], json!([]), "{half_way:#}");
-    assert!(
-        half_way["warnings"]
-            .to_string()
-            .contains("ack-hop-1 will ask")
-    );
+    assert!(half_way["warnings"].to_string().contains("ack-hop-1 will ask"));
     write(&served, "patch.yaml", &file("ack-hop-*"));
     assert_eq!(plan(&served)["approvals"], json!(["ack-hop-1"]));
 }

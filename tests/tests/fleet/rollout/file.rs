@@ -14,46 +14,14 @@ const MISTAKES: [(&str, &str, &str); 18] = [
         "line 4: max-unavailable takes POOL=N",
         "max-unavailable: [worker=2]",
     ),
-    (
-        "stratgy: {}",
-        "line 4: there is no key stratgy",
-        "did you mean strategy?",
-    ),
-    (
-        "strategy:\n  max_failures: 1",
-        "line 5: there is no key",
-        "mean maxFailures?",
-    ),
-    (
-        "strategy:\n  maxConcurrency: 0",
-        "line 5: \"0\" is not a number",
-        "maxConcurrency: 5",
-    ),
-    (
-        "strategy: {maxFailures: 120%}",
-        "line 4: \"120%\" is not",
-        "maxFailures: 5",
-    ),
-    (
-        "strategy: {minSuccessTime: 4}",
-        "line 4: \"4\" has no unit",
-        "minSuccessTime: 12h",
-    ),
-    (
-        "options:\n  to: 4.18\n  windw: x",
-        "line 6: eus-update has no option",
-        "mean window?",
-    ),
-    (
-        "options:\n  to: 4.18\n  pause-days: 0.10",
-        "line 6: invalid value '0.10'",
-        "--help",
-    ),
-    (
-        "options:\n  window: Sat 1:00-2:00 Europe/Berln\n  to: 4.18",
-        "line 5: there",
-        "Berlin?",
-    ),
+    ("stratgy: {}", "line 4: there is no key stratgy", "did you mean strategy?"),
+    ("strategy:\n  max_failures: 1", "line 5: there is no key", "mean maxFailures?"),
+    ("strategy:\n  maxConcurrency: 0", "line 5: \"0\" is not a number", "maxConcurrency: 5"),
+    ("strategy: {maxFailures: 120%}", "line 4: \"120%\" is not", "maxFailures: 5"),
+    ("strategy: {minSuccessTime: 4}", "line 4: \"4\" has no unit", "minSuccessTime: 12h"),
+    ("options:\n  to: 4.18\n  windw: x", "line 6: eus-update has no option", "mean window?"),
+    ("options:\n  to: 4.18\n  pause-days: 0.10", "line 6: invalid value '0.10'", "--help"),
+    ("options:\n  window: Sat 1:00-2:00 Europe/Berln\n  to: 4.18", "line 5: there", "Berlin?"),
     (
         "options: {journal: elsewhere}",
         "line 4: eus-update has no option journal",
@@ -64,41 +32,13 @@ const MISTAKES: [(&str, &str, &str); 18] = [
         "line 5: the check etcd can't be accepted",
         "preflight",
     ),
-    (
-        "name: a",
-        "line 1: eus-update needs the target",
-        "--to 4.18",
-    ),
-    (
-        "waves:\n- {name: a, clusters: harbor}",
-        "line 5: the fleet has no cluster",
-        "harbour?",
-    ),
-    (
-        "waves:\n- {name: a, selector: x=y}",
-        "line 5: no cluster matches x=y",
-        "selector",
-    ),
-    (
-        "waves:\n- {name: a, count: 1}\n- {name: b, canary: yes}",
-        "line 6: the canary",
-        "first",
-    ),
-    (
-        "waves:\n- {name: a}\n- {name: b}",
-        "line 5: wave a leaves no cluster",
-        "percentage",
-    ),
-    (
-        "- {acm: hub}",
-        "line 4: acm needs the key serviceAccount",
-        "docs/reference/files.md",
-    ),
-    (
-        "- contexts: pier",
-        "line 4: the kubeconfig has no context pier",
-        "get-contexts",
-    ),
+    ("name: a", "line 1: eus-update needs the target", "--to 4.18"),
+    ("waves:\n- {name: a, clusters: harbor}", "line 5: the fleet has no cluster", "harbour?"),
+    ("waves:\n- {name: a, selector: x=y}", "line 5: no cluster matches x=y", "selector"),
+    ("waves:\n- {name: a, count: 1}\n- {name: b, canary: yes}", "line 6: the canary", "first"),
+    ("waves:\n- {name: a}\n- {name: b}", "line 5: wave a leaves no cluster", "percentage"),
+    ("- {acm: hub}", "line 4: acm needs the key serviceAccount", "docs/reference/files.md"),
+    ("- contexts: pier", "line 4: the kubeconfig has no context pier", "get-contexts"),
 ];
 
 #[test]
@@ -111,10 +51,7 @@ fn a_mistake_is_refused_with_its_line_however_the_file_was_saved() {
         let output = served.run(&["start", "fleet", "--file", "fleet.yaml", "--yes"]);
         let printed = stderr(&output);
         assert_eq!(output.status.code(), Some(2), "{more}: {printed}");
-        assert!(
-            printed.contains(&format!("fleet.yaml {error}")),
-            "{more}: {printed}"
-        );
+        assert!(printed.contains(&format!("fleet.yaml {error}")), "{more}: {printed}");
         assert!(printed.contains(advice), "{more}: {printed}");
     }
     assert_eq!(served.runs(), []);
@@ -140,26 +77,14 @@ fn a_file_that_is_no_fleet_is_refused() {
         ("workflow: fleet\n", "there is no workflow fleet"),
         ("clusters: {contexts: *}\n", "needs quotes"),
         ("name: a\n---\nreason: b\n", "line 3: a second document"),
-        (
-            "options:\n\tto: 4.18\n",
-            "line 2: it is indented with a tab",
-        ),
-        (
-            "```yaml\nname: a\n```\n",
-            "line 1: this is a Markdown fence",
-        ),
+        ("options:\n\tto: 4.18\n", "line 2: it is indented with a tab"),
+        ("```yaml\nname: a\n```\n", "line 1: this is a Markdown fence"),
         ("name: a\n", "line 1: the file needs the key workflow"),
         ("name: a\nhooks: a.yaml\n", "line 2: hooks is an option"),
-        (
-            "name: a\nwaves: {name: a}\n",
-            "line 2: waves needs clusters",
-        ),
+        ("name: a\nwaves: {name: a}\n", "line 2: waves needs clusters"),
         ("cluster: a\nwaves: {name: a}\n", "did you mean clusters?"),
         ("workflow: eus-update\nclusters: [a]\n", "- contexts: [a]"),
-        (
-            "workflow: eus-update\nname: \"a\\nb\"\n",
-            "line 2: the name must",
-        ),
+        ("workflow: eus-update\nname: \"a\\nb\"\n", "line 2: the name must"),
         (
             "workflow: eus-update\noptions:\n  hooks:\n  - name: a\n",
             "line 4: hooks takes the path of a file",
@@ -172,10 +97,6 @@ fn a_file_that_is_no_fleet_is_refused() {
         write(&served, "fleet.yaml", text);
         let output = served.run(&["plan", "fleet", "--file", "fleet.yaml"]);
         assert_eq!(output.status.code(), Some(2), "{text}");
-        assert!(
-            stderr(&output).contains(error),
-            "{text}: {}",
-            stderr(&output)
-        );
+        assert!(stderr(&output).contains(error), "{text}: {}", stderr(&output));
     }
 }

@@ -48,11 +48,7 @@ fn deployed(hub: &MockHub, name: &str, login: &Value, power: &str) {
 
 fn provisioned(hub: &MockHub, name: &str, kubeconfig: &str) {
     let metadata = json!({"namespace": "sites", "name": name});
-    hub.put(
-        CAPI,
-        "clusters",
-        json!({"metadata": metadata, "status": {"phase": "Provisioned"}}),
-    );
+    hub.put(CAPI, "clusters", json!({"metadata": metadata, "status": {"phase": "Provisioned"}}));
     hub.secret("sites", &format!("{name}-kubeconfig"), "value", kubeconfig);
 }
 
@@ -67,11 +63,7 @@ clusters:
 fn clusters_come_from_hubs_and_the_hub_itself_goes_last() {
     let served = simulated(3);
     let [first, second, third] = [1, 2, 3].map(|n| login(&served, &format!("sim/sim-{n}")));
-    write(
-        &served,
-        "fleet.yaml",
-        &format!("{UPDATE}clusters: {{contexts: sim-*}}"),
-    );
+    write(&served, "fleet.yaml", &format!("{UPDATE}clusters: {{contexts: sim-*}}"));
     let direct = plan_with(&served, 0);
     let hub = MockHub::start(direct["waves"][0]["clusters"][0]["id"].as_str().unwrap());
     managed(&hub, "anchor", &first, "True");
@@ -121,21 +113,10 @@ fn a_server_finds_a_cluster_through_its_hub_and_stores_no_login() {
     deployed(&hub, "cove", &login, "Running");
     write(&served, "hub.yaml", &hub.kubeconfig(&login));
     served.env("KUBECONFIG", served.path("hub.yaml"));
-    write(
-        &served,
-        "fleet.yaml",
-        &format!("{UPDATE}clusters: {{hive: hub}}"),
-    );
+    write(&served, "fleet.yaml", &format!("{UPDATE}clusters: {{hive: hub}}"));
     plan_with(&served, 0);
     served.serve(&[]);
-    served.succeed(&[
-        "start",
-        "fleet",
-        "--file",
-        "fleet.yaml",
-        "--yes",
-        "--detach",
-    ]);
+    served.succeed(&["start", "fleet", "--file", "fleet.yaml", "--yes", "--detach"]);
     await_completed(&served, 1);
     assert!(contains(&served.journal(), "cove"));
     assert!(!contains(&served.journal(), token(&login)));
@@ -195,14 +176,10 @@ async fn a_rotated_token_is_read_from_the_hub_again() {
         hub.secret("anchor", "windlass", "token", token);
     };
     rotate("first");
-    let connection = Connection {
-        kubeconfig: Some(served.path("hub.yaml")),
-        context: Some("hub".to_owned()),
-    };
+    let connection =
+        Connection { kubeconfig: Some(served.path("hub.yaml")), context: Some("hub".to_owned()) };
     let reference = HubLogin {
-        inventory: HubInventory::Acm {
-            account: "windlass".to_owned(),
-        },
+        inventory: HubInventory::Acm { account: "windlass".to_owned() },
         namespace: "anchor".to_owned(),
         name: "anchor".to_owned(),
     };
@@ -230,10 +207,8 @@ async fn a_hub_that_lists_itself_is_reached_by_its_own_context() {
         json!({"metadata": {"name": "local-cluster"}, "status": {"clusterClaims": claims}});
     hub.put(ACM, "managedclusters", itself);
     write(&served, "hub.yaml", &hub.kubeconfig(&Value::Null));
-    let connection = Connection {
-        kubeconfig: Some(served.path("hub.yaml")),
-        context: Some("hub".to_owned()),
-    };
+    let connection =
+        Connection { kubeconfig: Some(served.path("hub.yaml")), context: Some("hub".to_owned()) };
     let source = |inventory| ClusterSource {
         kind: SourceKind::Hub {
             hub: connection.clone(),

@@ -25,10 +25,8 @@ pub(super) struct MockHub {
 impl MockHub {
     pub(super) fn start(id: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let hub = Self {
-            address: listener.local_addr().unwrap(),
-            objects: ObjectsByPath::default(),
-        };
+        let hub =
+            Self { address: listener.local_addr().unwrap(), objects: ObjectsByPath::default() };
         let version = json!({"metadata": {"name": "version"}, "spec": {"clusterID": id}});
         hub.put("/apis/config.openshift.io/v1", "clusterversions", version);
         let objects = hub.objects.clone();
@@ -80,10 +78,7 @@ fn answer(mut stream: &TcpStream, objects: &ObjectsByPath) {
     let found = objects.get(path).cloned();
     let (code, body) = match found.or_else(|| list(&objects, path, query)) {
         Some(body) => (200, body),
-        None => (
-            404,
-            json!({"kind": "Status", "code": 404, "reason": "NotFound"}),
-        ),
+        None => (404, json!({"kind": "Status", "code": 404, "reason": "NotFound"})),
     };
     let body = body.to_string();
     let length = body.len();

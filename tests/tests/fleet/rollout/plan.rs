@@ -9,10 +9,7 @@ const START: [&str; 4] = ["start", "fleet", "--file", "fleet.yaml"];
 /// The times of a run's first and last event.
 fn span(served: &Served, run: RunId) -> (i64, i64) {
     let records = served.records(run);
-    (
-        records[0].at.as_micros(),
-        records.last().unwrap().at.as_micros(),
-    )
+    (records[0].at.as_micros(), records.last().unwrap().at.as_micros())
 }
 
 #[test]
@@ -35,11 +32,7 @@ fn the_example_of_the_manual_updates_its_clusters_in_waves() {
     served.serve(&[]);
     served.succeed(&[&START[..], &["--yes", "--detach", "--digest", digest]].concat());
     await_completed(&served, 3);
-    let spans: Vec<_> = served
-        .runs()
-        .into_iter()
-        .map(|run| span(&served, run))
-        .collect();
+    let spans: Vec<_> = served.runs().into_iter().map(|run| span(&served, run)).collect();
     let [_fleet, canary, second, third] = spans[..] else {
         panic!("{} runs", spans.len());
     };
@@ -85,16 +78,8 @@ fn a_plan_names_twins_windows_and_what_blocks() {
     let served = simulated(2);
     let login = std::fs::read_to_string(served.path("sim/sim-1/kubeconfig")).unwrap();
     write(&served, "logins/twin.yaml", &login);
-    write(
-        &served,
-        "logins/stale/auth/kubeconfig",
-        &login.replace("token: ", "token: old"),
-    );
-    write(
-        &served,
-        ".config/windlass/config.yaml",
-        "blackout: 2020-01-01\n",
-    );
+    write(&served, "logins/stale/auth/kubeconfig", &login.replace("token: ", "token: old"));
+    write(&served, ".config/windlass/config.yaml", "blackout: 2020-01-01\n");
     write(&served, "fleet.yaml", &format!("{UPDATE}{SOURCES}"));
     let plan = plan_with(&served, 1);
     assert_eq!(waves_of(&plan), "first: sim-1; rest: sim-2");
@@ -103,36 +88,19 @@ fn a_plan_names_twins_windows_and_what_blocks() {
     assert_eq!(plan["gates"][0], "wave-rest");
     let calendar = &plan["waves"][1]["clusters"][0]["calendar"];
     assert_eq!(calendar["slots"].as_array().unwrap().len(), 1);
-    assert_eq!(
-        calendar["blackouts"].as_array().unwrap().len(),
-        2,
-        "{calendar}"
-    );
-    assert!(
-        plan["warnings"][0]
-            .as_str()
-            .unwrap()
-            .contains("miss progressDeadline")
-    );
+    assert_eq!(calendar["blackouts"].as_array().unwrap().len(), 2, "{calendar}");
+    assert!(plan["warnings"][0].as_str().unwrap().contains("miss progressDeadline"));
 
     let refused = served.run(&[&START[..], &["--yes"]].concat());
     assert_eq!(refused.status.code(), Some(1));
-    assert!(
-        stderr(&refused).contains("--yes --leave-out-blocked"),
-        "{}",
-        stderr(&refused)
-    );
+    assert!(stderr(&refused).contains("--yes --leave-out-blocked"), "{}", stderr(&refused));
     assert_eq!(served.runs(), []);
     let text = served.succeed(&["plan", "fleet", "-f", "fleet.yaml", "--leave-out-blocked"]);
     assert!(text.contains("sim-1 = twin"), "{text}");
 
     let sunday = SOURCES.replace("Sat", "Sun");
     write(&served, "fleet.yaml", &format!("{UPDATE}{sunday}"));
-    assert_ne!(
-        plan_with(&served, 1)["digest"],
-        plan["digest"],
-        "a cluster's plan has changed"
-    );
+    assert_ne!(plan_with(&served, 1)["digest"], plan["digest"], "a cluster's plan has changed");
 
     let twins = SOURCES.replace("clusters: sim-2", "clusters: twin");
     for (window, why) in [("23:00", "different options"), ("01:05", "twin is blocked")] {
@@ -145,20 +113,14 @@ fn a_plan_names_twins_windows_and_what_blocks() {
     let lost = SOURCES.replace("clusters: twin", "canary: true, clusters: stale");
     write(&served, "fleet.yaml", &format!("{UPDATE}{lost}"));
     let refused = served.run(&[&START[..], &["--yes", "--leave-out-blocked"]].concat());
-    assert!(
-        stderr(&refused).contains("no cluster of the canary wave"),
-        "{}",
-        stderr(&refused)
-    );
+    assert!(stderr(&refused).contains("no cluster of the canary wave"), "{}", stderr(&refused));
 }
 
 #[test]
 fn a_plan_orders_by_windows_and_says_what_a_list_costs() {
     let served = simulated(2);
     let day = |days: u64| {
-        let at = SystemClock
-            .now()
-            .plus(std::time::Duration::from_secs(days * 86_400));
+        let at = SystemClock.now().plus(std::time::Duration::from_secs(days * 86_400));
         at.to_datetime().format("%a").to_string()
     };
     let file = format!(
@@ -173,16 +135,10 @@ fn a_plan_orders_by_windows_and_says_what_a_list_costs() {
         write(served, "fleet.yaml", &format!("{file}{waves}"));
         plan_with(served, 0)
     };
-    let listed = with_waves(
-        &served,
-        "waves: [{name: rest-of, clusters: [sim-1, sim-2]}]",
-    );
+    let listed = with_waves(&served, "waves: [{name: rest-of, clusters: [sim-1, sim-2]}]");
     assert_eq!(waves_of(&listed), "rest-of: sim-1 sim-2");
     let warnings = listed["warnings"].to_string();
-    for part in [
-        "in the order of its windows it would end",
-        "softFailureLimit",
-    ] {
+    for part in ["in the order of its windows it would end", "softFailureLimit"] {
         assert!(warnings.contains(part), "{warnings}");
     }
     let by_windows = with_waves(&served, "waves: [{name: rest-of, clusters: sim-*}]");
@@ -206,9 +162,6 @@ waves: [{name: stage, clusters: sim-1, soak: 4d}]
     write(&served, "fleet.yaml", &format!("{UPDATE}{rest}"));
     plan_with(&served, 0);
     let plan = served.succeed(&["plan", "-f", "fleet.yaml"]);
-    assert!(
-        plan.contains("wave stage has no work to do, so it does not soak"),
-        "{plan}"
-    );
+    assert!(plan.contains("wave stage has no work to do, so it does not soak"), "{plan}");
     assert!(!plan.contains("4 d after"), "{plan}");
 }

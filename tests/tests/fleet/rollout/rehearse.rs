@@ -5,21 +5,8 @@ use super::support::{UPDATE, write};
 
 fn rehearse(strategy: &str, args: &[&str]) -> Value {
     let served = Served::new();
-    write(
-        &served,
-        "fleet.yaml",
-        &format!("{UPDATE}clusters: {{contexts: none}}\n{strategy}"),
-    );
-    let command = [
-        "rehearse",
-        "fleet",
-        "-f",
-        "fleet.yaml",
-        "--nodes",
-        "3+2",
-        "-o",
-        "json",
-    ];
+    write(&served, "fleet.yaml", &format!("{UPDATE}clusters: {{contexts: none}}\n{strategy}"));
+    let command = ["rehearse", "fleet", "-f", "fleet.yaml", "--nodes", "3+2", "-o", "json"];
     serde_json::from_str(&served.succeed(&[&command, args].concat())).unwrap()
 }
 
@@ -59,10 +46,7 @@ fn a_rehearsal_judges_a_run_with_the_files_windows_and_options() {
     write(&served, "fleet.yaml", &file);
     let command = "rehearse fleet -f fleet.yaml --nodes 3+2 --clusters 1";
     let report = served.succeed(&command.split(' ').collect::<Vec<_>>());
-    assert!(
-        report.contains("all options and windows: completed"),
-        "{report}"
-    );
+    assert!(report.contains("all options and windows: completed"), "{report}");
     assert!(report.contains("overran: the drain of master-"), "{report}");
     assert!(!report.contains("Verified"), "{report}");
 }

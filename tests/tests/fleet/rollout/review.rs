@@ -13,11 +13,7 @@ fn planned(served: &Served, args: &[&str]) -> String {
         let output = served.run(&[&["plan"], args].concat());
         assert_ne!(output.status.code(), Some(2), "{}", stderr(&output));
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        if output.status.success() {
-            Ok(text)
-        } else {
-            Err(text + &stderr(&output))
-        }
+        if output.status.success() { Ok(text) } else { Err(text + &stderr(&output)) }
     })
 }
 
@@ -30,11 +26,9 @@ fn the_examples_of_the_updates_plan_as_printed() {
     let served = simulated(1);
     let mut management = Served::new();
     management.simulate(1, &["--with", "hosted", "--speed", "1000"]);
-    for (served, workflow) in [
-        (&served, "eus-update"),
-        (&served, "cluster-update"),
-        (&management, "hosted-update"),
-    ] {
+    for (served, workflow) in
+        [(&served, "eus-update"), (&served, "cluster-update"), (&management, "hosted-update")]
+    {
         let example = served.succeed(&["apply", "--example", workflow]);
         write(served, "update.yaml", &example);
         let plan = planned_json(served, "update.yaml");
@@ -70,10 +64,7 @@ const PARTS: [(&str, &str); 6] = [
         "zone:\u{a0}Asia/Tokyo\nslots:\n\u{a0}\u{a0}- {days: sat, from: '01:00', until: '23:00'}",
     ),
     ("canary.yaml", "waves: [{name: few, select: {percent: 50}}]"),
-    (
-        "next.json",
-        r#"{"schema": "olm.channel", "package": "shop", "name": "stable"}"#,
-    ),
+    ("next.json", r#"{"schema": "olm.channel", "package": "shop", "name": "stable"}"#),
     ("probes.yaml", "commands: {program: ./do.sh, args: probe}"),
     (
         "hooks.yaml",
@@ -106,10 +97,7 @@ fn a_file_with_everything_gives_one_plan_from_any_directory() {
     ] {
         assert!(whole.contains(part), "{part}: {whole}");
     }
-    for (folder, file) in [
-        ("git/ops", "update.yaml"),
-        ("git/ops/parts", "../update.yaml"),
-    ] {
+    for (folder, file) in [("git/ops", "update.yaml"), ("git/ops/parts", "../update.yaml")] {
         let mut command = served.command(&["plan", "-f", file, "-o", "json"]);
         let output = command.current_dir(served.path(folder)).output().unwrap();
         assert!(output.status.success(), "{}", stderr(&output));

@@ -41,12 +41,7 @@ pub(super) fn plan_with(served: &Served, blocked: usize) -> Value {
 pub(super) fn waves_of(plan: &Value) -> String {
     let name = |named: &Value| named["name"].as_str().unwrap().to_owned();
     let wave = |wave: &Value| {
-        let clusters: Vec<_> = wave["clusters"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(name)
-            .collect();
+        let clusters: Vec<_> = wave["clusters"].as_array().unwrap().iter().map(name).collect();
         format!("{}: {}", name(wave), clusters.join(" "))
     };
     let waves: Vec<_> = plan["waves"].as_array().unwrap().iter().map(wave).collect();

@@ -11,48 +11,22 @@ use windlass_workflows::plan::{PlacedStep, PlannedStep};
 
 fn labels(region: &str) -> Labels {
     let pairs = [("env", "prod"), ("region", region)];
-    pairs
-        .map(|(key, value)| (key.to_owned(), value.to_owned()))
-        .into()
+    pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into()
 }
 
 #[test]
 fn selectors_mean_what_they_mean_to_kubectl() {
     let check = |text: &str, expect: Option<bool>| {
         let selector = text.parse::<LabelQuery>().ok();
-        assert_eq!(
-            selector.map(|one| one.matches(&labels("eu"))),
-            expect,
-            "{text}"
-        );
+        assert_eq!(selector.map(|one| one.matches(&labels("eu"))), expect, "{text}");
     };
-    for text in [
-        "env=prod",
-        "env == prod, region in (us, eu)",
-        "edge!=1",
-        "!edge",
-        "env",
-    ] {
+    for text in ["env=prod", "env == prod, region in (us, eu)", "edge!=1", "!edge", "env"] {
         check(text, Some(true));
     }
-    for text in [
-        "env=prod,region=us",
-        "region notin (eu,us)",
-        "env!=prod",
-        "!env",
-        "edge",
-    ] {
+    for text in ["env=prod,region=us", "region notin (eu,us)", "env!=prod", "!env", "edge"] {
         check(text, Some(false));
     }
-    for text in [
-        "",
-        "env=prod,",
-        "env: prod",
-        "region in eu",
-        "!env=prod",
-        "a=b c",
-        "a in (b",
-    ] {
+    for text in ["", "env=prod,", "env: prod", "region in eu", "!env=prod", "a=b c", "a in (b"] {
         check(text, None);
     }
 }
@@ -66,9 +40,7 @@ fn a_star_stands_for_any_text() {
 
 #[test]
 fn each_cluster_is_in_one_wave_and_hubs_go_last_and_alone() {
-    let clusters = [
-        "hub-a eu", "a eu", "b us", "c eu", "d eu", "e us", "f eu", "hub-b us",
-    ];
+    let clusters = ["hub-a eu", "a eu", "b us", "c eu", "d eu", "e us", "f eu", "hub-b us"];
     let clusters = clusters.map(|text| {
         let (name, region) = text.split_once(' ').unwrap();
         WaveCandidate {
@@ -80,34 +52,21 @@ fn each_cluster_is_in_one_wave_and_hubs_go_last_and_alone() {
     let rule = |name: &str, names: &[&str], selector: &str, percentage| WaveRule {
         name: name.to_owned(),
         selection: ClusterSelection {
-            names: names
-                .iter()
-                .map(|name| NamePattern((*name).to_owned()))
-                .collect(),
+            names: names.iter().map(|name| NamePattern((*name).to_owned())).collect(),
             selector: selector.parse().ok(),
         },
         percentage,
         ..WaveRule::default()
     };
-    let rules = [
-        rule("named", &["e", "a", "hub-a"], "", None),
-        rule("europe", &[], "region=eu", Some(30)),
-    ];
-    let waves = assign_waves(&rules, &clusters)
-        .into_iter()
-        .map(|(rule, taken)| {
-            let names: Vec<_> = taken.iter().map(|at| &*clusters[*at].names[0]).collect();
-            format!("{}: {}", rule.name, names.join(" "))
-        });
+    let rules =
+        [rule("named", &["e", "a", "hub-a"], "", None), rule("europe", &[], "region=eu", Some(30))];
+    let waves = assign_waves(&rules, &clusters).into_iter().map(|(rule, taken)| {
+        let names: Vec<_> = taken.iter().map(|at| &*clusters[*at].names[0]).collect();
+        format!("{}: {}", rule.name, names.join(" "))
+    });
     assert_eq!(
         waves.collect::<Vec<_>>(),
-        [
-            "named: e a",
-            "europe: c d",
-            "rest: b f",
-            "hub: hub-a",
-            "hub-2: hub-b"
-        ]
+        ["named: e a", "europe: c d", "rest: b f", "hub: hub-a", "hub-2: hub-b"]
     );
 }
 
@@ -133,9 +92,5 @@ fn work_is_placed_in_the_windows_after_its_turn() {
     plan.calendar = Some(calendar);
     let end = |turn| WorkProfile::of(&plan).end(at(turn), hours(4));
     assert_eq!(end(0), Some(at(46)));
-    assert_eq!(
-        end(22),
-        Some(at(70)),
-        "two hours are too few for the first step"
-    );
+    assert_eq!(end(22), Some(at(70)), "two hours are too few for the first step");
 }

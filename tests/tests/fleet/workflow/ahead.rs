@@ -27,25 +27,15 @@ require two-approvers *
 /// The exit code, and all that the command printed.
 fn run_as(served: &Served, user: &str, words: &str) -> (i32, String) {
     let mut command = served.command(&words.split(' ').collect::<Vec<_>>());
-    let output = command
-        .env("USER", user)
-        .env_remove("SUDO_USER")
-        .output()
-        .unwrap();
+    let output = command.env("USER", user).env_remove("SUDO_USER").output().unwrap();
     let text = [output.stdout, output.stderr].concat();
-    (
-        output.status.code().unwrap(),
-        String::from_utf8(text).unwrap(),
-    )
+    (output.status.code().unwrap(), String::from_utf8(text).unwrap())
 }
 
 #[track_caller]
 fn check(served: &Served, words: &str, code: i32, part: &str) {
     let answer = run_as(served, "ben", words);
-    assert!(
-        answer.0 == code && answer.1.contains(part),
-        "{words}: {answer:?}"
-    );
+    assert!(answer.0 == code && answer.1.contains(part), "{words}: {answer:?}");
 }
 
 fn await_states(served: &Served, expect: &str) -> Value {
@@ -68,10 +58,7 @@ fn apply(served: &Served, token: Option<&str>) -> String {
         let digest = plan["digest"].as_str().ok_or("no digest")?;
         let mut apply =
             served.command(&["apply", "-f", "fleet.yaml", "--digest", digest, "--detach"]);
-        let output = apply
-            .envs(token.iter().map(|it| ("WINDLASS_TOKEN", it)))
-            .output()
-            .unwrap();
+        let output = apply.envs(token.iter().map(|it| ("WINDLASS_TOKEN", it))).output().unwrap();
         match served.runs().first() {
             Some(_) => Ok(digest.to_owned()),
             None => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
@@ -104,58 +91,26 @@ fn a_wave_is_approved_ahead_and_one_export_has_every_approval() {
     check(&served, "approve sim-2 release-pool-infra --ahead", 4, GATE);
     check(&served, &of_wave("last"), 4, "its waves are: first, rest");
     check(&served, &of_wave("first"), 2, "is open now");
-    check(
-        &served,
-        &(of_wave("rest") + " --reason CHG-1"),
-        0,
-        "2 approvals",
-    );
-    check(
-        &served,
-        &format!("approve sim-2 {GATE} --ahead"),
-        2,
-        "approved already",
-    );
+    check(&served, &(of_wave("rest") + " --reason CHG-1"), 0, "2 approvals");
+    check(&served, &format!("approve sim-2 {GATE} --ahead"), 2, "approved already");
     // A gate that is taken does not hide a misspelt one.
     let misspelt = format!("approve night {GATE} relase --withdraw --wave rest");
     check(&served, &misspelt, 2, "gate relase of cluster sim-3");
     for (words, code, part) in [
-        (
-            "night relase-* --ahead --wave rest",
-            4,
-            "no planned gate fits",
-        ),
+        ("night relase-* --ahead --wave rest", 4, "no planned gate fits"),
         ("night release-* --ahead --wave first", 2, "is open now"),
         ("sim-2 release-* --ahead", 0, "1 approval recorded"),
-        (
-            "night release-* --ahead --wave rest",
-            0,
-            "1 approval recorded",
-        ),
+        ("night release-* --ahead --wave rest", 0, "1 approval recorded"),
         ("night release-* --ahead --wave rest", 2, "approved already"),
-        (
-            "night release-* --withdraw --wave rest",
-            0,
-            "sim-3: approval withdrawn",
-        ),
+        ("night release-* --withdraw --wave rest", 0, "sim-3: approval withdrawn"),
     ] {
         check(&served, &format!("approve {words}"), code, part);
     }
     let again = of_wave("rest") + " --reason CHG-1";
     check(&served, &again, 0, "2 approvals");
-    check(
-        &served,
-        &format!("approve sim-3 {GATE} --withdraw --reason big-sale"),
-        0,
-        "withdrawn",
-    );
+    check(&served, &format!("approve sim-3 {GATE} --withdraw --reason big-sale"), 0, "withdrawn");
     check(&served, "status night", 0, "big-sale");
-    check(
-        &served,
-        "status night",
-        0,
-        &format!("approved ahead: {GATE}"),
-    );
+    check(&served, "status night", 0, &format!("approved ahead: {GATE}"));
     assert_eq!(run_as(&served, "cy", &format!("approve sim-1 {GATE}")).0, 0);
     let status = await_states(&served, "done done waiting");
     assert_eq!(status["needs_person"], "gate");
@@ -174,48 +129,26 @@ fn a_wave_is_approved_ahead_and_one_export_has_every_approval() {
     check(&served, "history all.jsonl --people", 0, "sim-1: cy@");
     check(&served, "replay all.jsonl", 0, "");
     let report = served.get("/runs/night/export").body;
-    for part in [
-        "<b>cy@",
-        "4.16.21 → 4.16.25",
-        "cluster-update",
-        "sim-2: cluster-update",
-    ] {
+    for part in ["<b>cy@", "4.16.21 → 4.16.25", "cluster-update", "sim-2: cluster-update"] {
         assert!(report.contains(part), "{part}");
     }
 
     let whole = std::fs::read_to_string(served.path("all.jsonl")).unwrap();
-    let starts: Vec<usize> = whole
-        .match_indices(r#"{"windlass":"history""#)
-        .map(|it| it.0)
-        .collect();
+    let starts: Vec<usize> =
+        whole.match_indices(r#"{"windlass":"history""#).map(|it| it.0).collect();
     let own = &whole[starts[0]..starts[1]];
     for (text, is_valid, part) in [
-        (
-            whole.replace("\"by\":\"cy@", "\"by\":\"al@"),
-            false,
-            "was changed",
-        ),
+        (whole.replace("\"by\":\"cy@", "\"by\":\"al@"), false, "was changed"),
         (whole[..starts[3]].to_owned(), false, "missing"),
         (whole.clone() + own, false, "does not list"),
-        (
-            whole.replacen("\"bytes\":", "\"bytes\":1", 1),
-            false,
-            "signature",
-        ),
+        (whole.replacen("\"bytes\":", "\"bytes\":1", 1), false, "signature"),
         (own.to_owned(), false, "was cut out"),
-        (
-            own.replacen("\"format\":3", "\"format\":2", 1),
-            false,
-            "header",
-        ),
+        (own.replacen("\"format\":3", "\"format\":2", 1), false, "header"),
         (without_index(&served, own), true, "not in this file"),
     ] {
         std::fs::write(served.path("other.jsonl"), text).unwrap();
         let (code, text) = run_as(&served, "ben", "verify other.jsonl");
-        assert!(
-            (code == 0) == is_valid && text.contains(part),
-            "{part}: {text}"
-        );
+        assert!((code == 0) == is_valid && text.contains(part), "{part}: {text}");
     }
 }
 
@@ -256,9 +189,6 @@ fn an_approval_for_a_pending_cluster_obeys_the_policies() {
     };
     assert_eq!(kept(), Value::Null);
     let body = json!({"gate": format!("{GATE}@sim-2"), "digest": digest, "ahead": true});
-    assert_eq!(
-        team::act(&served, "cy", fleet, "approve", &body).status,
-        200
-    );
+    assert_eq!(team::act(&served, "cy", fleet, "approve", &body).status, 200);
     assert_eq!(kept(), json!([GATE]));
 }

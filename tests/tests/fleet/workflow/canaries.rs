@@ -45,10 +45,7 @@ async fn with_failed_canary() -> ScriptedFleet {
     sleep(9 * HOUR).await;
     assert_eq!(fleet.states(), "failed running done pending");
     let gate = fleet.gate().unwrap();
-    assert!(
-        gate.contains("c0: unhealthy at a later check: the shop is down"),
-        "{gate}"
-    );
+    assert!(gate.contains("c0: unhealthy at a later check: the shop is down"), "{gate}");
     fleet
 }
 
@@ -56,11 +53,7 @@ async fn with_failed_canary() -> ScriptedFleet {
 async fn a_canary_that_fails_later_keeps_the_next_cluster_from_starting() {
     let fleet = ScriptedFleet::driven(&fleet_of(&[1, 2], tolerating(0)), &[("c1", TakesTenHours)]);
     sleep(5 * HOUR).await;
-    assert_eq!(
-        checks(&fleet),
-        1,
-        "a run that has begun needs no more checks"
-    );
+    assert_eq!(checks(&fleet), 1, "a run that has begun needs no more checks");
     degrade_canary(&fleet);
     sleep(20 * HOUR).await;
     assert_eq!(fleet.states(), "failed done pending");
@@ -95,29 +88,19 @@ async fn approving_the_failure_lifts_the_pause_and_rejecting_it_cancels_the_run(
     let gate = "failures-1".to_owned();
     fleet.send(Action::Reject { gate }).await;
     sleep(HOUR).await;
-    assert!(
-        fleet.ending().contains("c1: its run was cancelled"),
-        "{}",
-        fleet.ending()
-    );
+    assert!(fleet.ending().contains("c1: its run was cancelled"), "{}", fleet.ending());
 }
 
 #[tokio::test(start_paused = true)]
 async fn no_later_hop_begins_after_a_canary_has_degraded() {
     let mut clusters = SimulatedFleet::quick(2);
     clusters.update["terms"] = settings_with_window("daily 00:00-06:00 UTC");
-    let strategy = RolloutStrategy {
-        min_success_seconds: 7 * 3600,
-        ..tolerating(0)
-    };
+    let strategy = RolloutStrategy { min_success_seconds: 7 * 3600, ..tolerating(0) };
     let fleet = clusters.start(clusters.plan(&[1, 1], strategy).await).await;
     let worker = clusters.resume(None).await;
     sleep(12 * HOUR).await;
     let table = clusters.outlook(fleet).await;
-    assert!(
-        table.clusters[1].reason.starts_with("waits for its window"),
-        "{table:?}"
-    );
+    assert!(table.clusters[1].reason.starts_with("waits for its window"), "{table:?}");
     let is_marked = |cluster| {
         let input = clusters.state(child(fleet, cluster)).input;
         input.as_str().contains("is_canary_cluster")
@@ -128,10 +111,7 @@ async fn no_later_hop_begins_after_a_canary_has_degraded() {
     sleep(20 * HOUR).await;
     finish(worker).await;
     let rows = clusters.rows(fleet);
-    assert!(
-        rows[0].starts_with("failed unhealthy at a later check"),
-        "{rows:?}"
-    );
+    assert!(rows[0].starts_with("failed unhealthy at a later check"), "{rows:?}");
     assert!(rows[1].starts_with("paused "), "{rows:?}");
     assert_eq!(updates_requested(&clusters.sims[1]), 0);
 
@@ -158,17 +138,11 @@ async fn a_failing_workload_fails_a_canary_and_is_named_on_a_later_cluster() {
     on_updated["on"] = json!("updated-nodes");
     on_updated["pods"] = json!(1);
     for cluster in 0..2 {
-        cause(
-            cluster,
-            json!({"kind": "workload-added", "workload": "shop/cart", "replicas": 4}),
-        );
+        cause(cluster, json!({"kind": "workload-added", "workload": "shop/cart", "replicas": 4}));
     }
     cause(1, on_updated);
     sleep(5 * MINUTE).await;
-    let strategy = RolloutStrategy {
-        min_success_seconds: 3600,
-        ..tolerating(0)
-    };
+    let strategy = RolloutStrategy { min_success_seconds: 3600, ..tolerating(0) };
     let fleet = clusters.start(clusters.plan(&[1, 1], strategy).await).await;
     let worker = clusters.resume(None).await;
     let soaks = async {
@@ -180,10 +154,7 @@ async fn a_failing_workload_fails_a_canary_and_is_named_on_a_later_cluster() {
     cause(0, crash);
     finish(worker).await;
     let rows = clusters.rows(fleet);
-    assert!(
-        rows[0].starts_with("failed") && rows[0].contains("shop/cart"),
-        "{rows:?}"
-    );
+    assert!(rows[0].starts_with("failed") && rows[0].contains("shop/cart"), "{rows:?}");
     assert_eq!(rows[1], "pending");
 
     let wanted = ClusterOverride {
@@ -195,10 +166,7 @@ async fn a_failing_workload_fails_a_canary_and_is_named_on_a_later_cluster() {
     let skip = override_action(&clusters.table(fleet), &wanted).unwrap();
     send(&clusters, fleet, skip).await;
     finish(clusters.resume(None).await).await;
-    assert_eq!(
-        clusters.rows(fleet)[1],
-        "done 1 workload is worse than before"
-    );
+    assert_eq!(clusters.rows(fleet)[1], "done 1 workload is worse than before");
     let Some(RunEnd::Completed(output)) = clusters.state(fleet).ended else {
         panic!("{:?}", clusters.rows(fleet));
     };

@@ -32,9 +32,7 @@ pub fn child(fleet: RunId, cluster: usize) -> RunId {
 
 pub async fn send(clusters: &SimulatedFleet, run: RunId, what: Action) {
     let request = user_request(run, Some("test".to_owned()), what);
-    let clock = clusters
-        .runner
-        .clock_of(Some(clusters.sims[0].cluster_id()));
+    let clock = clusters.runner.clock_of(Some(clusters.sims[0].cluster_id()));
     clusters.runner.send(request, &clock).await.unwrap();
 }
 
@@ -67,19 +65,14 @@ fn each_child_writes_what_it_writes_alone_wherever_the_worker_stops() {
     assert!(alone.iter().all(|writes| writes.len() >= 3), "{alone:?}");
     runtime().block_on(async {
         let clusters = SimulatedFleet::quick(3);
-        let strategy = RolloutStrategy {
-            min_success_seconds: 600,
-            ..tolerating(1)
-        };
+        let strategy = RolloutStrategy { min_success_seconds: 600, ..tolerating(1) };
         let fleet = clusters.start(clusters.plan(&[1, 2], strategy).await).await;
         let mut workers = 0;
         while clusters.state(fleet).ended.is_none() {
             workers += 1;
             assert!(workers < 60, "{:?}", clusters.rows(fleet));
             let worker = clusters.resume((workers % 2 == 0).then_some(fleet)).await;
-            timeout(20 * HOUR, next_boundary(&worker, fleet))
-                .await
-                .unwrap();
+            timeout(20 * HOUR, next_boundary(&worker, fleet)).await.unwrap();
             worker.handle().stop();
             finish(worker).await;
         }
@@ -98,10 +91,8 @@ async fn next_boundary(worker: &ActiveWorker, fleet: RunId) {
         let Update::Recorded(record) = updates.recv().await.unwrap() else {
             continue;
         };
-        let is_restart = matches!(
-            record.event,
-            Event::RunResumed { .. } | Event::ActivityStarted { .. }
-        );
+        let is_restart =
+            matches!(record.event, Event::RunResumed { .. } | Event::ActivityStarted { .. });
         if record.seq == 1 || record.run == fleet && !is_restart {
             return;
         }
@@ -161,10 +152,7 @@ async fn of_twenty_clusters_the_faulty_ones_fail_untouched_and_hold_up_no_other(
     let Some(RunEnd::Failed(error)) = clusters.state(fleet).ended else {
         panic!("{:?}", clusters.rows(fleet));
     };
-    assert!(
-        error.starts_with("17 of 20 clusters done, 3 failed"),
-        "{error}"
-    );
+    assert!(error.starts_with("17 of 20 clusters done, 3 failed"), "{error}");
     for (cluster, row) in clusters.rows(fleet).iter().enumerate() {
         let expect = match cluster {
             5 => "failed no answer: ",
@@ -195,12 +183,7 @@ async fn a_worker_without_a_terminal_stops_when_a_child_needs_a_person() {
         let waiting = format!("waiting approval at gate {gate}");
         assert_eq!(clusters.rows(fleet), [&waiting, "pending"]);
     }
-    let approval = Action::Approve {
-        gate,
-        in_advance: false,
-        seen: None,
-        plan: None,
-    };
+    let approval = Action::Approve { gate, in_advance: false, seen: None, plan: None };
     send(&clusters, child(fleet, 0), approval).await;
     finish(clusters.resume(Some(fleet)).await).await;
     assert_eq!(clusters.rows(fleet), ["done"; 2]);
@@ -216,35 +199,21 @@ async fn a_child_that_people_have_overtaken_is_held_despite_its_approval() {
     finish(clusters.resume(Some(fleet)).await).await;
     let sim = &clusters.sims[0];
     let go_further = |version: &mut Value| {
-        let mut offers = version["status"]["availableUpdates"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let mut offers = version["status"]["availableUpdates"].as_array().into_iter().flatten();
         let image = offers.find(|it| it["version"] == "4.16.25").unwrap()["image"].clone();
         version["spec"]["desiredUpdate"] = json!({"version": "4.16.25", "image": image});
     };
     sleep(HOUR).await;
     let store = sim.store();
-    store
-        .modify(&CLUSTERVERSIONS, None, "version", go_further)
-        .unwrap();
+    store.modify(&CLUSTERVERSIONS, None, "version", go_further).unwrap();
     sleep(2 * HOUR).await;
     let reboots = sim.reboots().len();
 
     let run = child(fleet, 0);
-    let approval = Action::Approve {
-        gate,
-        in_advance: false,
-        seen: None,
-        plan: None,
-    };
+    let approval = Action::Approve { gate, in_advance: false, seen: None, plan: None };
     send(&clusters, run, approval).await;
     finish(clusters.resume(Some(fleet)).await).await;
-    assert!(
-        clusters.state(run).is_overtaken(),
-        "{:?}",
-        clusters.rows(fleet)
-    );
+    assert!(clusters.state(run).is_overtaken(), "{:?}", clusters.rows(fleet));
     assert_eq!(clusters.state(fleet).ended, None);
     assert_eq!(sim.reboots().len(), reboots);
 }
@@ -273,10 +242,7 @@ async fn neither_the_fleet_nor_resume_yes_answers_a_gate_that_has_news() {
         };
         assert_asks(worker).await;
 
-        let yes = ResumeOptions {
-            approve_all: true,
-            ..ResumeOptions::default()
-        };
+        let yes = ResumeOptions { approve_all: true, ..ResumeOptions::default() };
         assert_asks(clusters.resume_with(&yes).await).await;
     }
 }
@@ -284,14 +250,8 @@ async fn neither_the_fleet_nor_resume_yes_answers_a_gate_that_has_news() {
 #[tokio::test(start_paused = true)]
 async fn cancelling_a_served_fleet_during_a_hop_ends_its_child_with_the_pools_paused() {
     let clusters = SimulatedFleet::of(2);
-    let worker = clusters
-        .runner
-        .serve(ServeOptions::default())
-        .await
-        .unwrap();
-    let fleet = clusters
-        .start(clusters.plan(&[1, 1], tolerating(0)).await)
-        .await;
+    let worker = clusters.runner.serve(ServeOptions::default()).await.unwrap();
+    let fleet = clusters.start(clusters.plan(&[1, 1], tolerating(0)).await).await;
     sleep(20 * MINUTE).await;
     let mut held_before = clusters.state(child(fleet, 0)).held;
     held_before.remove("update-request").unwrap();
@@ -311,10 +271,7 @@ async fn cancelling_a_served_fleet_during_a_hop_ends_its_child_with_the_pools_pa
 
 /// Runs a fleet of one, and breaks its cluster during the soak time.
 async fn after_soak(clusters: &SimulatedFleet, damage: impl FnOnce()) -> String {
-    let strategy = RolloutStrategy {
-        min_success_seconds: 3600,
-        ..tolerating(0)
-    };
+    let strategy = RolloutStrategy { min_success_seconds: 3600, ..tolerating(0) };
     let fleet = clusters.start(clusters.plan(&[1], strategy).await).await;
     let worker = clusters.resume(None).await;
     let soaking = async {
@@ -380,10 +337,7 @@ async fn an_open_fleet_goes_on_without_its_safeguards_and_says_so() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_whose_login_may_not_list_all_pods_is_blocked_unless_that_is_declined() {
-    let shape = ClusterShape {
-        kube_ovn: Some(KubeOvnShape::default()),
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
     let mut clusters = SimulatedFleet::of_shape(1, &shape);
     clusters.runner = (clusters.runner.clone()).planning_for(ReplicaOptions::default());
     clusters.workflow = "ovn-central-remove";
@@ -397,10 +351,6 @@ async fn a_cluster_whose_login_may_not_list_all_pods_is_blocked_unless_that_is_d
             panic!("it has no plan");
         };
         let blockers = prepared.plan.blockers.concat();
-        assert_eq!(
-            blockers.contains("--workloads off"),
-            is_blocked,
-            "{blockers}"
-        );
+        assert_eq!(blockers.contains("--workloads off"), is_blocked, "{blockers}");
     }
 }

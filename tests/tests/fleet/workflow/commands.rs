@@ -59,9 +59,7 @@ fn a_fleet_names_its_clusters_and_passes_its_reason_on() {
     let mut served = Served::new();
     served.simulate(2, &["--nodes", "3+2", "--speed", "1000"]);
     served.serve(&[]);
-    let file = FILE
-        .replace("sim-*", "sim-*\n    prefix: eu-")
-        .replace("[sim-1]", "[eu-sim-1]");
+    let file = FILE.replace("sim-*", "sim-*\n    prefix: eu-").replace("[sim-1]", "[eu-sim-1]");
     let digest = plan(&served, &file);
     let start = ["start", "fleet", "--file", "fleet.yaml", "--detach"];
     served.succeed(&[&start[..], &["--digest", &digest, "--reason", "CHG-4711"]].concat());
@@ -69,15 +67,8 @@ fn a_fleet_names_its_clusters_and_passes_its_reason_on() {
     await_states(&served, fleet, "waiting pending");
     assert_eq!(status(&served, "patch-night")["reason"], "CHG-4711");
     let child = status(&served, "eu-sim-1");
-    assert_eq!(
-        [&child["cluster_name"], &child["reason"]],
-        ["eu-sim-1", "CHG-4711"]
-    );
-    assert!(
-        served
-            .succeed(&["history", "eu-sim-1"])
-            .contains("CHG-4711")
-    );
+    assert_eq!([&child["cluster_name"], &child["reason"]], ["eu-sim-1", "CHG-4711"]);
+    assert!(served.succeed(&["history", "eu-sim-1"]).contains("CHG-4711"));
 
     let clusters = served.get("/api/v1/clusters").json();
     assert_eq!(clusters[0]["open_run"]["run"], child["run"]);
@@ -86,10 +77,7 @@ fn a_fleet_names_its_clusters_and_passes_its_reason_on() {
         ["eu-sim-2", "pending"]
     );
     // The first one's control plane has made its hop.
-    assert_eq!(
-        [&clusters[0]["version"], &clusters[1]["version"]],
-        ["4.16.25", "4.16.21"]
-    );
+    assert_eq!([&clusters[0]["version"], &clusters[1]["version"]], ["4.16.25", "4.16.21"]);
 
     let export = served.get("/runs/patch-night/export").body;
     for part in ["CHG-4711", ">eu-sim-1</th>", ">eu-sim-2</th>"] {
@@ -227,10 +215,7 @@ fn skipping_a_cluster_of_a_paused_fleet_cancels_its_untouched_run() {
     served.succeed(&["pause", &id, "--reason", "incident"]);
     let output = served.run(&["skip", &id, "sim-1", "--reason", "not today"]);
     let answer = String::from_utf8_lossy(&output.stderr);
-    let expect = format!(
-        "sim-1: run {:#} has changed nothing, and is cancelled",
-        run_of(0)
-    );
+    let expect = format!("sim-1: run {:#} has changed nothing, and is cancelled", run_of(0));
     assert!(answer.contains(&expect), "{output:?}");
     assert_cancelled(run_of(0));
 
@@ -238,12 +223,7 @@ fn skipping_a_cluster_of_a_paused_fleet_cancels_its_untouched_run() {
     await_states(&served, fleet, "skipped running pending");
     served.succeed(&["pause", &id, "--reason", "incident"]);
     let skip = json!({"cluster": "sim-2", "reason": "not today"});
-    assert_eq!(
-        served
-            .post(&format!("/api/v1/runs/{id}/skip"), &skip)
-            .status,
-        200
-    );
+    assert_eq!(served.post(&format!("/api/v1/runs/{id}/skip"), &skip).status, 200);
     assert_cancelled(run_of(1));
 }
 
@@ -281,14 +261,7 @@ fn a_fleet_in_etcd_stops_for_a_person_and_is_resumed() {
     served.env("WINDLASS_JOURNAL", etcd.journal("fleet"));
     served.simulate(2, &["--nodes", "3+2", "--speed", "1000"]);
     let digest = plan(&served, FILE);
-    let start = [
-        "start",
-        "fleet",
-        "--file",
-        "fleet.yaml",
-        "--digest",
-        &digest,
-    ];
+    let start = ["start", "fleet", "--file", "fleet.yaml", "--digest", &digest];
     let expect = [
         (&start[..], 3, ["waiting", "pending"]),
         (&["resume", "--yes"], 3, ["done", "waiting"]),

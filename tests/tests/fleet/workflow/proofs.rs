@@ -154,11 +154,7 @@ fn no_run_starts_and_goes_on_after_a_cancel_at_any_append() {
         }
         // A fleet that no worker has driven yet hears of the cancel only after its first start.
         let children = fleet.port.children.lock().unwrap();
-        assert!(
-            children
-                .iter()
-                .all(|child| child.end == ChildEnd::Cancelled)
-        );
+        assert!(children.iter().all(|child| child.end == ChildEnd::Cancelled));
     });
 }
 

@@ -74,10 +74,7 @@ async fn a_skip_asks_again_with_the_remaining_failures_and_rejecting_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cluster_is_done_only_after_its_soak_time_and_check() {
-    let strategy = RolloutStrategy {
-        min_success_seconds: 2 * 3600,
-        ..tolerating(0)
-    };
+    let strategy = RolloutStrategy { min_success_seconds: 2 * 3600, ..tolerating(0) };
     let fleet = ScriptedFleet::driven(&fleet_of(&[1, 1], strategy), &[("c0", Unhealthy)]);
     sleep(2 * HOUR).await;
     assert_eq!(fleet.states(), "soaking pending");
@@ -121,10 +118,7 @@ async fn a_wave_soaks_once_from_the_end_of_its_last_run_and_through_a_kill() {
 
 #[tokio::test(start_paused = true)]
 async fn a_waves_soak_checks_all_its_clusters_and_a_retry_repeats_only_the_check() {
-    let strategy = RolloutStrategy {
-        min_success_seconds: 60,
-        ..tolerating(0)
-    };
+    let strategy = RolloutStrategy { min_success_seconds: 60, ..tolerating(0) };
     let fleet = ScriptedFleet::driven(&with_wave_soak(strategy), &[]);
     sleep(9 * HOUR).await;
     let faults = &fleet.port.faults;
@@ -168,10 +162,7 @@ async fn a_waves_own_limits_replace_those_of_the_fleet() {
 }
 
 fn with_deadline() -> RolloutStrategy {
-    RolloutStrategy {
-        progress_deadline_seconds: Some(90 * 60),
-        ..tolerating(0)
-    }
+    RolloutStrategy { progress_deadline_seconds: Some(90 * 60), ..tolerating(0) }
 }
 
 #[tokio::test(start_paused = true)]
@@ -202,10 +193,7 @@ async fn a_run_that_ended_while_the_fleet_had_no_worker_is_not_overdue() {
 
 #[tokio::test(start_paused = true)]
 async fn a_wave_waits_for_its_approval_whatever_signals_arrive() {
-    let strategy = RolloutStrategy {
-        approve_waves: true,
-        ..tolerating(0)
-    };
+    let strategy = RolloutStrategy { approve_waves: true, ..tolerating(0) };
     let fleet = ScriptedFleet::driven(&fleet_of(&[1, 2], strategy), &[]);
     sleep(9 * HOUR).await;
     let gate = "wave-w1: Start wave w1 (c1, c2)? So far 1 of 3 clusters done.";
@@ -253,10 +241,7 @@ async fn cancelling_a_paused_fleet_starts_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_cancelled_fleet_waits_for_its_children_also_the_overdue_ones() {
-    let strategy = RolloutStrategy {
-        max_failures: ClusterCount::Number(1),
-        ..with_deadline()
-    };
+    let strategy = RolloutStrategy { max_failures: ClusterCount::Number(1), ..with_deadline() };
     let faults = [("c1", TakesTenHours), ("c3", TakesTenHours)];
     let fleet = ScriptedFleet::driven(&fleet_of(&[1, 4], strategy), &faults);
     sleep(3 * HOUR).await;
@@ -286,24 +271,14 @@ async fn five_hundred_clusters_cost_a_fixed_number_of_events_each() {
     assert!(records.len() <= 8 * 500 + 100, "{}", records.len());
     let size = |record: &Record| Json::of(&record.event).unwrap().as_str().len();
     // Only the wait for such a check names all 50 open runs, as does its result.
-    let large: Vec<usize> = records[1..]
-        .iter()
-        .map(size)
-        .filter(|it| *it >= 500)
-        .collect();
-    assert!(
-        large.len() <= 30 && large.iter().all(|it| *it < 500 + 50 * 40),
-        "{large:?}"
-    );
+    let large: Vec<usize> = records[1..].iter().map(size).filter(|it| *it >= 500).collect();
+    assert!(large.len() <= 30 && large.iter().all(|it| *it < 500 + 50 * 40), "{large:?}");
     let children = fleet.port.children.lock().unwrap();
     let at_once = |at| {
         let all = children.iter();
         all.filter(|one| one.started <= at && at < one.ends).count()
     };
-    assert_eq!(
-        children.iter().map(|one| at_once(one.started)).max(),
-        Some(50)
-    );
+    assert_eq!(children.iter().map(|one| at_once(one.started)).max(), Some(50));
 }
 
 #[tokio::test]
@@ -315,9 +290,7 @@ async fn a_recorded_fleet_replays_and_shows_its_table() {
         let step = replay(history, &offline_registry()).unwrap();
         assert!(step.asked.is_empty() && step.ended.is_some());
     }
-    let table = runner
-        .fleet_table(journal.resolve(LATEST).unwrap())
-        .unwrap();
+    let table = runner.fleet_table(journal.resolve(LATEST).unwrap()).unwrap();
     assert_eq!(table.unwrap().summary(), "3 of 3 clusters done");
 }
 
@@ -349,10 +322,7 @@ async fn a_cancelled_fleet_stops_waiting_for_a_cluster_that_is_skipped() {
 #[tokio::test(start_paused = true)]
 async fn an_overdue_run_holds_its_wave_until_it_ends_or_a_person_lets_the_fleet_go_on() {
     for approves in [false, true] {
-        let strategy = RolloutStrategy {
-            max_failures: ClusterCount::Number(3),
-            ..with_deadline()
-        };
+        let strategy = RolloutStrategy { max_failures: ClusterCount::Number(3), ..with_deadline() };
         let faults = [("c1", TakesTenHours)];
         let fleet = ScriptedFleet::driven(&fleet_of(&[1, 1, 1], strategy), &faults);
         sleep(5 * HOUR).await;
@@ -364,10 +334,7 @@ async fn an_overdue_run_holds_its_wave_until_it_ends_or_a_person_lets_the_fleet_
         } else {
             sleep(6 * HOUR + MINUTE).await;
         }
-        assert_eq!(
-            (fleet.states(), fleet.gate()),
-            ("done failed running".to_owned(), None)
-        );
+        assert_eq!((fleet.states(), fleet.gate()), ("done failed running".to_owned(), None));
     }
 }
 
@@ -397,10 +364,7 @@ async fn a_changed_plan_holds_only_its_place_and_a_rejection_fails_only_its_clus
 
 /// After the canary, 8 unreachable clusters have just got their turns. 44 others wait.
 async fn fleet_with_a_queue(max_failures: u32) -> ScriptedFleet {
-    let strategy = RolloutStrategy {
-        soft_failure_limit: true,
-        ..tolerating(max_failures)
-    };
+    let strategy = RolloutStrategy { soft_failure_limit: true, ..tolerating(max_failures) };
     let names: Vec<String> = (1..=8).map(|number| format!("c{number}")).collect();
     let faults: Vec<_> = names.iter().map(|it| (it.as_str(), Unreachable)).collect();
     let fleet = ScriptedFleet::driven(&fleet_of(&[1, 52], strategy), &faults);

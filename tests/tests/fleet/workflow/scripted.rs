@@ -30,10 +30,7 @@ pub const HOUR: Duration = Duration::from_secs(3600);
 const RUN: RunId = RunId::from_bytes([7; 16]);
 
 pub fn tolerating(failures: u32) -> RolloutStrategy {
-    RolloutStrategy {
-        max_failures: ClusterCount::Number(failures),
-        ..RolloutStrategy::default()
-    }
+    RolloutStrategy { max_failures: ClusterCount::Number(failures), ..RolloutStrategy::default() }
 }
 
 /// Clusters `c0`, `c1`, … in waves `w0`, `w1`, …; the first wave is the canary.
@@ -244,12 +241,7 @@ impl ScriptedFleet {
         let port = Arc::new(ScriptedPort::default());
         let faults = faults.iter().map(|(name, one)| ((*name).to_owned(), *one));
         port.faults.lock().unwrap().extend(faults);
-        Self {
-            journal,
-            port,
-            clock,
-            worker: None,
-        }
+        Self { journal, port, clock, worker: None }
     }
 
     pub fn driven(input: &FleetInput, faults: &[(&str, ScriptedFault)]) -> Self {
@@ -265,11 +257,7 @@ impl ScriptedFleet {
         if let Some(appends) = crash_after {
             journal.fail_after(appends);
         }
-        let options = WorkerOptions {
-            until: Until::Stopped,
-            hook,
-            ..WorkerOptions::default()
-        };
+        let options = WorkerOptions { until: Until::Stopped, hook, ..WorkerOptions::default() };
         let registry = fleet::register(Registry::new(), self.port.clone());
         let worker = Worker::new(Box::new(journal), registry, self.clock.clone(), options);
         let handle = worker.handle();
@@ -369,10 +357,5 @@ impl ScriptedFleet {
 }
 
 fn request(what: Action) -> Request {
-    Request {
-        run: RUN,
-        by: "ana".to_owned(),
-        reason: Some("test".to_owned()),
-        what,
-    }
+    Request { run: RUN, by: "ana".to_owned(), reason: Some("test".to_owned()), what }
 }

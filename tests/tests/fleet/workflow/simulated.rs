@@ -52,11 +52,7 @@ impl SimulatedFleet {
     }
 
     fn timed(clusters: u64, timing: Timing) -> Self {
-        let mut shape = ClusterShape {
-            workloads_per_node: 0,
-            timing,
-            ..ClusterShape::default()
-        };
+        let mut shape = ClusterShape { workloads_per_node: 0, timing, ..ClusterShape::default() };
         shape.pools.truncate(1);
         shape.pools[0].nodes = 2;
         Self::of_shape(clusters, &shape)
@@ -65,17 +61,12 @@ impl SimulatedFleet {
     pub fn of_shape(clusters: u64, shape: &ClusterShape) -> Self {
         let clock = SimClock::new("2026-06-01T00:00:00Z".parse().unwrap(), 1.0);
         let start = |seed| {
-            let shape = ClusterShape {
-                seed,
-                ..shape.clone()
-            };
+            let shape = ClusterShape { seed, ..shape.clone() };
             Sim::start(shape, Scenario::calm(), clock.clone()).unwrap()
         };
         let sims: Vec<Sim> = (1..=clusters).map(start).collect();
-        let by_id: BTreeMap<String, ClusterAccess> = sims
-            .iter()
-            .map(|sim| (sim.cluster_id().to_owned(), access_to(sim)))
-            .collect();
+        let by_id: BTreeMap<String, ClusterAccess> =
+            sims.iter().map(|sim| (sim.cluster_id().to_owned(), access_to(sim))).collect();
         let dir = tempfile::tempdir().unwrap();
         let runner = Runner::new(Some(dir.path().join("journal")), |_| {})
             .locating(move |cluster, _| by_id.get(cluster).cloned().into_iter().collect());
@@ -119,11 +110,7 @@ impl SimulatedFleet {
             let standing = self.standing(cluster, &input.name).await.unwrap();
             let (prepared, adopts) = match standing {
                 MemberStanding::Work(prepared, adopts) => (prepared, adopts),
-                MemberStanding::Unchecked {
-                    prepared,
-                    adoption,
-                    why,
-                } => {
+                MemberStanding::Unchecked { prepared, adoption, why } => {
                     member.at_target = Some(why);
                     (prepared, Some(adoption))
                 }
@@ -150,10 +137,7 @@ impl SimulatedFleet {
     pub async fn try_start(&self, input: FleetInput) -> Result<RunId, Failure> {
         let start = FleetStart {
             digest: "approved".to_owned(),
-            options: StartOptions {
-                file: input.file.clone(),
-                ..StartOptions::default()
-            },
+            options: StartOptions { file: input.file.clone(), ..StartOptions::default() },
             input,
         };
         let clock = access_to(&self.sims[0]).settings.clock;
@@ -178,10 +162,8 @@ impl SimulatedFleet {
 
     /// As `windlass resume` without a terminal.
     pub async fn resume(&self, run: Option<RunId>) -> ActiveWorker {
-        let options = ResumeOptions {
-            run: run.map(|run| run.to_string()),
-            ..ResumeOptions::default()
-        };
+        let options =
+            ResumeOptions { run: run.map(|run| run.to_string()), ..ResumeOptions::default() };
         self.resume_with(&options).await
     }
 
@@ -232,9 +214,8 @@ impl SimulatedFleet {
             } else if let Some(Value::Object(metadata)) = record.body.get_mut("metadata") {
                 metadata.remove("resourceVersion");
             }
-            if let Some(since) = record
-                .body
-                .pointer_mut("/metadata/annotations/windlass.dev~1paused-since")
+            if let Some(since) =
+                record.body.pointer_mut("/metadata/annotations/windlass.dev~1paused-since")
             {
                 *since = Value::Null;
             }

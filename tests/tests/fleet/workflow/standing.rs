@@ -51,20 +51,11 @@ pub fn updates_requested(sim: &Sim) -> usize {
 }
 
 fn approval(gate: &str) -> Action {
-    Action::Approve {
-        gate: gate.to_owned(),
-        in_advance: false,
-        seen: None,
-        plan: None,
-    }
+    Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
 }
 
 fn open_gates(clusters: &SimulatedFleet, run: RunId) -> Vec<String> {
-    clusters
-        .state(run)
-        .open_gates()
-        .map(str::to_owned)
-        .collect()
+    clusters.state(run).open_gates().map(str::to_owned).collect()
 }
 
 /// `done: WHY`, `adopts RUN`, `soaks after RUN`, `work: GATES`, or the refusal.
@@ -102,10 +93,7 @@ async fn routine_change_passes_and_a_new_risk_of_the_target_asks() {
     finish(clusters.resume(None).await).await;
     let after = clusters.prepare(1).await.plan;
     assert!(after.nodes != before.nodes && after.facts != before.facts);
-    assert_eq!(
-        (before.drift(&after), after.digest),
-        (Vec::new(), before.digest)
-    );
+    assert_eq!((before.drift(&after), after.digest), (Vec::new(), before.digest));
 
     let fleet = clusters.start(input).await;
     finish(clusters.resume(None).await).await;
@@ -113,10 +101,7 @@ async fn routine_change_passes_and_a_new_risk_of_the_target_asks() {
     let [gate] = &open_gates(&clusters, fleet)[..] else {
         panic!("{rows:?}");
     };
-    assert_eq!(
-        [&rows[0], &rows[1], &rows[3]],
-        ["done it is at 4.16.25", "done", "done"]
-    );
+    assert_eq!([&rows[0], &rows[1], &rows[3]], ["done it is at 4.16.25", "done", "done"]);
     let news = format!("waiting approval at gate {gate}: + risk SlowBoot, does not apply");
     assert!(rows[2].starts_with(&news), "{rows:?}");
     assert_eq!(updates_requested(&clusters.sims[2]), 0);
@@ -173,10 +158,7 @@ async fn a_retry_continues_what_the_run_before_it_has_left() {
     assert_eq!((row.state.as_str(), row.run), ("done", Some(runs[2])));
     assert_eq!(row.earlier_runs, runs[..2]);
     assert_eq!(updates_requested(&clusters.sims[0]), 2);
-    assert_eq!(
-        standing(&clusters, 0, "night").await,
-        "done: it is at 4.18.5"
-    );
+    assert_eq!(standing(&clusters, 0, "night").await, "done: it is at 4.18.5");
 }
 
 #[tokio::test(start_paused = true)]
@@ -208,15 +190,10 @@ async fn a_new_fleet_adopts_what_the_old_one_had_under_way() {
     assert!(refusal.message.starts_with("fleet night is open"));
 
     for _ in 0..2 {
-        let handed_over = clusters
-            .runner
-            .hand_over_fleet(old, "ana", "its file has changed");
+        let handed_over = clusters.runner.hand_over_fleet(old, "ana", "its file has changed");
         handed_over.await.unwrap();
     }
-    assert!(matches!(
-        clusters.state(old).ended,
-        Some(RunEnd::Cancelled(_))
-    ));
+    assert!(matches!(clusters.state(old).ended, Some(RunEnd::Cancelled(_))));
     let cancelled = [0, 1].map(|cluster| clusters.state(child(old, cluster)).cancelling);
     assert_eq!(cancelled, [false, true]);
 
@@ -238,12 +215,7 @@ async fn a_new_fleet_adopts_what_the_old_one_had_under_way() {
     input.waves.swap(1, 2);
     let new = clusters.start(input).await;
     finish(clusters.resume(Some(new)).await).await;
-    assert_eq!(
-        clusters.table(new).summary(),
-        "3 of 3 clusters done",
-        "{:?}",
-        clusters.rows(new)
-    );
+    assert_eq!(clusters.table(new).summary(), "3 of 3 clusters done", "{:?}", clusters.rows(new));
     assert!(clusters.sims.iter().all(|sim| updates_requested(sim) == 1));
     assert_eq!(clusters.table(new).clusters[2].run, Some(child(old, 0)));
     let adopted_ended = clusters.state(child(old, 0)).last_at;
@@ -253,18 +225,9 @@ async fn a_new_fleet_adopts_what_the_old_one_had_under_way() {
 #[tokio::test(start_paused = true)]
 async fn a_canary_that_was_not_checked_is_soaked_again_by_the_next_fleet() {
     let clusters = SimulatedFleet::of(1);
-    let soak = RolloutStrategy {
-        min_success_seconds: 6 * 3600,
-        ..tolerating(0)
-    };
-    let worker = clusters
-        .runner
-        .serve(ServeOptions::default())
-        .await
-        .unwrap();
-    let old = clusters
-        .start(clusters.plan(&[1], soak.clone()).await)
-        .await;
+    let soak = RolloutStrategy { min_success_seconds: 6 * 3600, ..tolerating(0) };
+    let worker = clusters.runner.serve(ServeOptions::default()).await.unwrap();
+    let old = clusters.start(clusters.plan(&[1], soak.clone()).await).await;
     sleep(5 * HOUR).await;
     assert_eq!(clusters.rows(old), ["soaking"]);
     let handed_over = clusters.runner.hand_over_fleet(old, "ana", "test");
@@ -283,10 +246,7 @@ async fn a_canary_that_was_not_checked_is_soaked_again_by_the_next_fleet() {
 #[tokio::test(start_paused = true)]
 async fn a_canary_whose_run_failed_at_the_target_is_soaked_by_a_later_fleet() {
     let clusters = SimulatedFleet::quick(2);
-    let soak = RolloutStrategy {
-        min_success_seconds: 6 * 3600,
-        ..tolerating(0)
-    };
+    let soak = RolloutStrategy { min_success_seconds: 6 * 3600, ..tolerating(0) };
     let mut elsewhere = clusters.plan(&[1, 1], soak.clone()).await;
     elsewhere.waves.remove(0);
     elsewhere.waves[0].clusters[0].approvals.clear();
@@ -311,9 +271,7 @@ async fn a_canary_whose_run_failed_at_the_target_is_soaked_by_a_later_fleet() {
     // As for a workflow without a goal, which only the journal knows to be done.
     let earlier = clusters.runner.earlier_fleet("night", true).unwrap();
     let id = clusters.sims[0].cluster_id();
-    let found = clusters
-        .runner
-        .standing_without_work(&earlier, id, String::new());
+    let found = clusters.runner.standing_without_work(&earlier, id, String::new());
     assert!(matches!(found, Ok(MemberStanding::Unchecked { .. })));
 
     let new = clusters.start(clusters.plan(&[1], soak).await).await;
@@ -332,17 +290,10 @@ async fn of_fleets_that_are_applied_at_once_only_one_starts() {
     let apply = |name: &str| {
         let mut input = input.clone();
         name.clone_into(&mut input.name);
-        input.file = Some(AppliedFile {
-            name: name.to_owned(),
-            lines: Vec::new(),
-        });
+        input.file = Some(AppliedFile { name: name.to_owned(), lines: Vec::new() });
         clusters.try_start(input)
     };
-    let worker = clusters
-        .runner
-        .serve(ServeOptions::default())
-        .await
-        .unwrap();
+    let worker = clusters.runner.serve(ServeOptions::default()).await.unwrap();
     let outcomes: [_; 3] = tokio::join!(apply("night"), apply("night"), apply("other")).into();
     let refusals = outcomes.iter().filter_map(|outcome| outcome.as_ref().err());
     let refusals = refusals.filter(|refusal| refusal.message.starts_with("fleet "));
@@ -377,9 +328,7 @@ async fn a_migration_is_ahead_then_continued_then_done() {
     let rest = standing(&clusters, 0, "night").await;
     assert!(rest.starts_with("work: adopt "), "{rest}");
 
-    clusters
-        .start(clusters.plan(&[1], tolerating(0)).await)
-        .await;
+    clusters.start(clusters.plan(&[1], tolerating(0)).await).await;
     finish(clusters.resume(None).await).await;
     let done = standing(&clusters, 0, "other").await;
     assert_eq!(done, "done: its network is OVN-Kubernetes");
@@ -407,10 +356,7 @@ async fn a_hosted_cluster_that_has_the_changes_is_done() {
     let mirror = json!({"source": "quay.io/a", "mirrors": ["mirror.example.com/a"]});
     for (sources, expected) in [
         (json!([mirror]), "work: pool-shop-b pool-shop-a"),
-        (
-            json!([]),
-            "done: hosted cluster clusters/shop has the changes",
-        ),
+        (json!([]), "done: hosted cluster clusters/shop has the changes"),
     ] {
         let changes = json!({"spec": {"imageContentSources": sources}});
         clusters.update = json!({"terms": {"cluster": "clusters/shop"}, "changes": changes});
@@ -424,20 +370,13 @@ async fn a_cluster_ends_when_its_own_plan_would_have_it_end() {
         SimulatedFleet::of_shape(1, &ClusterShape::default().with_nodes("3+50").unwrap());
     clusters.update["terms"] = settings_with_window("Mon-Sun 22:00-02:00 UTC");
     let prepared = clusters.prepare(0).await;
-    assert!(
-        prepared.outline.windows > 1,
-        "{:?}",
-        prepared.plan.placements
-    );
+    assert!(prepared.outline.windows > 1, "{:?}", prepared.plan.placements);
     let now = prepared.plan.steps[0].expected_at.unwrap();
     let own = prepared.outline.ends.unwrap();
     let profile = WorkProfile::of(&prepared.plan);
     for (later, tolerance) in [(Duration::ZERO, MINUTE), (48 * HOUR, 20 * MINUTE)] {
         let ends = profile.expected_end(now.plus(later)).unwrap();
         let expect = own.plus(later);
-        assert!(
-            ends.since(expect).max(expect.since(ends)) < tolerance,
-            "{ends} for {expect}"
-        );
+        assert!(ends.since(expect).max(expect.since(ends)) < tolerance, "{ends} for {expect}");
     }
 }

@@ -46,10 +46,7 @@ async fn fleet_after(clusters: &SimulatedFleet, time: Duration) -> RunId {
 }
 
 fn file() -> AppliedFile {
-    AppliedFile {
-        name: "night".to_owned(),
-        lines: vec!["workflow: cluster-update".to_owned()],
-    }
+    AppliedFile { name: "night".to_owned(), lines: vec!["workflow: cluster-update".to_owned()] }
 }
 
 /// Only the fleet learns of it, as if the command had died then.
@@ -106,10 +103,7 @@ async fn a_cancel_that_only_the_fleet_has_stops_its_run() {
     let fleet = fleet_after(&clusters, HOUR).await;
     send(&clusters, fleet, Action::Cancel).await;
     let reason = cancelled_alone(&clusters, child(fleet, 0)).await;
-    assert!(
-        reason.starts_with("its fleet was cancelled by "),
-        "{reason}"
-    );
+    assert!(reason.starts_with("its fleet was cancelled by "), "{reason}");
     assert_eq!(updates_requested(&clusters.sims[0]), 0);
 }
 
@@ -192,11 +186,7 @@ async fn a_fleet_and_its_runs_are_pruned_only_together() {
 async fn reschedule(clusters: &SimulatedFleet, run: RunId, add: &str, lift: &str) -> Rescheduled {
     let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
     let edit = CalendarEdit::parse(&[], &lines(add), &lines(lift)).unwrap();
-    let author = ChangeAuthor {
-        by: "ana",
-        reason: Some("CHG-1"),
-        is_operator: false,
-    };
+    let author = ChangeAuthor { by: "ana", reason: Some("CHG-1"), is_operator: false };
     let outcome = clusters.runner.reschedule(run, &edit, author).await;
     outcome.unwrap()
 }
@@ -226,21 +216,9 @@ async fn a_blackout_holds_for_an_open_run_and_for_a_cluster_that_has_not_started
     let repeated = reschedule(&clusters, fleet, "2026-06-01..2026-06-02 freeze", "").await;
     assert_eq!(repeated.delivery, None);
     let typo = CalendarEdit::parse(&[], &["2025-06-03".to_owned()], &[]).unwrap();
-    let author = ChangeAuthor {
-        by: "ana",
-        reason: None,
-        is_operator: false,
-    };
-    let refusal = clusters
-        .runner
-        .reschedule(fleet, &typo, author)
-        .await
-        .err()
-        .unwrap();
-    assert!(
-        refusal.message.contains("2025-06-03 is over"),
-        "{refusal:?}"
-    );
+    let author = ChangeAuthor { by: "ana", reason: None, is_operator: false };
+    let refusal = clusters.runner.reschedule(fleet, &typo, author).await.err().unwrap();
+    assert!(refusal.message.contains("2025-06-03 is over"), "{refusal:?}");
 
     let worker = clusters.runner.serve(ServeOptions::default());
     let worker = worker.await.unwrap();
@@ -260,17 +238,9 @@ async fn a_run_takes_its_files_calendar_whenever_that_has_changed() {
     let run = child(fleet_after(&clusters, HOUR).await, 0);
     let runner = &clusters.runner;
     let cluster = || runner.calendars(run).unwrap().remove(0);
-    let takes = |stated: &Calendar| {
-        runner
-            .takes_file_calendar(&cluster(), Some(stated))
-            .unwrap()
-    };
+    let takes = |stated: &Calendar| runner.takes_file_calendar(&cluster(), Some(stated)).unwrap();
     let apply = async |stated: &Calendar| {
-        let author = ChangeAuthor {
-            by: "ci",
-            reason: None,
-            is_operator: false,
-        };
+        let author = ChangeAuthor { by: "ci", reason: None, is_operator: false };
         let wanted = [(cluster().id, stated.clone())].into();
         runner.set_calendars(run, wanted, author).await.unwrap()
     };
@@ -300,17 +270,11 @@ async fn a_lifted_blackout_needs_approval_for_each_cluster() {
     assert!(outcome.notices[1].starts_with("c1: more time needs approval"));
 
     finish(clusters.resume(None).await).await;
-    assert_eq!(
-        clusters.rows(fleet)[0],
-        "waiting approval at gate calendar-2"
-    );
+    assert_eq!(clusters.rows(fleet)[0], "waiting approval at gate calendar-2");
     skip(&clusters, fleet).await;
     drive_for(&clusters, None, HOUR).await;
     let row = clusters.rows(fleet).remove(1);
-    assert!(
-        row.contains("gate changed-c1-") && row.contains("+ more time"),
-        "{row}"
-    );
+    assert!(row.contains("gate changed-c1-") && row.contains("+ more time"), "{row}");
 
     let approval = Action::Approve {
         gate: clusters.state(fleet).open_gates().collect(),

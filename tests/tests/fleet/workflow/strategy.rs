@@ -14,25 +14,14 @@ use super::scripted::{fleet_of, tolerating};
 fn check(strategy: &RolloutStrategy, states: &str, expect: FleetDecision) {
     let sizes: Vec<usize> = states.split(' ').map(str::len).collect();
     let mut progress = FleetProgress::new(fleet_of(&sizes, strategy.clone()));
-    for (member, letter) in progress
-        .members
-        .iter_mut()
-        .zip(states.replace(' ', "").chars())
-    {
+    for (member, letter) in progress.members.iter_mut().zip(states.replace(' ', "").chars()) {
         member.state = match letter {
             '.' => MemberState::Pending,
             'r' => MemberState::Running { deadline: None },
-            's' => MemberState::Soaking {
-                until: Timestamp::default(),
-            },
+            's' => MemberState::Soaking { until: Timestamp::default() },
             'd' => MemberState::Done,
-            'F' | 'f' => MemberState::Failed {
-                is_accepted: letter == 'f',
-            },
-            _ => MemberState::Skipped {
-                by: String::new(),
-                reason: String::new(),
-            },
+            'F' | 'f' => MemberState::Failed { is_accepted: letter == 'f' },
+            _ => MemberState::Skipped { by: String::new(), reason: String::new() },
         };
     }
     assert_eq!(decide(&progress), expect, "{states}");
@@ -98,10 +87,7 @@ fn percentages_round_failures_down_and_concurrency_up() {
 fn waves_keep_their_order_and_may_need_approval() {
     check(&tolerating(3), "d ds ..", Wait);
     check(&tolerating(3), "d .d r.", Start(1));
-    let strategy = RolloutStrategy {
-        approve_waves: true,
-        ..tolerating(3)
-    };
+    let strategy = RolloutStrategy { approve_waves: true, ..tolerating(3) };
     check(&strategy, ". ..", Start(0));
     check(&strategy, "s ..", Wait);
     check(&strategy, "d ..", AskForWave(1));

@@ -28,20 +28,13 @@ fn end_of(windows: &[&str], is_by_windows: bool) -> Timestamp {
         in_rounds: in_rounds * 60,
         rest: rest * 60,
     };
-    let parts = vec![
-        WorkPart::default(),
-        part(115, 0, 80),
-        part(115, 0, 80),
-        part(25, 35, 3),
-    ];
+    let parts = vec![WorkPart::default(), part(115, 0, 80), part(115, 0, 80), part(25, 35, 3)];
     let mut input = fleet_of(&[windows.len()], tolerating(0));
     let mut work = Vec::new();
     for (member, window) in input.waves[0].clusters.iter_mut().zip(windows) {
         member.window_group = is_by_windows.then_some(0);
-        member.forecast = Some(MemberForecast {
-            parts: parts.clone(),
-            ..MemberForecast::default()
-        });
+        member.forecast =
+            Some(MemberForecast { parts: parts.clone(), ..MemberForecast::default() });
         let calendar = Calendar::from_flags(&[format!("{window} UTC")], &[], "UTC").unwrap();
         work.push(MemberWork::Pending(WorkProfile::recorded(member, calendar)));
     }
@@ -54,16 +47,11 @@ fn best_end<'a>(placed: &mut Vec<&'a str>, left: &[&'a str]) -> Timestamp {
     for (index, next) in left.iter().enumerate() {
         if !left[..index].contains(next) {
             placed.push(next);
-            ends.push(best_end(
-                placed,
-                &[&left[..index], &left[index + 1..]].concat(),
-            ));
+            ends.push(best_end(placed, &[&left[..index], &left[index + 1..]].concat()));
             placed.pop();
         }
     }
-    ends.into_iter()
-        .min()
-        .unwrap_or_else(|| end_of(placed, false))
+    ends.into_iter().min().unwrap_or_else(|| end_of(placed, false))
 }
 
 #[test]
@@ -81,11 +69,7 @@ fn two_calendars_end_as_early_as_in_the_best_order_by_hand() {
 
 #[test]
 fn no_place_goes_to_a_cluster_that_would_miss_its_window_while_it_starts() {
-    let work = WorkPart {
-        need: Some(3 * 3600),
-        in_rounds: 0,
-        rest: 2 * 3600,
-    };
+    let work = WorkPart { need: Some(3 * 3600), in_rounds: 0, rest: 2 * 3600 };
     let member = FleetMember {
         forecast: Some(MemberForecast {
             parts: vec![WorkPart::default(), work],
@@ -136,10 +120,7 @@ async fn the_cluster_whose_window_opens_first_starts_first_unless_the_list_is_fi
     for (group, first) in [(Some(0), 1), (None, 0)] {
         let mut clusters = SimulatedFleet::quick(2);
         let mut input = clusters.plan(&[0, 2], tolerating(0)).await;
-        for (cluster, window) in ["Sat 01:00-23:00 UTC", "Wed 01:00-23:00 UTC"]
-            .iter()
-            .enumerate()
-        {
+        for (cluster, window) in ["Sat 01:00-23:00 UTC", "Wed 01:00-23:00 UTC"].iter().enumerate() {
             clusters.update["terms"] = settings_with_window(window);
             let prepared = clusters.prepare(cluster).await;
             let member = &mut input.waves[1].clusters[cluster];
@@ -184,9 +165,7 @@ async fn a_fleet_that_has_stopped_does_not_start_its_blocked_cluster() {
 async fn a_passing_finding_fails_a_cluster_only_when_its_first_window_has_passed() {
     let mut clusters = SimulatedFleet::quick(2);
     clusters.update["terms"] = settings_with_window("daily 03:00-07:00 UTC");
-    let fleet = clusters
-        .start(clusters.plan(&[0, 2], tolerating(1)).await)
-        .await;
+    let fleet = clusters.start(clusters.plan(&[0, 2], tolerating(1)).await).await;
     for (sim, minutes) in clusters.sims.iter().zip([Some(90.0), None]) {
         sim.disturb(WorldFault::OperatorDegraded {
             when: When::default(),
@@ -200,10 +179,7 @@ async fn a_passing_finding_fails_a_cluster_only_when_its_first_window_has_passed
     let worker = clusters.resume(None).await;
     sleep(30 * MINUTE).await;
     let rows = clusters.rows(fleet);
-    assert!(
-        rows.iter().all(|row| row.starts_with("blocked ")),
-        "{rows:?}"
-    );
+    assert!(rows.iter().all(|row| row.starts_with("blocked ")), "{rows:?}");
     let model = clusters.runner.model(fleet).await.unwrap().model;
     let now = model.view.state.last_at;
     assert_eq!(model.need_at(now), Some(Need::ClusterBlocked));
@@ -215,8 +191,5 @@ async fn a_passing_finding_fails_a_cluster_only_when_its_first_window_has_passed
     finish(worker).await;
     let rows = clusters.rows(fleet);
     assert_eq!(rows[0], "done");
-    assert!(
-        rows[1].starts_with("failed not started: its first window has passed"),
-        "{rows:?}"
-    );
+    assert!(rows[1].starts_with("failed not started: its first window has passed"), "{rows:?}");
 }

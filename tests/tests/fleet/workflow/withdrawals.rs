@@ -18,10 +18,7 @@ use super::scripted::{HOUR, MINUTE, ScriptedFleet, fleet_of, tolerating};
 use super::simulated::SimulatedFleet;
 
 fn one_by_one() -> RolloutStrategy {
-    RolloutStrategy {
-        max_concurrency: Some(ClusterCount::Number(1)),
-        ..tolerating(0)
-    }
+    RolloutStrategy { max_concurrency: Some(ClusterCount::Number(1)), ..tolerating(0) }
 }
 
 fn reject() -> Action {
@@ -46,10 +43,7 @@ async fn stopped_with_open_runs() -> ScriptedFleet {
 async fn a_rejection_cancels_untouched_runs_and_waits_for_the_others() {
     let mut fleet = stopped_with_open_runs().await;
     let gate = fleet.gate().unwrap();
-    assert!(
-        gate.contains("Still open: c1 (run ") && gate.contains(", c2 (run "),
-        "{gate}"
-    );
+    assert!(gate.contains("Still open: c1 (run ") && gate.contains(", c2 (run "), "{gate}");
     fleet.send(reject()).await;
     fleet.drive(None, None);
     sleep(7 * HOUR).await;
@@ -130,10 +124,7 @@ async fn a_person_may_free_that_place_but_the_fleet_outlasts_the_run() {
 
 #[tokio::test(start_paused = true)]
 async fn a_fleet_outlasts_an_overdue_run_within_its_failure_limit() {
-    let strategy = RolloutStrategy {
-        progress_deadline_seconds: Some(90 * 60),
-        ..tolerating(1)
-    };
+    let strategy = RolloutStrategy { progress_deadline_seconds: Some(90 * 60), ..tolerating(1) };
     let fleet = ScriptedFleet::driven(&fleet_of(&[1, 1], strategy), &[("c1", TakesTenHours)]);
     sleep(10 * HOUR).await;
     assert_eq!(fleet.states(), "done failed");
@@ -147,28 +138,15 @@ async fn a_rejected_fleet_leaves_a_cluster_that_waits_for_its_window_untouched()
     let mut clusters = SimulatedFleet::of(1);
     let windows = Calendar::from_flags(&["daily 04:00-22:00 UTC".to_owned()], &[], "UTC");
     clusters.update["terms"] = serde_json::json!({"windows": windows.unwrap()});
-    let strategy = RolloutStrategy {
-        progress_deadline_seconds: Some(30 * 60),
-        ..tolerating(0)
-    };
-    let worker = clusters
-        .runner
-        .serve(ServeOptions::default())
-        .await
-        .unwrap();
+    let strategy = RolloutStrategy { progress_deadline_seconds: Some(30 * 60), ..tolerating(0) };
+    let worker = clusters.runner.serve(ServeOptions::default()).await.unwrap();
     let fleet = clusters.start(clusters.plan(&[1], strategy).await).await;
     sleep(HOUR).await;
     send(&clusters, fleet, reject()).await;
     sleep(24 * HOUR).await;
     let run = child(fleet, 0);
-    assert!(matches!(
-        clusters.state(run).ended,
-        Some(RunEnd::Cancelled(_))
-    ));
-    assert!(matches!(
-        clusters.state(fleet).ended,
-        Some(RunEnd::Failed(_))
-    ));
+    assert!(matches!(clusters.state(run).ended, Some(RunEnd::Cancelled(_))));
+    assert!(matches!(clusters.state(fleet).ended, Some(RunEnd::Failed(_))));
     let writes = clusters.writes(0, run);
     let is_for_the_lease = |write: &String| write.starts_with("create /api/v1/namespaces ");
     assert!(writes.iter().all(is_for_the_lease), "{writes:?}");
@@ -215,10 +193,7 @@ async fn a_withdrawal_that_was_interrupted_is_finished_by_the_next() {
             Err(Failure::new(FailureClass::Unavailable, "away", "retry"))
         }
     };
-    let withdrawal = clusters
-        .runner
-        .withdraw_child(FLEET, run, only_pauses)
-        .await;
+    let withdrawal = clusters.runner.withdraw_child(FLEET, run, only_pauses).await;
     assert_eq!(withdrawal.unwrap_err().message, "away");
     for _ in 0..2 {
         let send = |request| deliver(&clusters, request);

@@ -35,9 +35,7 @@ fn an_approved_update_continues_on_screen() {
         assert_eq!(served.await_gate(run), gate);
         browser.await_text(&format!("Gate {gate}, open for"));
         assert_not_reloaded(&browser);
-        browser
-            .find("textbox", "Reason")
-            .type_text("graphs are quiet");
+        browser.find("textbox", "Reason").type_text("graphs are quiet");
         browser.screenshot(&format!("update-at-{gate}"));
         browser.find("button", "Approve").click();
         browser.await_text(&format!("Gate {gate}: Your approval is recorded"));

@@ -38,10 +38,7 @@ fn a_form_from_a_foreign_origin_is_refused() {
     for host in [own.as_str().unwrap(), "127.0.0.1", "elsewhere.test"] {
         browser.open(&format!("http://{host}:{}/", site.port));
         browser.find("button", "Win a prize").click();
-        browser.await_true(&format!(
-            "location.port != {} && {STATUS} == 403",
-            site.port
-        ));
+        browser.await_true(&format!("location.port != {} && {STATUS} == 403", site.port));
         assert_eq!(served.records(run), before, "{host}");
     }
     browser.screenshot("foreign-origin-refused");
@@ -100,9 +97,7 @@ fn approval_form(origin: &str, run: RunId) -> String {
 }
 
 fn submit_from_this_page(browser: &Browser, form: &str) {
-    browser.script(&format!(
-        "document.body.insertAdjacentHTML('beforeend', {form:?})"
-    ));
+    browser.script(&format!("document.body.insertAdjacentHTML('beforeend', {form:?})"));
     browser.find("button", "Win a prize").click();
 }
 

@@ -18,9 +18,7 @@ fn the_page_reports_a_killed_server_and_recovers() {
     };
     let run = at_a_gate(&browser, &mut served);
     mark_page(&browser);
-    browser
-        .find("textbox", "Reason")
-        .type_text("half a thought");
+    browser.find("textbox", "Reason").type_text("half a thought");
     served.kill();
     browser.await_text(AWAY);
     browser.await_true("document.title.startsWith('Offline')");

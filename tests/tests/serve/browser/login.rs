@@ -50,9 +50,7 @@ fn type_token(browser: &Browser, token: &str) {
 fn cookie_hosts(browser: &Browser) -> Vec<String> {
     let all = browser.devtools("Network.getAllCookies", &json!({}));
     let cookies = all["cookies"].as_array().unwrap().iter();
-    cookies
-        .map(|it| it["domain"].as_str().unwrap().to_owned())
-        .collect()
+    cookies.map(|it| it["domain"].as_str().unwrap().to_owned()).collect()
 }
 
 #[test]
@@ -69,10 +67,7 @@ fn links_and_tunnels_lead_to_the_private_address_also_after_a_restart() {
     log_in(&browser, &served);
     let host = browser.script("return location.hostname");
     let host = host.as_str().unwrap();
-    assert!(
-        host.ends_with(".localhost") && served.login_url().contains(host),
-        "{host}"
-    );
+    assert!(host.ends_with(".localhost") && served.login_url().contains(host), "{host}");
     let path = format!("/runs/{run}/logbook?kind=all");
     let arrives = |port: u16| {
         browser.await_text(STEP);
@@ -91,10 +86,7 @@ fn links_and_tunnels_lead_to_the_private_address_also_after_a_restart() {
     browser.await_text("this token is not valid");
     type_token(&browser, served.token());
     arrives(port);
-    browser.open(&format!(
-        "http://127.0.0.1:{port}{path}&token={}",
-        served.token()
-    ));
+    browser.open(&format!("http://127.0.0.1:{port}{path}&token={}", served.token()));
     arrives(port);
     assert_eq!(cookie_hosts(&browser), [host; 2]);
     ssh.kill().unwrap();

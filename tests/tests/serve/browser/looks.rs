@@ -60,10 +60,7 @@ fn a_gate_can_be_found_and_approved_by_keyboard_but_not_by_one_key() {
     browser.press(ENTER);
     browser.await_text("Your approval is recorded");
     let reason = approvals(&served, run).remove(0).reason.unwrap_or_default();
-    assert_eq!(
-        reason.split_whitespace().collect::<Vec<_>>(),
-        ["two", "lines"]
-    );
+    assert_eq!(reason.split_whitespace().collect::<Vec<_>>(), ["two", "lines"]);
     await_path(&browser, &format!("/runs/{run}"));
     browser.press(ESCAPE);
     await_path(&browser, "/");
@@ -71,9 +68,8 @@ fn a_gate_can_be_found_and_approved_by_keyboard_but_not_by_one_key() {
 
 /// Keys work once the page's script has run.
 fn await_path(browser: &Browser, path: &str) {
-    browser.await_true(&format!(
-        "location.pathname == '{path}' && document.readyState == 'complete'"
-    ));
+    browser
+        .await_true(&format!("location.pathname == '{path}' && document.readyState == 'complete'"));
 }
 
 #[track_caller]
@@ -103,9 +99,8 @@ fn every_page_fits_a_phone_and_is_legible_in_light_and_dark() {
     served.await_gate(run);
     let mut pages = pages_of(&served, run);
     pages.push(served.url("/clusters"));
-    let names = [
-        "tonight", "runs", "now", "timeline", "report", "logbook", "plan", "json", "clusters",
-    ];
+    let names =
+        ["tonight", "runs", "now", "timeline", "report", "logbook", "plan", "json", "clusters"];
     let mut problems = Vec::new();
 
     browser.resize(360, 780);

@@ -13,9 +13,7 @@ const BUTTONS: &str = "return [...document.querySelectorAll('main form[method=po
 
 fn open_as(browser: &Browser, served: &Served, name: &str, path: &str) {
     browser.open(&served.url(&format!("{path}?token={}", team::token(name))));
-    browser.await_true(&format!(
-        "document.querySelector('.user')?.textContent == '{name}'"
-    ));
+    browser.await_true(&format!("document.querySelector('.user')?.textContent == '{name}'"));
 }
 
 #[test]
@@ -54,26 +52,14 @@ fn a_run_waits_until_someone_other_than_its_starter_approves() {
     served.env("WINDLASS_TOKEN", team::token("ana"));
     let cancelled = served.start_gated(0);
     team::act(&served, "ana", cancelled, "cancel", &json!({}));
-    assert!(matches!(
-        served.await_end(cancelled),
-        Event::RunCancelled { .. }
-    ));
+    assert!(matches!(served.await_end(cancelled), Event::RunCancelled { .. }));
     let in_advance = served.run(&["start", "eus-update", "--to", "4.18", "--yes", "--detach"]);
     let printed = String::from_utf8_lossy(&in_advance.stderr);
-    assert!(
-        printed.contains("no gate can be approved in advance"),
-        "{printed}"
-    );
+    assert!(printed.contains("no gate can be approved in advance"), "{printed}");
 
     let run = served.start_gated(0);
-    assert_eq!(
-        served.run(&["unpause", &run.to_string()]).status.code(),
-        Some(2)
-    );
-    assert_eq!(
-        team::act(&served, "ana", run, "unpause", &json!({})).status,
-        403
-    );
+    assert_eq!(served.run(&["unpause", &run.to_string()]).status.code(), Some(2));
+    assert_eq!(team::act(&served, "ana", run, "unpause", &json!({})).status, 403);
     open_as(&browser, &served, "ana", "/");
     browser.await_text("ana started this run, so someone else must approve");
     assert_eq!(browser.script(BUTTONS), json!([]));
@@ -82,10 +68,7 @@ fn a_run_waits_until_someone_other_than_its_starter_approves() {
     browser.find("disclosure", "Approve the plan").click();
     browser.screenshot("roles-approver-at-plan");
     let mut events = served.records(run).into_iter().map(|record| record.event);
-    assert!(
-        !events.any(|event| event.asked().is_some()),
-        "it took a step"
-    );
+    assert!(!events.any(|event| event.asked().is_some()), "it took a step");
     browser.find("button", "Approve").click();
 
     // On a loaded machine it may be the gate that asks to try the update again.
@@ -95,11 +78,7 @@ fn a_run_waits_until_someone_other_than_its_starter_approves() {
     });
     open_as(&browser, &served, "ana", "/");
     browser.await_text("ana started this run");
-    assert_eq!(
-        browser.script(BUTTONS),
-        json!(["Confirm rejection"]),
-        "{gate:?}"
-    );
+    assert_eq!(browser.script(BUTTONS), json!(["Confirm rejection"]), "{gate:?}");
     assert_clean(&browser, &served);
 }
 
@@ -113,9 +92,7 @@ fn a_gate_opens_at_the_second_approval() {
     team::serve(&mut served, "* approver *\nrequire two-approvers *\n", &[]);
     open_as(&browser, &served, "ana", "/");
     browser.await_text("Approvals: 0 of 2");
-    browser
-        .find("textbox", "Reason")
-        .type_text("graphs are quiet");
+    browser.find("textbox", "Reason").type_text("graphs are quiet");
     browser.find("button", "Approve").click();
     browser.await_text("It is 1 of 2, so nothing begins yet");
     browser.await_text("ana has approved already");

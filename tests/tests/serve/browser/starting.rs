@@ -36,10 +36,7 @@ fn an_operator_reads_a_plan_and_starts_it() {
     await_plannable(&served, "one.yaml");
     log_in("vic", "/files/one.yaml");
     browser.await_text("vic lacks the role operator");
-    assert_eq!(
-        browser.script("return document.querySelector('main textarea')"),
-        Value::Null
-    );
+    assert_eq!(browser.script("return document.querySelector('main textarea')"), Value::Null);
     assert!(!browser.find("button", "Plan again").exists());
 
     write(&served, "files/one.yaml", &format!("{UPDATE}# edited\n"));

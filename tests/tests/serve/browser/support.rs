@@ -41,10 +41,7 @@ pub(super) struct RecordedApproval {
 
 pub(super) fn approvals(served: &Served, run: RunId) -> Vec<RecordedApproval> {
     let approval = |event| {
-        let Event::GateApproved {
-            by, reason, seen, ..
-        } = event
-        else {
+        let Event::GateApproved { by, reason, seen, .. } = event else {
             return None;
         };
         Some(RecordedApproval { by, reason, seen })
@@ -71,9 +68,7 @@ pub(super) fn assert_clean(browser: &Browser, served: &Served) {
     let private = format!(".localhost:{}/", served.address().port());
     let requests = browser.requests();
     assert!(requests.iter().any(|url| url.contains("page.js")));
-    let foreign: Vec<_> = requests
-        .iter()
-        .filter(|r| !r.starts_with(&own) && !r.contains(&private))
-        .collect();
+    let foreign: Vec<_> =
+        requests.iter().filter(|r| !r.starts_with(&own) && !r.contains(&private)).collect();
     assert!(foreign.is_empty(), "{foreign:?}");
 }

@@ -19,9 +19,7 @@ pub(super) async fn served_cluster() -> ServedCluster {
 }
 
 pub(super) async fn connect(served: &ServedCluster, plain_http: &[&str]) -> Arc<Cluster> {
-    let cluster = Cluster::connect(&served.connection())
-        .await
-        .expect("it is there");
+    let cluster = Cluster::connect(&served.connection()).await.expect("it is there");
     let hosts = plain_http.iter().map(ToString::to_string).collect();
     Arc::new(cluster.allowing(PlainHttp(hosts)))
 }
@@ -42,9 +40,7 @@ pub(super) fn reroute(served: &ServedCluster, name: &str, host: Option<&str>) ->
 }
 
 pub(super) async fn run<A: ClusterActivity>(cluster: &Arc<Cluster>, step: A) -> A::Output {
-    attempt(cluster, SystemClock, step)
-        .await
-        .expect("these steps never fail")
+    attempt(cluster, SystemClock, step).await.expect("these steps never fail")
 }
 
 async fn why_unread(cluster: &Arc<Cluster>) -> String {
@@ -108,10 +104,8 @@ async fn the_command_warns_by_default_and_refuses_contradictions() {
 fn a_login_that_may_not_read_the_route_is_told_the_role_and_the_run_goes_on() {
     on_paused_time(async {
         let forbidden = json!([{"on": {"resource": "routes*"}, "effect": "forbidden"}]);
-        let scenario = Scenario {
-            api: serde_json::from_value(forbidden).unwrap(),
-            ..Scenario::default()
-        };
+        let scenario =
+            Scenario { api: serde_json::from_value(forbidden).unwrap(), ..Scenario::default() };
         let cluster = TestCluster::new("cluster-update", three_workers(), scenario);
         start(&cluster, &input(&json!({}))).await;
         assert_has(&result(&cluster), "windlass rbac WORKFLOW --with alerts");
@@ -123,16 +117,11 @@ fn a_login_that_may_not_read_the_route_is_told_the_role_and_the_run_goes_on() {
 fn the_tokens_of_our_service_accounts_stay_out_of_the_history() {
     on_paused_time(async {
         let mut objects = crate::rbac::roles("cluster-update --with alerts,silence");
-        let bound = objects
-            .iter()
-            .filter_map(|it| it["roleRef"]["name"].as_str());
+        let bound = objects.iter().filter_map(|it| it["roleRef"]["name"].as_str());
         let stock = ["cluster-monitoring-view", "monitoring-alertmanager-edit"];
         assert_eq!(bound.collect::<Vec<_>>(), stock);
         objects.retain(|it| it["kind"] == "Namespace" || it["kind"] == "ServiceAccount");
-        let shape = ClusterShape {
-            objects,
-            ..three_workers()
-        };
+        let shape = ClusterShape { objects, ..three_workers() };
         let cluster = TestCluster::new("cluster-update", shape, Scenario::default());
         start(&cluster, &input(&json!({"silence": []}))).await;
         assert!(!result(&cluster).contains("not "), "{}", result(&cluster));

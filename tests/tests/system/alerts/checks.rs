@@ -60,10 +60,7 @@ fn a_new_critical_alert_asks_before_a_hop_unless_it_has_resolved() {
             input["terms"]["windows"]["slots"][0]["from"] = json!(from.format("%H:%M").to_string());
             start(&cluster, &input).await;
             if asks {
-                assert_eq!(
-                    (cluster.ending(), hops(&cluster)),
-                    (at_gate("despite-1"), 0)
-                );
+                assert_eq!((cluster.ending(), hops(&cluster)), (at_gate("despite-1"), 0));
                 let question = cluster.gate_text("despite-1");
                 assert_has(&question, "new critical alert: etcdNoLeader");
                 cluster.approve("despite-1").await.unwrap();
@@ -119,10 +116,7 @@ fn block_stops_before_a_step_and_an_approval_covers_only_that_step() {
         cluster.sim.clock().sleep(MINUTE).await;
         let settings = json!({"mode": "block", "accept": ["Old"], "block": ["CartDown"]});
         start(&cluster, &input(&settings)).await;
-        assert_eq!(
-            (cluster.ending(), hops(&cluster)),
-            (at_gate("alerts-hop-1"), 0)
-        );
+        assert_eq!((cluster.ending(), hops(&cluster)), (at_gate("alerts-hop-1"), 0));
         let question = cluster.gate_text("alerts-hop-1");
         let named = ["etcdNoLeader", "CartDown", "Old", "CheckoutDown"];
         let named = named.map(|name| question.contains(name));
@@ -142,10 +136,7 @@ fn a_prometheus_without_watchdog_warns_and_does_not_pass_under_block() {
         let plan = cluster.plan(&input(&json!({}))).await.unwrap();
         assert_has(&plan.warnings.join("\n"), why);
         start(&cluster, &input(&json!({"mode": "block"}))).await;
-        assert_eq!(
-            (cluster.ending(), hops(&cluster)),
-            (at_gate("alerts-hop-1"), 0)
-        );
+        assert_eq!((cluster.ending(), hops(&cluster)), (at_gate("alerts-hop-1"), 0));
         assert_has(&cluster.gate_text("alerts-hop-1"), why);
 
         let cluster = update(blind());

@@ -54,11 +54,7 @@ async fn launch(program: &str, args: &[&str], folder: &Path) -> Option<Monitorin
 async fn alertmanager(folder: &Path) -> Option<MonitoringServer> {
     let config = "route: {receiver: none}\nreceivers: [{name: none}]\n";
     std::fs::write(folder.join("config.yml"), config).expect("it can be written");
-    let args = [
-        "--config.file=config.yml",
-        "--storage.path=data",
-        "--cluster.listen-address=",
-    ];
+    let args = ["--config.file=config.yml", "--storage.path=data", "--cluster.listen-address="];
     launch("prometheus-alertmanager", &args, folder).await
 }
 
@@ -107,11 +103,7 @@ async fn prometheus_is_blind_without_rules_and_remembers_what_has_resolved() {
         |name: &str, json: Value| std::fs::write(folder.path().join(name), json.to_string());
     let config = json!({"global": {"evaluation_interval": "200ms"}, "rule_files": ["rule*.yml"]});
     write("config.yml", config).unwrap();
-    let args = [
-        "--config.file=config.yml",
-        "--storage.tsdb.path=data",
-        "--web.enable-lifecycle",
-    ];
+    let args = ["--config.file=config.yml", "--storage.tsdb.path=data", "--web.enable-lifecycle"];
     let Some(server) = launch("prometheus", &args, folder.path()).await else {
         return;
     };
@@ -139,11 +131,7 @@ async fn prometheus_is_blind_without_rules_and_remembers_what_has_resolved() {
         let rule = |name: &str, wait: &str| json!({"alert": name, "expr": "vector(1)", "for": wait, "labels": {"severity": "critical"}});
         let rules = ["Watchdog", "Old", name].map(|name| rule(name, "0s"));
         let rules = [&rules[..], &[rule("Pending", "1h")]].concat();
-        write(
-            "rules.yml",
-            json!({"groups": [{"name": "all", "rules": rules}]}),
-        )
-        .unwrap();
+        write("rules.yml", json!({"groups": [{"name": "all", "rules": rules}]})).unwrap();
         let reloaded = send(&cluster, &server.host, "POST /-/reload", &Value::Null).await;
         assert_eq!(reloaded.0, 200);
     };
@@ -169,10 +157,7 @@ async fn a_lease_keeps_its_id_drops_duplicates_and_survives_a_killed_alertmanage
         assert_eq!(run(&cluster, SilenceAlerts { names, goal }).await, None);
         unexpired(&cluster, host).await
     };
-    let lease = || SilenceGoal::Lease {
-        stage: "hop-1".to_owned(),
-        close: None,
-    };
+    let lease = || SilenceGoal::Lease { stage: "hop-1".to_owned(), close: None };
     let minutes_left = |silence: &Value| {
         let end = DateTime::parse_from_rfc3339(silence["endsAt"].as_str().unwrap());
         (end.unwrap().to_utc() - Utc::now()).num_minutes()
@@ -197,9 +182,7 @@ async fn a_lease_keeps_its_id_drops_duplicates_and_survives_a_killed_alertmanage
     let paging = "GET /api/v2/alerts?silenced=false";
     let (_, paging) = send(&cluster, &host, paging, &Value::Null).await;
     let names = paging.as_array().unwrap().iter();
-    let mut names: Vec<_> = names
-        .filter_map(|it| it["labels"]["alertname"].as_str())
-        .collect();
+    let mut names: Vec<_> = names.filter_map(|it| it["labels"]["alertname"].as_str()).collect();
     names.sort_unstable();
     assert_eq!(names, ["CheckoutSlow", "Watchdog", "etcdNoLeader"]);
 
@@ -211,14 +194,7 @@ async fn a_lease_keeps_its_id_drops_duplicates_and_survives_a_killed_alertmanage
 
     server.child.kill().await.unwrap();
     let names = Vec::new();
-    let failed = run(
-        &cluster,
-        SilenceAlerts {
-            names,
-            goal: lease(),
-        },
-    )
-    .await;
+    let failed = run(&cluster, SilenceAlerts { names, goal: lease() }).await;
     assert_has(&failed.unwrap(), "not silenced: route alertmanager-main");
     let server = alertmanager(folder.path()).await.unwrap();
     assert!(unexpired(&cluster, &server.host).await.is_empty());
@@ -264,10 +240,7 @@ async fn transcript(cluster: &Cluster, host: &str) -> Vec<String> {
         let count = unexpired(cluster, host).await.len();
         lines.push(format!("{what}: {code}, same id {is_same}, {count} left"));
     }
-    let fields = stored
-        .as_object()
-        .into_iter()
-        .flat_map(|it| it.keys().cloned());
+    let fields = stored.as_object().into_iter().flat_map(|it| it.keys().cloned());
     let mut fields: Vec<String> = fields.collect();
     fields.sort();
     [lines, fields].concat()

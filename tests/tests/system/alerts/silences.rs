@@ -138,15 +138,10 @@ fn no_silence_outlasts_the_tail_of_a_window_and_the_plan_ignores_the_nights() {
             let input = nightly(&json!({"silence": []}), until);
             let steps = cluster.plan(&input).await.unwrap().steps;
             let summaries = steps.into_iter().map(|step| step.summary);
-            summaries
-                .filter(|it| it.contains("silence"))
-                .collect::<Vec<_>>()
+            summaries.filter(|it| it.contains("silence")).collect::<Vec<_>>()
         };
-        let expect = [
-            "silence alerts during hop-1",
-            "silence alerts during pool-worker",
-            "end the silence",
-        ];
+        let expect =
+            ["silence alerts during hop-1", "silence alerts during pool-worker", "end the silence"];
         assert_eq!([listed("00:50").await, listed("23:00").await], [expect; 2]);
         start(&cluster, &nightly(&json!({"silence": []}), "00:50")).await;
         cluster.assert_completed();
@@ -179,10 +174,8 @@ fn a_migration_is_checked_and_silenced_too() {
         proof.input["extras"] = json!({"alerts": {"silence": []}});
         let fault = json!([{"kind": "alert-fires", "name": "PodsDown", "severity": "critical",
             "when": {"switched": true}}]);
-        let scenario = Scenario {
-            world: serde_json::from_value(fault).unwrap(),
-            ..Scenario::default()
-        };
+        let scenario =
+            Scenario { world: serde_json::from_value(fault).unwrap(), ..Scenario::default() };
         let cluster = TestCluster::new(proof.workflow, proof.shape.clone(), scenario);
         proof.run_on(&cluster).await;
         // The removal of the old plugin can't be undone.

@@ -15,12 +15,7 @@ fn cluster(workers: usize) -> TestCluster {
 }
 
 pub(super) fn approval(gate: &str) -> Action {
-    Action::Approve {
-        gate: gate.to_owned(),
-        in_advance: false,
-        seen: None,
-        plan: None,
-    }
+    Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
 }
 
 fn withdrawal(cluster: &TestCluster, gate: &str) -> Action {
@@ -83,10 +78,7 @@ fn a_finding_that_heals_during_a_hop_opens_no_gate_after_it() {
         // No round fits the rest of the hop's window.
         let input = input(45);
         tokio::join!(start(&cluster, &input), async {
-            until(sim, || {
-                sim.clock().now().time().to_string().starts_with("23:55")
-            })
-            .await;
+            until(sim, || sim.clock().now().time().to_string().starts_with("23:55")).await;
             let pressure =
                 json!({"kind": "node-pressure", "node": "worker/1", "of": "disk", "minutes": 15});
             disturb(sim, pressure);
@@ -108,10 +100,7 @@ fn a_node_that_stays_down_keeps_the_health_checks_paused_for_two_hours() {
             let input = input(12);
             for index in 0..workers {
                 let node = format!("worker/{index}");
-                disturb(
-                    sim,
-                    json!({"kind": "node-stuck", "node": node, "minutes": 400}),
-                );
+                disturb(sim, json!({"kind": "node-stuck", "node": node, "minutes": 400}));
             }
             let watch = async {
                 until(sim, || !begun(sim).is_empty()).await;

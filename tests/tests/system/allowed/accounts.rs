@@ -24,12 +24,8 @@ async fn start(cluster: &TestCluster) {
 /// What the history says about nodes that drained or rebooted unasked.
 pub(super) fn reported(cluster: &TestCluster) -> Vec<String> {
     let history = cluster.history();
-    let news = history
-        .iter()
-        .filter_map(|it| windlass_workflows::news_in(&it.event));
-    news.filter(|it| it.key == "nodes-unasked")
-        .map(|it| it.what)
-        .collect()
+    let news = history.iter().filter_map(|it| windlass_workflows::news_in(&it.event));
+    news.filter(|it| it.key == "nodes-unasked").map(|it| it.what).collect()
 }
 
 #[test]

@@ -31,9 +31,7 @@ async fn disturb(sim: &Sim, fault: Value) {
 /// Sends the requests of [`urgent_commands`].
 async fn roll_by_hand(sim: &Sim) {
     let pool = pool(sim, "worker");
-    let config = pool["spec"]["configuration"]["name"]
-        .as_str()
-        .expect("it has one");
+    let config = pool["spec"]["configuration"]["name"].as_str().expect("it has one");
     let mark = json!({"metadata": {"annotations": {ROLL_NOW: config}}});
     patch_as(sim, "", "kubectl-annotate", WORKER_POOL, mark).await;
     let ticket = json!({config: "2999-01-01T00:00:00Z"}).to_string();
@@ -58,11 +56,7 @@ fn an_urgent_fix_rolls_to_its_end() {
             cluster.run(&input(has_windows), &[]).await;
             let text = pool(sim, "worker")["metadata"]["annotations"][HELD].clone();
             assert!(text.as_str().unwrap().contains(&urgent_commands("worker")));
-            disturb(
-                sim,
-                json!({"kind": "machine-config-added", "pool": "worker"}),
-            )
-            .await;
+            disturb(sim, json!({"kind": "machine-config-added", "pool": "worker"})).await;
             roll_by_hand(sim).await;
             until(sim, || rebooted_workers(sim).len() == 1).await;
             if is_cancelled {

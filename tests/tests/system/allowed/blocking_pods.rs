@@ -54,10 +54,7 @@ fn deletions(sim: &Sim) -> Vec<DateTime<Utc>> {
 }
 
 fn has_called_for_help(cluster: &TestCluster) -> bool {
-    cluster
-        .progress_log()
-        .iter()
-        .any(|it| it.contains("!! node worker-0"))
+    cluster.progress_log().iter().any(|it| it.contains("!! node worker-0"))
 }
 
 /// Returns the time of the one deletion.
@@ -88,11 +85,7 @@ fn the_plan_names_the_pod_and_the_run_deletes_it_after_its_time() {
         let mut all = cluster.sim.disruptions().into_iter();
         let drain = all.find(|it| it.kind == Kind::Drain && it.pool == "worker");
         assert_eq!((deleted - drain.unwrap().at).num_minutes(), 20);
-        assert!(
-            !has_called_for_help(&cluster),
-            "{:#?}",
-            cluster.progress_log()
-        );
+        assert!(!has_called_for_help(&cluster), "{:#?}", cluster.progress_log());
     });
 }
 
@@ -116,10 +109,9 @@ fn a_pod_whose_time_ends_after_the_window_waits_for_the_next() {
 
 #[test]
 fn a_stop_holds_the_deletion_back_until_it_is_lifted() {
-    for (has_windows, stop, end) in [
-        (true, Action::Pause, Action::Unpause),
-        (false, freeze(None, None), lift()),
-    ] {
+    for (has_windows, stop, end) in
+        [(true, Action::Pause, Action::Unpause), (false, freeze(None, None), lift())]
+    {
         on_paused_time(async {
             let cluster = cluster().await;
             let sim = &cluster.sim;
@@ -174,11 +166,7 @@ fn a_refused_deletion_ends_no_run_and_is_reported() {
             send(&cluster, Action::Cancel).await;
         });
         let end = json!(cluster.history().last().unwrap().event).to_string();
-        assert_eq!(
-            end.matches("failed to delete pod legacy/").count(),
-            2,
-            "{end}"
-        );
+        assert_eq!(end.matches("failed to delete pod legacy/").count(), 2, "{end}");
         assert!(deletions(sim).is_empty());
         assert!(has_called_for_help(&cluster));
     });

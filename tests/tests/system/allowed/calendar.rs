@@ -22,21 +22,15 @@ fn midnight(sim: &Sim, day: i64) -> DateTime<Utc> {
 }
 
 pub(crate) fn change_to(calendar: Value) -> Action {
-    let change = CalendarChange {
-        windows: serde_json::from_value(calendar).unwrap(),
-        reason: None,
-    };
-    Action::Signal {
-        signal: CALENDAR_SIGNAL.to_owned(),
-        payload: Json::of(&change).unwrap(),
-    }
+    let change =
+        CalendarChange { windows: serde_json::from_value(calendar).unwrap(), reason: None };
+    Action::Signal { signal: CALENDAR_SIGNAL.to_owned(), payload: Json::of(&change).unwrap() }
 }
 
 pub(super) fn first_request(sim: &Sim) -> Option<DateTime<Utc>> {
     let writes = sim.audit().records();
-    let mut requests = writes
-        .iter()
-        .filter(|it| it.code < 300 && it.body.to_string().contains("desiredUpdate"));
+    let mut requests =
+        writes.iter().filter(|it| it.code < 300 && it.body.to_string().contains("desiredUpdate"));
     requests.next().map(|it| it.at)
 }
 
@@ -44,15 +38,10 @@ pub(super) fn first_request(sim: &Sim) -> Option<DateTime<Utc>> {
 async fn less_time_applies_at_once() {
     let cluster = update(Scenario::default());
     let sim = &cluster.sim;
-    drive(
-        &cluster,
-        json!({"windows": nights(sim, &[2, 3])}),
-        &GATES,
-        async {
-            sim.clock().sleep(MINUTE * 60).await;
-            send(&cluster, change_to(nights(sim, &[3]))).await;
-        },
-    )
+    drive(&cluster, json!({"windows": nights(sim, &[2, 3])}), &GATES, async {
+        sim.clock().sleep(MINUTE * 60).await;
+        send(&cluster, change_to(nights(sim, &[3]))).await;
+    })
     .await;
     cluster.assert_completed();
     assert!(first_request(sim).unwrap() >= midnight(sim, 3));
@@ -62,15 +51,10 @@ async fn less_time_applies_at_once() {
 async fn more_time_waits_for_its_approval() {
     let cluster = update(Scenario::default());
     let sim = &cluster.sim;
-    drive(
-        &cluster,
-        json!({"windows": nights(sim, &[3])}),
-        &GATES,
-        async {
-            sim.clock().sleep(MINUTE * 60).await;
-            send(&cluster, change_to(nights(sim, &[2, 3]))).await;
-        },
-    )
+    drive(&cluster, json!({"windows": nights(sim, &[3])}), &GATES, async {
+        sim.clock().sleep(MINUTE * 60).await;
+        send(&cluster, change_to(nights(sim, &[2, 3]))).await;
+    })
     .await;
     cluster.assert_at_gate("calendar-1");
     assert_eq!(first_request(sim), None);
@@ -93,10 +77,7 @@ async fn an_override_that_waited_behind_a_gate_does_not_beat_a_newer_calendar() 
     })
     .await;
     let question = cluster.gate_text("calendar-1");
-    assert!(
-        question.contains("lifts or shortens these blackouts: 2030-01-01"),
-        "{question}"
-    );
+    assert!(question.contains("lifts or shortens these blackouts: 2030-01-01"), "{question}");
 
     let now = Override {
         step: "update the control plane to 4.17.11".to_owned(),

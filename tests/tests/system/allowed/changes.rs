@@ -16,11 +16,7 @@ const MCO: &str = "machineconfiguration.openshift.io";
 /// Its pools are paused, as the guide says. Without the guard, only their pauses hold them.
 pub(super) async fn cluster(pools: &str, version: &str) -> TestCluster {
     let shape = lean().with_pools(pools).expect("such pools can be");
-    let cluster = TestCluster::new(
-        "cluster-update",
-        shape.with_version(version),
-        Scenario::calm(),
-    );
+    let cluster = TestCluster::new("cluster-update", shape.with_version(version), Scenario::calm());
     for pool in pools.split(',').filter_map(|it| it.split('=').next()) {
         let path = format!("/apis/{MCO}/v1/machineconfigpools/{pool}");
         let pause = json!({"spec": {"paused": true}});
@@ -101,10 +97,7 @@ fn a_kernel_argument_rolls_over_two_nights_and_through_a_kill() {
         let plan = cluster.plan(&input).await.unwrap();
         let change = "MachineConfig 99-worker-audit: kernel argument audit (new)";
         assert_eq!(plan.blockers, [""; 0]);
-        assert_eq!(
-            plan.facts[0],
-            format!("changes: worker: {change}; 8 nodes reboot")
-        );
+        assert_eq!(plan.facts[0], format!("changes: worker: {change}; 8 nodes reboot"));
 
         cluster.run(&input, &[]).await;
         assert!(cluster.gate_text(GATE).contains(change));
@@ -273,9 +266,8 @@ fn assert_kept(cluster: &TestCluster) {
 /// No pool was exempt from the policy, which went after the last pause.
 fn assert_guarded_to_the_end(sim: &Sim) {
     let records = sim.audit().records().into_iter();
-    let writes: Vec<String> = records
-        .map(|it| format!("{} {} {}", it.verb, it.path, it.body))
-        .collect();
+    let writes: Vec<String> =
+        records.map(|it| format!("{} {} {}", it.verb, it.path, it.body)).collect();
     let is_lift = |it: &String| it.starts_with("delete") && it.contains("windlass-tickets");
     let paused = writes.iter().rposition(|it| it.contains(KEPT_BY));
     assert!(paused.is_some() && paused < writes.iter().rposition(is_lift));

@@ -22,8 +22,7 @@ pub(super) fn chosen(sim: &Sim) -> Vec<String> {
 
 fn add_fault(sim: &Sim, on: &Value, effect: &Value) {
     let script = json!({"api": [{"on": on, "effect": effect}]});
-    sim.faults()
-        .add(serde_json::from_value(script).expect("it is a script"));
+    sim.faults().add(serde_json::from_value(script).expect("it is a script"));
 }
 
 fn patches_of(resource: &str) -> Value {
@@ -36,11 +35,7 @@ async fn with_slow_writes(version: &str, slots: u32) -> TestCluster {
     let size = json!({"spec": {"maxUnavailable": slots}});
     patch_as(&cluster.sim, "", "kubectl-patch", WORKER_POOL, size).await;
     apply(&cluster.sim, "99-worker-audit", argument("audit=1")).await;
-    add_fault(
-        &cluster.sim,
-        &patches_of("nodes"),
-        &json!({"delay": {"seconds": 2}}),
-    );
+    add_fault(&cluster.sim, &patches_of("nodes"), &json!({"delay": {"seconds": 2}}));
     cluster
 }
 
@@ -94,13 +89,7 @@ fn a_runner_that_sleeps_past_the_close_writes_nothing_more() {
         on_paused_time(async {
             let cluster = with_slow_writes("4.14.20", 2).await;
             let (sim, input) = (&cluster.sim, changes::input(true));
-            let made = || {
-                sim.audit()
-                    .records()
-                    .iter()
-                    .filter(|it| is_of_round(it))
-                    .count()
-            };
+            let made = || sim.audit().records().iter().filter(|it| is_of_round(it)).count();
             tokio::join!(start(&cluster, &input), async {
                 after_writes(sim, writes).await;
                 sim.clock().jump(6 * 3_600_000);
@@ -146,21 +135,12 @@ fn no_round_rewrites_the_pause_of_a_person() {
         tokio::join!(start(&cluster, &input), async {
             until(sim, || chosen(sim).len() == 4).await;
             let writes = sim.audit().records();
-            let pauses = writes
-                .iter()
-                .filter(|it| !it.body["spec"]["paused"].is_null());
+            let pauses = writes.iter().filter(|it| !it.body["spec"]["paused"].is_null());
             assert_eq!(pauses.count(), 1);
         });
         assert_each_once(&cluster, 4).await;
-        let pool = sim
-            .store()
-            .get(&MACHINECONFIGPOOLS, None, "worker")
-            .unwrap();
-        assert!(
-            !pool["metadata"]["annotations"]
-                .to_string()
-                .contains("windlass.dev")
-        );
+        let pool = sim.store().get(&MACHINECONFIGPOOLS, None, "worker").unwrap();
+        assert!(!pool["metadata"]["annotations"].to_string().contains("windlass.dev"));
     });
 }
 
@@ -169,18 +149,12 @@ fn a_daemon_that_ignores_the_write_calls_a_person_and_holds_the_rollout() {
     on_paused_time(async {
         let cluster = with_slow_writes("4.18.4", 1).await;
         let (sim, input) = (&cluster.sim, changes::input(false));
-        disturb(
-            sim,
-            json!({"kind": "daemons-deaf", "pool": "worker", "minutes": 40}),
-        );
+        disturb(sim, json!({"kind": "daemons-deaf", "pool": "worker", "minutes": 40}));
         tokio::join!(start(&cluster, &input), async {
             until(sim, || !chosen(sim).is_empty()).await;
             sim.clock().sleep(MINUTE * 12).await;
             let shown = cluster.progress_log().join("\n");
-            assert!(
-                shown.contains("!! node worker-0 was chosen, and its"),
-                "{shown}"
-            );
+            assert!(shown.contains("!! node worker-0 was chosen, and its"), "{shown}");
             assert_eq!(chosen(sim).len(), 1);
         });
         assert_each_once(&cluster, 4).await;
@@ -199,10 +173,7 @@ fn a_node_that_has_booted_into_a_custom_pool_is_named_and_never_chosen() {
             until(sim, || chosen(sim).contains(&"worker-0".to_owned())).await;
             disturb(sim, json!({"kind": "boots-into-pool", "node": "gpu-0"}));
             let advice = "oc label node gpu-1 node-role.kubernetes.io/gpu=";
-            until(sim, || {
-                cluster.progress_log().iter().any(|it| it.contains(advice))
-            })
-            .await;
+            until(sim, || cluster.progress_log().iter().any(|it| it.contains(advice))).await;
             sim.clock().sleep(MINUTE * 30).await;
             let label = json!({"metadata": {"labels": {"node-role.kubernetes.io/gpu": ""}}});
             patch_as(sim, "", "kubectl-label", "/api/v1/nodes/gpu-1", label).await;
@@ -223,32 +194,18 @@ fn small(version: &str, pools: &str) -> ClusterShape {
 
 fn in_image_mode() -> TestCluster {
     let shape = small("4.20.8", "worker=2").with_add_ons("image-mode");
-    TestCluster::new(
-        "cluster-update",
-        shape.expect("it is an add-on"),
-        Scenario::calm(),
-    )
+    TestCluster::new("cluster-update", shape.expect("it is an add-on"), Scenario::calm())
 }
 
 async fn rebuild(sim: &Sim) {
     let again = json!({"metadata": {"annotations": {format!("{MCO}/rebuild"): ""}}});
-    patch_as(
-        sim,
-        "",
-        "kubectl",
-        &format!("/apis/{MCO}/v1/machineosconfigs/worker"),
-        again,
-    )
-    .await;
+    patch_as(sim, "", "kubectl", &format!("/apis/{MCO}/v1/machineosconfigs/worker"), again).await;
 }
 
 fn assert_images(sim: &Sim) {
     let config = sim.store().get(&MACHINEOSCONFIGS, None, "worker");
-    let image = config.and_then(|it| {
-        it["status"]["currentImagePullSpec"]
-            .as_str()
-            .map(str::to_owned)
-    });
+    let image =
+        config.and_then(|it| it["status"]["currentImagePullSpec"].as_str().map(str::to_owned));
     for name in ["worker-0", "worker-1"] {
         let node = sim.store().get(&NODES, None, name).expect("it stays");
         let own = node["metadata"]["annotations"][format!("{MCO}/desiredImage")].as_str();
@@ -259,10 +216,7 @@ fn assert_images(sim: &Sim) {
 /// Catches: a node gets the new configuration on the old image, and is drained twice.
 #[test]
 fn no_node_starts_before_the_image_of_its_target_is_built() {
-    for (fault, shown) in [
-        ("builds-delayed", "waits for the image"),
-        ("builds-fail", "!! "),
-    ] {
+    for (fault, shown) in [("builds-delayed", "waits for the image"), ("builds-fail", "!! ")] {
         on_paused_time(async {
             let cluster = in_image_mode();
             let (sim, input) = (&cluster.sim, patch_update());
@@ -274,8 +228,7 @@ fn no_node_starts_before_the_image_of_its_target_is_built() {
                 assert!(fault == "builds-fail" || paused_checks(sim.store()).is_empty());
                 let log = cluster.progress_log();
                 assert!(
-                    log.iter()
-                        .any(|it| it.contains(shown) && it.contains("pool worker")),
+                    log.iter().any(|it| it.contains(shown) && it.contains("pool worker")),
                     "{log:#?}"
                 );
                 sim.clock().sleep(MINUTE * 2).await;
@@ -317,9 +270,7 @@ fn another_image_under_the_same_target_needs_another_approval() {
                 until(sim, || !chosen(sim).is_empty()).await;
                 if leaves_image_mode {
                     let any = Preconditions::default();
-                    sim.store()
-                        .delete(&MACHINEOSCONFIGS, None, "worker", &any)
-                        .unwrap();
+                    sim.store().delete(&MACHINEOSCONFIGS, None, "worker", &any).unwrap();
                 } else {
                     rebuild(sim).await;
                 }
@@ -338,18 +289,10 @@ fn another_image_under_the_same_target_needs_another_approval() {
 #[test]
 fn a_refused_write_to_nodes_blocks_the_plan_before_the_first_hop() {
     on_paused_time(async {
-        let cluster = TestCluster::new(
-            "cluster-update",
-            small("4.18.4", "worker=1"),
-            Scenario::calm(),
-        );
+        let cluster =
+            TestCluster::new("cluster-update", small("4.18.4", "worker=1"), Scenario::calm());
         add_fault(&cluster.sim, &patches_of("nodes"), &json!("webhook_denies"));
-        let blockers = cluster
-            .plan(&patch_update())
-            .await
-            .unwrap()
-            .blockers
-            .concat();
+        let blockers = cluster.plan(&patch_update()).await.unwrap().blockers.concat();
         assert!(
             blockers.contains("refuses the write to a node") && blockers.contains("runbook"),
             "{blockers}"
@@ -357,12 +300,7 @@ fn a_refused_write_to_nodes_blocks_the_plan_before_the_first_hop() {
 
         cluster.sim.faults().clear();
         add_fault(&cluster.sim, &patches_of("nodes"), &json!("forbidden"));
-        let blockers = cluster
-            .plan(&patch_update())
-            .await
-            .unwrap()
-            .blockers
-            .concat();
+        let blockers = cluster.plan(&patch_update()).await.unwrap().blockers.concat();
         assert!(blockers.contains("patch nodes"), "{blockers}");
     });
 }
@@ -393,19 +331,13 @@ fn a_run_under_an_old_role_names_the_missing_right_and_goes_on_once_it_has_that(
 fn the_last_ready_pod_of_a_workload_that_the_run_has_broken_goes_only_with_a_yes() {
     on_paused_time(async {
         let shape = ClusterShape::default().with_pools("worker=6").unwrap();
-        let cluster = TestCluster::new(
-            "cluster-update",
-            shape.with_version("4.18.4"),
-            Scenario::calm(),
-        );
+        let cluster =
+            TestCluster::new("cluster-update", shape.with_version("4.18.4"), Scenario::calm());
         let (sim, input) = (&cluster.sim, patch_update());
         let fault = json!({"kind": "pods-fail", "workload": "shop-0/cart", "how": "crash", "on": "updated-nodes"});
         disturb(sim, fault);
         let text = first_despite(&cluster, start(&cluster, &input)).await;
-        assert!(
-            text.contains("shop-0/cart") && text.contains("last ready pods"),
-            "{text}"
-        );
+        assert!(text.contains("shop-0/cart") && text.contains("last ready pods"), "{text}");
         assert_eq!(chosen(sim).len(), 5);
         assert!(windlass_sim::check::paused_checks(sim.store()).is_empty());
         cluster.approve("despite-1").await.unwrap();
@@ -418,10 +350,7 @@ fn the_last_ready_pod_of_a_workload_that_the_run_has_broken_goes_only_with_a_yes
 #[test]
 fn the_second_of_two_replicas_stays_when_the_first_has_failed() {
     on_paused_time(async {
-        let shape = lean()
-            .with_pools("worker=4")
-            .unwrap()
-            .with_version("4.18.4");
+        let shape = lean().with_pools("worker=4").unwrap().with_version("4.18.4");
         let cluster = TestCluster::new("cluster-update", shape, Scenario::calm());
         let (sim, input) = (&cluster.sim, patch_update());
         disturb(

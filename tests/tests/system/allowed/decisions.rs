@@ -97,11 +97,7 @@ fn a_drain_that_starts_to_hang_between_approval_and_window_asks_again() {
         assert!(!cluster.gate_text("release-pool-worker").contains("hang"));
         sim.disturb(late_budget(0));
         let work = Box::pin(cluster.approve("release-pool-worker"));
-        assert!(
-            first_despite(&cluster, work)
-                .await
-                .contains("PDB legacy/till")
-        );
+        assert!(first_despite(&cluster, work).await.contains("PDB legacy/till"));
     });
 }
 
@@ -111,13 +107,9 @@ fn an_approval_in_advance_does_not_cover_a_product_that_is_still_behind() {
         let cluster = update(Scenario::default());
         let metadata = json!({"name": "odf-operator.v4.16.3", "namespace": "openshift-storage"});
         let store = cluster.sim.store();
-        store
-            .create(&CLUSTERSERVICEVERSIONS, json!({"metadata": metadata}))
-            .unwrap();
+        store.create(&CLUSTERSERVICEVERSIONS, json!({"metadata": metadata})).unwrap();
         let settings = json!({"layered": ["OpenShift Data Foundation"]});
-        drive(&cluster, settings, &["ack-hop-1", "layered-hop-1"], async {
-        })
-        .await;
+        drive(&cluster, settings, &["ack-hop-1", "layered-hop-1"], async {}).await;
         cluster.assert_at_gate("layered-hop-1");
         let text = cluster.gate_text("layered-hop-1");
         assert!(text.contains("Foundation is still at 4.16"), "{text}");
@@ -132,9 +124,7 @@ fn an_answer_that_the_products_are_updated_is_checked() {
         let metadata = json!({"name": "shop.v1.0.0", "namespace": "openshift-storage",
             "annotations": {"olm.properties": limit}});
         let store = cluster.sim.store();
-        store
-            .create(&CLUSTERSERVICEVERSIONS, json!({"metadata": metadata}))
-            .unwrap();
+        store.create(&CLUSTERSERVICEVERSIONS, json!({"metadata": metadata})).unwrap();
         let settings = json!({"layered": ["shop"], "operators": {}});
         drive(&cluster, settings, &["ack-hop-1"], async {}).await;
         cluster.assert_at_gate("layered-hop-1");
@@ -184,10 +174,7 @@ fn an_override_of_the_window_does_not_hold_for_a_day() {
         let has_recorded =
             |is_it: fn(&Event) -> bool| cluster.history().iter().any(|record| is_it(&record.event));
         drive(&cluster, nights(), &GATES[..2], async {
-            until(sim, || {
-                has_recorded(|it| matches!(it, Event::SignalAwaited { .. }))
-            })
-            .await;
+            until(sim, || has_recorded(|it| matches!(it, Event::SignalAwaited { .. }))).await;
             let now = json!({"step": "update the control plane to 4.17.11", "reason": "tonight"});
             let signal = windlass_workflows::WINDOW_SIGNAL.to_owned();
             let payload = windlass_engine::Json::of(&now).unwrap();

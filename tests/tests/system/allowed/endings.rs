@@ -30,10 +30,7 @@ fn a_cancel_during_a_hop_leaves_pools_and_health_checks_paused_for_the_next_run(
         .await;
         let error = cluster.assert_failed();
         assert!(error.contains("goes on updating to 4.17.11"), "{error}");
-        assert_eq!(
-            held(&cluster),
-            [HEALTH_CHECK, "pool/infra/paused", "pool/worker/paused"]
-        );
+        assert_eq!(held(&cluster), [HEALTH_CHECK, "pool/infra/paused", "pool/worker/paused"]);
         sim.clock().sleep(DAY).await;
         assert!(!is_updating(sim));
         assert_eq!(rebooted_workers(sim), [""; 0]);
@@ -56,10 +53,7 @@ fn a_cancel_during_a_rollout_closes_the_pool_and_leaves_the_health_checks_paused
         .await;
         let error = cluster.assert_failed();
         assert!(error.contains("is updating"), "{error}");
-        assert_eq!(
-            held(&cluster),
-            [HEALTH_CHECK, "pool/infra/paused", "pool/worker/paused"]
-        );
+        assert_eq!(held(&cluster), [HEALTH_CHECK, "pool/infra/paused", "pool/worker/paused"]);
         cluster.sim.clock().sleep(DAY).await;
         assert_eq!(rebooted_workers(&cluster.sim).len(), 1);
     });
@@ -133,16 +127,9 @@ fn neither_a_cancel_nor_a_failed_revert_holds_back_the_other_reverts() {
         send(&cluster, Action::Reject { gate }).await;
         send(&cluster, Action::Cancel).await;
         let fault = ApiFault {
-            on: Match {
-                name: Some("infra".to_owned()),
-                ..Match::default()
-            },
+            on: Match { name: Some("infra".to_owned()), ..Match::default() },
             when: FaultTrigger::default(),
-            effect: FaultEffect::Status {
-                code: 403,
-                retry_after_seconds: None,
-                applied: false,
-            },
+            effect: FaultEffect::Status { code: 403, retry_after_seconds: None, applied: false },
         };
         cluster.sim.faults().add(FaultScript { api: vec![fault] });
         cluster.resume(None).await.unwrap();
@@ -152,10 +139,7 @@ fn neither_a_cancel_nor_a_failed_revert_holds_back_the_other_reverts() {
         }
         // The mark of the policy can't be taken off that pool either.
         let policy = "admission-policy/windlass-tickets";
-        assert_eq!(
-            held(&cluster),
-            [policy, "pool/infra/paused", "pool/worker/paused"]
-        );
+        assert_eq!(held(&cluster), [policy, "pool/infra/paused", "pool/worker/paused"]);
         assert!(paused_checks(cluster.sim.store()).is_empty());
     });
 }
@@ -167,10 +151,7 @@ fn a_cancel_during_a_write_ends_a_run_that_watches_deadlines() {
         let cluster = update(Scenario::default());
         drive(&cluster, json!({}), &[], async {}).await;
         let fault = ApiFault {
-            on: Match {
-                name: Some("admin-acks".to_owned()),
-                ..Match::default()
-            },
+            on: Match { name: Some("admin-acks".to_owned()), ..Match::default() },
             when: FaultTrigger::default(),
             effect: FaultEffect::Delay { seconds: 20.0 },
         };

@@ -177,11 +177,7 @@ fn a_guard_that_a_person_has_lifted_stays_lifted_and_the_run_goes_on() {
             until(sim, || rebooted_workers(sim).len() == 2).await;
             assert!(sim.store().get(&POLICIES, None, TICKETS).is_none());
             let held = cluster.state().unwrap().held;
-            assert!(
-                held["admission-policy/windlass-tickets"]
-                    .text
-                    .contains("was lifted")
-            );
+            assert!(held["admission-policy/windlass-tickets"].text.contains("was lifted"));
         });
         approved.unwrap();
         assert_each_rebooted_once(&cluster).await;
@@ -275,16 +271,11 @@ fn a_login_that_may_not_write_the_policies_is_told_the_role_and_can_still_cancel
         let cluster = cluster();
         start(&cluster, true).await;
         let forbidden = ApiFault {
-            on: Match {
-                resource: Some("validatingadmission*".to_owned()),
-                ..Match::default()
-            },
+            on: Match { resource: Some("validatingadmission*".to_owned()), ..Match::default() },
             when: FaultTrigger::default(),
             effect: FaultEffect::Forbidden,
         };
-        cluster.sim.faults().add(FaultScript {
-            api: vec![forbidden],
-        });
+        cluster.sim.faults().add(FaultScript { api: vec![forbidden] });
         cluster.approve(GATE).await.unwrap();
         let text = cluster.gate_text("retry-rollout-worker");
         assert!(text.contains("has the admission policies"), "{text}");

@@ -17,10 +17,7 @@ use crate::shapes::short_timing;
 const SECOND: Duration = Duration::from_secs(1);
 
 fn shape(pools: &str) -> ClusterShape {
-    let shape = ClusterShape {
-        timing: short_timing(),
-        ..lean()
-    };
+    let shape = ClusterShape { timing: short_timing(), ..lean() };
     let shape = shape.with_pools(pools).expect("such pools can be");
     shape.with_version("4.18.4")
 }
@@ -40,9 +37,7 @@ async fn cluster(shape: ClusterShape) -> TestCluster {
 /// The names of all nodes outside the control plane, sorted.
 fn workers(sim: &Sim) -> Vec<String> {
     let nodes = sim.store().list(&NODES);
-    let names = nodes
-        .iter()
-        .filter_map(|it| it["metadata"]["name"].as_str());
+    let names = nodes.iter().filter_map(|it| it["metadata"]["name"].as_str());
     let names = names.filter(|it| !it.starts_with("master"));
     let mut names: Vec<String> = names.map(str::to_owned).collect();
     names.sort();

@@ -45,12 +45,7 @@ pub(super) use stops::{await_frozen, freeze, lift, run_frozen};
 const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_hours(24);
 const WORKER_POOL: &str = "/apis/machineconfiguration.openshift.io/v1/machineconfigpools/worker";
-const GATES: [&str; 4] = [
-    "ack-hop-1",
-    "ack-hop-2",
-    "release-pool-infra",
-    "release-pool-worker",
-];
+const GATES: [&str; 4] = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"];
 
 fn update(scenario: Scenario) -> TestCluster {
     TestCluster::new("eus-update", lean(), scenario)
@@ -155,9 +150,9 @@ pub(super) async fn unpause_workers(sim: &Sim) {
 
 pub(super) fn undone(history: &[windlass_engine::Record]) -> Vec<String> {
     let undone = history.iter().filter_map(|record| match &record.event {
-        Event::SignalReceived {
-            signal, payload, ..
-        } if signal == UNDONE_SIGNAL => payload.to::<Undone>().ok(),
+        Event::SignalReceived { signal, payload, .. } if signal == UNDONE_SIGNAL => {
+            payload.to::<Undone>().ok()
+        }
         _ => None,
     });
     undone.map(|it| it.what).collect()

@@ -32,10 +32,7 @@ fn at_night(mut proof: Proof) -> Proof {
 
 fn central(workflow: &'static str, mut input: Value) -> Proof {
     input["terms"] = json!({"windows": nights()});
-    let shape = ClusterShape {
-        kube_ovn: Some(KubeOvnShape::default()),
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
     Proof {
         workflow,
         input,
@@ -77,9 +74,9 @@ fn hours_of(cluster: &TestCluster, wanted: &str) -> Vec<u32> {
     let mut hours = Vec::new();
     for record in cluster.history() {
         match record.event {
-            Event::ActivityScheduled {
-                command, activity, ..
-            } if activity == wanted => commands.push(command),
+            Event::ActivityScheduled { command, activity, .. } if activity == wanted => {
+                commands.push(command)
+            }
             Event::ActivityCompleted { command, .. } if commands.contains(&command) => {
                 hours.push(record.at.to_datetime().hour());
             }
@@ -299,10 +296,9 @@ fn a_migration_that_the_operator_has_not_accepted_is_withdrawn() {
 
 #[test]
 fn the_command_that_a_cancelled_run_names_withdraws_its_request() {
-    for (proof, activity) in [
-        (to_ovn(), "switch-network-plugin"),
-        (live(to_ovn()), "start-live-migration"),
-    ] {
+    for (proof, activity) in
+        [(to_ovn(), "switch-network-plugin"), (live(to_ovn()), "start-live-migration")]
+    {
         on_paused_time(async {
             let cluster = at_midnight(&proof);
             let sim = &cluster.sim;
@@ -311,27 +307,15 @@ fn the_command_that_a_cancelled_run_names_withdraws_its_request() {
             patch_by_hand(&cluster, OPERATOR, manage("Unmanaged")).await;
             let (resumed, ()) = tokio::join!(cluster.resume(None), async {
                 until(sim, || !hours_of(&cluster, activity).is_empty()).await;
-                assert!(
-                    held(&cluster)
-                        .iter()
-                        .any(|it| windlass_workflows::is_request(it))
-                );
+                assert!(held(&cluster).iter().any(|it| windlass_workflows::is_request(it)));
                 send(&cluster, Action::Cancel).await;
             });
             resumed.unwrap();
             let error = cluster.assert_failed();
-            let (_, patch) = error
-                .split_once("network.config cluster --type=merge -p '")
-                .unwrap();
+            let (_, patch) = error.split_once("network.config cluster --type=merge -p '").unwrap();
             let patch = serde_json::from_str(patch.split('\'').next().unwrap()).unwrap();
-            patch_as(
-                sim,
-                "",
-                "kubectl",
-                "/apis/config.openshift.io/v1/networks/cluster",
-                patch,
-            )
-            .await;
+            patch_as(sim, "", "kubectl", "/apis/config.openshift.io/v1/networks/cluster", patch)
+                .await;
             let before = sim.disruptions().len();
             patch_by_hand(&cluster, OPERATOR, manage("Managed")).await;
             sim.clock().sleep(DAY).await;
@@ -355,9 +339,6 @@ fn a_rollout_after_the_switch_is_reported_and_the_reboots_of_the_switch_are_not(
         cluster.resume(None).await.unwrap();
         let end = format!("{:?}", cluster.state().unwrap().ended.unwrap());
         // The run has rebooted them too, so their boot IDs prove nothing.
-        assert!(
-            end.contains("worker-1 got a new configuration unasked"),
-            "{end}"
-        );
+        assert!(end.contains("worker-1 got a new configuration unasked"), "{end}");
     });
 }

@@ -23,17 +23,11 @@ fn cluster() -> TestCluster {
     };
     let pools = POOLS.map(|(pool, nodes)| format!("{pool}={nodes}"));
     let shape = ClusterShape { timing, ..lean() }.with_pools(&pools.join(","));
-    let cluster = TestCluster::new(
-        "cluster-update",
-        shape.expect("such pools can be"),
-        Scenario::calm(),
-    );
+    let cluster =
+        TestCluster::new("cluster-update", shape.expect("such pools can be"), Scenario::calm());
     for (pool, nodes) in POOLS {
         for node in (0..nodes).map(|number| format!("{pool}-{number}")) {
-            disturb(
-                &cluster.sim,
-                json!({"kind": "node-stuck", "node": node, "minutes": 10}),
-            );
+            disturb(&cluster.sim, json!({"kind": "node-stuck", "node": node, "minutes": 10}));
         }
     }
     cluster
@@ -43,16 +37,11 @@ fn cluster() -> TestCluster {
 fn medians(cluster: &TestCluster) -> (u64, u64) {
     let (mut nodes, mut hop, mut hop_began) = (Vec::new(), 0, None);
     for record in cluster.history() {
-        if let Event::ActivityScheduled {
-            activity, command, ..
-        } = &record.event
+        if let Event::ActivityScheduled { activity, command, .. } = &record.event
             && activity.as_str() == "await-control-plane"
         {
             hop_began = Some((*command, record.at));
-        } else if let Event::ActivityCompleted {
-            command, output, ..
-        } = &record.event
-        {
+        } else if let Event::ActivityCompleted { command, output, .. } = &record.event {
             let rolled = output.to::<PoolProgress>().ok();
             nodes.extend(rolled.into_iter().flat_map(|it| it.took_seconds));
             if let Some((_, began)) = hop_began.filter(|(own, _)| own == command) {
@@ -66,12 +55,9 @@ fn medians(cluster: &TestCluster) -> (u64, u64) {
 
 #[test]
 fn the_plan_has_the_nights_of_a_run_whose_nodes_take_their_median_time() {
-    for (until, slots, side_by_side) in [
-        ("01:10", "1", false),
-        ("01:30", "2", false),
-        ("01:05", "1", true),
-        ("01:15", "1", true),
-    ] {
+    for (until, slots, side_by_side) in
+        [("01:10", "1", false), ("01:30", "2", false), ("01:05", "1", true), ("01:15", "1", true)]
+    {
         on_paused_time(async {
             let mut input = super::rounds::input(20);
             input["terms"]["windows"]["slots"][0]["until"] = json!(until);
@@ -94,11 +80,7 @@ fn the_plan_has_the_nights_of_a_run_whose_nodes_take_their_median_time() {
             assert!(nights.len() > 1);
             let choices = ran.sim.ledger().client_choices;
             let began: Vec<_> = choices.iter().map(|it| (it.at, &it.node)).collect();
-            assert_eq!(
-                planned, nights,
-                "{node} s: {:?}, {began:?}",
-                plan.placements
-            );
+            assert_eq!(planned, nights, "{node} s: {:?}, {began:?}", plan.placements);
         });
     }
 }

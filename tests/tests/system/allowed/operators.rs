@@ -44,10 +44,7 @@ fn a_canary_boots_once_and_with_the_kubelet_settings_of_the_workers() {
         let own = boots.filter(|it| it.node == "worker-1");
         assert_eq!(own.map(|it| it.max_pods).collect::<Vec<_>>(), [500]);
         let end = windlass_history::report::result::follow_up(&cluster.state().unwrap()).concat();
-        assert!(
-            end.contains("98-workerpool-first-generated-kubelet"),
-            "{end}"
-        );
+        assert!(end.contains("98-workerpool-first-generated-kubelet"), "{end}");
     });
 }
 
@@ -129,10 +126,7 @@ fn a_short_outage_of_registry_or_signature_store_is_named_and_waited_out() {
         on_paused_time(async {
             let fault = json!({"kind": "update-refused", "reason": reason, "minutes": 7});
             let world = vec![serde_json::from_value(fault).unwrap()];
-            let cluster = update(Scenario {
-                world,
-                ..Scenario::default()
-            });
+            let cluster = update(Scenario { world, ..Scenario::default() });
             drive(&cluster, json!({}), &GATES, async {}).await;
             cluster.assert_completed();
             assert!(has_said(&cluster, words), "{reason}");
@@ -170,10 +164,7 @@ fn neither_an_acknowledgement_nor_a_restarting_controller_raises_an_alarm() {
         let cluster = TestCluster::new("eus-update", shape, Scenario::default());
         let sim = &cluster.sim;
         let is_degraded = || {
-            let master = sim
-                .store()
-                .get(&MACHINECONFIGPOOLS, None, "master")
-                .unwrap();
+            let master = sim.store().get(&MACHINECONFIGPOOLS, None, "master").unwrap();
             let mut conditions = master["status"]["conditions"].as_array().unwrap().iter();
             conditions.any(|it| it["type"] == "RenderDegraded" && it["status"] == "True")
         };

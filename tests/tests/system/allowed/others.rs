@@ -27,10 +27,7 @@ fn an_unpaused_pool_is_paused_again_before_a_node_moves_and_the_report_says_so()
             panic!("{:?}", cluster.ending());
         };
         let said = report.to_value()["interference"].to_string();
-        assert!(
-            said.contains("pool worker was unpaused by compliance-operator"),
-            "{said}"
-        );
+        assert!(said.contains("pool worker was unpaused by compliance-operator"), "{said}");
         let mut workers = sim.reboot_counts();
         workers.retain(|node, _| !node.starts_with("master"));
         assert!(workers.values().all(|count| *count == 1), "{workers:?}");
@@ -84,11 +81,7 @@ fn the_second_unpause_stops_the_run_before_its_next_hop() {
         })
         .await;
         cluster.assert_at_gate("undone-1");
-        assert!(
-            cluster
-                .gate_text("undone-1")
-                .contains("compliance-operator")
-        );
+        assert!(cluster.gate_text("undone-1").contains("compliance-operator"));
         assert_eq!(version(sim)["spec"]["desiredUpdate"]["version"], "4.17.11");
         cluster.approve("undone-1").await.unwrap();
         cluster.assert_completed();
@@ -137,8 +130,5 @@ async fn an_update_does_not_fight_the_operator_of_azure_over_its_health_check() 
     drive(&cluster, json!({}), &GATES, async {}).await;
     cluster.assert_completed();
     let writes = cluster.effects().join("\n");
-    assert!(
-        writes.contains("worker-health") && !writes.contains("aro-"),
-        "{writes}"
-    );
+    assert!(writes.contains("worker-health") && !writes.contains("aro-"), "{writes}");
 }

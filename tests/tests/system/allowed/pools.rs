@@ -10,10 +10,7 @@ use crate::shapes::short_timing;
 const GPU: &str = "release-pool-gpu";
 
 fn small_update() -> TestCluster {
-    let shape = ClusterShape {
-        timing: short_timing(),
-        ..lean()
-    };
+    let shape = ClusterShape { timing: short_timing(), ..lean() };
     let shape = shape.with_nodes("3+2").expect("a shape");
     TestCluster::new("eus-update", shape, Scenario::calm())
 }

@@ -58,12 +58,9 @@ async fn break_during_the_hop(cluster: &TestCluster) {
 #[test]
 fn failed_settings_block_the_pools_that_they_select() {
     let unparsed = json!({"matchExpressions": [{"key": "a", "operator": "In"}]});
-    for (selector, pools) in [
-        (of_workers(), 1),
-        (json!({}), 2),
-        (unparsed, 2),
-        (json!({"matchLabels": {"a": "b"}}), 0),
-    ] {
+    for (selector, pools) in
+        [(of_workers(), 1), (json!({}), 2), (unparsed, 2), (json!({"matchLabels": {"a": "b"}}), 0)]
+    {
         on_paused_time(async {
             let cluster = cluster("cluster-update");
             let settings = json!({"metadata": {"name": "pids"}, "spec": {
@@ -131,10 +128,7 @@ fn neither_the_wait_nor_the_verification_believes_a_skipped_pool() {
         break_during_the_hop(&cluster).await;
         unpause_workers(&cluster.sim).await;
         let pools = cluster.run_alone(ListPools {}, drop).await.unwrap();
-        let wait = AwaitPool::new(
-            "worker".into(),
-            pools.last().map(|pool| pool.target.clone()),
-        );
+        let wait = AwaitPool::new("worker".into(), pools.last().map(|pool| pool.target.clone()));
         let error = cluster.run_alone(wait, drop).await.unwrap_err();
         assert!(error.message.contains(CAUSE), "{error}");
 
@@ -160,14 +154,7 @@ fn a_pool_that_is_paused_for_the_repair_as_advised_reboots_once_and_behind_its_g
         let mut input = patch_update();
         let advice = cluster.blockers(&input).await.unwrap().concat();
         assert!(advice.contains("pause it first") && advice.contains("--accept-check pools"));
-        patch_as(
-            sim,
-            "",
-            "oc",
-            WORKER_POOL,
-            json!({"spec": {"paused": true}}),
-        )
-        .await;
+        patch_as(sim, "", "oc", WORKER_POOL, json!({"spec": {"paused": true}})).await;
         correct_settings(sim).await;
         input["terms"] =
             json!({"accepted_checks": [{"check": "pools", "reason": "repair", "by": "ana"}]});
@@ -185,16 +172,8 @@ fn mirror_rules_that_contradict_each_other_block_an_update() {
     on_paused_time(async {
         let cluster = cluster("cluster-update");
         for (kind, field, policy) in [
-            (
-                &IMAGEDIGESTMIRRORSETS,
-                "imageDigestMirrors",
-                "NeverContactSource",
-            ),
-            (
-                &IMAGETAGMIRRORSETS,
-                "imageTagMirrors",
-                "AllowContactingSource",
-            ),
+            (&IMAGEDIGESTMIRRORSETS, "imageDigestMirrors", "NeverContactSource"),
+            (&IMAGETAGMIRRORSETS, "imageTagMirrors", "AllowContactingSource"),
         ] {
             let rule =
                 json!({"source": "a.test", "mirrors": ["m.test"], "mirrorSourcePolicy": policy});

@@ -41,17 +41,8 @@ async fn assert_next_hop_is_protected(cluster: &TestCluster) {
 fn a_health_check_stays_on_record_while_the_step_that_pauses_it_is_open() {
     on_paused_time(async {
         let cluster = guard::cluster();
-        pause_at(
-            &cluster,
-            &guard::input_without_rounds(),
-            &[],
-            "pause-health-check",
-        )
-        .await;
-        assert_eq!(
-            held(&cluster),
-            ["machine-health-check/worker-health/paused"]
-        );
+        pause_at(&cluster, &guard::input_without_rounds(), &[], "pause-health-check").await;
+        assert_eq!(held(&cluster), ["machine-health-check/worker-health/paused"]);
         assert_next_hop_is_protected(&cluster).await;
     });
 }
@@ -65,14 +56,7 @@ fn a_hop_that_someone_requests_during_a_pause_gets_its_health_checks_paused_agai
         let newest = &version(sim)["status"]["availableUpdates"][0];
         let update = json!({"version": newest["version"], "image": newest["image"]});
         let object = "/apis/config.openshift.io/v1/clusterversions/version";
-        patch_as(
-            sim,
-            "",
-            "oc",
-            object,
-            json!({"spec": {"desiredUpdate": update}}),
-        )
-        .await;
+        patch_as(sim, "", "oc", object, json!({"spec": {"desiredUpdate": update}})).await;
         assert_next_hop_is_protected(&cluster).await;
     });
 }
@@ -151,10 +135,7 @@ fn a_cancel_on_the_way_to_rest_outlasts_the_failure_of_the_write_in_flight() {
         });
         assert!(cluster.last_failure().contains("it is refused"));
         // A workflow that saw the refusal instead could handle it, and go on.
-        assert_eq!(
-            cluster.assert_failed(),
-            WorkflowError::Cancelled.to_string()
-        );
+        assert_eq!(cluster.assert_failed(), WorkflowError::Cancelled.to_string());
         assert!(sim.disruptions().is_empty());
     });
 }

@@ -64,11 +64,7 @@ async fn assert_each_once_in_a_window(cluster: &TestCluster) {
     cluster.assert_completed();
     assert_rule(cluster, "in the end").await;
     assert_eq!(rebooted_workers(sim).len(), WORKERS);
-    assert!(
-        begun(sim).iter().all(|at| at.hour() == 0),
-        "{:?}",
-        begun(sim)
-    );
+    assert!(begun(sim).iter().all(|at| at.hour() == 0), "{:?}", begun(sim));
     assert!(!is_paused(sim) && held(cluster).is_empty());
 }
 
@@ -131,10 +127,7 @@ fn an_estimate_that_is_far_too_low_is_corrected_by_the_first_nodes() {
         input["terms"]["windows"]["slots"][0]["until"] = json!("00:55");
         start(&cluster, &input).await;
         assert_each_once_in_a_window(&cluster).await;
-        let latest = begun(&cluster.sim)
-            .iter()
-            .map(chrono::DateTime::minute)
-            .max();
+        let latest = begun(&cluster.sim).iter().map(chrono::DateTime::minute).max();
         assert!(latest < Some(45), "a round began at minute {latest:?}");
     });
 }
@@ -202,14 +195,8 @@ fn a_new_target_asks_although_the_pool_was_approved_in_advance() {
         let sim = &cluster.sim;
         let input = input(12);
         let ((), done) = tokio::join!(start(&cluster, &input), async {
-            until(sim, || {
-                !begun(sim).is_empty() && sim.clock().now().hour() == 12
-            })
-            .await;
-            disturb(
-                sim,
-                json!({"kind": "machine-config-added", "pool": "worker"}),
-            );
+            until(sim, || !begun(sim).is_empty() && sim.clock().now().hour() == 12).await;
+            disturb(sim, json!({"kind": "machine-config-added", "pool": "worker"}));
             begun(sim).len()
         });
         cluster.assert_at_gate(GATE);
@@ -230,10 +217,7 @@ fn a_reverted_change_closes_its_gate_and_costs_no_night() {
         let sim = &cluster.sim;
         let input = input(12);
         tokio::join!(start(&cluster, &input), async {
-            until(sim, || {
-                !begun(sim).is_empty() && sim.clock().now().hour() == 12
-            })
-            .await;
+            until(sim, || !begun(sim).is_empty() && sim.clock().now().hour() == 12).await;
             let added = json!({"kind": "machine-config-added", "pool": "worker"});
             disturb(sim, added);
         });
@@ -266,10 +250,7 @@ fn a_node_that_is_not_back_at_the_close_calls_a_person() {
             until(sim, || begun(sim).len() == 1).await;
             for node in 0..WORKERS {
                 let node = format!("worker/{node}");
-                disturb(
-                    sim,
-                    json!({"kind": "drain-blocked", "node": node, "minutes": 180}),
-                );
+                disturb(sim, json!({"kind": "drain-blocked", "node": node, "minutes": 180}));
             }
             until(sim, || sim.clock().now().hour() == 2).await;
             let text = cluster.gate_text("overrun-pool-worker");
@@ -349,15 +330,8 @@ fn max_unavailable_is_put_back_unless_another_actor_has_changed_it() {
             });
             assert_each_once_in_a_window(&cluster).await;
             let pool = pool(sim);
-            assert_eq!(
-                pool["spec"]["maxUnavailable"],
-                theirs.map_or(found, Value::from)
-            );
-            assert!(
-                !pool["metadata"]["annotations"]
-                    .to_string()
-                    .contains("windlass")
-            );
+            assert_eq!(pool["spec"]["maxUnavailable"], theirs.map_or(found, Value::from));
+            assert!(!pool["metadata"]["annotations"].to_string().contains("windlass"));
         });
     }
 }
@@ -427,20 +401,14 @@ fn a_schedule_blocks_if_it_passes_a_limit_or_the_calendar_runs_out() {
     };
     check(&|_| {}, "and --pause-days allows 14");
     let longer = |input: &mut Value| input["pause_days"] = json!(100);
-    check(
-        &longer,
-        "past a deadline: pool worker has been paused for 60 days",
-    );
+    check(&longer, "past a deadline: pool worker has been paused for 60 days");
     let once = |input: &mut Value| {
         let night = json!({"from": "2026-03-07 00:00", "until": "2026-03-07 04:00"});
         input["terms"]["windows"] = json!({"zone": "UTC", "once": [night]});
     };
     check(&once, "the rest of pool worker: ");
     let master = |input: &mut Value| input["terms"]["max_unavailable"] = json!({"master": "2"});
-    check(
-        &master,
-        "names pool master, which updates with the control plane",
-    );
+    check(&master, "names pool master, which updates with the control plane");
 }
 
 /// Catches: such a window is planned, and then missed every night; the plan tries one window after
@@ -484,13 +452,10 @@ fn a_probe_that_fails_between_rounds_asks_at_rest() {
                 Before::Proceed
             }
         };
-        tokio::join!(
-            start_with(&cluster, &input, on_activity("probe-health", fails)),
-            async {
-                until(&cluster.sim, || !begun(&cluster.sim).is_empty()).await;
-                is_down.store(true, Ordering::Relaxed);
-            }
-        );
+        tokio::join!(start_with(&cluster, &input, on_activity("probe-health", fails)), async {
+            until(&cluster.sim, || !begun(&cluster.sim).is_empty()).await;
+            is_down.store(true, Ordering::Relaxed);
+        });
         cluster.assert_at_gate("retry-probes-before-pool-worker");
         assert_eq!(begun(&cluster.sim).len(), 1);
         assert!(paused_checks(cluster.sim.store()).is_empty());
@@ -504,10 +469,7 @@ fn a_new_target_after_the_last_node_asks_too() {
         let sim = &cluster.sim;
         let away = ActivityError::transient("away", "not now");
         start_with(&cluster, &input(12), failing_with("return-pool", away)).await;
-        disturb(
-            sim,
-            json!({"kind": "machine-config-added", "pool": "worker"}),
-        );
+        disturb(sim, json!({"kind": "machine-config-added", "pool": "worker"}));
         sim.clock().sleep(MINUTE * 10).await;
         send(&cluster, Action::Unpark).await;
         cluster.resume(None).await.unwrap();
@@ -528,10 +490,7 @@ fn no_round_opens_beside_a_drain_that_has_only_just_been_blocked() {
                 sim.clock().sleep(Duration::from_secs(1)).await;
             }
             let node = sim.disruptions().pop().unwrap().node;
-            disturb(
-                sim,
-                json!({"kind": "drain-blocked", "node": node, "minutes": 25}),
-            );
+            disturb(sim, json!({"kind": "drain-blocked", "node": node, "minutes": 25}));
             sim.clock().sleep(MINUTE * 20).await;
             assert_eq!((begun(sim).len(), rebooted_workers(sim).len()), (2, 1));
         });
@@ -571,16 +530,9 @@ fn a_finding_by_day_is_accepted_or_heals_before_the_night() {
         tokio::join!(start(&cluster, &input), async {
             // This PDB comes before the pool's gate, and must not undo its approval in advance.
             until(sim, || is_updating(sim)).await;
-            disturb(
-                sim,
-                json!({"kind": "drain-blocked", "node": "worker/7", "minutes": 600}),
-            );
+            disturb(sim, json!({"kind": "drain-blocked", "node": "worker/7", "minutes": 600}));
             until_asking(&cluster, "despite-1", true).await;
-            assert!(
-                cluster
-                    .gate_text("despite-1")
-                    .contains("They block only pool-worker.")
-            );
+            assert!(cluster.gate_text("despite-1").contains("They block only pool-worker."));
             until(sim, || !begun(sim).is_empty()).await;
             until(sim, || sim.clock().now().hour() == 8).await;
             let first_night = begun(sim).len();
@@ -618,10 +570,7 @@ fn a_report_from_outside_lets_no_round_begin() {
         let all_clear = || {
             let report = json!({"at": 0, "steps": ["pool-worker"], "found": {},
                 "activity": "find-update-obstacles", "input": {}});
-            Action::Signal {
-                signal: "recheck".to_owned(),
-                payload: Json::of(&report).unwrap(),
-            }
+            Action::Signal { signal: "recheck".to_owned(), payload: Json::of(&report).unwrap() }
         };
         let fails = Arc::new(AtomicBool::new(false));
         let is_failing = fails.clone();
@@ -666,9 +615,8 @@ fn a_continuing_plan_and_its_gate_count_only_the_nodes_that_wait() {
         cluster.sim.clock().sleep(DAY / 2).await;
         let cluster = cluster.next_run("cluster-update");
         let placements = cluster.plan(&input).await.unwrap().placements;
-        let counts = placements
-            .iter()
-            .filter_map(|it| it.step.split(' ').nth(1)?.parse::<u32>().ok());
+        let counts =
+            placements.iter().filter_map(|it| it.step.split(' ').nth(1)?.parse::<u32>().ok());
         assert_eq!(counts.sum::<u32>(), 10, "{placements:?}");
         cluster.run(&input, &[]).await;
         let text = cluster.gate_text(GATE);
@@ -684,11 +632,7 @@ fn no_round_opens_that_would_outlast_the_login() {
         let input = input(12);
         tokio::join!(start(&cluster, &input), async {
             let is_early = || sim.clock().now().minute() < 5 && sim.clock().now().hour() == 0;
-            let has_begun = || {
-                begun(sim)
-                    .last()
-                    .is_some_and(|at| *at + MINUTE > sim.clock().now())
-            };
+            let has_begun = || begun(sim).last().is_some_and(|at| *at + MINUTE > sim.clock().now());
             until(sim, || is_early() && has_begun()).await;
             let before = begun(sim).len();
             send(&cluster, login(Some(sim.clock().now() + MINUTE * 15))).await;

@@ -39,10 +39,7 @@ async fn no_node_is_begun_after_the_close_despite_a_low_estimate_and_a_kill() {
     let mut start = harness.run().command(&line.split(' ').collect::<Vec<_>>());
     let mut worker = start.arg("cron 0 * * * * 30m UTC").spawn().unwrap();
 
-    until(sim, || {
-        chosen().len() >= 2 && paused_pools(sim.store())["infra"]
-    })
-    .await;
+    until(sim, || chosen().len() >= 2 && paused_pools(sim.store())["infra"]).await;
     worker.kill().await.unwrap();
     sim.clock().sleep(MINUTE * 60).await;
     assert_eq!(chosen().len(), 2);
@@ -60,18 +57,14 @@ async fn a_machine_that_sleeps_through_the_close_starts_no_node_and_calls_no_per
     let sim = harness.sim();
     let chosen = || {
         let all = sim.disruptions().into_iter();
-        all.filter(|it| it.kind == Kind::Drain && it.pool != "master")
-            .count()
+        all.filter(|it| it.kind == Kind::Drain && it.pool != "master").count()
     };
     let line = "start cluster-update --to latest --yes --expect-hop 5m --window";
     let mut start = harness.run().command(&line.split(' ').collect::<Vec<_>>());
     let mut worker = start.arg("cron 0 * * * * 40m UTC").spawn().unwrap();
     let pid = worker.id().unwrap().to_string();
     let signal = async |name: &str| {
-        let sent = Command::new("sh")
-            .args(["-c", "kill $0 $1", name, &pid])
-            .status()
-            .await;
+        let sent = Command::new("sh").args(["-c", "kill $0 $1", name, &pid]).status().await;
         assert!(sent.unwrap().success());
     };
 
@@ -101,17 +94,8 @@ async fn each_worker_reboots_once_in_a_window_despite_a_kill_an_unpause_and_a_pa
         opens.format("%H:00"),
         (opens + TimeDelta::hours(20)).format("%H:00")
     );
-    let mut start = harness
-        .run()
-        .command(&["start", "eus-update", "--to", "4.18", "--yes"]);
-    start.args([
-        "--window",
-        &window,
-        "--expect-hop",
-        "4h",
-        "--expect-node",
-        "1h",
-    ]);
+    let mut start = harness.run().command(&["start", "eus-update", "--to", "4.18", "--yes"]);
+    start.args(["--window", &window, "--expect-hop", "4h", "--expect-node", "1h"]);
     let mut worker = start.spawn().unwrap();
 
     until(sim, || is_updating(sim)).await;
@@ -157,23 +141,14 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
     let plan: Value = serde_json::from_slice(&plan.stdout).unwrap();
     let consent = ["--digest", plan["digest"].as_str().unwrap()];
     let mut start = harness.run().command(&[&start[..], &consent].concat());
-    let first_hop = until(sim, || {
-        !requested_targets(&sim.audit().records()).is_empty()
-    });
+    let first_hop = until(sim, || !requested_targets(&sim.audit().records()).is_empty());
     kill_at(&mut start, first_hop).await.unwrap();
     stops_at_gate().await;
 
     harness.skip_to(at(1, 18));
     let freeze = at(2, 0).date_naive().to_string();
     succeeds(&harness, &["approve", "latest", "ack-hop-2"]).await;
-    let reschedule = [
-        "reschedule",
-        "latest",
-        "--blackout",
-        &freeze,
-        "--reason",
-        "a freeze",
-    ];
+    let reschedule = ["reschedule", "latest", "--blackout", &freeze, "--reason", "a freeze"];
     succeeds(&harness, &reschedule).await;
 
     harness.skip_to(at(2, 0));
@@ -189,11 +164,7 @@ async fn three_nights_with_a_kill_approvals_by_day_and_a_new_blackout() {
 
     harness.skip_to(at(3, 18));
     succeeds(&harness, &["approve", "latest", "release-pool-infra"]).await;
-    succeeds(
-        &harness,
-        &["approve", "latest", "release-pool-worker", "--ahead"],
-    )
-    .await;
+    succeeds(&harness, &["approve", "latest", "release-pool-worker", "--ahead"]).await;
     let paused = paused_pools(sim.store());
     assert!(paused["infra"] && paused["worker"], "{paused:?}");
     harness.skip_to(at(4, 0));

@@ -31,14 +31,8 @@ pub(crate) fn lift() -> Action {
 }
 
 fn list(freezes: Vec<Stop>) -> Action {
-    let list = Freezes {
-        freezes,
-        ..Freezes::default()
-    };
-    Action::Signal {
-        signal: STOPS_SIGNAL.to_owned(),
-        payload: Json::of(&list).unwrap(),
-    }
+    let list = Freezes { freezes, ..Freezes::default() };
+    Action::Signal { signal: STOPS_SIGNAL.to_owned(), payload: Json::of(&list).unwrap() }
 }
 
 /// Starts the run during a freeze without an end, and drives it as far as it gets in a day.
@@ -67,8 +61,7 @@ pub(crate) async fn await_frozen(cluster: &TestCluster) -> String {
 /// Of the nodes outside of the control plane.
 pub(super) fn drains(sim: &Sim) -> usize {
     let all = sim.disruptions().into_iter();
-    all.filter(|it| it.kind == Kind::Drain && it.pool != "master")
-        .count()
+    all.filter(|it| it.kind == Kind::Drain && it.pool != "master").count()
 }
 
 /// Sends the stop, checks the cluster a day later, lifts the stop, and lets the run end.
@@ -79,11 +72,8 @@ async fn stop_for_a_day(
     check: impl Fn(),
 ) {
     let sim = &cluster.sim;
-    let (stop, end) = if is_pause {
-        (Action::Pause, Action::Unpause)
-    } else {
-        (freeze(None, None), lift())
-    };
+    let (stop, end) =
+        if is_pause { (Action::Pause, Action::Unpause) } else { (freeze(None, None), lift()) };
     drive(cluster, json!({}), &GATES, async {
         until(sim, is_due).await;
         send(cluster, stop).await;
@@ -250,10 +240,7 @@ fn a_stopped_run_lets_a_resume_of_a_health_check_stand_until_it_goes_on() {
             until(sim, || is_updating(sim)).await;
             sim.clock().sleep(MINUTE * 5).await;
             let all = paused_checks(sim.store()).len();
-            for (stop, end) in [
-                (freeze(None, None), lift()),
-                (Action::Pause, Action::Unpause),
-            ] {
+            for (stop, end) in [(freeze(None, None), lift()), (Action::Pause, Action::Unpause)] {
                 send(&cluster, stop).await;
                 sim.clock().sleep(MINUTE).await;
                 patch_as(sim, "", "kubectl-annotate", check, resume.clone()).await;

@@ -27,10 +27,7 @@ fn a_held_rollout_rests_with_working_health_checks_until_the_cluster_heals() {
             }
             let gates = ["release-pool-worker".to_owned()];
             tokio::join!(cluster.run(&input, &gates), async {
-                until(sim, || {
-                    sim.disruptions().iter().any(|it| it.pool == "worker")
-                })
-                .await;
+                until(sim, || sim.disruptions().iter().any(|it| it.pool == "worker")).await;
                 sim.disturb(serde_json::from_value(fault.clone()).unwrap());
                 sim.clock().sleep(40 * MINUTE).await;
                 assert!(paused_pools(sim.store())["worker"], "{cause}");

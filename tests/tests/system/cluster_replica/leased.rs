@@ -42,11 +42,7 @@ impl LeasedCluster {
         let held = lease::take(&cluster, &claim, &AcquireMode::IfFree, &[], &|_| ())
             .await
             .expect("it is free");
-        Self {
-            sim,
-            cluster,
-            _held: held,
-        }
+        Self { sim, cluster, _held: held }
     }
 
     pub(crate) fn mirror(&self) -> ClusterReplica {
@@ -75,30 +71,18 @@ impl LeasedCluster {
             .into_iter()
             .filter(|secret| secret["metadata"]["namespace"] == "windlass");
         ours.map(|secret| {
-            (
-                secret["metadata"]["name"]
-                    .as_str()
-                    .unwrap_or_default()
-                    .to_owned(),
-                (*secret).clone(),
-            )
+            (secret["metadata"]["name"].as_str().unwrap_or_default().to_owned(), (*secret).clone())
         })
         .collect()
     }
 
     pub(crate) fn edit(&self, name: &str, edit: impl FnOnce(&mut Value)) {
-        self.sim
-            .store()
-            .modify(&SECRETS, Some("windlass"), name, edit)
-            .expect("it is there");
+        self.sim.store().modify(&SECRETS, Some("windlass"), name, edit).expect("it is there");
     }
 
     pub(crate) fn delete(&self, name: &str) {
         let any = windlass_sim::store::Preconditions::default();
-        self.sim
-            .store()
-            .delete(&SECRETS, Some("windlass"), name, &any)
-            .expect("it is there");
+        self.sim.store().delete(&SECRETS, Some("windlass"), name, &any).expect("it is there");
     }
 
     /// Injects a fault into the next matching Secret request.
@@ -109,17 +93,8 @@ impl LeasedCluster {
             name: name.map(str::to_owned),
             ..Match::default()
         };
-        let once = FaultTrigger {
-            times: Some(1),
-            ..FaultTrigger::default()
-        };
-        self.sim.faults().add(FaultScript {
-            api: vec![ApiFault {
-                on,
-                when: once,
-                effect,
-            }],
-        });
+        let once = FaultTrigger { times: Some(1), ..FaultTrigger::default() };
+        self.sim.faults().add(FaultScript { api: vec![ApiFault { on, when: once, effect }] });
     }
 }
 
@@ -142,42 +117,18 @@ pub(crate) fn new(run_number: u8, seq: u64, bytes: usize) -> NewEvent {
             cluster: None,
             by: "ana".to_owned(),
         },
-        _ => Event::NoteAdded {
-            text: "x".repeat(bytes),
-            by: "ana".to_owned(),
-        },
+        _ => Event::NoteAdded { text: "x".repeat(bytes), by: "ana".to_owned() },
     };
-    NewEvent {
-        run: run(run_number),
-        seq,
-        at: Timestamp::from_micros(7),
-        event,
-    }
+    NewEvent { run: run(run_number), seq, at: Timestamp::from_micros(7), event }
 }
 
 pub(crate) fn record(run: u8, seq: u64, bytes: usize) -> Record {
-    let NewEvent {
-        run,
-        seq,
-        at,
-        event,
-    } = new(run, seq, bytes);
-    Record {
-        global: 0,
-        run,
-        seq,
-        at,
-        event,
-    }
+    let NewEvent { run, seq, at, event } = new(run, seq, bytes);
+    Record { global: 0, run, seq, at, event }
 }
 
 pub(crate) fn ended(run: u8, seq: u64) -> Record {
-    Record {
-        event: Event::RunCompleted {
-            output: Json::null(),
-        },
-        ..record(run, seq, 0)
-    }
+    Record { event: Event::RunCompleted { output: Json::null() }, ..record(run, seq, 0) }
 }
 
 pub(crate) fn numbered(run: u8, seqs: std::ops::RangeInclusive<u64>, bytes: usize) -> Vec<Record> {

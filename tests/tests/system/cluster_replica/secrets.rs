@@ -23,9 +23,7 @@ async fn records_go_into_small_secrets_and_come_back() {
     let mut all = Vec::new();
     let mut closed: BTreeMap<String, Value> = BTreeMap::new();
     // Includes records larger than the Secret size limit.
-    for bytes in [
-        10, 20_000, 20_000, 30_000, 64_000, 100, 3_000_000, 100, 65_000, 40_000,
-    ] {
+    for bytes in [10, 20_000, 20_000, 30_000, 64_000, 100, 3_000_000, 100, 65_000, 40_000] {
         let next = record(1, all.len() as u64 + 1, bytes);
         mirror.put(vec![next.clone()]).await.expect("it takes it");
         all.push(next);
@@ -47,11 +45,7 @@ async fn records_go_into_small_secrets_and_come_back() {
             "{name}"
         );
         let data = secret["data"]["records"].as_str().unwrap_or_default();
-        assert!(
-            data.len() / 4 * 3 <= CHUNK_BYTES + 2,
-            "{name}: {}",
-            data.len()
-        );
+        assert!(data.len() / 4 * 3 <= CHUNK_BYTES + 2, "{name}: {}", data.len());
     }
     let held = leased.mirror().open(true).await.expect("it opens");
     assert_eq!(held.last_seq(run(1)), all.len() as u64);
@@ -67,10 +61,7 @@ async fn records_go_into_small_secrets_and_come_back() {
 async fn manually_changed_secret_is_named_in_the_error() {
     type Change = fn(&LeasedCluster);
     let changes: [(Change, String); 8] = [
-        (
-            |leased| leased.edit(&chunk(1, 2), |s| s["data"]["records"] = json!("e30K")),
-            chunk(1, 2),
-        ),
+        (|leased| leased.edit(&chunk(1, 2), |s| s["data"]["records"] = json!("e30K")), chunk(1, 2)),
         (
             |leased| leased.edit(&chunk(1, 3), |s| s["data"]["records"] = json!("no base64")),
             chunk(1, 3),
@@ -86,10 +77,7 @@ async fn manually_changed_secret_is_named_in_the_error() {
         (|leased| leased.delete(&chunk(1, 2)), chunk(1, 2)),
         (|leased| leased.delete(&chunk(1, 3)), chunk(1, 3)),
         (|leased| leased.delete(ABOUT), ABOUT.to_owned()),
-        (
-            |leased| leased.edit(ABOUT, |s| s["data"]["about"] = json!("e30K")),
-            ABOUT.to_owned(),
-        ),
+        (|leased| leased.edit(ABOUT, |s| s["data"]["about"] = json!("e30K")), ABOUT.to_owned()),
         (
             |leased| {
                 let one = leased.secrets()[&chunk(1, 1)].clone();
@@ -107,23 +95,14 @@ async fn manually_changed_secret_is_named_in_the_error() {
     for (number, (change, expect)) in changes.into_iter().enumerate() {
         let leased = LeasedCluster::new().await;
         let mut mirror = leased.opened().await;
-        mirror
-            .put(numbered(1, 1..=5, 30_000))
-            .await
-            .expect("it takes them");
+        mirror.put(numbered(1, 1..=5, 30_000)).await.expect("it takes them");
         assert_eq!(leased.secrets().len(), 4, "three chunks and what there is");
         change(&leased);
         let before = leased.secrets();
         let expect = format!("secret {expect} ");
-        let error = leased
-            .mirror()
-            .open(true)
-            .await
-            .expect_err("it is not as it was");
+        let error = leased.mirror().open(true).await.expect_err("it is not as it was");
         assert!(refused(&error).starts_with(&expect), "{number}: {error}");
-        let error = read_cluster(&leased.cluster)
-            .await
-            .expect_err("it is not as it was");
+        let error = read_cluster(&leased.cluster).await.expect_err("it is not as it was");
         assert!(refused(&error).starts_with(&expect), "{number}: {error}");
         assert_eq!(leased.secrets(), before, "{number}: it is left as it is");
     }
@@ -138,10 +117,7 @@ async fn ended_run_keeps_only_an_end_marker() {
         .put([numbered(1, 1..=4, 30_000), numbered(2, 1..=2, 10)].concat())
         .await
         .expect("it takes them");
-    mirror
-        .put(vec![ended(1, 5), record(2, 3, 10)])
-        .await
-        .expect("it takes them");
+    mirror.put(vec![ended(1, 5), record(2, 3, 10)]).await.expect("it takes them");
     let names = |leased: &LeasedCluster| leased.secrets().into_keys().collect::<Vec<_>>();
     assert_eq!(names(&leased), [ABOUT.to_owned(), chunk(2, 1)]);
     let copy = leased.copy().await;
@@ -150,20 +126,12 @@ async fn ended_run_keeps_only_an_end_marker() {
         (BTreeSet::from([run(1)]), 1, 3)
     );
     let held = mirror.open(true).await.expect("it opens");
-    assert_eq!(
-        (held.let_go, held.runs.len()),
-        (BTreeSet::from([run(1)]), 1)
-    );
-    mirror
-        .put(vec![record(1, 6, 10)])
-        .await
-        .expect("it is of no concern");
+    assert_eq!((held.let_go, held.runs.len()), (BTreeSet::from([run(1)]), 1));
+    mirror.put(vec![record(1, 6, 10)]).await.expect("it is of no concern");
     assert_eq!(names(&leased), [ABOUT.to_owned(), chunk(2, 1)]);
     // Ended before the replica was attached, so only the journal has it.
-    let gone = mirror
-        .release_ended(BTreeSet::from([run(2), run(3)]))
-        .await
-        .expect("it lets them go");
+    let gone =
+        mirror.release_ended(BTreeSet::from([run(2), run(3)])).await.expect("it lets them go");
     assert_eq!((gone.len(), names(&leased)), (2, vec![ABOUT.to_owned()]));
     assert_eq!(leased.copy().await.ended.len(), 3);
 }
@@ -175,19 +143,10 @@ fn five_hundred_nodes_fit_for_sixty_nights() {
     let nodes = [7_000 + 2_500; 500_usize.div_ceil(60)];
     let rechecks = [10_000; 6];
     let night = [&surveys[..], &nodes, &rechecks, &[15_000]].concat();
-    let night: Vec<_> = (1..)
-        .zip(night)
-        .map(|(seq, bytes)| record(1, seq, bytes))
-        .collect();
-    let chunks = grow(run(1), None, &night, CHUNK_BYTES)
-        .expect("it is JSON")
-        .new
-        .len();
+    let night: Vec<_> = (1..).zip(night).map(|(seq, bytes)| record(1, seq, bytes)).collect();
+    let chunks = grow(run(1), None, &night, CHUNK_BYTES).expect("it is JSON").new.len();
     let plan_and_hops = 16;
-    assert!(
-        plan_and_hops + 60 * chunks <= MOST_CHUNKS as usize,
-        "{chunks}"
-    );
+    assert!(plan_and_hops + 60 * chunks <= MOST_CHUNKS as usize, "{chunks}");
 }
 
 /// Catches: the limit is one too high; chunks of ended runs are counted.
@@ -198,33 +157,18 @@ async fn replica_reports_full_until_a_run_ends() {
     // One event per chunk.
     let most = u64::from(MOST_CHUNKS);
     mirror
-        .put(
-            [
-                numbered(1, 1..=most - 1, 33_000),
-                numbered(2, 1..=1, 33_000),
-            ]
-            .concat(),
-        )
+        .put([numbered(1, 1..=most - 1, 33_000), numbered(2, 1..=1, 33_000)].concat())
         .await
         .expect("it takes them");
-    let error = mirror
-        .put(vec![record(1, most, 60_000)])
-        .await
-        .expect_err("it is full");
+    let error = mirror.put(vec![record(1, most, 60_000)]).await.expect_err("it is full");
     assert_eq!(
         error.to_string(),
         "it is full: 512 secrets of 64 KiB, all of them used by open runs"
     );
     assert!(matches!(error, ReplicaError::Trouble(_)));
     mirror.open(true).await.expect("it opens");
-    mirror
-        .put(vec![ended(2, 2)])
-        .await
-        .expect("what ends is not kept");
-    mirror
-        .put(vec![record(1, most, 60_000)])
-        .await
-        .expect("there is room again");
+    mirror.put(vec![ended(2, 2)]).await.expect("what ends is not kept");
+    mirror.put(vec![record(1, most, 60_000)]).await.expect("there is room again");
     assert_eq!(leased.copy().await.open[&run(1)].len() as u64, most);
 }
 
@@ -234,30 +178,16 @@ async fn concurrent_writer_is_refused_and_rereads() {
     let leased = LeasedCluster::new().await;
     let mut one = leased.opened().await;
     let mut other = leased.mirror();
-    one.put(numbered(1, 1..=2, 10))
-        .await
-        .expect("it takes them");
+    one.put(numbered(1, 1..=2, 10)).await.expect("it takes them");
     let mut same = leased.opened().await;
     other.open(true).await.expect("it opens");
-    other
-        .put(vec![record(1, 3, 10), record(2, 1, 10)])
-        .await
-        .expect("it takes them");
+    other.put(vec![record(1, 3, 10), record(2, 1, 10)]).await.expect("it takes them");
     for stale in [&mut one, &mut same] {
-        let error = stale
-            .put(vec![record(1, 3, 99)])
-            .await
-            .expect_err("another worker wrote");
+        let error = stale.put(vec![record(1, 3, 99)]).await.expect_err("another worker wrote");
         assert!(matches!(error, ReplicaError::Trouble(_)), "{error}");
-        assert_eq!(
-            stale.open(true).await.expect("it opens").last_seq(run(1)),
-            3
-        );
+        assert_eq!(stale.open(true).await.expect("it opens").last_seq(run(1)), 3);
     }
-    let error = { leased.mirror() }
-        .put(vec![record(1, 4, 10)])
-        .await
-        .expect_err("it is not open");
+    let error = { leased.mirror() }.put(vec![record(1, 4, 10)]).await.expect_err("it is not open");
     assert_eq!(error.to_string(), "it is not open");
     assert_eq!(leased.copy().await.open[&run(1)], numbered(1, 1..=3, 10));
 }
@@ -268,23 +198,13 @@ async fn concurrent_writer_is_refused_and_rereads() {
 async fn uncommitted_chunk_is_ignored_and_deleted() {
     for effect in [
         FaultEffect::ResetBefore,
-        FaultEffect::Status {
-            code: 503,
-            retry_after_seconds: None,
-            applied: false,
-        },
+        FaultEffect::Status { code: 503, retry_after_seconds: None, applied: false },
     ] {
         let leased = LeasedCluster::new().await;
         let mut mirror = leased.opened().await;
-        mirror
-            .put(vec![record(1, 1, 10)])
-            .await
-            .expect("it takes it");
+        mirror.put(vec![record(1, 1, 10)]).await.expect("it takes it");
         leased.fault(Verb::Patch, Some(ABOUT), effect);
-        mirror
-            .put(numbered(1, 2..=3, 60_000))
-            .await
-            .expect_err("it can't be counted");
+        mirror.put(numbered(1, 2..=3, 60_000)).await.expect_err("it can't be counted");
         assert!(leased.secrets().contains_key(&chunk(1, 2)));
         let count = leased.copy().await.open[&run(1)].len();
         assert!(count < 3, "{count}");
@@ -301,21 +221,14 @@ async fn uncommitted_chunk_is_ignored_and_deleted() {
                 },
             },
         });
-        leased
-            .sim
-            .store()
-            .create(&SECRETS, copy)
-            .expect("it can be made");
+        leased.sim.store().create(&SECRETS, copy).expect("it can be made");
         let held = mirror.open(true).await.expect("it opens");
         mirror
             .put(numbered(1, held.last_seq(run(1)) + 1..=4, 60_000))
             .await
             .expect("it takes them");
         let open = leased.copy().await.open;
-        assert_eq!(
-            open[&run(1)],
-            [numbered(1, 1..=1, 10), numbered(1, 2..=4, 60_000)].concat()
-        );
+        assert_eq!(open[&run(1)], [numbered(1, 1..=1, 10), numbered(1, 2..=4, 60_000)].concat());
         assert!(leased.secrets().contains_key("a-copy"));
     }
 }
@@ -325,10 +238,7 @@ async fn uncommitted_chunk_is_ignored_and_deleted() {
 async fn losing_the_lease_stops_replica_writes() {
     let leased = LeasedCluster::new().await;
     let mut mirror = leased.opened().await;
-    mirror
-        .put(numbered(1, 1..=2, 10))
-        .await
-        .expect("it takes them");
+    mirror.put(numbered(1, 1..=2, 10)).await.expect("it takes them");
     let seize = |lease: &mut Value| {
         lease["spec"]["holderIdentity"] = json!("laptop-2.1/journal-of-bo/s1");
         lease["spec"]["leaseTransitions"] = json!(2);
@@ -340,25 +250,15 @@ async fn losing_the_lease_stops_replica_writes() {
         .modify(&LEASES, Some("windlass"), "windlass", seize)
         .expect("the lease is there");
     let before = leased.secrets();
-    let error = mirror
-        .put(vec![record(1, 3, 10)])
-        .await
-        .expect_err("it is bo's");
-    assert!(
-        refused(&error).contains("is now driven by bo@laptop-2"),
-        "{error}"
-    );
+    let error = mirror.put(vec![record(1, 3, 10)]).await.expect_err("it is bo's");
+    assert!(refused(&error).contains("is now driven by bo@laptop-2"), "{error}");
     let error = leased.mirror().open(false).await.map(|_| ());
     assert_eq!(error, Ok(()), "a look is no write");
     let mut mirror = leased.mirror();
     mirror.open(true).await.expect("a look is no write");
     assert!(
         mirror.vouch().await.is_err()
-            && leased
-                .mirror()
-                .release_ended(BTreeSet::new())
-                .await
-                .is_err()
+            && leased.mirror().release_ended(BTreeSet::new()).await.is_err()
     );
     assert_eq!(leased.secrets(), before);
 }
@@ -372,10 +272,7 @@ async fn replica_is_written_once_per_second_unless_required() {
         mirror.open(required).await.expect("it opens");
         let began = Instant::now();
         for seq in 1..=5 {
-            mirror
-                .put(vec![record(1, seq, 10)])
-                .await
-                .expect("it takes it");
+            mirror.put(vec![record(1, seq, 10)]).await.expect("it takes it");
         }
         assert_eq!(began.elapsed().as_secs(), seconds, "required: {required}");
     }
@@ -405,39 +302,18 @@ async fn missing_permission_is_reported_with_the_command_to_fix_it() {
 async fn printed_permissions_match_replica_requests() {
     let leased = LeasedCluster::new().await;
     let mut mirror = leased.opened().await;
-    mirror
-        .put(numbered(1, 1..=3, 50_000))
-        .await
-        .expect("it takes them");
-    mirror
-        .put(vec![record(1, 4, 10)])
-        .await
-        .expect("it takes it");
+    mirror.put(numbered(1, 1..=3, 50_000)).await.expect("it takes them");
+    mirror.put(vec![record(1, 4, 10)]).await.expect("it takes it");
     mirror.put(vec![ended(1, 5)]).await.expect("it takes it");
     let audit = leased.sim.audit();
-    let mut asked: BTreeSet<String> = audit
-        .reads()
-        .into_keys()
-        .map(|read| format!("{} {}", read.verb, read.resource))
-        .collect();
-    let writes = audit
-        .records()
-        .into_iter()
-        .filter(|write| write.path.contains("/secrets"));
+    let mut asked: BTreeSet<String> =
+        audit.reads().into_keys().map(|read| format!("{} {}", read.verb, read.resource)).collect();
+    let writes = audit.records().into_iter().filter(|write| write.path.contains("/secrets"));
     asked.extend(writes.map(|write| format!("{} secrets", write.verb)));
-    let asked: BTreeSet<String> = asked
-        .into_iter()
-        .filter(|one| one.ends_with(" secrets"))
-        .collect();
-    let granted: BTreeSet<String> = MIRROR
-        .iter()
-        .map(|one| format!("{} {}", one.verb, one.resource))
-        .collect();
+    let asked: BTreeSet<String> =
+        asked.into_iter().filter(|one| one.ends_with(" secrets")).collect();
+    let granted: BTreeSet<String> =
+        MIRROR.iter().map(|one| format!("{} {}", one.verb, one.resource)).collect();
     assert_eq!(asked, granted);
-    assert!(
-        MIRROR
-            .iter()
-            .chain(&LEASE)
-            .all(|one| one.namespace == Some("windlass"))
-    );
+    assert!(MIRROR.iter().chain(&LEASE).all(|one| one.namespace == Some("windlass")));
 }

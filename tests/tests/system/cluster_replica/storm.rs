@@ -26,9 +26,8 @@ async fn storm(seed: u64) {
     let leased = LeasedCluster::new().await;
     let dir = tempfile::tempdir().expect("a folder");
     let mut rng = Rng::new(seed);
-    let clock: Arc<dyn Clock> = Arc::new(TokioClock::starting_at(Timestamp::from_micros(
-        1_800_000_000_000_000,
-    )));
+    let clock: Arc<dyn Clock> =
+        Arc::new(TokioClock::starting_at(Timestamp::from_micros(1_800_000_000_000_000)));
     let mut journal =
         DiskJournal::open(dir.path(), &clock, JournalOptions::default()).expect("it opens");
     inject_faults(&leased);
@@ -52,9 +51,7 @@ async fn storm(seed: u64) {
         // Anything acknowledged now must be readable later.
         let claims = acknowledged(&watch, seqs);
         leased.sim.faults().clear();
-        let there = read_cluster(&leased.cluster)
-            .await
-            .expect("it is readable at every moment");
+        let there = read_cluster(&leased.cluster).await.expect("it is readable at every moment");
         let there = there.first().map_or_default(|copy| copy.open.clone());
         inject_faults(&leased);
         for (run, last, claimed) in claims {
@@ -89,36 +86,16 @@ fn inject_faults(leased: &LeasedCluster) {
     let effects = [
         FaultEffect::ResetBefore,
         FaultEffect::ResetAfter,
-        FaultEffect::Status {
-            code: 409,
-            retry_after_seconds: None,
-            applied: false,
-        },
-        FaultEffect::Status {
-            code: 504,
-            retry_after_seconds: None,
-            applied: true,
-        },
-        FaultEffect::Status {
-            code: 429,
-            retry_after_seconds: Some(1),
-            applied: false,
-        },
+        FaultEffect::Status { code: 409, retry_after_seconds: None, applied: false },
+        FaultEffect::Status { code: 504, retry_after_seconds: None, applied: true },
+        FaultEffect::Status { code: 429, retry_after_seconds: Some(1), applied: false },
     ];
     let faults = effects.map(|effect| ApiFault {
-        on: Match {
-            resource: Some("secrets".to_owned()),
-            ..Match::default()
-        },
-        when: FaultTrigger {
-            probability: Some(0.06),
-            ..FaultTrigger::default()
-        },
+        on: Match { resource: Some("secrets".to_owned()), ..Match::default() },
+        when: FaultTrigger { probability: Some(0.06), ..FaultTrigger::default() },
         effect,
     });
-    leased.sim.faults().add(FaultScript {
-        api: faults.to_vec(),
-    });
+    leased.sim.faults().add(FaultScript { api: faults.to_vec() });
 }
 
 /// Events of random runs and sizes. Advances each run's sequence number.
@@ -129,11 +106,7 @@ fn random_batch(rng: &mut Rng, seqs: &mut [u64; 3]) -> Vec<NewEvent> {
         let index = usize::try_from(rng.range(0..3)).expect("small");
         seqs[index] += 1;
         let bytes = [10, 3_000, 40_000, 90_000][usize::try_from(rng.range(0..4)).expect("small")];
-        batch.push(new(
-            u8::try_from(index + 1).expect("small"),
-            seqs[index],
-            bytes,
-        ));
+        batch.push(new(u8::try_from(index + 1).expect("small"), seqs[index], bytes));
     }
     batch
 }
@@ -142,25 +115,14 @@ fn random_batch(rng: &mut Rng, seqs: &mut [u64; 3]) -> Vec<NewEvent> {
 fn acknowledged(watch: &ReplicaWatch, seqs: [u64; 3]) -> Vec<(RunId, u64, u64)> {
     let runs = (1..).zip(seqs).map(|(number, last)| (run(number), last));
     runs.map(|(run, last)| {
-        (
-            run,
-            last,
-            (0..=last)
-                .rev()
-                .find(|seq| watch.holds(run, *seq))
-                .unwrap_or(0),
-        )
+        (run, last, (0..=last).rev().find(|seq| watch.holds(run, *seq)).unwrap_or(0))
     })
     .collect()
 }
 
 async fn assert_fully_replicated(leased: &LeasedCluster, seqs: [u64; 3], seed: u64) {
     let copy = leased.copy().await;
-    let lengths: Vec<u64> = copy
-        .open
-        .values()
-        .map(|records| records.len() as u64)
-        .collect();
+    let lengths: Vec<u64> = copy.open.values().map(|records| records.len() as u64).collect();
     assert_eq!(
         (lengths, copy.required),
         (seqs.into_iter().filter(|last| *last > 0).collect(), true),

@@ -12,13 +12,7 @@ use windlass_tests::{Fixture, serve};
 use super::gitops::{FREEZE, create_application, is_frozen};
 use super::*;
 
-const UPDATE: [&str; 5] = [
-    "cluster-update",
-    "--to",
-    "latest",
-    "--hooks",
-    "team/hooks.yaml",
-];
+const UPDATE: [&str; 5] = ["cluster-update", "--to", "latest", "--hooks", "team/hooks.yaml"];
 const TOKEN: &str = "only-for-tickets";
 
 fn home_with(hooks: &str) -> Served {
@@ -29,10 +23,7 @@ fn home_with(hooks: &str) -> Served {
 }
 
 async fn served_cluster(home: &mut Served) -> (Sim, SimServer) {
-    let sim = Fixture::of(small_cluster(1))
-        .beginning_now()
-        .speed(600.0)
-        .sim();
+    let sim = Fixture::of(small_cluster(1)).beginning_now().speed(600.0).sim();
     let server = serve(&sim, &home.path("sim")).await;
     home.env("KUBECONFIG", server.kubeconfig());
     (sim, server)
@@ -69,10 +60,7 @@ fn answer(mut stream: &TcpStream, report: &Sender<String>) -> io::Result<()> {
     let request = first.replace("HTTP/1.1", &body);
     report.send(request).map_err(io::Error::other)?;
     let status = if is_allowed { "200 OK" } else { "403 No" };
-    write!(
-        stream,
-        "HTTP/1.1 {status}\r\nconnection: close\r\n\r\nthanks for {TOKEN}"
-    )
+    write!(stream, "HTTP/1.1 {status}\r\nconnection: close\r\n\r\nthanks for {TOKEN}")
 }
 
 /// All examples in one file, with the mock as their only server. The simulator has no Applications,
@@ -108,9 +96,7 @@ fn create_spare_set(sim: &Sim) {
     let set = json!({"metadata": {"name": "spare-workers", "namespace": namespace}, "spec": spec});
     store.create(&MACHINESETS, set).expect("it is new");
     let ready = |set: &mut Value| set["status"] = json!({"readyReplicas": 1});
-    store
-        .modify(&MACHINESETS, Some(namespace), "spare-workers", ready)
-        .expect("it exists");
+    store.modify(&MACHINESETS, Some(namespace), "spare-workers", ready).expect("it exists");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -126,9 +112,7 @@ async fn the_examples_are_planned_and_run() {
     store.create(&ROUTES, application).unwrap();
     let status = json!({"sync": {"status": "Synced"}, "health": {"status": "Healthy"}});
     let in_sync = |it: &mut Value| it["status"] = status;
-    store
-        .modify(&ROUTES, Some(gitops), "cluster-config", in_sync)
-        .unwrap();
+    store.modify(&ROUTES, Some(gitops), "cluster-config", in_sync).unwrap();
     create_spare_set(&sim);
 
     let plan = home.succeed(&words("plan", &[]));
@@ -146,25 +130,17 @@ async fn the_examples_are_planned_and_run() {
     home.succeed(&words("start", &["--yes", "--allow-http", "127.0.0.1"]));
 
     let run = format!("{:#}", home.runs()[0]);
-    let sent: Vec<String> = requests
-        .try_iter()
-        .map(|it| it.replace(&run, "RUN"))
-        .collect();
+    let sent: Vec<String> = requests.try_iter().map(|it| it.replace(&run, "RUN")).collect();
     insta::assert_snapshot!(sent.join("\n"));
     let mut writes = sim.audit().records();
     writes.retain(|it| it.path.contains("/routes/cluster-config") && !it.path.contains("dryRun"));
-    let annotations: Vec<&Value> = writes
-        .iter()
-        .map(|it| &it.body["metadata"]["annotations"])
-        .collect();
+    let annotations: Vec<&Value> =
+        writes.iter().map(|it| &it.body["metadata"]["annotations"]).collect();
     let frozen = json!({"argocd.argoproj.io/skip-reconcile": "true"});
     assert_eq!(annotations, [&frozen, &Value::Null]);
     let mut writes = sim.audit().records();
     writes.retain(|it| it.path.contains("/machinesets/spare-workers"));
-    let sizes: Vec<&Value> = writes
-        .iter()
-        .map(|it| &it.body["spec"]["replicas"])
-        .collect();
+    let sizes: Vec<&Value> = writes.iter().map(|it| &it.body["spec"]["replicas"]).collect();
     assert_eq!(sizes, [&json!(1), &json!(0)]);
     let history = home.succeed(&["history", &run]);
     for line in ["| thanks for REDACTED", "| shop/harbour is in state drain"] {
@@ -236,28 +212,18 @@ hooks:
 "#,
     );
     let _cluster = served_cluster(&mut home).await;
-    let worker = Daemon::spawn(
-        home.command(&words("start", &["--yes"])),
-        &home.path("first"),
-    );
-    poll("the command", || {
-        home.path("team/started").exists().then_some(())
-    });
+    let worker = Daemon::spawn(home.command(&words("start", &["--yes"])), &home.path("first"));
+    poll("the command", || home.path("team/started").exists().then_some(()));
     drop(worker);
     let run = home.runs()[0];
     let _worker = Daemon::spawn(home.command(&["resume", "--yes"]), &home.path("second"));
     poll("the wait for the command", || {
         let status = home.run(&["status", &format!("{run:#}")]).stdout;
-        String::from_utf8_lossy(&status)
-            .contains("an earlier runner")
-            .then_some(())
+        String::from_utf8_lossy(&status).contains("an earlier runner").then_some(())
     });
     std::fs::write(home.path("team/go"), "").unwrap();
     assert_eq!(home.await_gate(run), "retry-hook-stop");
-    assert_eq!(
-        std::fs::read_to_string(home.path("team/started")).unwrap(),
-        "\n"
-    );
+    assert_eq!(std::fs::read_to_string(home.path("team/started")).unwrap(), "\n");
 }
 
 fn digest(home: &Served, more: &[&str]) -> String {
@@ -314,32 +280,15 @@ fn a_rehearsal_lists_hooks_and_runs_none() {
     let home = home_with(&format!("hooks:\n{hook}"));
     let log = home.run(&words("rehearse", &["--nodes", "3+3", "-v"]));
     let text = String::from_utf8_lossy(&[log.stdout, log.stderr].concat()).into_owned();
-    assert!(
-        log.status.success() && text.contains("hook touch before hop"),
-        "{text}"
-    );
+    assert!(log.status.success() && text.contains("hook touch before hop"), "{text}");
     let fleet =
         "workflow: ovn-central-add\nclusters: {contexts: '*'}\noptions: {hooks: hooks.yaml}";
     std::fs::write(home.path("team/fleet.yaml"), fleet).unwrap();
-    home.succeed(&[
-        "rehearse",
-        "fleet",
-        "--clusters",
-        "1",
-        "-f",
-        "team/fleet.yaml",
-    ]);
+    home.succeed(&["rehearse", "fleet", "--clusters", "1", "-f", "team/fleet.yaml"]);
     assert!(!home.path("team/ran").exists());
 
-    std::fs::write(
-        home.path("team/hooks.yaml"),
-        format!("hooks:\n{hook}\n{hook}"),
-    )
-    .unwrap();
+    std::fs::write(home.path("team/hooks.yaml"), format!("hooks:\n{hook}\n{hook}")).unwrap();
     let refused = home.run(&words("rehearse", &["--nodes", "3+3"]));
     let text = String::from_utf8_lossy(&refused.stderr);
-    assert!(
-        text.contains("team/hooks.yaml line 3: hook touch"),
-        "{text}"
-    );
+    assert!(text.contains("team/hooks.yaml line 3: hook touch"), "{text}");
 }

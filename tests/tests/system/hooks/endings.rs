@@ -181,11 +181,7 @@ async fn a_cancellation_undoes_exactly_the_hooks_that_ran() {
         trial.assert_undone(&what);
         assert!(trial.error().starts_with("cancelled"), "{what}");
         let commands = trial.commands();
-        assert_eq!(
-            commands,
-            ["once before", "once undo", "page failure"],
-            "{what}"
-        );
+        assert_eq!(commands, ["once before", "once undo", "page failure"], "{what}");
         assert!(matches!(trial.posts("/jobs"), 0 | 2), "{what}");
     }
     for append in 0..second - 1 {
@@ -223,11 +219,7 @@ async fn a_hook_that_is_undone_as_a_pause_arrives_is_off_the_record() {
         tokio::time::sleep(Duration::from_secs(10)).await;
         let sent = cluster.send_with_reason(Action::Pause, "INC-1").await;
         sent.expect("it is recorded").expect("it is accepted");
-        assert_eq!(
-            trial.shop(),
-            json!({"mode": "quiet"}),
-            "the undo is under way"
-        );
+        assert_eq!(trial.shop(), json!({"mode": "quiet"}), "the undo is under way");
         assert_eq!(held(cluster).len(), 1);
     });
     assert_eq!(trial.shop(), json!({"mode": "busy"}));
@@ -279,34 +271,20 @@ hooks:
     );
     let cluster = &trial.cluster;
     trial.start(None).await;
-    assert!(
-        cluster
-            .gate_text("retry-hook-dump")
-            .contains("\n| disk full")
-    );
+    assert!(cluster.gate_text("retry-hook-dump").contains("\n| disk full"));
     cluster.approve("retry-hook-dump").await.unwrap();
     assert_eq!(cluster.sim.store().list_in(&JOBS, "default").len(), 2);
     let by_hand = |shop: &mut Value| shop["data"]["mode"] = json!("closed");
     let store = cluster.sim.store();
-    store
-        .modify(&CONFIGMAPS, Some("default"), "shop", by_hand)
-        .unwrap();
+    store.modify(&CONFIGMAPS, Some("default"), "shop", by_hand).unwrap();
     trial.reject("retry-hook-dump");
     trial.resume(None).await;
 
     assert_eq!(trial.shop(), json!({"mode": "closed"}));
     assert_eq!(held(cluster), ["hook/dump/run", "hook/quiet/run"]);
     let error = trial.error();
-    assert!(
-        error.starts_with("hook dump before run: wait for its Job"),
-        "{error}"
-    );
-    for later in [
-        "was killed",
-        "changed .data.mode",
-        "run false",
-        "| no pager",
-    ] {
+    assert!(error.starts_with("hook dump before run: wait for its Job"), "{error}");
+    for later in ["was killed", "changed .data.mode", "run false", "| no pager"] {
         assert!(error.contains(later), "{later}: {error}");
     }
     let told: Value = serde_json::from_str(&trial.read("told")).unwrap();
@@ -332,10 +310,7 @@ hooks:
     trial.send(Action::Cancel);
     trial.resume(None).await;
     assert_eq!(trial.shop(), json!({"mode": "frozen"}));
-    assert_eq!(
-        held(&trial.cluster),
-        ["hook/freeze/run", "pool/worker/paused"]
-    );
+    assert_eq!(held(&trial.cluster), ["hook/freeze/run", "pool/worker/paused"]);
     assert!(trial.error().contains("hook freeze stays in force"));
     assert_eq!(trial.read("told"), "cancelled\n");
 }

@@ -61,9 +61,7 @@ async fn the_freeze_ends_after_the_commit_and_the_wait_needs_a_new_status() {
         assert!(!is_frozen(sim) && cluster.state().unwrap().ended.is_none());
         let refresh = |app: &mut Value| app["data"]["at"] = json!("after");
         let store = sim.store();
-        store
-            .modify(&CONFIGMAPS, Some("default"), "app", refresh)
-            .unwrap();
+        store.modify(&CONFIGMAPS, Some("default"), "app", refresh).unwrap();
     };
     tokio::join!(cluster.approve(COMMIT), sync).0.unwrap();
     let Some(RunEnd::Completed(result)) = cluster.state().unwrap().ended else {
@@ -83,10 +81,7 @@ async fn an_early_ending_lifts_the_freeze_only_before_the_hop() {
         cluster.send(Action::Cancel).unwrap().unwrap();
         cluster.resume(None).await.unwrap();
         assert_eq!(is_frozen(&cluster.sim), stays);
-        assert_eq!(
-            held(&cluster),
-            Vec::from_iter(stays.then_some("hook/freeze/run"))
-        );
+        assert_eq!(held(&cluster), Vec::from_iter(stays.then_some("hook/freeze/run")));
         let ending = format!("{:?}", cluster.ending());
         assert_eq!(ending.contains("Commit clusterversion"), stays, "{ending}");
     }
@@ -104,15 +99,10 @@ async fn a_freeze_that_another_controller_removes_is_restored_and_reported() {
             app["data"]["mode"] = json!("syncing");
             app["metadata"]["ownerReferences"] = json!([{"apiVersion": "argoproj.io/v1alpha1",
                 "kind": "ApplicationSet", "name": "fleet", "uid": "1"}]);
-            app["metadata"]
-                .as_object_mut()
-                .unwrap()
-                .remove("annotations");
+            app["metadata"].as_object_mut().unwrap().remove("annotations");
         };
         let store = cluster.sim.store();
-        store
-            .modify(&CONFIGMAPS, Some("default"), "app", thaw)
-            .unwrap();
+        store.modify(&CONFIGMAPS, Some("default"), "app", thaw).unwrap();
         cluster.approve("retry-hook-stop").await.unwrap();
         let app = store.get(&CONFIGMAPS, Some("default"), "app").unwrap();
         assert_eq!(app["metadata"]["annotations"].is_object(), is_kept);

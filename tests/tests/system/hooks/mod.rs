@@ -16,10 +16,7 @@ use crate::shapes::{lean, short_timing};
 
 /// Nodes that update in minutes.
 fn small_cluster(workers: u32) -> ClusterShape {
-    let shape = ClusterShape {
-        timing: short_timing(),
-        ..lean()
-    };
+    let shape = ClusterShape { timing: short_timing(), ..lean() };
     shape.with_nodes(&format!("3+{workers}")).expect("a shape")
 }
 

@@ -95,10 +95,7 @@ async fn serve_for_a_day(cluster: &TestCluster) {
     let connected = Cluster::from_client(client, Settings::simulated(clock.clone())).await;
     let connected = Arc::new(connected.expect("the cluster answers"));
     let registry = windlass_workflows::register(Registry::new(), &connected);
-    let options = WorkerOptions {
-        until: Until::Stopped,
-        ..WorkerOptions::default()
-    };
+    let options = WorkerOptions { until: Until::Stopped, ..WorkerOptions::default() };
     let journal = Box::new(cluster.journal.reopen());
     let worker = Worker::new(journal, registry, clock.clone(), options);
     assert!(tokio::time::timeout(DAY, worker.run()).await.is_err());
@@ -165,10 +162,7 @@ async fn a_hop_that_a_hook_makes_late_is_postponed_with_its_hooks_undone() {
     assert_completed(&cluster).await;
     insta::assert_snapshot!(timeline(&cluster));
     // The retry was approved at noon, when the worker refused to start it.
-    assert_eq!(
-        std::fs::read_to_string(folder.path().join("log")).unwrap(),
-        "\n"
-    );
+    assert_eq!(std::fs::read_to_string(folder.path().join("log")).unwrap(), "\n");
 }
 
 #[tokio::test(start_paused = true)]
@@ -179,20 +173,14 @@ async fn a_gate_before_a_hop_does_not_keep_its_hooks_in_force_past_the_close() {
     input["terms"]["extras"]["alerts"] = json!({"mode": "block"});
     input["terms"]["windows"]["slots"][0]["until"] = json!("03:00");
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
-    let is_in_force = || {
-        cluster
-            .state()
-            .is_some_and(|it| it.held.contains_key("hook/slow/hop-1"))
-    };
+    let is_in_force = || cluster.state().is_some_and(|it| it.held.contains_key("hook/slow/hop-1"));
     let alert = async {
         crate::allowed::until(&cluster.sim, is_in_force).await;
         let fault = json!({"kind": "alert-fires", "name": "etcdMembersDown",
             "severity": "critical", "namespace": "openshift-etcd"});
         cluster.sim.disturb(serde_json::from_value(fault).unwrap());
     };
-    tokio::join!(cluster.start(&input, &[], None, None), alert)
-        .0
-        .unwrap();
+    tokio::join!(cluster.start(&input, &[], None, None), alert).0.unwrap();
     assert!(is_in_force());
     serve_for_a_day(&cluster).await;
     assert_eq!(cluster.ending(), at_gate("alerts-hop-1"));
@@ -242,10 +230,8 @@ async fn the_close_wins_over_a_failed_hook_and_over_its_failed_undo() {
 async fn the_close_undoes_the_hooks_of_an_update_that_was_refused() {
     let folder = tempfile::tempdir().unwrap();
     let refused = json!({"kind": "update-refused", "reason": "RetrievePayload"});
-    let scenario = Scenario {
-        world: vec![serde_json::from_value(refused).unwrap()],
-        ..Scenario::default()
-    };
+    let scenario =
+        Scenario { world: vec![serde_json::from_value(refused).unwrap()], ..Scenario::default() };
     let cluster = TestCluster::new("cluster-update", small_cluster(1), scenario);
     let input = logging("", folder.path());
     cluster.run(&input, &[]).await;
@@ -263,10 +249,7 @@ async fn a_shorter_window_is_left_at_its_new_close() {
     cluster.run(&input, &[]).await;
     let mut windows = input["terms"]["windows"].clone();
     windows["slots"][0]["until"] = json!("00:50");
-    cluster
-        .send(crate::allowed::change_to(windows))
-        .unwrap()
-        .unwrap();
+    cluster.send(crate::allowed::change_to(windows)).unwrap().unwrap();
     serve_for_a_day(&cluster).await;
     assert_eq!(cluster.ending(), at_gate("release-pool-worker"));
     assert_eq!(log(folder.path()), "night before\nnight undo\n");
@@ -341,16 +324,8 @@ impl AttemptHook for Upset {
         info: &AttemptInfo,
         result: Result<Json, ActivityError>,
     ) -> Result<Json, ActivityError> {
-        let take = |times: u32| {
-            times
-                .checked_sub(1)
-                .filter(|_| info.activity.contains("hook"))
-        };
-        if (self
-            .times
-            .try_update(Ordering::Relaxed, Ordering::Relaxed, take))
-        .is_err()
-        {
+        let take = |times: u32| times.checked_sub(1).filter(|_| info.activity.contains("hook"));
+        if (self.times.try_update(Ordering::Relaxed, Ordering::Relaxed, take)).is_err() {
             return result;
         }
         self.clock.jump(self.minutes * 60_000);
@@ -363,12 +338,8 @@ impl AttemptHook for Upset {
 async fn upset(fields: &str, times: u32, minutes: i64, code: Option<&'static str>) -> TestCluster {
     let cluster = TestCluster::new("cluster-update", small_cluster(1), Scenario::default());
     let file = format!("hooks:\n- {{name: x, before: hop, timeout: 2h, {fields}}}");
-    let upset = Arc::new(Upset {
-        clock: cluster.sim.clock().clone(),
-        times: times.into(),
-        minutes,
-        code,
-    });
+    let upset =
+        Arc::new(Upset { clock: cluster.sim.clock().clone(), times: times.into(), minutes, code });
     let gates = ["release-pool-worker".to_owned()];
     let input = nightly(&rehearsed(&file));
     cluster.run_with(&input, &gates, upset).await;
@@ -455,10 +426,7 @@ async fn a_migration_has_hooks_around_its_disruptions() {
 
 #[tokio::test(start_paused = true)]
 async fn a_change_of_ovn_central_has_hooks_around_its_disruptions() {
-    let shape = ClusterShape {
-        kube_ovn: Some(KubeOvnShape::default()),
-        ..small_cluster(2)
-    };
+    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..small_cluster(2) };
     let cluster = TestCluster::new("ovn-central-replace", shape, Scenario::default());
     let settings = json!({"extras": rehearsed(FILE)});
     let input = json!({"node": "control-plane-2", "with": "worker-0", "terms": settings});

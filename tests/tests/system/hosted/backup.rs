@@ -90,15 +90,9 @@ async fn a_missing_plugin_and_an_unreachable_bucket_block() {
 #[tokio::test(start_paused = true)]
 async fn oadp_must_be_able_to_copy_volumes() {
     let cluster = stage(WORKFLOW, only("shop"));
-    edit(
-        &cluster.sim,
-        "dataprotectionapplications",
-        "openshift-adp",
-        "dpa",
-        |dpa| {
-            dpa["spec"]["configuration"] = json!({"velero": {"defaultPlugins": ["hypershift"]}});
-        },
-    );
+    edit(&cluster.sim, "dataprotectionapplications", "openshift-adp", "dpa", |dpa| {
+        dpa["spec"]["configuration"] = json!({"velero": {"defaultPlugins": ["hypershift"]}});
+    });
     run(&cluster, &input("shop"), &[]).await;
     assert_failed(&cluster, "lacks the plugin csi");
     assert_failed(&cluster, "does not enable nodeAgent");
@@ -107,10 +101,7 @@ async fn oadp_must_be_able_to_copy_volumes() {
 #[tokio::test(start_paused = true)]
 async fn a_failed_upload_is_named() {
     let mut shape = only("shop");
-    hosted_shape(&mut shape)
-        .backup
-        .faults
-        .push(BackupFault::UploadFails);
+    hosted_shape(&mut shape).backup.faults.push(BackupFault::UploadFails);
     let cluster = stage(WORKFLOW, shape);
     run(&cluster, &input("shop"), &[]).await;
     assert_failed(&cluster, "the copy of data-etcd-1 is Failed");
@@ -121,17 +112,11 @@ async fn f86_the_plugins_pause_is_removed_at_a_gate() {
     let cluster = stage(WORKFLOW, with_hazard(all_three(), 86));
     run(&cluster, &input("shop"), &[]).await;
     let question = assert_at_gate(&cluster, "unpause-shop");
-    assert_says(
-        &question,
-        "nodepool/shop-a, nodepool/shop-b, hostedcluster/shop",
-    );
+    assert_says(&question, "nodepool/shop-a, nodepool/shop-b, hostedcluster/shop");
     cluster.approve("unpause-shop").await.unwrap();
     assert_failed(&cluster, "it is Failed");
     assert_failed(&cluster, "has left clusters/web paused");
-    assert_eq!(
-        paused(&cluster.sim),
-        ["lab", "web", "lab-a", "web-a", "web-b"]
-    );
+    assert_eq!(paused(&cluster.sim), ["lab", "web", "lab-a", "web-a", "web-b"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -164,10 +149,7 @@ async fn f86_a_held_pool_stays_paused_and_no_second_backup_is_advised() {
         json!([{"check": "hosted-proxy", "reason": "test", "by": "tester"}]);
     run(&cluster, &accepted, &["unpause-shop"]).await;
     assert_failed(&cluster, "Another backup would roll the nodes of shop-a");
-    assert_eq!(
-        paused(&cluster.sim),
-        ["lab", "web", "lab-a", "shop-a", "web-a", "web-b"]
-    );
+    assert_eq!(paused(&cluster.sim), ["lab", "web", "lab-a", "shop-a", "web-a", "web-b"]);
     let blockers = fixture::blockers(&cluster, &input("lab")).await;
     assert_says(&blockers, "holds node pool shop-a");
 }
@@ -195,10 +177,7 @@ async fn an_administrators_pause_outlasts_the_backup() {
 async fn f87_a_completed_backup_without_etcd_fails_the_run() {
     let cluster = stage(WORKFLOW, with_hazard(only("shop"), 87));
     run(&cluster, &input("shop"), &[]).await;
-    assert_failed(
-        &cluster,
-        "clusters/shop: it has no copy of etcd's volume data-etcd-0",
-    );
+    assert_failed(&cluster, "clusters/shop: it has no copy of etcd's volume data-etcd-0");
 }
 
 #[test]

@@ -47,9 +47,7 @@ fn as_repair(mut input: Value) -> Value {
 
 fn edit_pool(trial: &HostedTrial, change: impl FnOnce(&mut Value)) {
     let store = trial.cluster.sim.store();
-    store
-        .modify(&NODEPOOLS, Some("clusters"), "shop-a", change)
-        .unwrap();
+    store.modify(&NODEPOOLS, Some("clusters"), "shop-a", change).unwrap();
 }
 
 fn first_node(trial: &HostedTrial) -> String {
@@ -65,9 +63,7 @@ async fn blockers(trial: &HostedTrial, input: &Value) -> String {
 async fn half_rolled(change: &str) -> HostedTrial {
     let trial = HostedTrial::new(CONFIG, one_pool(UpgradeType::InPlace)).await;
     let cancel = async || trial.cancel().await;
-    trial
-        .start_until(&input(&[change]), &GATES, "rebooted, and", cancel)
-        .await;
+    trial.start_until(&input(&[change]), &GATES, "rebooted, and", cancel).await;
     trial.next(CONFIG)
 }
 
@@ -80,10 +76,7 @@ fn assert_nodes_follow_pool(trial: &HostedTrial) {
     assert!(!pool["spec"]["config"].to_string().contains("pods"));
     for node in inside(&trial.cluster, "shop").list(&NODES) {
         let noted = &node["metadata"]["annotations"];
-        assert_eq!(
-            &noted["machineconfiguration.openshift.io/currentConfig"],
-            hash
-        );
+        assert_eq!(&noted["machineconfiguration.openshift.io/currentConfig"], hash);
     }
     assert_eq!(trial.before.check_reverted(&trial.cluster.sim), []);
 }
@@ -92,18 +85,14 @@ fn assert_nodes_follow_pool(trial: &HostedTrial) {
 #[tokio::test(start_paused = true)]
 async fn going_back_on_a_half_rolled_pool_reaches_all_nodes() {
     let old_values = input(&["kind: HostedCluster\nspec: {configuration: {image: null}}\n"]);
-    for (change, back) in [
-        (KUBELET, removing("pods")),
-        (IMAGE, accepting(old_values, "hosted-drains")),
-    ] {
+    for (change, back) in
+        [(KUBELET, removing("pods")), (IMAGE, accepting(old_values, "hosted-drains"))]
+    {
         let trial = half_rolled(change).await;
         let warnings = trial.warnings(&back).await;
         trial.start(&back, &GATES).await;
         assert_nodes_follow_pool(&trial);
-        assert_has(
-            &warnings,
-            &["empty MachineConfig", "until a run has rolled its pool"],
-        );
+        assert_has(&warnings, &["empty MachineConfig", "until a run has rolled its pool"]);
         assert_within_roles(&trial.cluster, CONFIG, "shop");
         assert_has(&blockers(&trial, &back).await, &["there is nothing to do"]);
     }
@@ -114,10 +103,7 @@ async fn a_node_that_the_pool_has_forgotten_is_named_and_repaired() {
     let trial = half_rolled(KUBELET).await.next(UPDATE);
     edit_pool(&trial, |pool| pool["spec"]["config"] = json!([]));
     trial.cluster.sim.clock().sleep(20 * MINUTE).await;
-    let advice = [
-        "has another configuration on",
-        "--remove-config windlass-reroll",
-    ];
+    let advice = ["has another configuration on", "--remove-config windlass-reroll"];
     assert_has(&trial.warnings(&update()).await, &advice);
     let wait = AwaitNodePool {
         cluster: HostedName::new("clusters", "shop").into(),
@@ -151,22 +137,12 @@ async fn a_held_on_delete_pool_that_has_lost_a_machine_finishes() {
     let store = trial.cluster.sim.store();
     let machines = store.list(&CAPI_MACHINES);
     let name = machines[0]["metadata"]["name"].as_str().unwrap();
-    store
-        .delete(
-            &CAPI_MACHINES,
-            Some("clusters-shop"),
-            name,
-            &Preconditions::default(),
-        )
-        .unwrap();
+    store.delete(&CAPI_MACHINES, Some("clusters-shop"), name, &Preconditions::default()).unwrap();
     trial.cluster.sim.clock().sleep(10 * MINUTE).await;
 
     let trial = trial.next(UPDATE);
     let input = accepting(update(), "hosted-drains");
-    assert_has(
-        &trial.warnings(&input).await,
-        &["has 2 of 3 nodes", "has no node on machine"],
-    );
+    assert_has(&trial.warnings(&input).await, &["has 2 of 3 nodes", "has no node on machine"]);
     trial.start(&input, &[]).await;
     assert_has(&trial.at_gate("pool-shop-a"), &["only 2 of 3 nodes"]);
     trial.cluster.approve("pool-shop-a").await.unwrap();
@@ -225,24 +201,16 @@ async fn what_would_stop_the_upgrader_is_found_before_the_rollout() {
     let set_state = |state: &str| {
         let set = |node: &mut Value| node["metadata"]["annotations"][STATE] = json!(state);
         let guest = inside(&trial.cluster, "shop");
-        guest
-            .modify(&NODES, None, &first_node(&trial), set)
-            .unwrap();
+        guest.modify(&NODES, None, &first_node(&trial), set).unwrap();
     };
     set_state("Degraded");
-    assert_has(
-        &blockers(&trial, &input).await,
-        &["is degraded", "state=Done"],
-    );
+    assert_has(&blockers(&trial, &input).await, &["is degraded", "state=Done"]);
     set_state("Done");
     assert_eq!(blockers(&trial, &input).await, "");
     edit_pool(&trial, |pool| {
         pool["spec"]["management"]["inPlace"] = json!({"maxUnavailable": 4});
     });
-    assert_has(
-        &trial.warnings(&input).await,
-        &["fewer nodes than its maxUnavailable"],
-    );
+    assert_has(&trial.warnings(&input).await, &["fewer nodes than its maxUnavailable"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -250,16 +218,11 @@ async fn a_degraded_profile_is_not_taken_for_applied() {
     let trial = HostedTrial::new(CONFIG, one_pool(UpgradeType::InPlace)).await;
     let degraded = json!({"type": "performance.operator.openshift.io/Degraded", "status": "True"});
     edit_pool(&trial, |pool| {
-        pool["status"]["conditions"]
-            .as_array_mut()
-            .unwrap()
-            .push(degraded);
+        pool["status"]["conditions"].as_array_mut().unwrap().push(degraded);
     });
     let cancel = async || trial.cancel().await;
     let words = "can't apply its PerformanceProfile";
-    trial
-        .start_until(&input(&[&tuned("")]), &GATES, words, cancel)
-        .await;
+    trial.start_until(&input(&[&tuned("")]), &GATES, words, cancel).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -268,10 +231,7 @@ async fn a_dead_node_does_not_hold_up_the_run_that_replaces_it() {
         "terms": settings("shop"), "pool": "shop-a", "name": "new", "wave_size": 3,
         "changes": {"replicas": 2},
     });
-    for (workflow, input) in [
-        (CONFIG, input(&[KUBELET])),
-        ("hosted-pool-replace", replace),
-    ] {
+    for (workflow, input) in [(CONFIG, input(&[KUBELET])), ("hosted-pool-replace", replace)] {
         let mut shape = one_pool(UpgradeType::OnDelete);
         target(&mut shape, "shop").pools[0].auto_repair = false;
         // On Agent, the dead host would be installed again.
@@ -280,10 +240,7 @@ async fn a_dead_node_does_not_hold_up_the_run_that_replaces_it() {
         let node = first_node(&trial);
         hosted(&trial.cluster).silence("shop", &node, true);
         trial.cluster.sim.clock().sleep(10 * MINUTE).await;
-        assert_has(
-            &blockers(&trial, &input).await,
-            &["accept this check and hosted-health"],
-        );
+        assert_has(&blockers(&trial, &input).await, &["accept this check and hosted-health"]);
         let gates = ["pool-shop-a", "drain-wave-1", "delete-pool"];
         trial.start(&as_repair(input), &gates).await;
         trial.completed();
@@ -301,9 +258,7 @@ async fn operators_that_a_dead_node_has_degraded_do_not_hold_up_a_change_of_the_
         it["status"]["conditions"] = json!([{"type": "Degraded", "status": "True"}]);
     };
     let guest = inside(&trial.cluster, "shop");
-    guest
-        .modify(&CLUSTEROPERATORS, None, "ingress", degrade)
-        .unwrap();
+    guest.modify(&CLUSTEROPERATORS, None, "ingress", degrade).unwrap();
     trial.cluster.sim.clock().sleep(10 * MINUTE).await;
     trial.start(&as_repair(input(&[IMAGE])), &[]).await;
     trial.at_gate("pool-shop-a");

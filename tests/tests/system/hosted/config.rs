@@ -112,10 +112,7 @@ async fn each_pool_rolls_once_after_its_gate_and_then_nothing_is_left_to_do() {
     assert!(spec_of(&trial.cluster, "shop-a")["config"].is_null());
     trial.cluster.approve("pool-shop-a").await.unwrap();
     assert_has(&trial.completed(), &["2 nodes ready with the new"]);
-    assert_eq!(
-        trial.before.check_maintenance(&trial.cluster.sim, "shop"),
-        []
-    );
+    assert_eq!(trial.before.check_maintenance(&trial.cluster.sim, "shop"), []);
     assert_within_roles(&trial.cluster, CONFIG, "shop");
     assert_eq!(rolled(&trial).await, ["shop-b", "shop-a", "shop-a"]);
     let blockers = trial.cluster.blockers(&input).await.unwrap();
@@ -125,10 +122,7 @@ async fn each_pool_rolls_once_after_its_gate_and_then_nothing_is_left_to_do() {
         json!({"kind": "ConfigMap", "metadata": {"name": "own"}, "data": {"config": KUBELET}});
     let twin = self::input(&[&twin.to_string()]);
     let blockers = trial.cluster.blockers(&twin).await.unwrap();
-    assert_has(
-        &blockers.concat(),
-        &["KubeletConfig pods twice; add --remove-config pods-"],
-    );
+    assert_has(&blockers.concat(), &["KubeletConfig pods twice; add --remove-config pods-"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -136,9 +130,7 @@ async fn a_cancel_while_a_profile_is_rendered_keeps_the_pause_until_that_is_over
     let trial = trial().await;
     let input = input(&[&tuned("[bootloader]\ncmdline_ours=hugepages=50")]);
     let cancel = async || trial.cancel().await;
-    trial
-        .start_until(&input, &GATES, "gives the Node Tuning", cancel)
-        .await;
+    trial.start_until(&input, &GATES, "gives the Node Tuning", cancel).await;
     let history = format!("{:?}", trial.cluster.history());
     let (_, back) = history.split_once("its old ConfigMaps").unwrap();
     let (before_unpause, _) = back.split_once("unless its nodes would roll").unwrap();
@@ -153,16 +145,8 @@ async fn an_early_end_leaves_the_pools_paused_and_a_second_run_continues() {
     let trial = trial().await;
     let input = input(&[IMAGE]);
     let cancel = async || trial.cancel().await;
-    trial
-        .start_until(&input, &GATES[1..], "rolling out the new", cancel)
-        .await;
-    assert_has(
-        &ending(&trial),
-        &[
-            "shop-a stays paused",
-            "--changes FILE --pools shop-b,shop-a",
-        ],
-    );
+    trial.start_until(&input, &GATES[1..], "rolling out the new", cancel).await;
+    assert_has(&ending(&trial), &["shop-a stays paused", "--changes FILE --pools shop-b,shop-a"]);
     assert_eq!(paused(&trial.cluster), ["shop-a"]);
     assert_eq!(rolled(&trial).await, ["shop-b"]);
 
@@ -172,10 +156,7 @@ async fn an_early_end_leaves_the_pools_paused_and_a_second_run_continues() {
     assert_has(&unrelated.warnings.concat(), &["until a run has rolled"]);
     trial.start(&input, &GATES).await;
     trial.completed();
-    assert_eq!(
-        trial.before.check_maintenance(&trial.cluster.sim, "shop"),
-        []
-    );
+    assert_eq!(trial.before.check_maintenance(&trial.cluster.sim, "shop"), []);
     assert_eq!(rolled(&trial).await, ["shop-b", "shop-a", "shop-a"]);
 }
 
@@ -185,10 +166,7 @@ async fn a_change_that_another_client_takes_back_is_reported_and_rolls_nothing()
     trial.start(&input(&[IMAGE]), &[]).await;
     trial.edit_shop(|shop| shop["spec"]["configuration"]["image"] = json!({}));
     trial.cluster.approve("pool-shop-b").await.unwrap();
-    assert_has(
-        &trial.at_gate("retry-pool-shop-b"),
-        &["no longer has the new configuration.image"],
-    );
+    assert_has(&trial.at_gate("retry-pool-shop-b"), &["no longer has the new configuration.image"]);
     trial.reject("retry-pool-shop-b").await;
     assert_eq!(paused(&trial.cluster), NONE);
     assert_eq!(rolled(&trial).await, NONE);
@@ -201,13 +179,8 @@ async fn a_configuration_that_the_operator_refuses_is_taken_back_before_the_ques
     let second = KUBELET.replace("name: pods", "name: more");
     let both = input(&[KUBELET, &second]);
     let blockers = trial.cluster.blockers(&both).await.unwrap();
-    assert_has(
-        &blockers.concat(),
-        &["merge KubeletConfig pods and KubeletConfig more"],
-    );
-    trial
-        .start(&accepting(both, "hosted-changes"), &GATES)
-        .await;
+    assert_has(&blockers.concat(), &["merge KubeletConfig pods and KubeletConfig more"]);
+    trial.start(&accepting(both, "hosted-changes"), &GATES).await;
     assert_has(
         &trial.at_gate("retry-pool-shop-b"),
         &["ValidMachineConfig=False", "no node was rolled"],
@@ -227,18 +200,13 @@ async fn a_canary_that_gets_no_new_nodes_is_taken_back_by_a_second_run() {
     let mut add = input(&[bad]);
     add["pools"] = json!({"only": ["shop-a", "shop-b"]});
     let cancel = async || trial.cancel().await;
-    trial
-        .start_until(&add, &GATES, "can't get new nodes", cancel)
-        .await;
+    trial.start_until(&add, &GATES, "can't get new nodes", cancel).await;
 
     let trial = trial.next(CONFIG);
     let remove = json!({"terms": settings("shop"), "changes": {"removed": ["bad"]}});
     assert_has(
         &trial.warnings(&remove).await,
-        &[
-            "shop-a is still rolling",
-            "until its configuration is corrected",
-        ],
+        &["shop-a is still rolling", "until its configuration is corrected"],
     );
     trial.start(&remove, &GATES).await;
     assert_has(&trial.completed(), &[r#""pools":["shop-a"]"#]);
@@ -272,9 +240,7 @@ async fn what_the_changes_name_must_exist() {
     trial.cluster.sim.store().create(&CONFIGMAPS, ca).unwrap();
     trial.edit_shop(|shop| shop["spec"]["capabilities"] = json!({"disabled": ["NodeTuning"]}));
     assert_has(
-        &trial
-            .refused(&input(&[by_name, references, &tuned("")]))
-            .await,
+        &trial.refused(&input(&[by_name, references, &tuned("")])).await,
         &[
             "NodeTuning is disabled",
             "is for hosted cluster web",
@@ -295,13 +261,8 @@ async fn a_pool_that_gets_nodes_after_the_checks_stops_the_change_of_the_cluster
         let store = trial.cluster.sim.store();
         (store.modify(&NODEPOOLS, Some("clusters"), "shop-a", grow)).unwrap();
     };
-    trial
-        .start_until(&input(&[IMAGE]), &GATES, "sample 1 of 3", scale)
-        .await;
-    assert_has(
-        &trial.at_gate("retry-config"),
-        &["roll the nodes of shop-a"],
-    );
+    trial.start_until(&input(&[IMAGE]), &GATES, "sample 1 of 3", scale).await;
+    assert_has(&trial.at_gate("retry-config"), &["roll the nodes of shop-a"]);
     trial.reject("retry-config").await;
     trial.cluster.assert_failed();
     assert_eq!(paused(&trial.cluster), NONE);
@@ -367,10 +328,7 @@ async fn a_field_that_the_server_does_not_know_blocks_the_plan() {
     for workflow in [CONFIG, "hosted-update"] {
         trial = trial.next(workflow);
         let blockers = trial.cluster.blockers(&input).await.unwrap().concat();
-        assert_has(
-            &blockers,
-            &["spec.configuration.image.imageStreamImportMode"],
-        );
+        assert_has(&blockers, &["spec.configuration.image.imageStreamImportMode"]);
         assert!(!blockers.contains("pullSecret"), "{blockers}");
         input["to"] = json!("4.16.25");
     }

@@ -78,10 +78,7 @@ async fn each_platform_gets_its_new_pool_and_the_others_stay_untouched() {
         ("lab", "platform.kubevirt.compute.memory", "48Gi"),
         ("web", "platform.aws.instanceType", "m7i.4xlarge"),
     ] {
-        let shape = HostedShape {
-            pace: 0.2,
-            ..HostedShape::default()
-        };
+        let shape = HostedShape { pace: 0.2, ..HostedShape::default() };
         let trial = HostedTrial::new(REPLACE, ClusterShape::management(shape)).await;
         let input = input(cluster, &json!({path: value}));
         assert_eq!(trial.warnings(&input).await, "");
@@ -99,10 +96,7 @@ async fn each_platform_gets_its_new_pool_and_the_others_stay_untouched() {
             new["spec"].pointer(&format!("/{}", path.replace('.', "/"))),
             Some(&json!(value))
         );
-        assert_eq!(
-            trial.before.check_maintenance(&trial.cluster.sim, cluster),
-            []
-        );
+        assert_eq!(trial.before.check_maintenance(&trial.cluster.sim, cluster), []);
     }
 }
 
@@ -122,9 +116,7 @@ async fn a_protected_workload_that_fails_on_the_new_pool_holds_the_next_wave() {
     let crash = |pod: &mut Value| {
         pod["metadata"]["annotations"]["sim.windlass.dev/fails"] = json!("crash");
     };
-    guest
-        .modify(&PODS, Some("store"), &name(&moved[0]), crash)
-        .unwrap();
+    guest.modify(&PODS, Some("store"), &name(&moved[0]), crash).unwrap();
     trial.cluster.sim.clock().sleep(25 * MINUTE).await;
     trial.cluster.approve("drain-wave-2").await.unwrap();
     let words = ["Deployment store/checkout: 1 of 2 pods", "drain-wave-2"];
@@ -137,19 +129,12 @@ async fn a_rejection_uncordons_and_the_same_command_continues() {
     let input = input("web", &in_place());
     trial.start(&input, &GATES[..2]).await;
     trial.reject("delete-pool").await;
-    assert_has(
-        &trial.failed(),
-        &["node pool web-a of clusters/web by new is unfinished"],
-    );
+    assert_has(&trial.failed(), &["node pool web-a of clusters/web by new is unfinished"]);
     let trial = trial.next(REPLACE);
     trial.start(&input, &GATES).await;
     trial.completed();
     assert_replaced(&trial.cluster, "web-a");
-    let created = trial
-        .writes()
-        .iter()
-        .filter(|one| one.contains("\"NodePool\""))
-        .count();
+    let created = trial.writes().iter().filter(|one| one.contains("\"NodePool\"")).count();
     assert_eq!(created, 1);
 }
 
@@ -169,9 +154,7 @@ async fn the_old_pool_stays_if_a_node_is_in_use_again_or_the_new_pool_is_down() 
         node["metadata"]["name"].as_str().unwrap().to_owned()
     };
     let uncordon = |node: &mut Value| node["spec"]["unschedulable"] = json!(false);
-    guest
-        .modify(&NODES, None, &node_of("web-a"), uncordon)
-        .unwrap();
+    guest.modify(&NODES, None, &node_of("web-a"), uncordon).unwrap();
     let old = pool(&trial.cluster, "web-a").unwrap();
     let delete = DeleteNodePool {
         cluster: HostedName::new("clusters", "web").into(),
@@ -179,11 +162,7 @@ async fn the_old_pool_stays_if_a_node_is_in_use_again_or_the_new_pool_is_down() 
         uid: old["metadata"]["uid"].as_str().unwrap().to_owned(),
         successor: "new".to_owned(),
     };
-    let refusal = trial
-        .cluster
-        .run_alone(delete.clone(), drop)
-        .await
-        .unwrap_err();
+    let refusal = trial.cluster.run_alone(delete.clone(), drop).await.unwrap_err();
     assert_has(&refusal.to_string(), &[&node_of("web-a"), "is not drained"]);
     hosted(&trial.cluster).silence("web", &node_of("new"), true);
     trial.cluster.sim.clock().sleep(2 * MINUTE).await;
@@ -223,9 +202,7 @@ async fn the_old_pool_is_deleted_inside_a_window() {
 async fn a_drain_that_hangs_for_hours_asks() {
     let trial = HostedTrial::new(REPLACE, staged(77)).await;
     let input = input("shop", &json!({"management.upgradeType": "Replace"}));
-    trial
-        .start(&accepting(input, "hosted-drains"), &GATES)
-        .await;
+    trial.start(&accepting(input, "hosted-drains"), &GATES).await;
     let ending = format!("{:?}", trial.cluster.ending());
     assert_has(&ending, &["retry-drain-wave-"]);
 }
@@ -246,18 +223,11 @@ async fn f77_a_pdb_holds_the_drain_and_is_named() {
     let relax = async || {
         let allow = |budget: &mut Value| budget["spec"]["maxUnavailable"] = json!(1);
         let guest = inside(&trial.cluster, "shop");
-        guest
-            .modify(&PDBS, Some("store"), "checkout", allow)
-            .unwrap();
+        guest.modify(&PDBS, Some("store"), "checkout", allow).unwrap();
     };
     let input = accepting(input, "hosted-drains");
-    let said = trial
-        .start_until(&input, &GATES, "does not drain", relax)
-        .await;
-    assert_has(
-        &said,
-        &["PDB store/checkout allows no eviction of store/checkout-"],
-    );
+    let said = trial.start_until(&input, &GATES, "does not drain", relax).await;
+    assert_has(&said, &["PDB store/checkout allows no eviction of store/checkout-"]);
     trial.completed();
     assert_replaced(&trial.cluster, "shop-a");
 }
@@ -277,9 +247,7 @@ fn the_new_pool_is_a_changed_copy_without_state() {
         },
     });
     let manifest = |changes: Value| {
-        serde_json::from_value::<PoolChanges>(changes)
-            .unwrap()
-            .manifest(&old, "b")
+        serde_json::from_value::<PoolChanges>(changes).unwrap().manifest(&old, "b")
     };
     let new =
         manifest(json!({"management.upgradeType": "InPlace", "platform.aws.ami": null})).unwrap();
@@ -290,10 +258,7 @@ fn the_new_pool_is_a_changed_copy_without_state() {
     });
     assert_eq!(new["spec"], spec);
     assert_eq!(new["metadata"]["labels"], json!({"team": "shop"}));
-    assert_eq!(
-        new["metadata"]["annotations"],
-        json!({"windlass.dev/replaces": "1"})
-    );
+    assert_eq!(new["metadata"]["annotations"], json!({"windlass.dev/replaces": "1"}));
     for (changes, words) in [
         (json!({"arch": "amd64"}), "there is nothing to do"),
         (json!({"arch": "arm64"}), "--instance-type"),
@@ -303,10 +268,7 @@ fn the_new_pool_is_a_changed_copy_without_state() {
     ] {
         assert_has(&manifest(changes).unwrap_err(), &[words]);
     }
-    assert_eq!(
-        ["a", "a-2", "eu-1a"].map(successor_name),
-        ["a-2", "a-3", "eu-1a-2"]
-    );
+    assert_eq!(["a", "a-2", "eu-1a"].map(successor_name), ["a-2", "a-3", "eu-1a-2"]);
 }
 
 #[test]

@@ -43,15 +43,9 @@ pub(crate) fn shape() -> ClusterShape {
 }
 
 pub(crate) fn stop_operator(cluster: &TestCluster, is_stopped: bool) {
-    edit(
-        &cluster.sim,
-        "deployments",
-        "hypershift",
-        "operator",
-        |it| {
-            it["spec"]["replicas"] = json!(u8::from(!is_stopped));
-        },
-    );
+    edit(&cluster.sim, "deployments", "hypershift", "operator", |it| {
+        it["spec"]["replicas"] = json!(u8::from(!is_stopped));
+    });
 }
 
 pub(crate) fn stop_node_agent(cluster: &TestCluster, is_stopped: bool) {
@@ -82,15 +76,9 @@ fn on_target(cluster: &TestCluster, plural: &str, object: Value) {
 }
 
 fn support_only(sim: &windlass_sim::Sim, minor: &str) {
-    edit(
-        sim,
-        "configmaps",
-        "hypershift",
-        "supported-versions",
-        |it| {
-            it["data"]["supported-versions"] = json!(json!({"versions": [minor]}).to_string());
-        },
-    );
+    edit(sim, "configmaps", "hypershift", "supported-versions", |it| {
+        it["data"]["supported-versions"] = json!(json!({"versions": [minor]}).to_string());
+    });
 }
 
 fn forbid(cluster: &TestCluster, verb: &str, resource: &str) {
@@ -113,17 +101,13 @@ fn degrade(cluster: &TestCluster, operator: &str) {
         condition.unwrap()["status"] = json!("True");
     };
     let guest = inside(cluster, "shop");
-    guest
-        .modify(&CLUSTEROPERATORS, None, operator, set)
-        .unwrap();
+    guest.modify(&CLUSTEROPERATORS, None, operator, set).unwrap();
 }
 
 fn tighten_budget(cluster: &TestCluster) {
     let tighten = |it: &mut Value| it["spec"]["maxUnavailable"] = json!(0);
     let guest = inside(cluster, "shop");
-    guest
-        .modify(&PDBS, Some("store"), "checkout", tighten)
-        .unwrap();
+    guest.modify(&PDBS, Some("store"), "checkout", tighten).unwrap();
 }
 
 fn webhook(client: &Value, operation: &str, resource: &str) -> Value {
@@ -172,21 +156,14 @@ fn subjects() -> Vec<HostedChecks> {
     };
     let (pool, successor) = ("shop-a".to_owned(), first.approved.clone());
     let alone = |name: &str, kind| {
-        let step = CheckedStep {
-            name: name.to_owned(),
-            kind,
-            excused: Vec::new(),
-        };
+        let step = CheckedStep { name: name.to_owned(), kind, excused: Vec::new() };
         HostedWork::Rollout(Box::new(RolloutChecks {
             with_api: true,
             changes: ConfigChanges::default(),
             steps: vec![step],
         }))
     };
-    let drain = RolloutStep::Drain {
-        pool: pool.clone(),
-        successor: successor.clone(),
-    };
+    let drain = RolloutStep::Drain { pool: pool.clone(), successor: successor.clone() };
     let others = [
         alone("engine", RolloutStep::Engine),
         alone("drain", drain),
@@ -194,24 +171,13 @@ fn subjects() -> Vec<HostedChecks> {
         alone("end", RolloutStep::End),
         HostedWork::Backup,
         HostedWork::Restart,
-        HostedWork::Move {
-            to_context: "target".to_owned(),
-        },
-        HostedWork::SourceRemoval {
-            target: cluster.clone(),
-        },
-        HostedWork::EtcdReplace {
-            member: "etcd-2".to_owned(),
-        },
+        HostedWork::Move { to_context: "target".to_owned() },
+        HostedWork::SourceRemoval { target: cluster.clone() },
+        HostedWork::EtcdReplace { member: "etcd-2".to_owned() },
         HostedWork::EtcdRestore { from: None },
-        HostedWork::Restore {
-            backup: "nightly".to_owned(),
-        },
+        HostedWork::Restore { backup: "nightly".to_owned() },
     ];
-    let others = others.map(|work| HostedChecks {
-        cluster: cluster.clone(),
-        work,
-    });
+    let others = others.map(|work| HostedChecks { cluster: cluster.clone(), work });
     std::iter::once(update).chain(others).collect()
 }
 
@@ -236,10 +202,7 @@ fn obstacles_after(subjects: &[HostedChecks], minutes: u64, cause: Cause) -> Vec
 fn stopped<'a>(obstacles: impl Iterator<Item = &'a Obstacle>) -> String {
     let mut steps: Vec<String> = Vec::new();
     for it in obstacles {
-        if !steps
-            .iter()
-            .any(|step| step.trim_end_matches('!') == it.step)
-        {
+        if !steps.iter().any(|step| step.trim_end_matches('!') == it.step) {
             steps.push(format!("{}{}", it.step, if it.is_firm { "!" } else { "" }));
         }
     }
@@ -301,16 +264,11 @@ const LATE: &[(&str, &str, u64, Cause)] = &[
             etcd.corrupt("etcd-0").unwrap();
         },
     ),
-    (
-        "pools-steady",
-        "hop-1 config pool-shop-b pool-shop-a engine drain move",
-        1,
-        |it| {
-            edit_pool(it, "shop-a", |pool| {
-                pool["spec"]["config"] = json!([{"name": "missing"}]);
-            });
-        },
-    ),
+    ("pools-steady", "hop-1 config pool-shop-b pool-shop-a engine drain move", 1, |it| {
+        edit_pool(it, "shop-a", |pool| {
+            pool["spec"]["config"] = json!([{"name": "missing"}]);
+        });
+    }),
     ("pools-steady", "drain delete-pool", 5, |it| {
         edit_pool(it, "shop-b", |pool| pool["spec"]["replicas"] = json!(0));
     }),
@@ -340,16 +298,11 @@ const LATE: &[(&str, &str, u64, Cause)] = &[
         1,
         |it| stop_operator(it, true),
     ),
-    (
-        "hosted-images",
-        "hop-1 config pool-shop-b pool-shop-a restart",
-        2,
-        |it| {
-            edit_shop(it, |shop| {
-                shop["spec"]["release"]["image"] = json!("quay.io/none:1");
-            });
-        },
-    ),
+    ("hosted-images", "hop-1 config pool-shop-b pool-shop-a restart", 2, |it| {
+        edit_shop(it, |shop| {
+            shop["spec"]["release"]["image"] = json!("quay.io/none:1");
+        });
+    }),
     ("backup-tool", "backup move restore", 0, |it| {
         stop_node_agent(it, true);
     }),
@@ -378,59 +331,40 @@ const LATE: &[(&str, &str, u64, Cause)] = &[
         }
     }),
     ("namespace-shared", "move!", 0, |it| {
-        on_target(
-            it,
-            "namespaces",
-            json!({"metadata": {"name": "clusters-shop"}}),
-        );
+        on_target(it, "namespaces", json!({"metadata": {"name": "clusters-shop"}}));
     }),
     ("hosted-proxy", "backup move", 0, |it| {
         mark_pool(it, "shop-b", true);
     }),
-    (
-        "hosted-changes",
-        "config pool-shop-b pool-shop-a",
-        0,
-        |it| {
-            let mut changes = ConfigChanges::default();
-            changes.read(KUBELET).unwrap();
-            let metadata = json!({"namespace": "clusters", "name": changes.maps[0].stored_name()});
-            let taken = json!({"metadata": metadata, "data": {"config": "other"}});
-            it.sim.store().create(&CONFIGMAPS, taken).unwrap();
-        },
-    ),
+    ("hosted-changes", "config pool-shop-b pool-shop-a", 0, |it| {
+        let mut changes = ConfigChanges::default();
+        changes.read(KUBELET).unwrap();
+        let metadata = json!({"namespace": "clusters", "name": changes.maps[0].stored_name()});
+        let taken = json!({"metadata": metadata, "data": {"config": "other"}});
+        it.sim.store().create(&CONFIGMAPS, taken).unwrap();
+    }),
     ("hosted-outage", "move etcd-restore restore", 0, |it| {
         let client = json!({"url": "https://audit.apps.shop.example.com/exec"});
         let hook = webhook(&client, "CONNECT", "pods/exec");
         it.sim.store().create(&WEBHOOKS, hook).unwrap();
     }),
-    (
-        "webhooks",
-        "hop-1 config engine restart move etcd-replace etcd-restore restore",
-        0,
-        |it| {
-            let client = json!({"service": {"namespace": "default", "name": "gone"}});
-            let hook = webhook(&client, "CREATE", "pods");
-            it.sim.store().create(&WEBHOOKS, hook).unwrap();
-        },
-    ),
+    ("webhooks", "hop-1 config engine restart move etcd-replace etcd-restore restore", 0, |it| {
+        let client = json!({"service": {"namespace": "default", "name": "gone"}});
+        let hook = webhook(&client, "CREATE", "pods");
+        it.sim.store().create(&WEBHOOKS, hook).unwrap();
+    }),
     ("webhooks", "pool-shop-b pool-shop-a drain", 0, |it| {
         let client = json!({"service": {"namespace": "default", "name": "gone"}});
         let hook = webhook(&client, "CREATE", "pods");
         inside(it, "shop").create(&WEBHOOKS, hook).unwrap();
     }),
-    (
-        "storage",
-        "pool-shop-b! pool-shop-a! drain! delete-pool!",
-        0,
-        |it| {
-            let ceph = json!({
-                "metadata": {"namespace": "default", "name": "ceph"},
-                "status": {"ceph": {"health": "HEALTH_ERR"}},
-            });
-            inside(it, "shop").create(&CEPHCLUSTERS, ceph).unwrap();
-        },
-    ),
+    ("storage", "pool-shop-b! pool-shop-a! drain! delete-pool!", 0, |it| {
+        let ceph = json!({
+            "metadata": {"namespace": "default", "name": "ceph"},
+            "status": {"ceph": {"health": "HEALTH_ERR"}},
+        });
+        inside(it, "shop").create(&CEPHCLUSTERS, ceph).unwrap();
+    }),
     ("reconcilers", "hop-1 move forget-source restore", 0, |it| {
         let fields = json!({"f:spec": {"f:release": {}}});
         let owner =
@@ -439,12 +373,9 @@ const LATE: &[(&str, &str, u64, Cause)] = &[
             shop["metadata"]["managedFields"] = json!([owner]);
         });
     }),
-    (
-        "access",
-        "pool-shop-b! pool-shop-a! move! etcd-replace! etcd-restore!",
-        0,
-        |it| forbid(it, "patch", "nodepools.hypershift.openshift.io"),
-    ),
+    ("access", "pool-shop-b! pool-shop-a! move! etcd-replace! etcd-restore!", 0, |it| {
+        forbid(it, "patch", "nodepools.hypershift.openshift.io")
+    }),
     ("pool-size", "pool-shop-a", 0, |it| {
         edit_pool(it, "shop-a", |pool| {
             pool["spec"]["management"]["replace"]["rollingUpdate"]["maxUnavailable"] = json!(1);
@@ -463,16 +394,9 @@ const BEFORE_MINOR: &[(&str, &str, u64, Cause)] = &[
         let metadata =
             json!({"namespace": "default", "name": "old.v1", "annotations": annotations});
         let operator = json!({"metadata": metadata});
-        inside(it, "shop")
-            .create(&CLUSTERSERVICEVERSIONS, operator)
-            .unwrap();
+        inside(it, "shop").create(&CLUSTERSERVICEVERSIONS, operator).unwrap();
     }),
-    (
-        "hosted-health",
-        "hop-1! config pool-shop-b pool-shop-a",
-        1,
-        |it| degrade(it, "console"),
-    ),
+    ("hosted-health", "hop-1! config pool-shop-b pool-shop-a", 1, |it| degrade(it, "console")),
 ];
 
 /// The checks that have no row, and why.
@@ -481,18 +405,9 @@ const NOT_LATE: [(&str, &str); 7] = [
     ("management-room", "it only warns"),
     ("hosted-silent-nodes", "it only warns"),
     ("source-fenced", "its own steps repeat it during the outage"),
-    (
-        "hosted-copy",
-        "the simulator can't change the origin of a snapshot",
-    ),
-    (
-        "hosted-certificates",
-        "no simulated certificate ends within a day",
-    ),
-    (
-        "hosted-deletable",
-        "it needs AWS, and `restore` calls its start's activity whole",
-    ),
+    ("hosted-copy", "the simulator can't change the origin of a snapshot"),
+    ("hosted-certificates", "no simulated certificate ends within a day"),
+    ("hosted-deletable", "it needs AWS, and `restore` calls its start's activity whole"),
 ];
 
 #[test]
@@ -535,15 +450,11 @@ const HARMLESS: &[(&str, &str, u64, Cause)] = &[
     }),
     ("a node is cordoned", "", 1, |it| {
         let cordon = |node: &mut Value| node["spec"]["unschedulable"] = json!(true);
-        inside(it, "shop")
-            .modify(&NODES, None, &first_node(it), cordon)
-            .unwrap();
+        inside(it, "shop").modify(&NODES, None, &first_node(it), cordon).unwrap();
     }),
     ("a PDB is relaxed", "", 1, |it| {
         let relax = |budget: &mut Value| budget["spec"]["maxUnavailable"] = json!(2);
-        inside(it, "shop")
-            .modify(&PDBS, Some("store"), "checkout", relax)
-            .unwrap();
+        inside(it, "shop").modify(&PDBS, Some("store"), "checkout", relax).unwrap();
     }),
     ("the control plane has restarted", "", 30, |it| {
         edit_shop(it, |shop| {
@@ -562,10 +473,7 @@ fn harmless_events_ask_no_one() {
     for (event, expected, minutes, cause) in HARMLESS {
         let found = obstacles_after(&subjects, *minutes, *cause);
         if stopped(found.iter()) != *expected {
-            let texts: Vec<_> = found
-                .iter()
-                .map(|it| (&it.step, it.is_firm, &it.text))
-                .collect();
+            let texts: Vec<_> = found.iter().map(|it| (&it.step, it.is_firm, &it.text)).collect();
             wrong.push(format!("{event}: {texts:#?}"));
         }
     }
@@ -590,9 +498,7 @@ async fn a_dead_nodes_echo_in_an_operator_is_a_finding_of_its_own() {
             }]);
         };
         let guest = inside(&cluster, "shop");
-        guest
-            .modify(&CLUSTEROPERATORS, None, "network", hung)
-            .unwrap();
+        guest.modify(&CLUSTEROPERATORS, None, "network", hung).unwrap();
         let found = recheck(&cluster, &subject).await;
         let key = FindingKey::new("hosted-health", "hosted operator network", symptom);
         assert!(found.iter().any(|it| it.key == key), "{found:#?}");
@@ -617,12 +523,7 @@ pub(super) async fn answer(cluster: &TestCluster, action: Action) {
 }
 
 fn approval(gate: &str) -> Action {
-    Action::Approve {
-        gate: gate.to_owned(),
-        in_advance: false,
-        seen: None,
-        plan: None,
-    }
+    Action::Approve { gate: gate.to_owned(), in_advance: false, seen: None, plan: None }
 }
 
 /// Catches: the flag passes the plan, and the run parks for the same finding, or excuses any other.
@@ -636,17 +537,11 @@ async fn an_accepted_check_passes_the_findings_of_the_start_and_no_later_one() {
     degrade(cluster, "ingress");
     let person = async {
         let question = despite(cluster, "despite-1").await;
-        assert!(
-            question.contains("ingress") && !question.contains("console"),
-            "{question}"
-        );
+        assert!(question.contains("ingress") && !question.contains("console"), "{question}");
         answer(cluster, approval("despite-1")).await;
     };
     tokio::join!(cluster.approve(GATES[0]), person).0.unwrap();
-    assert_has(
-        &trial.completed(),
-        &["not healthy", "hosted operator console"],
-    );
+    assert_has(&trial.completed(), &["not healthy", "hosted operator console"]);
 }
 
 fn one_pool() -> ClusterShape {
@@ -666,10 +561,7 @@ async fn a_pace_that_was_raised_before_the_gate_needs_a_person() {
         pool["spec"]["management"]["inPlace"] = json!({"maxUnavailable": 2});
     });
     trial.cluster.approve(GATES[1]).await.unwrap();
-    let words = [
-        "It has 2 nodes",
-        "rolls 2 at a time, but was approved for 1",
-    ];
+    let words = ["It has 2 nodes", "rolls 2 at a time, but was approved for 1"];
     assert_has(&trial.at_gate(GATES[0]), &words);
     trial.cluster.approve(GATES[0]).await.unwrap();
     trial.completed();
@@ -694,9 +586,7 @@ async fn a_pool_that_has_grown_waits_for_a_window_that_fits_it() {
     tokio::join!(trial.start(&input, &GATES[..1]), grow);
     trial.completed();
     let records = trial.cluster.sim.audit().records();
-    let request = records
-        .iter()
-        .rfind(|it| it.path.contains("/nodepools/shop-a"));
+    let request = records.iter().rfind(|it| it.path.contains("/nodepools/shop-a"));
     assert_eq!(request.unwrap().at.format("%a").to_string(), "Tue");
 }
 
@@ -723,9 +613,7 @@ async fn a_move_waits_for_a_pool_that_grows_and_asks_no_one() {
 async fn the_source_of_a_move_stays_while_its_target_does_not_serve() {
     let trial = HostedTrial::new("hosted-move", shape()).await;
     let cluster = &trial.cluster;
-    trial
-        .start(&move_input(), &["outage", "switch-names"])
-        .await;
+    trial.start(&move_input(), &["outage", "switch-names"]).await;
     trial.at_gate("forget-source");
     let target = cluster.sim.target().unwrap();
     let pause = |until: Value| {
@@ -735,15 +623,9 @@ async fn the_source_of_a_move_stays_while_its_target_does_not_serve() {
     };
     pause(json!("true"));
     pass_minutes(cluster, 2).await;
-    edit(
-        target,
-        "deployments",
-        "clusters-shop",
-        "kube-apiserver",
-        |it| {
-            it["spec"]["replicas"] = json!(0);
-        },
-    );
+    edit(target, "deployments", "clusters-shop", "kube-apiserver", |it| {
+        it["spec"]["replicas"] = json!(0);
+    });
     pass_minutes(cluster, 2).await;
     let repair = async {
         pass_minutes(cluster, 60).await;
@@ -751,9 +633,7 @@ async fn the_source_of_a_move_stays_while_its_target_does_not_serve() {
         assert_has(&trial.said(), &["on the target, deployment kube-apiserver"]);
         pause(Value::Null);
     };
-    tokio::join!(cluster.approve("forget-source"), repair)
-        .0
-        .unwrap();
+    tokio::join!(cluster.approve("forget-source"), repair).0.unwrap();
     trial.completed();
     assert_eq!(names(&cluster.sim, "hostedclusters", "clusters"), [""; 0]);
 }

@@ -39,9 +39,7 @@ fn target(cluster: &TestCluster) -> &Sim {
 
 fn api_servers(sim: &Sim, name: &str) -> usize {
     let pods = names(sim, "pods", &format!("clusters-{name}"));
-    pods.iter()
-        .filter(|pod| pod.starts_with("kube-apiserver"))
-        .count()
+    pods.iter().filter(|pod| pod.starts_with("kube-apiserver")).count()
 }
 
 #[track_caller]
@@ -75,10 +73,7 @@ async fn assert_went_back(cluster: &TestCluster, name: &str) {
     assert!(hosted(cluster).is_up(name));
     assert_eq!(hosted(cluster).backups().leads_to(name), 0);
     assert_eq!(paused(&cluster.sim), [""; 0]);
-    assert_eq!(
-        names(target(cluster), "hostedclusters", "clusters"),
-        [""; 0]
-    );
+    assert_eq!(names(target(cluster), "hostedclusters", "clusters"), [""; 0]);
     assert_eq!(pending(cluster), [""; 0]);
 }
 
@@ -112,20 +107,11 @@ proofs!(relocate, proof(), |cluster, what| {
     };
     assert_ne!(runs(&cluster.sim), runs(target(cluster)), "{what}");
     if runs(&cluster.sim) {
-        let api = object(
-            &cluster.sim,
-            "deployments",
-            "clusters-shop",
-            "kube-apiserver",
-        );
+        let api = object(&cluster.sim, "deployments", "clusters-shop", "kube-apiserver");
         assert_eq!(api["spec"]["replicas"], 3, "{what}");
         assert_eq!(pending(cluster), [""; 0], "{what}");
     } else if cluster.ending() != RunOutcome::Completed {
-        assert_eq!(
-            pending(cluster),
-            ["unfinished/hosted-move-source"],
-            "{what}"
-        );
+        assert_eq!(pending(cluster), ["unfinished/hosted-move-source"], "{what}");
     }
 });
 
@@ -139,20 +125,10 @@ async fn move_one_of_three(name: &str, hazard: u8) {
     run(&cluster, &input(name), &[]).await;
     assert_at_gate(&cluster, "outage");
     assert_eq!(writes(&cluster), [""; 0]);
-    hosted(&cluster)
-        .etcd()
-        .cluster(name)
-        .put("/last", "write")
-        .unwrap();
+    hosted(&cluster).etcd().cluster(name).put("/last", "write").unwrap();
     cluster.approve("outage").await.unwrap();
-    assert_says(
-        &assert_at_gate(&cluster, "switch-names"),
-        &format!("api.{name}."),
-    );
-    assert_eq!(
-        api_servers(&cluster.sim, name) + api_servers(target(&cluster), name),
-        0
-    );
+    assert_says(&assert_at_gate(&cluster, "switch-names"), &format!("api.{name}."));
+    assert_eq!(api_servers(&cluster.sim, name) + api_servers(target(&cluster), name), 0);
     assert_eq!(harms(&model(&cluster)), [Harm::HostedApi]);
     assert!(warns(&cluster, Stop::Pause) && !warns(&cluster, Stop::End));
     cluster.approve("switch-names").await.unwrap();
@@ -161,11 +137,7 @@ async fn move_one_of_three(name: &str, hazard: u8) {
     cluster.approve("forget-source").await.unwrap();
     pass_minutes(&cluster, 20).await;
     assert_moved(&cluster, name);
-    let keys = hosted(&cluster)
-        .etcd()
-        .cluster_on(1, name)
-        .keys("etcd-2")
-        .unwrap();
+    let keys = hosted(&cluster).etcd().cluster_on(1, name).keys("etcd-2").unwrap();
     assert!(keys.contains_key("/last"));
     assert_eq!(hosted(&cluster).instances(name), instances);
     assert_eq!(baseline.check_others_untouched(&cluster.sim, name), []);
@@ -216,22 +188,13 @@ async fn a_source_that_ran_only_briefly_breaks_the_fence() {
     let cluster = stage(WORKFLOW, movable(only("web")));
     run(&cluster, &input("web"), &["outage"]).await;
     for replicas in [1, 0] {
-        edit(
-            &cluster.sim,
-            "deployments",
-            "clusters-web",
-            "kube-apiserver",
-            |api| {
-                api["spec"]["replicas"] = json!(replicas);
-            },
-        );
+        edit(&cluster.sim, "deployments", "clusters-web", "kube-apiserver", |api| {
+            api["spec"]["replicas"] = json!(replicas);
+        });
         pass_minutes(&cluster, 5).await;
     }
     cluster.approve("switch-names").await.unwrap();
-    assert_failed(
-        &cluster,
-        "source-fenced: deployment kube-apiserver was changed",
-    );
+    assert_failed(&cluster, "source-fenced: deployment kube-apiserver was changed");
     assert_went_back(&cluster, "web").await;
     assert!(!names(&cluster.sim, "routes", "clusters-web").is_empty());
 }
@@ -280,33 +243,18 @@ async fn kubevirt_is_refused() {
 async fn an_unfit_target_and_a_paused_pool_block() {
     let cluster = stage(WORKFLOW, movable(only("shop")));
     let sim = target(&cluster);
-    edit(
-        sim,
-        "configmaps",
-        "hypershift",
-        "supported-versions",
-        |map| {
-            map["data"]["supported-versions"] = json!(r#"{"versions":["4.15"]}"#);
-        },
-    );
-    edit(
-        sim,
-        "backupstoragelocations",
-        "openshift-adp",
-        "default",
-        |location| {
-            location["spec"]["objectStorage"]["prefix"] = json!("elsewhere");
-        },
-    );
+    edit(sim, "configmaps", "hypershift", "supported-versions", |map| {
+        map["data"]["supported-versions"] = json!(r#"{"versions":["4.15"]}"#);
+    });
+    edit(sim, "backupstoragelocations", "openshift-adp", "default", |location| {
+        location["spec"]["objectStorage"]["prefix"] = json!("elsewhere");
+    });
     edit(&cluster.sim, "nodepools", "clusters", "shop-b", |pool| {
         pool["spec"]["pausedUntil"] = json!("true");
     });
     let blockers = cluster.blockers(&input("shop")).await.unwrap().join("\n");
     assert_says(&blockers, "supports 4.15, but not 4.16");
-    assert_says(
-        &blockers,
-        "on target: there is no matching BackupStorageLocation",
-    );
+    assert_says(&blockers, "on target: there is no matching BackupStorageLocation");
     assert_says(&blockers, "nodepool/shop-b is paused");
 }
 
@@ -341,15 +289,9 @@ async fn after_going_back_the_move_can_be_made_again() {
 async fn a_source_whose_controllers_run_again_is_stopped_before_its_deletion() {
     let cluster = stage(WORKFLOW, movable(only("web")));
     run(&cluster, &input("web"), &GATES[..2]).await;
-    edit(
-        &cluster.sim,
-        "deployments",
-        "clusters-web",
-        "capi-provider",
-        |provider| {
-            provider["spec"]["replicas"] = json!(1);
-        },
-    );
+    edit(&cluster.sim, "deployments", "clusters-web", "capi-provider", |provider| {
+        provider["spec"]["replicas"] = json!(1);
+    });
     let before = writes(&cluster).len();
     cluster.approve("forget-source").await.unwrap();
     assert_moved(&cluster, "web");
@@ -364,15 +306,9 @@ async fn a_source_whose_controllers_run_again_is_stopped_before_its_deletion() {
 async fn the_source_stays_stopped_if_the_copy_was_started_by_hand() {
     let cluster = stage(WORKFLOW, movable(only("shop")));
     run(&cluster, &input("shop"), &["outage"]).await;
-    edit(
-        target(&cluster),
-        "hostedclusters",
-        "clusters",
-        "shop",
-        |copy| {
-            copy["spec"].as_object_mut().unwrap().remove("pausedUntil");
-        },
-    );
+    edit(target(&cluster), "hostedclusters", "clusters", "shop", |copy| {
+        copy["spec"].as_object_mut().unwrap().remove("pausedUntil");
+    });
     reject(&cluster, "switch-names").await;
     assert_failed(&cluster, "The source stays stopped");
     pass_minutes(&cluster, 10).await;
@@ -415,22 +351,13 @@ async fn no_health_check_acts_while_the_names_have_not_moved() {
     let hook = failing("await-hosted-serving");
     let withdrawn = fixture::objects(&cluster.sim, "routes", "clusters-web");
     let gate = "switch-names".to_owned();
-    let approve = Action::Approve {
-        gate,
-        in_advance: false,
-        seen: None,
-        plan: None,
-    };
+    let approve = Action::Approve { gate, in_advance: false, seen: None, plan: None };
     cluster.send(approve).unwrap().unwrap();
     cluster.resume(Some(hook)).await.unwrap();
     // With the source's routes back, the API's name keeps leading there.
     for route in withdrawn {
         let routes = fixture::resource(&cluster.sim, "routes");
-        cluster
-            .sim
-            .store()
-            .create(routes, (*route).clone())
-            .unwrap();
+        cluster.sim.store().create(routes, (*route).clone()).unwrap();
     }
     pass_minutes(&cluster, 40).await;
     assert_eq!(hosted(&cluster).backups().leads_to("web"), 0);
@@ -460,10 +387,7 @@ async fn on_aws_each_ovn_pod_is_restarted_once_the_previous_one_is_back() {
     start("old-0", 0);
     start("old-1", 1);
     let daemon_set = async {
-        for (node, (old, new)) in [("old-0", "new-0"), ("old-1", "new-1")]
-            .into_iter()
-            .enumerate()
-        {
+        for (node, (old, new)) in [("old-0", "new-0"), ("old-1", "new-1")].into_iter().enumerate() {
             for _ in 0..60 {
                 pass_minutes(&cluster, u64::from(runs(old))).await;
             }
@@ -482,11 +406,7 @@ async fn on_aws_each_ovn_pod_is_restarted_once_the_previous_one_is_back() {
 fn the_judge_sees_the_switch() {
     windlass_tests::assert_judge_sees(
         &proof(),
-        &[
-            "the stop of the hosted API",
-            "the start of the target",
-            "the deletion of the hosted",
-        ],
+        &["the stop of the hosted API", "the start of the target", "the deletion of the hosted"],
     );
 }
 
@@ -503,21 +423,14 @@ async fn each_attempt_to_delete_the_source_looks_for_a_freeze() {
     let client = kube::Client::new(cluster.sim.service(), "default");
     let settings = Settings::simulated(cluster.clock().clone());
     let other = Cluster::from_client(client, settings).await.unwrap();
-    let freeze = lease::Stop {
-        id: "incident".to_owned(),
-        ..lease::Stop::default()
-    };
-    lease::edit_stops(&other, &|_| vec![freeze.clone()])
-        .await
-        .unwrap();
+    let freeze = lease::Stop { id: "incident".to_owned(), ..lease::Stop::default() };
+    lease::edit_stops(&other, &|_| vec![freeze.clone()]).await.unwrap();
     let retries = cluster.retries();
     let (approved, ()) = tokio::join!(cluster.approve("forget-source"), async {
         pass_minutes(&cluster, 5).await;
         assert_eq!(names(&cluster.sim, "hostedclusters", "clusters"), ["shop"]);
         assert!(cluster.retries() > retries + 1);
-        lease::lift_stop(&other, &freeze.id, "ben", None)
-            .await
-            .unwrap();
+        lease::lift_stop(&other, &freeze.id, "ben", None).await.unwrap();
     });
     approved.unwrap();
     assert_moved(&cluster, "shop");

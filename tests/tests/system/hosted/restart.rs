@@ -22,18 +22,10 @@ fn input(cluster: &str) -> Value {
 /// Asserts that there was one restart, and that every API server has been through it.
 fn assert_restarted(cluster: &TestCluster, name: &str) {
     let value = format!("windlass/{}", cluster.run_id());
-    assert_eq!(
-        hosted(cluster).ledger().restarts,
-        [(name.to_owned(), value.clone())]
-    );
-    let mut pods = cluster
-        .sim
-        .store()
-        .list_in(&PODS, &format!("clusters-{name}"));
+    assert_eq!(hosted(cluster).ledger().restarts, [(name.to_owned(), value.clone())]);
+    let mut pods = cluster.sim.store().list_in(&PODS, &format!("clusters-{name}"));
     pods.retain(|pod| {
-        pod["metadata"]["labels"]["app"]
-            .as_str()
-            .is_some_and(|app| app.ends_with("apiserver"))
+        pod["metadata"]["labels"]["app"].as_str().is_some_and(|app| app.ends_with("apiserver"))
     });
     pods.retain(|pod| pod["metadata"]["deletionTimestamp"].is_null());
     assert!(!pods.is_empty());
@@ -70,10 +62,7 @@ async fn each_platform_restarts_and_the_others_stay_untouched() {
         trial.completed();
         assert_restarted(&trial.cluster, cluster);
         super::roles::assert_within_roles(&trial.cluster, RESTART, cluster);
-        assert_eq!(
-            trial.before.check_maintenance(&trial.cluster.sim, cluster),
-            []
-        );
+        assert_eq!(trial.before.check_maintenance(&trial.cluster.sim, cluster), []);
         assert_eq!(hosted(&trial.cluster).rolls(cluster), []);
     }
 }
@@ -96,10 +85,7 @@ async fn an_older_single_replica_control_plane_restarts_after_agreement() {
 #[tokio::test(start_paused = true)]
 async fn a_pause_or_a_stopped_operator_refuses_the_restart() {
     let trial = HostedTrial::new(RESTART, staged(96)).await;
-    assert_has(
-        &trial.refused(&input("shop")).await,
-        &["operator has no available pod"],
-    );
+    assert_has(&trial.refused(&input("shop")).await, &["operator has no available pod"]);
     let trial = HostedTrial::new(RESTART, only("shop")).await;
     trial.edit_shop(|shop| shop["spec"]["pausedUntil"] = json!("2030-01-01T00:00:00Z"));
     trial.cluster.sim.clock().sleep(MINUTE).await;
@@ -113,10 +99,7 @@ async fn f108_an_operator_that_stays_degraded_is_reported_and_not_awaited() {
     trial.start(&input("shop"), &[]).await;
     assert_has(
         &trial.completed(),
-        &[
-            "is available; not cured so far",
-            "ClusterVersionSucceeding=False",
-        ],
+        &["is available; not cured so far", "ClusterVersionSucceeding=False"],
     );
     assert_restarted(&trial.cluster, "shop");
 }

@@ -57,10 +57,7 @@ fn assert_restored(cluster: &TestCluster, name: &str) {
 fn assert_etcd_went_back(cluster: &TestCluster, name: &str) {
     for member in ["etcd-0", "etcd-1", "etcd-2"] {
         let keys = hosted(cluster).etcd().cluster(name).keys(member).unwrap();
-        assert!(
-            keys.contains_key("/before") && !keys.contains_key("/after"),
-            "{member}"
-        );
+        assert!(keys.contains_key("/before") && !keys.contains_key("/after"), "{member}");
     }
 }
 
@@ -99,12 +96,7 @@ proofs!(restore, proof(), |cluster, what| {
     assert_eq!(hosted(cluster).ledger().destroyed, [], "{what}");
     if pending(cluster).is_empty() {
         assert_eq!(paused(&cluster.sim), [""; 0], "{what}");
-        let provider = object(
-            &cluster.sim,
-            "deployments",
-            "clusters-shop",
-            "capi-provider",
-        );
+        let provider = object(&cluster.sim, "deployments", "clusters-shop", "capi-provider");
         assert_ne!(provider["spec"]["replicas"], 0, "{what}");
     } else {
         assert_eq!(pending(cluster), ["unfinished/hosted-restore"], "{what}");
@@ -143,14 +135,8 @@ async fn elsewhere_the_gate_announces_new_nodes() {
         let old = hosted(&cluster).instances(name);
         run(&cluster, &input(name, "manual"), &[]).await;
         let gate = format!("destroy-{name}");
-        assert_says(
-            &assert_at_gate(&cluster, &gate),
-            "The pools then make new nodes.",
-        );
-        assert_eq!(
-            cluster.gate_text(&gate).contains("Workload volumes"),
-            name == "lab"
-        );
+        assert_says(&assert_at_gate(&cluster, &gate), "The pools then make new nodes.");
+        assert_eq!(cluster.gate_text(&gate).contains("Workload volumes"), name == "lab");
         cluster.approve(&gate).await.unwrap();
         assert_restored(&cluster, name);
         assert_etcd_went_back(&cluster, name);
@@ -166,18 +152,9 @@ async fn elsewhere_the_gate_announces_new_nodes() {
 #[tokio::test(start_paused = true)]
 async fn it_restores_its_own_backup_of_a_cluster_that_lost_its_quorum() {
     let cluster = stage("hosted-backup", only("shop"));
-    run(
-        &cluster,
-        &fixture::input("shop", json!({"keep_seconds": 86_400})),
-        &[],
-    )
-    .await;
+    run(&cluster, &fixture::input("shop", json!({"keep_seconds": 86_400})), &[]).await;
     let backup = hosted(&cluster).backups().stored().remove(0);
-    hosted(&cluster)
-        .etcd()
-        .cluster("shop")
-        .lose_quorum()
-        .unwrap();
+    hosted(&cluster).etcd().cluster("shop").lose_quorum().unwrap();
     let cluster = cluster.next_run(WORKFLOW);
     pass_minutes(&cluster, 5).await;
     run(&cluster, &input("shop", &backup), &["destroy-shop"]).await;
@@ -205,10 +182,7 @@ async fn a_deleted_cluster_comes_back_without_its_deleted_neighbour() {
     assert!(names(sim, "secrets", "clusters").contains(&"web-pull-secret".to_owned()));
     for plural in ["hostedclusters", "nodepools", "secrets"] {
         let names = names(sim, plural, "clusters");
-        assert!(
-            !names.iter().any(|name| name.starts_with("lab")),
-            "{names:?}"
-        );
+        assert!(!names.iter().any(|name| name.starts_with("lab")), "{names:?}");
     }
 }
 
@@ -229,10 +203,7 @@ async fn a_second_run_finishes_an_interrupted_restore() {
             fixture::reject(&cluster, &open[0]).await;
         }
         assert_failed(&cluster, "an injected failure");
-        assert!(
-            !hosted(&cluster).is_up(name),
-            "the API ran before etcd was checked"
-        );
+        assert!(!hosted(&cluster).is_up(name), "the API ran before etcd was checked");
         let first = model(&cluster);
         assert_eq!(remaining(&cluster, &first).await, [Harm::HostedRestore]);
         assert_eq!(
@@ -254,15 +225,9 @@ async fn a_backup_that_expires_at_the_gate_deletes_nothing() {
     back_up(&cluster, "shop").await;
     run(&cluster, &input("shop", "manual"), &[]).await;
     let soon = cluster.sim.clock().now() + chrono::TimeDelta::minutes(30);
-    edit(
-        &cluster.sim,
-        "backups",
-        "openshift-adp",
-        "manual",
-        |backup| {
-            backup["status"]["expiration"] = json!(soon);
-        },
-    );
+    edit(&cluster.sim, "backups", "openshift-adp", "manual", |backup| {
+        backup["status"]["expiration"] = json!(soon);
+    });
     tokio::select! {
         ended = cluster.approve("destroy-shop") => panic!("it did not wait: {ended:?}"),
         () = pass_minutes(&cluster, 10) => {}
@@ -279,18 +244,10 @@ async fn the_wrong_backup_and_harmful_leftovers_block() {
         web["metadata"]["annotations"]["hypershift.openshift.io/cleanup-cloud-resources"] =
             json!("true");
     });
-    let blockers = cluster
-        .blockers(&input("web", "nightly"))
-        .await
-        .unwrap()
-        .join("\n");
+    let blockers = cluster.blockers(&input("web", "nightly")).await.unwrap().join("\n");
     assert_says(&blockers, "it leaves out namespace clusters-web");
     assert_says(&blockers, "would delete its workloads' cloud volumes");
-    let blockers = cluster
-        .blockers(&input("shop", "nihgtly"))
-        .await
-        .unwrap()
-        .join("\n");
+    let blockers = cluster.blockers(&input("shop", "nihgtly")).await.unwrap().join("\n");
     assert_says(&blockers, "there is no backup nihgtly");
 }
 
@@ -299,32 +256,22 @@ async fn an_agent_without_its_label_blocks() {
     let cluster = stage(WORKFLOW, with_nightly(only("shop")));
     let sim = &cluster.sim;
     let shop = object(sim, "hostedclusters", "clusters", "shop");
-    let namespace = shop["spec"]["platform"]["agent"]["agentNamespace"]
-        .as_str()
-        .unwrap();
+    let namespace = shop["spec"]["platform"]["agent"]["agentNamespace"].as_str().unwrap();
     let agents = objects(sim, "agents", namespace);
-    let bound = agents
-        .iter()
-        .find(|one| one["spec"]["clusterDeploymentName"].is_object());
+    let bound = agents.iter().find(|one| one["spec"]["clusterDeploymentName"].is_object());
     let name = bound.unwrap()["metadata"]["name"].as_str().unwrap();
     edit(sim, "agents", namespace, name, |agent| {
         agent["metadata"]["labels"] = json!({});
     });
     run(&cluster, &input("shop", "nightly"), &["destroy-shop"]).await;
-    assert_failed(
-        &cluster,
-        &format!("agent {name} lacks the label agentMachineRef"),
-    );
+    assert_failed(&cluster, &format!("agent {name} lacks the label agentMachineRef"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn f87_a_backup_without_etcd_is_refused() {
     let cluster = stage(WORKFLOW, with_hazard(only("shop"), 87));
     run(&cluster, &input("shop", "nightly"), &["destroy-shop"]).await;
-    assert_failed(
-        &cluster,
-        "backup nightly: it has no copy of etcd's volume data-etcd-0",
-    );
+    assert_failed(&cluster, "backup nightly: it has no copy of etcd's volume data-etcd-0");
     assert_eq!(writes(&cluster), [""; 0]);
 }
 
@@ -364,11 +311,7 @@ async fn the_pod_of_a_failed_etcd_repair_does_not_hold_up_the_removal() {
         "metadata": {"namespace": "clusters-shop", "name": "etcd-recovery-x", "labels": labels},
         "status": {"phase": "Failed"},
     });
-    cluster
-        .sim
-        .store()
-        .create(fixture::resource(&cluster.sim, "pods"), pod)
-        .unwrap();
+    cluster.sim.store().create(fixture::resource(&cluster.sim, "pods"), pod).unwrap();
     run(&cluster, &input("shop", "nightly"), &["destroy-shop"]).await;
     assert_restored(&cluster, "shop");
 }
@@ -381,10 +324,9 @@ fn the_plan_is_as_recorded() {
 /// upstream: owners-need-delete
 #[tokio::test(start_paused = true)]
 async fn a_login_that_could_not_finish_removes_nothing() {
-    for (name, verb, resource) in [
-        ("shop", "delete", "clusterdeployments"),
-        ("web", "create", "restores"),
-    ] {
+    for (name, verb, resource) in
+        [("shop", "delete", "clusterdeployments"), ("web", "create", "restores")]
+    {
         let cluster = stage(WORKFLOW, with_nightly(only(name)));
         run(&cluster, &input(name, "nightly"), &[]).await;
         let on = json!({"verbs": [verb], "resource": format!("{resource}.*")});

@@ -38,11 +38,7 @@ pub(super) fn bind_roles(cluster: &TestCluster, workflow: &str, hosted: &str) {
         ..Match::default()
     };
     let rights = granted.iter().filter(is_local).map(right);
-    cluster
-        .sim
-        .hosted()
-        .unwrap()
-        .grant_in_namespace(hosted, rights);
+    cluster.sim.hosted().unwrap().grant_in_namespace(hosted, rights);
 }
 
 /// As for a login whose right to list claims comes from a Role in the control plane's namespace.
@@ -52,11 +48,7 @@ pub(super) fn bind_narrow_role(cluster: &TestCluster, hosted: &str) {
         resource: Some("persistentvolumeclaims".to_owned()),
         ..Match::default()
     };
-    cluster
-        .sim
-        .hosted()
-        .unwrap()
-        .grant_in_namespace(hosted, [right]);
+    cluster.sim.hosted().unwrap().grant_in_namespace(hosted, [right]);
 }
 
 fn resource(grant: &Permission) -> String {

@@ -64,10 +64,9 @@ async fn finish(trial: &HostedTrial) {
 
 #[tokio::test(start_paused = true)]
 async fn a_pause_or_a_freeze_halts_the_pool_until_the_run_goes_on() {
-    for (workflow, input, kind) in [
-        (CONFIG, input(&[KUBELET]), StopKind::Pause),
-        (UPDATE, update(), StopKind::Freeze),
-    ] {
+    for (workflow, input, kind) in
+        [(CONFIG, input(&[KUBELET]), StopKind::Pause), (UPDATE, update(), StopKind::Freeze)]
+    {
         let trial = trial(workflow, UpgradeType::Replace).await;
         let stop = async || {
             let state = trial.cluster.state().unwrap();
@@ -121,9 +120,7 @@ async fn a_stop_says_that_it_does_not_reach_a_pool_that_updates_in_place() {
         assert_has(&said, &["can't be stopped", "shop-a updates in place"]);
         trial.cancel().await;
     };
-    trial
-        .start_until(&input(&[KUBELET]), &GATES, "rebooted, and", cancel)
-        .await;
+    trial.start_until(&input(&[KUBELET]), &GATES, "rebooted, and", cancel).await;
     assert_eq!(paused(&trial.cluster), [""; 0]);
 }
 
@@ -155,9 +152,7 @@ async fn a_pause_lets_the_pool_replace_its_dead_node_first() {
         assert!(guest.list(&NODES).len() >= MACHINES);
         trial.cancel().await;
     };
-    trial
-        .start_until(&repair, &GATES, "first replaces the machines", pause)
-        .await;
+    trial.start_until(&repair, &GATES, "first replaces the machines", pause).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -175,9 +170,7 @@ async fn a_persons_pause_is_not_taken_for_the_runs_own() {
             trial.cluster.sim.clock().sleep(10 * MINUTE).await;
             trial.cancel().await;
         };
-        trial
-            .start_until(&input(&[KUBELET]), &GATES, HALF_WAY, cancel)
-            .await;
+        trial.start_until(&input(&[KUBELET]), &GATES, HALF_WAY, cancel).await;
         assert_eq!(store.list(&NODEPOOLS)[0]["spec"]["pausedUntil"], "true");
     }
 }

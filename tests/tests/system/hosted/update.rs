@@ -43,8 +43,7 @@ fn proof() -> Proof {
     shop.node_health_check = true;
     shop.pools = vec![NodePoolShape::new("shop-a", 1, UpgradeType::OnDelete)];
     if proving_all() {
-        shop.pools
-            .push(NodePoolShape::new("shop-b", 2, UpgradeType::InPlace));
+        shop.pools.push(NodePoolShape::new("shop-b", 2, UpgradeType::InPlace));
     }
     Proof {
         workflow: UPDATE,
@@ -62,15 +61,9 @@ fn proof() -> Proof {
 fn assert_once(cluster: &TestCluster) {
     let hosted = hosted(cluster);
     assert_eq!(hosted.releases_requested("shop", None), ["4.17.11"]);
-    assert_eq!(
-        hosted.releases_requested("shop", Some("shop-a")),
-        ["4.17.11"]
-    );
+    assert_eq!(hosted.releases_requested("shop", Some("shop-a")), ["4.17.11"]);
     assert!(hosted.rolls("shop").iter().all(|roll| !roll.again));
-    assert_eq!(
-        hosted.instances("shop").len(),
-        if proving_all() { 3 } else { 1 }
-    );
+    assert_eq!(hosted.instances("shop").len(), if proving_all() { 3 } else { 1 });
     assert_changes_recorded(cluster, "at the end");
 }
 
@@ -90,18 +83,11 @@ async fn each_platform_goes_through_two_minors_and_rolls_each_node_once() {
         ("web", &["web-b", "web-a"], 3),
     ];
     for (cluster, pools, nodes) in cases {
-        let shape = HostedShape {
-            pace: 0.2,
-            ..HostedShape::default()
-        };
+        let shape = HostedShape { pace: 0.2, ..HostedShape::default() };
         let trial = HostedTrial::new(UPDATE, ClusterShape::management(shape)).await;
         let input = input(cluster, "4.18");
         let plan = trial.cluster.plan(&input).await.unwrap();
-        assert_eq!(
-            (plan.blockers, plan.warnings),
-            (vec![], vec![]),
-            "{cluster}"
-        );
+        assert_eq!((plan.blockers, plan.warnings), (vec![], vec![]), "{cluster}");
         assert_eq!(trial.writes(), [""; 0], "a plan changes nothing");
         trial.start(&input, &[]).await;
         assert_has(&trial.at_gate("ack-hop-2"), &["ack-4.17-"]);
@@ -125,14 +111,9 @@ async fn control_planes_without_components_are_judged_by_their_workloads() {
     let mut shape = only("web");
     managed(&mut shape).components_since = 19;
     let trial = HostedTrial::new(UPDATE, shape).await;
-    trial
-        .start(&input("web", "4.16"), &["pool-web-a", "pool-web-b"])
-        .await;
+    trial.start(&input("web", "4.16"), &["pool-web-a", "pool-web-b"]).await;
     trial.assert_updated("web", &[PATCH], &["web-a", "web-b"]);
-    assert_has(
-        &trial.said(),
-        &["component kube-apiserver has ", "machine web-a-"],
-    );
+    assert_has(&trial.said(), &["component kube-apiserver has ", "machine web-a-"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -156,29 +137,18 @@ async fn on_delete_machines_go_one_at_a_time() {
     let input = input("web", PATCH);
     let ((), fewest) = tokio::join!(trial.start(&input, &["pool-web-a"]), fewest);
     trial.assert_updated("web", &[PATCH], &["web-a"]);
-    let deleted = trial
-        .writes()
-        .iter()
-        .filter(|one| one.contains("/machines/"))
-        .count();
+    let deleted = trial.writes().iter().filter(|one| one.contains("/machines/")).count();
     assert_eq!((deleted, fewest), (3, 2));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_later_run_continues_with_the_pools_that_are_left() {
     let trial = HostedTrial::new(UPDATE, only("shop")).await;
-    trial
-        .start(&input("shop", "4.17.11"), &["pool-shop-b"])
-        .await;
+    trial.start(&input("shop", "4.17.11"), &["pool-shop-b"]).await;
     trial.reject("pool-shop-a").await;
-    assert_has(
-        &trial.failed(),
-        &["--cluster clusters/shop --to 4.17.11 --pools shop-a"],
-    );
+    assert_has(&trial.failed(), &["--cluster clusters/shop --to 4.17.11 --pools shop-a"]);
     let trial = trial.next(UPDATE);
-    trial
-        .start(&input("shop", "4.17.11"), &["pool-shop-a"])
-        .await;
+    trial.start(&input("shop", "4.17.11"), &["pool-shop-a"]).await;
     trial.assert_updated("shop", &["4.17.11"], &SHOP_POOLS);
 }
 
@@ -190,16 +160,11 @@ async fn a_later_run_takes_over_what_was_accepted_before_a_cancel() {
         ("is being updated and rebooted", "node pool shop-b"),
     ] {
         let trial = HostedTrial::new(UPDATE, only("shop")).await;
-        trial
-            .start_until(&input, &SHOP_GATES, words, async || trial.cancel().await)
-            .await;
+        trial.start_until(&input, &SHOP_GATES, words, async || trial.cancel().await).await;
         let windlass_tests::RunOutcome::Failed(error) = trial.cluster.ending() else {
             panic!("{:?}", trial.cluster.ending());
         };
-        assert_has(
-            &error,
-            &[&format!("The update of {what} to 4.17.11 was accepted")],
-        );
+        assert_has(&error, &[&format!("The update of {what} to 4.17.11 was accepted")]);
         assert_changes_recorded(&trial.cluster, what);
         assert_has(&error, &["Health checks stay paused"]);
         assert_ne!(trial.before.check_reverted(&trial.cluster.sim), []);
@@ -216,19 +181,12 @@ async fn a_pool_that_was_approved_in_advance_asks_if_its_drains_would_now_hang()
         let none = |budget: &mut Value| budget["spec"]["maxUnavailable"] = json!(0);
         let guest = support::inside(&trial.cluster, "shop");
         let budgets = &windlass_sim::store::resources::PDBS;
-        guest
-            .modify(budgets, Some("store"), "checkout", none)
-            .unwrap();
+        guest.modify(budgets, Some("store"), "checkout", none).unwrap();
     };
     let mut input = input("shop", "4.17.11");
     input["pools"] = json!({"only": ["shop-a"]});
-    trial
-        .start_until(&input, &SHOP_GATES, "has not completed 4.17.11", forbid)
-        .await;
-    assert_has(
-        &trial.at_gate("pool-shop-a"),
-        &["PDB store/checkout", "does not cover"],
-    );
+    trial.start_until(&input, &SHOP_GATES, "has not completed 4.17.11", forbid).await;
+    assert_has(&trial.at_gate("pool-shop-a"), &["PDB store/checkout", "does not cover"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -243,11 +201,7 @@ async fn nothing_is_written_outside_a_window_and_pools_soak() {
     for record in trial.cluster.sim.audit().records() {
         let at = record.at.format("%a %H").to_string();
         let is_inside = ("Mon 08".."Mon 12").contains(&at.as_str());
-        assert!(
-            is_inside || without_commands(&record.path).is_none(),
-            "{at} {}",
-            record.path
-        );
+        assert!(is_inside || without_commands(&record.path).is_none(), "{at} {}", record.path);
     }
     let requests = hosted(&trial.cluster).ledger().requests;
     assert!((requests[2].at - requests[1].at).num_minutes() > 60);
@@ -257,30 +211,15 @@ async fn nothing_is_written_outside_a_window_and_pools_soak() {
 async fn an_unreachable_hosted_api_blocks_until_it_is_accepted() {
     let trial = HostedTrial::new(UPDATE, only("web")).await;
     let forbid = ApiFault {
-        on: Match {
-            resource: Some("secrets".to_owned()),
-            ..Match::default()
-        },
+        on: Match { resource: Some("secrets".to_owned()), ..Match::default() },
         when: FaultTrigger::default(),
         effect: FaultEffect::Forbidden,
     };
-    trial
-        .cluster
-        .sim
-        .faults()
-        .add(FaultScript { api: vec![forbid] });
+    trial.cluster.sim.faults().add(FaultScript { api: vec![forbid] });
     let input = input("web", PATCH);
-    assert_has(
-        &trial.refused(&input).await,
-        &["hosted-access: the hosted API can't be read"],
-    );
+    assert_has(&trial.refused(&input).await, &["hosted-access: the hosted API can't be read"]);
     let trial = trial.next(UPDATE);
-    trial
-        .start(
-            &accepting(input, "hosted-access"),
-            &["pool-web-a", "pool-web-b"],
-        )
-        .await;
+    trial.start(&accepting(input, "hosted-access"), &["pool-web-a", "pool-web-b"]).await;
     trial.assert_updated("web", &[PATCH], &["web-a", "web-b"]);
     assert_has(&trial.completed(), &["the hosted API was not checked"]);
 }
@@ -293,22 +232,12 @@ async fn a_release_that_another_client_set_is_not_overwritten() {
     let other = hosted(&trial.cluster).image("4.16.23").unwrap();
     let retarget = |pool: &mut Value| pool["spec"]["release"]["image"] = json!(other);
     let store = trial.cluster.sim.store();
-    store
-        .modify(&NODEPOOLS, Some("clusters"), "shop-b", retarget)
-        .unwrap();
+    store.modify(&NODEPOOLS, Some("clusters"), "shop-b", retarget).unwrap();
     trial.cluster.approve("pool-shop-b").await.unwrap();
-    assert_has(
-        &trial.at_gate("retry-pool-shop-b"),
-        &["someone else changed the release", &other],
-    );
+    assert_has(&trial.at_gate("retry-pool-shop-b"), &["someone else changed the release", &other]);
     trial.reject("retry-pool-shop-b").await;
     trial.failed();
-    assert!(
-        trial
-            .writes()
-            .iter()
-            .all(|write| !write.contains("/nodepools/"))
-    );
+    assert!(trial.writes().iter().all(|write| !write.contains("/nodepools/")));
 }
 
 #[tokio::test(start_paused = true)]
@@ -320,17 +249,11 @@ async fn single_replicas_need_agreement_and_a_snapshot_precedes_the_request() {
     input["pools"] = json!({"only": []});
     input["snapshot"] = json!(true);
     trial.start(&input, &[]).await;
-    assert_has(
-        &trial.at_gate("outage"),
-        &["Take the API of clusters/shop down?"],
-    );
+    assert_has(&trial.at_gate("outage"), &["Take the API of clusters/shop down?"]);
     assert_eq!(trial.writes(), [""; 0]);
     trial.cluster.approve("outage").await.unwrap();
     trial.assert_updated("shop", &[PATCH], &[]);
-    assert_has(
-        &trial.completed(),
-        &["before 4.16.25: ", "--pools shop-a,shop-b"],
-    );
+    assert_has(&trial.completed(), &["before 4.16.25: ", "--pools shop-a,shop-b"]);
     let effects = trial.cluster.effects();
     let place = |part: &str| effects.iter().position(|one| one.contains(part)).unwrap();
     assert!(place("snapshot") < place("/spec/release/image"));

@@ -34,10 +34,7 @@ pub fn update() -> Case {
 }
 
 pub fn in_rounds() -> Case {
-    Case::of(Start {
-        rounds: true,
-        ..start("eus-update")
-    })
+    Case::of(Start { rounds: true, ..start("eus-update") })
 }
 
 #[derive(Clone)]

@@ -19,10 +19,7 @@ const OUTSIDE: &str = "outside the windows";
 const SLOTS: &str = "beyond the slots";
 
 fn target(config: &str) -> NodeTarget {
-    NodeTarget {
-        config: config.to_owned(),
-        image: String::new(),
-    }
+    NodeTarget { config: config.to_owned(), image: String::new() }
 }
 
 impl Case {
@@ -93,11 +90,7 @@ fn an_override_of_a_hop_is_not_spent_on_a_later_choice() {
 
 #[test]
 fn no_node_is_chosen_under_a_stop_but_a_chosen_one_goes_on() {
-    let freeze = Word::Freeze {
-        id: "a".to_owned(),
-        since: None,
-        until: None,
-    };
+    let freeze = Word::Freeze { id: "a".to_owned(), since: None, until: None };
     for (word, why) in [
         (Word::Cancel, "after the run was cancelled"),
         (Word::Pause, "while the run was paused"),
@@ -149,10 +142,7 @@ fn another_image_needs_another_approval() {
 
 #[test]
 fn a_choice_is_for_what_its_pool_wanted_a_moment_ago() {
-    let with_image = NodeTarget {
-        image: "built".to_owned(),
-        ..target("new")
-    };
+    let with_image = NodeTarget { image: "built".to_owned(), ..target("new") };
     for other in [Some(target("newer")), Some(with_image), None] {
         let changed = |seconds| {
             let before = approved().view(hour(2), 1, Some(target("new")));
@@ -235,11 +225,9 @@ fn the_next_run_does_not_answer_for_a_node_that_the_last_one_chose() {
 
 #[test]
 fn a_migration_chooses_nodes_behind_its_own_gates_and_in_windows() {
-    for (workflow, gate) in [
-        ("sdn-to-ovn", "prepare-nodes"),
-        ("sdn-to-ovn", "adopt"),
-        ("ovn-to-sdn", "prepare-nodes"),
-    ] {
+    for (workflow, gate) in
+        [("sdn-to-ovn", "prepare-nodes"), ("sdn-to-ovn", "adopt"), ("ovn-to-sdn", "prepare-nodes")]
+    {
         let unapproved = Case::at_night(workflow).pass(1, WORKERS);
         (unapproved.rolls(3, 3)).breaks("lacks the approval of prepare-nodes");
         let begun = || (Case::at_night(workflow).pass(1, gate).drain(2, "master")).rolls(3, 3);

@@ -21,11 +21,7 @@ const POOLS: [&str; 5] = ["canary", "gpu", "infra", "storage", "worker"];
 
 /// An update whose pools are all approved at hour 2.
 fn approved(side_by_side: bool) -> Case {
-    let mut case = Case::of(Start {
-        rounds: true,
-        side_by_side,
-        ..start("eus-update")
-    });
+    let mut case = Case::of(Start { rounds: true, side_by_side, ..start("eus-update") });
     for pool in POOLS {
         case = case.pass(2, &format!("release-pool-{pool}"));
     }
@@ -64,10 +60,8 @@ impl Case {
     /// At the last choice, the node of this earlier one is under way, and has been down so long.
     fn beside(mut self, choice: usize, minutes_down: i64) -> Self {
         let last = self.evidence.choices.last_mut().unwrap();
-        last.beside.push(UnfinishedChoice {
-            choice,
-            longest_outage: TimeDelta::minutes(minutes_down),
-        });
+        last.beside
+            .push(UnfinishedChoice { choice, longest_outage: TimeDelta::minutes(minutes_down) });
         self
     }
 }
@@ -165,10 +159,7 @@ fn an_override_of_the_lanes_covers_all_their_pools_and_no_wave() {
 
 /// Each pool has one node, is paused, and has a new target. A run has created `canary`.
 async fn waiting_pools() -> TestCluster {
-    let shape = ClusterShape {
-        health_check_minutes: Some(600),
-        ..lean()
-    };
+    let shape = ClusterShape { health_check_minutes: Some(600), ..lean() };
     let shape = shape.with_pools(&POOLS.map(|it| format!("{it}=1")).join(","));
     let cluster = TestCluster::new("cluster-update", shape.unwrap(), Scenario::calm());
     let (sim, store) = (&cluster.sim, cluster.sim.store());
@@ -206,10 +197,7 @@ async fn the_judge_reads_the_lanes_of_a_simulated_cluster() {
         let cluster = waiting_pools().await;
         let sim = &cluster.sim;
         let mut ledger = Ledger::default();
-        let start = Start {
-            side_by_side: true,
-            ..Start::of("cluster-update")
-        };
+        let start = Start { side_by_side: true, ..Start::of("cluster-update") };
         ledger.say(sim, "ana", Word::Start(start));
         for (pool, fault, minutes) in [(first, fault, minutes), (second, None, 1)] {
             let (gate, text) = (format!("release-pool-{pool}"), String::new());

@@ -30,21 +30,13 @@ fn a_drain_needs_the_earlier_approval_of_its_own_gate() {
     update().pass(4, WORKERS).drain(3, "worker").breaks(lacks);
     update().open(2, WORKERS).drain(3, "worker").breaks(lacks);
     let other = update().pass(2, "release-pool-infra");
-    other
-        .drain(3, "worker")
-        .drain(4, "worker")
-        .breaks("(and 1 more)");
+    other.drain(3, "worker").drain(4, "worker").breaks("(and 1 more)");
 }
 
 #[test]
 fn a_drain_for_a_mirror_rule_needs_its_own_gate_even_on_the_control_plane() {
     let drain = |case: Case, at: i64| {
-        case.happens(
-            at,
-            Kind::Drain,
-            "master",
-            Cause::MirrorRule("new".to_owned()),
-        )
+        case.happens(at, Kind::Drain, "master", Cause::MirrorRule("new".to_owned()))
     };
     let mirror = || Case::at_night("release-mirror");
     let lacks = "lacks the approval of mirror-rules";
@@ -87,13 +79,8 @@ fn an_update_needs_a_run_that_stands_behind_it() {
     update().drain(2, "master").breaks("belongs to no update");
     update().update(2, "4.17.1").breaks("not in the run's plan");
     let refused = || update().open(2, "retry-hop-1");
-    refused()
-        .update(3, "4.17.11")
-        .breaks("while retry-hop-1 was open");
-    refused()
-        .approve(3, "retry-hop-1")
-        .update(4, "4.17.11")
-        .passes(0);
+    refused().update(3, "4.17.11").breaks("while retry-hop-1 was open");
+    refused().approve(3, "retry-hop-1").update(4, "4.17.11").passes(0);
     let ended = update().end(2);
     ended.update(3, "4.17.11").breaks("after the run had ended");
 }
@@ -183,9 +170,7 @@ fn a_closed_question_about_another_target_leaves_the_earlier_approval() {
     let never_approved = closed(asked(in_rounds()));
     never_approved.node(5, 5).breaks("lacks the approval");
     let withdrawn = approved().say(3, Word::Withdraw(WORKERS.to_owned()));
-    closed(asked(withdrawn))
-        .node(5, 5)
-        .breaks("lacks the approval");
+    closed(asked(withdrawn)).node(5, 5).breaks("lacks the approval");
 }
 
 #[test]
@@ -323,12 +308,8 @@ fn the_playbook_needs_the_gate_of_its_pool_and_a_window_for_each_node() {
 }
 
 /// The clean shutdown of a worker.
-const SHUTDOWN: PowerOff = PowerOff {
-    is_hard: false,
-    is_control_plane: false,
-    is_drained: true,
-    peer_down: None,
-};
+const SHUTDOWN: PowerOff =
+    PowerOff { is_hard: false, is_control_plane: false, is_drained: true, peer_down: None };
 
 fn hardware(gate: &str) -> Case {
     Case::at_night("vsphere-hardware").pass(2, gate)
@@ -357,10 +338,7 @@ fn a_shutdown_needs_the_gate_of_its_role_and_a_window_of_its_own() {
     third.breaks("node-3");
     (control_plane().off(3, SHUTDOWN)).breaks("approval of upgrade-workers");
     update().off(3, SHUTDOWN).breaks("lacks the approval");
-    let hard = PowerOff {
-        is_hard: true,
-        ..SHUTDOWN
-    };
+    let hard = PowerOff { is_hard: true, ..SHUTDOWN };
     (workers().off(3, hard.clone())).breaks("approval of power-off-node-1");
     hardware("power-off-node-1").off(3, hard.clone()).passes(0);
     (hardware("power-off-node-1").off(7, hard)).breaks("outside the windows");
@@ -368,10 +346,7 @@ fn a_shutdown_needs_the_gate_of_its_role_and_a_window_of_its_own() {
 
 #[test]
 fn no_gate_allows_an_undrained_node_or_a_second_member() {
-    let undrained = PowerOff {
-        is_drained: false,
-        ..SHUTDOWN
-    };
+    let undrained = PowerOff { is_drained: false, ..SHUTDOWN };
     (hardware("upgrade-workers").off(3, undrained)).breaks("not drained");
     let member = |peer: Option<&str>| PowerOff {
         is_control_plane: true,
@@ -396,13 +371,8 @@ async fn a_template_that_is_left_as_a_machine_must_be_on_record() {
     let gates = ["upgrade-templates".to_owned()];
     cluster.run(&input, &gates).await;
     vcenter.change_vm(TEMPLATE, |vm| vm.is_template = false);
-    let found = watch_and_judge(&cluster.sim, &cluster.ledger())
-        .await
-        .violations;
-    assert!(
-        found.len() == 1 && found[0].contains("no template"),
-        "{found:?}"
-    );
+    let found = watch_and_judge(&cluster.sim, &cluster.ledger()).await.violations;
+    assert!(found.len() == 1 && found[0].contains("no template"), "{found:?}");
     let held = cluster.history().into_iter().filter_map(|record| {
         let Event::ChangeHeld { key, .. } = record.event else {
             return None;
@@ -435,10 +405,7 @@ async fn a_pool_that_is_unpaused_hours_after_the_run_is_found() {
     };
     let (verdict, ()) = tokio::join!(watch_and_judge(&cluster.sim, &ledger), later);
     let found = verdict.violations.join("\n");
-    assert!(
-        found.contains("lacks the approval of release-pool-worker"),
-        "{found}"
-    );
+    assert!(found.contains("lacks the approval of release-pool-worker"), "{found}");
 }
 
 #[test]

@@ -48,15 +48,9 @@ fn a_deletion_needs_the_option_its_time_a_window_and_no_stop() {
     blocked(update()).delete(4, "shop").breaks("no namespace");
     with_option().delete(4, "bank").breaks("no namespace");
     with_option().delete(3, "shop").breaks("stated time");
-    with_option()
-        .delete(7, "shop")
-        .breaks("outside the windows");
+    with_option().delete(7, "shop").breaks("outside the windows");
     with_option().delete(49, "shop").breaks("no worker");
-    let freeze = Word::Freeze {
-        id: "a".to_owned(),
-        since: None,
-        until: None,
-    };
+    let freeze = Word::Freeze { id: "a".to_owned(), since: None, until: None };
     for (word, why) in [
         (Word::Pause, "paused"),
         (Word::Cancel, "cancelled"),

@@ -11,18 +11,11 @@ const HOP: &str = "4.17.11";
 const FROZEN: &str = "during a freeze";
 
 fn freeze(id: &str, since: Option<i64>, until: Option<i64>) -> Word {
-    Word::Freeze {
-        id: id.to_owned(),
-        since: since.map(hour),
-        until: until.map(hour),
-    }
+    Word::Freeze { id: id.to_owned(), since: since.map(hour), until: until.map(hour) }
 }
 
 fn by_timer(workflow: &str) -> Word {
-    Word::Start(Start {
-        is_unattended: true,
-        ..start(workflow)
-    })
+    Word::Start(Start { is_unattended: true, ..start(workflow) })
 }
 
 #[test]
@@ -68,10 +61,7 @@ fn a_person_may_start_one_run_despite_a_freeze_that_they_name() {
 
 #[test]
 fn a_freeze_holds_the_deletions_of_a_migration() {
-    for path in [
-        "namespaces/openshift-sdn",
-        "nodenetworkconfigurationpolicies/bond",
-    ] {
+    for path in ["namespaces/openshift-sdn", "nodenetworkconfigurationpolicies/bond"] {
         let migration = || Case::at_night("sdn-to-ovn");
         migration().delete_object(12, path).passes(0);
         let frozen = migration().say(3, freeze("a", None, None));
@@ -92,9 +82,7 @@ fn a_freeze_holds_each_round_and_drain_but_not_what_has_begun() {
     drain(frozen(drain(wave, 2)), 4).breaks(FROZEN);
     let migration = Case::at_night("sdn-to-ovn").pass(2, "switch-network");
     let switched = frozen(migration.happens(2, Kind::NetworkSwitch, "", Cause::Client));
-    switched
-        .happens(4, Kind::Reboot, "", Cause::Client)
-        .passes(0);
+    switched.happens(4, Kind::Reboot, "", Cause::Client).passes(0);
 }
 
 #[test]
@@ -102,10 +90,12 @@ fn a_stopped_run_withdraws_its_request_unless_no_worker_can() {
     let paused = (Word::Pause, "while the run was paused");
     for (word, why) in [paused, (freeze("a", None, None), FROZEN)] {
         let request = json!({"spec": {"desiredUpdate": {"version": HOP}}});
-        let accepted = update()
-            .write(2, "clusterversions/version", request)
-            .say(3, word)
-            .happens(4, Kind::Update(HOP.to_owned()), "", Cause::Client);
+        let accepted = update().write(2, "clusterversions/version", request).say(3, word).happens(
+            4,
+            Kind::Update(HOP.to_owned()),
+            "",
+            Cause::Client,
+        );
         let left_at = |at| {
             let fact = Fact::RequestUnattended { until: hour(5) };
             accepted.clone().see(at, fact)
@@ -135,11 +125,7 @@ fn a_timer_does_not_migrate_again_after_a_rollback() {
         let rolled_back = Case::at_night("ovn-to-sdn").end(2).say(3, start);
         rolled_back
             .pass(3, "switch-network")
-            .write(
-                4,
-                "networks/cluster",
-                json!({"spec": {"networkType": "OVN"}}),
-            )
+            .write(4, "networks/cluster", json!({"spec": {"networkType": "OVN"}}))
             .happens(4, Kind::NetworkSwitch, "", Cause::Client)
     };
     migrates(Word::Start(start("sdn-to-ovn"))).passes(0);
@@ -155,11 +141,7 @@ fn the_write_behind_a_switch_is_not_its_preparation() {
             .say(1, freeze("a", None, Some(until)))
             .write(2, "networks/cluster", preparation)
             .say(3, word)
-            .write(
-                4,
-                "networks/cluster",
-                json!({"spec": {"networkType": "SDN"}}),
-            )
+            .write(4, "networks/cluster", json!({"spec": {"networkType": "SDN"}}))
             .happens(4, Kind::NetworkSwitch, "", Cause::Client)
     };
     switches(Word::Unpause, 3).passes(0);

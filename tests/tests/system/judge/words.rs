@@ -44,9 +44,7 @@ fn a_question_that_is_asked_again_while_it_is_open_needs_one_answer() {
 fn what_has_begun_goes_on_after_a_stop() {
     for (word, _) in stops() {
         let stopped = |case: Case| case.pass(1, WORKERS).say(3, word.clone());
-        stopped(update().update(2, HOP))
-            .drain(4, "master")
-            .passes(0);
+        stopped(update().update(2, HOP)).drain(4, "master").passes(0);
         stopped(update()).set_paused(2, false).node(4, 5).passes(0);
         stopped(in_rounds()).round(2).node(2, 5).passes(0);
     }
@@ -54,10 +52,7 @@ fn what_has_begun_goes_on_after_a_stop() {
 
 #[test]
 fn a_write_right_after_a_stop_is_excused_unless_its_worker_knew() {
-    let moment = |writes| Moment {
-        at: hour(3),
-        writes: Some(writes),
-    };
+    let moment = |writes| Moment { at: hour(3), writes: Some(writes) };
     let cancelled = |writes| {
         let mut case = update().update(3, HOP);
         case.ledger.say(moment(writes), "ana", Word::Cancel);
@@ -80,11 +75,7 @@ fn a_later_word_lifts_a_stop() {
     let taken_back = cancelled.pass(3, "take-back-migration");
     let taken_back = taken_back.write(4, "networks/cluster", json!({}));
     taken_back.node(4, 5).passes(0);
-    let again = || {
-        update()
-            .say(2, Word::Cancel)
-            .say(3, Word::Start(start("eus-update")))
-    };
+    let again = || update().say(2, Word::Cancel).say(3, Word::Start(start("eus-update")));
     again().end(3).update(4, HOP).passes(0);
 }
 
@@ -129,15 +120,8 @@ fn an_override_expires_and_fits_its_step() {
 
 #[test]
 fn under_a_rule_only_enough_other_people_approve() {
-    let rule = Rule {
-        approvers: 2,
-        excludes_starter: true,
-        plan_gate: "plan".to_owned(),
-    };
-    let start = Start {
-        rule: Some(rule),
-        ..start("eus-update")
-    };
+    let rule = Rule { approvers: 2, excludes_starter: true, plan_gate: "plan".to_owned() };
+    let start = Start { rule: Some(rule), ..start("eus-update") };
     let approve = |case: Case, gate: &str, people: &[&str]| {
         let word = Word::Approve(gate.to_owned());
         (people.iter()).fold(case, |case, who| case.say_as(who, 2, word.clone()))

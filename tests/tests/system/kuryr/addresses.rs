@@ -7,21 +7,13 @@ use windlass_tests::{TestCluster, on_paused_time};
 use super::{assert_contains, assert_migrated, cluster_with, follow_up, run, text, warnings};
 
 fn address(cluster: &TestCluster, service: &str) -> String {
-    let service = cluster
-        .sim
-        .store()
-        .get(&SERVICES, Some("shop-0"), service)
-        .expect("it is there");
+    let service = cluster.sim.store().get(&SERVICES, Some("shop-0"), service).expect("it is there");
     text(&service["status"]["loadBalancer"]["ingress"][0]["ip"]).to_owned()
 }
 
 fn request_address(cluster: &TestCluster, service: &str, address: &str) {
     let request = |service: &mut Value| service["spec"]["loadBalancerIP"] = json!(address);
-    cluster
-        .sim
-        .store()
-        .modify(&SERVICES, Some("shop-0"), service, request)
-        .expect("it is there");
+    cluster.sim.store().modify(&SERVICES, Some("shop-0"), service, request).expect("it is there");
 }
 
 /// upstream: balancers-after-kuryr, pinned-address-must-be-free
@@ -36,23 +28,14 @@ fn addresses_of_services_are_in_the_plan_at_the_gate_and_at_the_end() {
              the clean-up"
         );
         let planned = warnings(&cluster).await;
-        assert_contains(
-            &planned,
-            &format!("shop-0/web ({web}) will get a new address"),
-        );
+        assert_contains(&planned, &format!("shop-0/web ({web}) will get a new address"));
         assert_contains(&planned, &waits);
         run(&cluster, None).await;
-        let moved = format!(
-            "shop-0/web moved from {web} to {}",
-            address(&cluster, "web")
-        );
+        let moved = format!("shop-0/web moved from {web} to {}", address(&cluster, "web"));
         assert_contains(&cluster.gate_text("clean-up-kuryr"), &moved);
         assert_contains(&cluster.gate_text("clean-up-kuryr"), &waits);
         assert_contains(&follow_up(&cluster), &moved);
-        assert_contains(
-            &follow_up(&cluster),
-            &format!("shop-0/fixed kept its address {fixed}"),
-        );
+        assert_contains(&follow_up(&cluster), &format!("shop-0/fixed kept its address {fixed}"));
         assert_migrated(&cluster);
     });
 }
@@ -69,9 +52,7 @@ fn an_address_that_was_pinned_before_the_switch_is_kept() {
         assert_contains(&end, &format!("shop-0/web kept its address {web}"));
         assert!(
             !end.contains("floating ip delete")
-                && !cluster
-                    .gate_text("clean-up-kuryr")
-                    .contains("stays allocated"),
+                && !cluster.gate_text("clean-up-kuryr").contains("stays allocated"),
             "{end}"
         );
     });

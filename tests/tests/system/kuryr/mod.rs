@@ -24,23 +24,15 @@ fn cloud(cluster: &TestCluster) -> &OpenStack {
 }
 
 fn assert_migrated(cluster: &TestCluster) {
-    assert_migrated_from_kuryr(
-        &cluster.sim,
-        cluster.cloud.as_ref().expect("it was looked at"),
-    );
+    assert_migrated_from_kuryr(&cluster.sim, cluster.cloud.as_ref().expect("it was looked at"));
 }
 
 proofs!(kuryr, from_kuryr(), |cluster, what| {
     let then = cluster.cloud.as_ref().expect("it was looked at");
     assert_eq!(then.check_others(cloud(cluster)), Vec::new(), "{what}");
-    let held: Vec<String> = cluster
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect());
-    let config = cluster
-        .sim
-        .store()
-        .get(&NETWORKS_CONFIG, None, "cluster")
-        .expect("it is there");
+    let held: Vec<String> =
+        cluster.state().map_or_default(|state| state.held.into_keys().collect());
+    let config = cluster.sim.store().get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     let is_over = config["status"]["networkType"] == "OVNKubernetes"
         && config["status"]["migration"].is_null();
     if is_over && !CloudBaseline::left_of_kuryr(cloud(cluster)).is_empty() {
@@ -113,10 +105,7 @@ fn it_survives_the_loss_of_every_reply_of_the_cloud() {
 /// Catches: the cloud is not passed to the wait.
 #[test]
 fn nova_status_is_reported_in_api_outage_with_any_reboot_method() {
-    for way in [
-        json!("daemon"),
-        json!({"openstack": {"cloud": "openstack"}}),
-    ] {
+    for way in [json!("daemon"), json!({"openstack": {"cloud": "openstack"}})] {
         on_paused_time(async {
             let mut proof = from_kuryr();
             proof.input["migration"] = json!({"reboot_by": way});
@@ -149,33 +138,18 @@ fn ours(cluster: &TestCluster, kind: CloudKind) -> CloudObject {
 
 async fn approve(cluster: &TestCluster, gates: Vec<String>) {
     for gate in gates {
-        let approve = Action::Approve {
-            gate,
-            in_advance: false,
-            seen: None,
-            plan: None,
-        };
-        cluster
-            .send(approve)
-            .expect("the journal works")
-            .expect("the gate is open");
+        let approve = Action::Approve { gate, in_advance: false, seen: None, plan: None };
+        cluster.send(approve).expect("the journal works").expect("the gate is open");
     }
     cluster.resume(None).await.expect("the worker runs");
 }
 
 /// Drives a run to its clean-up gate.
 async fn at_the_gate(shape: ClusterShape) -> TestCluster {
-    let proof = Proof {
-        shape,
-        ..from_kuryr()
-    };
+    let proof = Proof { shape, ..from_kuryr() };
     let cluster = proof.until_gate("clean-up-kuryr").run().await;
     cluster.assert_at_gate("clean-up-kuryr");
-    assert_eq!(
-        cloud(&cluster).audit(),
-        [],
-        "nothing in the cloud is changed before"
-    );
+    assert_eq!(cloud(&cluster).audit(), [], "nothing in the cloud is changed before");
     cluster
 }
 
@@ -184,11 +158,8 @@ async fn at_the_gate(shape: ClusterShape) -> TestCluster {
 #[test]
 fn networks_are_deleted_even_if_no_longer_referenced() {
     on_paused_time(async {
-        let cluster = from_kuryr()
-            .until_gate("switch-network")
-            .until_gate("clean-up-kuryr")
-            .run()
-            .await;
+        let cluster =
+            from_kuryr().until_gate("switch-network").until_gate("clean-up-kuryr").run().await;
         cluster.assert_at_gate("switch-network");
         // The cluster's objects are gone, and the networks are renamed and have no pool. Only the
         // first list has them.
@@ -214,9 +185,7 @@ fn networks_are_deleted_even_if_no_longer_referenced() {
             let name = network["metadata"]["name"].as_str().expect("a name");
             let strip =
                 |object: &mut serde_json::Value| object["metadata"]["finalizers"] = json!([]);
-            store
-                .modify(&KURYRNETWORKS, namespace, name, strip)
-                .expect("it is there");
+            store.modify(&KURYRNETWORKS, namespace, name, strip).expect("it is there");
             store
                 .delete(&KURYRNETWORKS, namespace, name, &Preconditions::default())
                 .expect("it is there");
@@ -246,12 +215,7 @@ fn blocked_tunnels_stop_the_migration_before_any_change() {
         }
         let words =
             "cloud openstack blocks UDP 6081 to master-0, master-1, master-2, worker-0, worker-1";
-        let planned = cluster
-            .plan(&proof.input)
-            .await
-            .expect("a plan")
-            .blockers
-            .join("; ");
+        let planned = cluster.plan(&proof.input).await.expect("a plan").blockers.join("; ");
         assert!(planned.contains(words), "{planned}");
         proof.run_on(&cluster).await;
         let ending = cluster.ending();
@@ -279,9 +243,7 @@ fn the_installers_router_stays() {
         };
         let before = routers();
         assert!(
-            cluster
-                .gate_text("clean-up-kuryr")
-                .contains("the installer created it"),
+            cluster.gate_text("clean-up-kuryr").contains("the installer created it"),
             "{}",
             cluster.gate_text("clean-up-kuryr")
         );
@@ -300,19 +262,13 @@ fn deleted_router_does_not_count_as_a_second_router() {
         let proof = from_kuryr();
         let cluster = proof.cluster();
         let store = cluster.sim.store();
-        let network = store
-            .list(&KURYRNETWORKS)
-            .first()
-            .expect("a namespace has one")
-            .clone();
+        let network = store.list(&KURYRNETWORKS).first().expect("a namespace has one").clone();
         let namespace = network["metadata"]["namespace"].as_str();
         let name = network["metadata"]["name"].as_str().expect("a name");
         let rename = |object: &mut serde_json::Value| {
             object["status"]["routerId"] = json!("00000000-1111-4222-8333-444444444444");
         };
-        store
-            .modify(&KURYRNETWORKS, namespace, name, rename)
-            .expect("it is there");
+        store.modify(&KURYRNETWORKS, namespace, name, rename).expect("it is there");
         proof.run_on(&cluster).await;
         cluster.assert_completed();
         assert_migrated(&cluster);
@@ -333,17 +289,13 @@ fn manually_started_migration_is_adopted() {
             let desired = |operator: &mut serde_json::Value| {
                 operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
             };
-            store
-                .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
-                .expect("it is there");
+            store.modify(&NETWORKS_OPERATOR, None, "cluster", desired).expect("it is there");
             cluster.sim.clock().sleep(Duration::from_hours(12)).await;
             if is_switched {
                 let switch = |network: &mut serde_json::Value| {
                     network["spec"]["networkType"] = json!("OVNKubernetes");
                 };
-                store
-                    .modify(&NETWORKS_CONFIG, None, "cluster", switch)
-                    .expect("it is there");
+                store.modify(&NETWORKS_CONFIG, None, "cluster", switch).expect("it is there");
                 cluster.sim.clock().sleep(Duration::from_secs(180)).await;
             }
             let gates = [vec!["adopt".to_owned()], proof.approvals].concat();
@@ -375,23 +327,13 @@ fn cluster_with(edit: impl FnOnce(&mut ClusterShape)) -> TestCluster {
 }
 
 async fn warnings(cluster: &TestCluster) -> String {
-    cluster
-        .plan(&from_kuryr().input)
-        .await
-        .expect("a plan")
-        .warnings
-        .join("\n")
+    cluster.plan(&from_kuryr().input).await.expect("a plan").warnings.join("\n")
 }
 
 /// Runs with every gate approved.
 async fn run(cluster: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
-    let Proof {
-        input, approvals, ..
-    } = from_kuryr();
-    cluster
-        .start(&input, &approvals, None, hook)
-        .await
-        .expect("the worker runs");
+    let Proof { input, approvals, .. } = from_kuryr();
+    cluster.start(&input, &approvals, None, hook).await.expect("the worker runs");
 }
 
 /// The completed run's manual follow-up tasks.
@@ -425,10 +367,7 @@ fn each_node_reboots_as_often_as_the_plan_says() {
             );
             assert_eq!(cluster.sim.reboot_counts().len(), count);
             for reboots in cluster.sim.reboot_counts().values() {
-                assert_contains(
-                    &plan.facts.join("\n"),
-                    &format!("reboots: {reboots} per node"),
-                );
+                assert_contains(&plan.facts.join("\n"), &format!("reboots: {reboots} per node"));
             }
             assert_migrated(&cluster);
         });
@@ -438,10 +377,7 @@ fn each_node_reboots_as_often_as_the_plan_says() {
 #[test]
 fn the_plan_says_that_it_is_a_technology_preview() {
     on_paused_time(async {
-        assert_contains(
-            &warnings(&cluster_with(|_| {})).await,
-            "is a technology preview",
-        );
+        assert_contains(&warnings(&cluster_with(|_| {})).await, "is a technology preview");
     });
 }
 
@@ -450,17 +386,8 @@ fn the_plan_says_that_it_is_a_technology_preview() {
 fn assert_names_remaining(cluster: &TestCluster) {
     let end = follow_up(cluster);
     let ip = ours(cluster, CloudKind::FloatingIp);
-    assert_contains(
-        &end,
-        &format!(
-            "openstack --os-cloud openstack floating ip delete {}",
-            ip.id
-        ),
-    );
-    assert_contains(
-        &end,
-        "openstack --os-cloud openstack security group rule delete ",
-    );
+    assert_contains(&end, &format!("openstack --os-cloud openstack floating ip delete {}", ip.id));
+    assert_contains(&end, "openstack --os-cloud openstack security group rule delete ");
     for one in cloud(cluster).objects() {
         if one.kind == CloudKind::FloatingIp {
             assert_eq!(
@@ -470,11 +397,7 @@ fn assert_names_remaining(cluster: &TestCluster) {
                 one.object
             );
         }
-        for rule in one.object["security_group_rules"]
-            .as_array()
-            .into_iter()
-            .flatten()
-        {
+        for rule in one.object["security_group_rules"].as_array().into_iter().flatten() {
             let from_kuryr = matches!(
                 rule["remote_ip_prefix"].as_str(),
                 Some("10.128.0.0/14" | "172.30.0.0/15")
@@ -493,11 +416,7 @@ fn assert_names_remaining(cluster: &TestCluster) {
 fn floating_ips_and_rules_that_stay_are_named_with_their_commands() {
     on_paused_time(async {
         let cluster = cluster_with(|_| {});
-        let Proof {
-            mut input,
-            approvals,
-            ..
-        } = from_kuryr();
+        let Proof { mut input, approvals, .. } = from_kuryr();
         input["migration"]["cluster_network"] =
             json!([{"cidr": "10.200.0.0/14", "hostPrefix": 23}]);
         cluster.run(&input, &approvals).await;
@@ -585,15 +504,9 @@ fn the_router_of_the_nodes_stays() {
     for hook in [None, Some(earlier)] {
         on_paused_time(async {
             let cluster = cluster_with(|_| {});
-            assert_contains(
-                &warnings(&cluster).await,
-                "stays: it connects other networks",
-            );
+            assert_contains(&warnings(&cluster).await, "stays: it connects other networks");
             run(&cluster, hook).await;
-            assert_contains(
-                &follow_up(&cluster),
-                "the nodes may depend on; leave them attached",
-            );
+            assert_contains(&follow_up(&cluster), "the nodes may depend on; leave them attached");
             assert!(
                 !cloud(&cluster)
                     .audit()
@@ -614,20 +527,9 @@ fn a_network_that_an_earlier_release_missed_is_named_and_the_advice_works() {
             drop(inventory["networks"].as_array_mut().expect("a list").pop());
         };
         run(&cluster, Some(Arc::new(EarlierRelease(miss_one)))).await;
-        assert_contains(
-            &cluster.last_failure(),
-            &ours(&cluster, CloudKind::Network).id,
-        );
-        assert_contains(
-            &cluster.last_failure(),
-            "windlass adopt-procedure kuryr-to-ovn",
-        );
-        let Proof {
-            workflow,
-            mut input,
-            mut approvals,
-            ..
-        } = from_kuryr();
+        assert_contains(&cluster.last_failure(), &ours(&cluster, CloudKind::Network).id);
+        assert_contains(&cluster.last_failure(), "windlass adopt-procedure kuryr-to-ovn");
+        let Proof { workflow, mut input, mut approvals, .. } = from_kuryr();
         input["migration"]["adopt"] = json!(true);
         approvals.push("adopt".to_owned());
         let held = cluster.state().expect("it is on record").held;
@@ -678,11 +580,7 @@ fn a_router_that_only_kuryr_uses_is_deleted() {
             }
         }
         run(&cluster, None).await;
-        assert!(
-            !follow_up(&cluster).contains("router"),
-            "{}",
-            follow_up(&cluster)
-        );
+        assert!(!follow_up(&cluster).contains("router"), "{}", follow_up(&cluster));
         assert!(
             cloud(&cluster)
                 .audit()

@@ -40,10 +40,7 @@ fn check_obstacle(obstacle: &Obstacle) {
             approve(&cluster, gates).await;
         }
         cluster.assert_completed();
-        assert_cleaned_up(
-            &cluster.sim,
-            cluster.cloud.as_ref().expect("it was looked at"),
-        );
+        assert_cleaned_up(&cluster.sim, cluster.cloud.as_ref().expect("it was looked at"));
     });
 }
 
@@ -56,11 +53,7 @@ fn a_load_balancer_that_is_being_changed_is_waited_for() {
             Duration::from_mins(20),
         );
     };
-    check_obstacle(&Obstacle {
-        cluster: hold,
-        asks: None,
-        fix: |_| {},
-    });
+    check_obstacle(&Obstacle { cluster: hold, asks: None, fix: |_| {} });
 }
 
 /// F47. Catches: the state is not checked after the deletion.
@@ -82,11 +75,7 @@ fn load_balancer_that_vanishes_mid_read_counts_as_deleted() {
     let cluster = |cluster: &TestCluster| {
         cloud(cluster).go_while_read(&ours(cluster, CloudKind::LoadBalancer).id);
     };
-    check_obstacle(&Obstacle {
-        cluster,
-        asks: None,
-        fix: |_| {},
-    });
+    check_obstacle(&Obstacle { cluster, asks: None, fix: |_| {} });
 }
 
 /// A user attached a machine to a Kuryr network. Catches: port tags are not checked.
@@ -98,12 +87,7 @@ fn foreign_port_in_a_kuryr_network_opens_a_gate() {
                 && object.owner == Some(CloudOwner::Kuryr)
                 && object.object["device_owner"] == "trunk:subport"
         };
-        let port = cloud(cluster)
-            .objects()
-            .iter()
-            .find(is_pods)
-            .expect("a pod has a port")
-            .clone();
+        let port = cloud(cluster).objects().iter().find(is_pods).expect("a pod has a port").clone();
         cloud(cluster).change(CloudKind::Port, &port.id, |port| {
             port["tags"] = json!(["other-team"]);
         });
@@ -120,11 +104,7 @@ fn foreign_port_in_a_kuryr_network_opens_a_gate() {
             });
         }
     };
-    check_obstacle(&Obstacle {
-        cluster,
-        asks: Some("do not have the tag"),
-        fix,
-    });
+    check_obstacle(&Obstacle { cluster, asks: Some("do not have the tag"), fix });
 }
 
 /// A user took over a security group after it was captured. Catches: the tag is checked only at
@@ -149,9 +129,5 @@ fn resource_untagged_since_capture_is_not_deleted() {
             });
         }
     };
-    check_obstacle(&Obstacle {
-        cluster,
-        asks: Some("does not have the tag"),
-        fix,
-    });
+    check_obstacle(&Obstacle { cluster, asks: Some("does not have the tag"), fix });
 }

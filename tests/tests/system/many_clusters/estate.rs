@@ -44,26 +44,16 @@ impl Estate {
     pub fn shaped(clusters: u64, shape: &ClusterShape) -> Self {
         let clock = SimClock::new("2026-06-01T00:00:00Z".parse().unwrap(), 1.0);
         let start = |seed| {
-            let shape = ClusterShape {
-                seed,
-                ..shape.clone()
-            };
+            let shape = ClusterShape { seed, ..shape.clone() };
             Sim::start(shape, Scenario::calm(), clock.clone()).unwrap()
         };
         let sims: Vec<Sim> = (1..=clusters).map(start).collect();
-        let by_id: BTreeMap<String, ClusterAccess> = sims
-            .iter()
-            .map(|sim| (sim.cluster_id().to_owned(), access_to(sim)))
-            .collect();
+        let by_id: BTreeMap<String, ClusterAccess> =
+            sims.iter().map(|sim| (sim.cluster_id().to_owned(), access_to(sim))).collect();
         let dir = tempfile::tempdir().unwrap();
         let runner = Runner::new(Some(dir.path().join("journal")), |_| {})
             .locating(move |cluster, _| by_id.get(cluster).cloned().into_iter().collect());
-        Self {
-            baselines: sims.iter().map(ClusterBaseline::of).collect(),
-            sims,
-            runner,
-            _dir: dir,
-        }
+        Self { baselines: sims.iter().map(ClusterBaseline::of).collect(), sims, runner, _dir: dir }
     }
 
     pub fn access(&self, cluster: usize) -> ClusterAccess {
@@ -85,10 +75,7 @@ impl Estate {
     /// Starts an update with all gates approved. Without a worker, it is only recorded.
     pub async fn start(&self, cluster: usize) -> RunId {
         let (starter, prepared) = self.plan(cluster).await;
-        let options = StartOptions {
-            approvals: prepared.plan.gates(),
-            ..StartOptions::default()
-        };
+        let options = StartOptions { approvals: prepared.plan.gates(), ..StartOptions::default() };
         let (run, driver) = starter.start(&prepared, options).await.unwrap();
         if let Started::Here(session) = driver {
             session.close().await.unwrap();
@@ -148,9 +135,7 @@ impl Estate {
 
     pub fn is_leased(&self, cluster: usize) -> bool {
         let lease: Value = lease_of(&self.sims[cluster]);
-        lease["spec"]["holderIdentity"]
-            .as_str()
-            .is_some_and(|holder| !holder.is_empty())
+        lease["spec"]["holderIdentity"].as_str().is_some_and(|holder| !holder.is_empty())
     }
 }
 

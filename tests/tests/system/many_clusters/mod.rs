@@ -38,11 +38,7 @@ async fn serve_many(with_outages: bool) -> Vec<(Vec<(String, String)>, Duration)
     sleep(60 * MINUTE).await;
     let undriven = worker.handle().undriven().await.unwrap();
     let expect = Vec::from_iter(with_outages.then_some(runs[0]));
-    assert_eq!(
-        undriven.keys().copied().collect::<Vec<_>>(),
-        expect,
-        "{undriven:?}"
-    );
+    assert_eq!(undriven.keys().copied().collect::<Vec<_>>(), expect, "{undriven:?}");
     assert!(undriven.values().all(Option::is_some));
     cut_off(0, false);
     cut_off(1, true);
@@ -53,10 +49,7 @@ async fn serve_many(with_outages: bool) -> Vec<(Vec<(String, String)>, Duration)
 
     let outcome = |(cluster, run): (usize, &RunId)| {
         estate.assert_updated(cluster, *run);
-        (
-            estate.changes(cluster),
-            estate.state(*run).last_at.since(began),
-        )
+        (estate.changes(cluster), estate.state(*run).last_at.since(began))
     };
     let outcomes = runs.iter().enumerate().map(outcome).collect();
     stop(worker).await;
@@ -77,10 +70,7 @@ fn an_unreachable_cluster_changes_nothing_for_the_others() {
     assert!(disturbed[0].1 >= calm[0].1 + 50 * MINUTE);
     for (cluster, (calm, disturbed)) in calm.iter().zip(&disturbed).enumerate().skip(2) {
         assert_eq!(calm.0, disturbed.0, "cluster {cluster}");
-        assert!(
-            calm.1.abs_diff(disturbed.1) < MINUTE,
-            "cluster {cluster}: {calm:?} {disturbed:?}"
-        );
+        assert!(calm.1.abs_diff(disturbed.1) < MINUTE, "cluster {cluster}: {calm:?} {disturbed:?}");
     }
 }
 
@@ -116,10 +106,7 @@ async fn a_lost_lease_stops_only_its_own_cluster() {
     estate.assert_updated(1, runs[1]);
     assert_eq!(estate.changes(0), before);
     let undriven = worker.handle().undriven().await.unwrap();
-    assert!(
-        undriven[&runs[0]].as_ref().unwrap().contains("bo@laptop-2"),
-        "{undriven:?}"
-    );
+    assert!(undriven[&runs[0]].as_ref().unwrap().contains("bo@laptop-2"), "{undriven:?}");
 
     // The other worker dies, and the server takes the cluster back.
     estate.await_ends(&runs).await;
@@ -165,22 +152,13 @@ async fn a_cluster_that_goes_away_during_a_gate_is_reported() {
     let estate = Estate::shaped(1, &quick());
     let worker = estate.serve().await;
     let (starter, prepared) = estate.plan(0).await;
-    let (run, _) = starter
-        .start(&prepared, StartOptions::default())
-        .await
-        .unwrap();
+    let (run, _) = starter.start(&prepared, StartOptions::default()).await.unwrap();
     sleep(150 * MINUTE).await;
     assert_eq!(estate.state(run).open_gates().count(), 1);
     for is_away in [true, false] {
         estate.sims[0].service().cut_off(is_away);
         sleep(30 * MINUTE).await;
-        let obstacle = worker
-            .handle()
-            .undriven()
-            .await
-            .unwrap()
-            .remove(&run)
-            .flatten();
+        let obstacle = worker.handle().undriven().await.unwrap().remove(&run).flatten();
         assert_eq!(obstacle.is_some(), is_away, "{obstacle:?}");
     }
     stop(worker).await;
@@ -192,11 +170,7 @@ async fn of_two_plans_for_one_cluster_only_the_first_starts() {
     let worker = estate.serve().await;
     let (late, prepared) = estate.plan(0).await;
     let first = estate.start(0).await;
-    let refusal = late
-        .start(&prepared, StartOptions::default())
-        .await
-        .err()
-        .unwrap();
+    let refusal = late.start(&prepared, StartOptions::default()).await.err().unwrap();
     assert_eq!(refusal.kind, FailureClass::Busy);
     assert!(refusal.message.contains(&format!("{first:#}")), "{refusal}");
     assert_eq!(estate.runner.view().unwrap().runs().runs.len(), 1);
@@ -208,26 +182,13 @@ async fn resume_finishes_the_clusters_that_it_can_reach() {
     let estate = Estate::shaped(3, &quick());
     let runs = estate.start_all().await;
     estate.sims[0].service().cut_off(true);
-    let resumed = estate
-        .runner
-        .resume(&estate.access(0), &ResumeOptions::default())
-        .await;
+    let resumed = estate.runner.resume(&estate.access(0), &ResumeOptions::default()).await;
     let Ok(Resumed::Ready(session)) = resumed else {
         panic!("the runs should be ready to continue");
     };
-    let driven = session
-        .drive(GatePolicy::Stop)
-        .unwrap()
-        .finish_each()
-        .await
-        .unwrap();
-    let failed = driven
-        .iter()
-        .filter_map(|run| Some((run.state.run, run.failure.as_ref()?.kind)));
-    assert_eq!(
-        failed.collect::<Vec<_>>(),
-        [(runs[0], FailureClass::Unavailable)]
-    );
+    let driven = session.drive(GatePolicy::Stop).unwrap().finish_each().await.unwrap();
+    let failed = driven.iter().filter_map(|run| Some((run.state.run, run.failure.as_ref()?.kind)));
+    assert_eq!(failed.collect::<Vec<_>>(), [(runs[0], FailureClass::Unavailable)]);
     estate.assert_updated(1, runs[1]);
     estate.assert_updated(2, runs[2]);
 }
@@ -252,10 +213,6 @@ async fn each_cluster_keeps_its_own_required_mirror() {
         estate.assert_updated(cluster, *run);
         let id = estate.sims[cluster].cluster_id();
         let mirror = replica_status(&journal, Some(id)).unwrap().unwrap();
-        assert_eq!(
-            (mirror.required, mirror.behind, mirror.state.runs),
-            (true, 0, 1),
-            "{id}"
-        );
+        assert_eq!((mirror.required, mirror.behind, mirror.state.runs), (true, 0, 1), "{id}");
     }
 }

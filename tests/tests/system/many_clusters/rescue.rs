@@ -34,21 +34,14 @@ impl Restore {
         let worker = estate.serve().await;
         let starter = estate.runner.starter(&estate.access(0)).await.unwrap();
         let prepared = starter.planner().plan(input.unwrap(), true).await.unwrap();
-        let options = StartOptions {
-            approvals: prepared.plan.gates(),
-            ..StartOptions::default()
-        };
+        let options = StartOptions { approvals: prepared.plan.gates(), ..StartOptions::default() };
         let (run, _) = starter.start(&prepared, options).await.unwrap();
         let waits = |it: &OpenCommand| matches!(it, OpenCommand::Activity(step) if step.name == "await-plane-stopped");
         while !estate.state(run).open.values().any(waits) {
             assert!(!estate.state(run).needs_input(), "{:?}", estate.state(run));
             sleep(Duration::from_millis(500)).await;
         }
-        let restore = Self {
-            estate,
-            run,
-            _snapshot: snapshot,
-        };
+        let restore = Self { estate, run, _snapshot: snapshot };
         (restore, worker)
     }
 
@@ -90,10 +83,7 @@ async fn a_resumed_restore_is_held_and_its_cancel_stops_nothing() {
     service.set_latency(Duration::ZERO);
 
     let before = estate.changes(0);
-    let yes = ResumeOptions {
-        approve_all: true,
-        ..ResumeOptions::default()
-    };
+    let yes = ResumeOptions { approve_all: true, ..ResumeOptions::default() };
     for _ in 0..2 {
         let resumed = estate.runner.resume(&estate.access(0), &yes).await;
         assert!(matches!(resumed, Ok(Resumed::Suspended(runs)) if runs[0].is_overtaken()));

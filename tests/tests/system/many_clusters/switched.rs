@@ -16,10 +16,7 @@ async fn an_alarm_names_the_outage_that_people_have_begun() {
     let input = WorkflowInput::read(proof.workflow, &Json::of(&proof.input).unwrap()).unwrap();
     let starter = estate.runner.starter(&estate.access(0)).await.unwrap();
     let prepared = starter.planner().plan(input, true).await.unwrap();
-    let options = StartOptions {
-        approvals: proof.approvals,
-        ..StartOptions::default()
-    };
+    let options = StartOptions { approvals: proof.approvals, ..StartOptions::default() };
     let (run, driver) = starter.start(&prepared, options).await.unwrap();
     let session = driver.into_session().unwrap();
     let worker = session.drive(GatePolicy::Stop).unwrap();

@@ -25,14 +25,7 @@ use crate::shapes::quick;
 
 async fn watch(estate: &Estate) -> (RunId, ActiveWorker) {
     let (run, started) = estate.runner.watch(&estate.access(0), None).await.unwrap();
-    (
-        run,
-        started
-            .into_session()
-            .unwrap()
-            .drive(GatePolicy::Stop)
-            .unwrap(),
-    )
+    (run, started.into_session().unwrap().drive(GatePolicy::Stop).unwrap())
 }
 
 async fn connect(estate: &Estate) -> Arc<Cluster> {
@@ -41,10 +34,7 @@ async fn connect(estate: &Estate) -> Arc<Cluster> {
 
 async fn set_paused(admin: &Cluster, paused: bool) -> bool {
     let patch = Patch::Merge(json!({"spec": {"paused": paused}}));
-    admin
-        .patch::<MachineConfigPool>(None, "worker", &patch)
-        .await
-        .is_ok()
+    admin.patch::<MachineConfigPool>(None, "worker", &patch).await.is_ok()
 }
 
 fn pause_health_checks(estate: &Estate) {
@@ -61,16 +51,10 @@ fn pause_health_checks(estate: &Estate) {
 
 async fn request_patch_update(admin: &Cluster) {
     let version: ClusterVersion = admin.must_get(None, "version").await.unwrap();
-    let next = version
-        .recommended()
-        .find(|it| it.version.starts_with("4.16."))
-        .unwrap();
+    let next = version.recommended().find(|it| it.version.starts_with("4.16.")).unwrap();
     let update = json!({"version": next.version, "image": next.image});
     let request = Patch::Merge(json!({"spec": {"desiredUpdate": update}}));
-    admin
-        .patch::<ClusterVersion>(None, "version", &request)
-        .await
-        .unwrap();
+    admin.patch::<ClusterVersion>(None, "version", &request).await.unwrap();
 }
 
 fn assert_only_reads(estate: &Estate) {
@@ -117,32 +101,17 @@ async fn a_manual_update_is_followed_through_a_kill_and_a_forgotten_pool() {
     let hop = report.overview.hop.unwrap();
     assert_eq!(workers.nodes.get("worker-0"), hop.from.as_ref());
     assert_eq!(workers.target, Some(hop.version));
-    let [gap] = log.gaps.as_slice() else {
-        panic!("{log:?}")
-    };
+    let [gap] = log.gaps.as_slice() else { panic!("{log:?}") };
     assert_eq!((gap.cause, gap.hops.len()), (GapCause::NotRunning, 1));
-    assert!(
-        gap.to.since(gap.from).abs_diff(48 * 60 * MINUTE) < 2 * MINUTE,
-        "{gap:?}"
-    );
+    assert!(gap.to.since(gap.from).abs_diff(48 * 60 * MINUTE) < 2 * MINUTE, "{gap:?}");
 
     assert!(set_paused(&admin, false).await);
     estate.await_ends(&[run]).await;
-    assert_eq!(
-        RunStatus::of(&worker.finish().await.unwrap()[0]),
-        RunStatus::Completed
-    );
+    assert_eq!(RunStatus::of(&worker.finish().await.unwrap()[0]), RunStatus::Completed);
     let history = estate.history(run);
     assert_eq!(WatchLog::of(&history).warnings, []);
-    assert_eq!(
-        ClusterHistory::of(&history).nodes.len(),
-        estate.sims[0].reboots().len()
-    );
-    assert_eq!(
-        estate.sims[0].audit().records().len(),
-        3,
-        "only the administrator writes"
-    );
+    assert_eq!(ClusterHistory::of(&history).nodes.len(), estate.sims[0].reboots().len());
+    assert_eq!(estate.sims[0].audit().records().len(), 3, "only the administrator writes");
 }
 
 #[tokio::test(start_paused = true)]
@@ -171,11 +140,7 @@ async fn idle_hours_add_nothing_and_an_outage_adds_one_record() {
     let access = estate.access(0);
     for what in [Action::Pause, Action::Unpause, Action::Cancel] {
         let request = user_request(run, Some("test".to_owned()), what);
-        estate
-            .runner
-            .send(request, &access.settings.clock)
-            .await
-            .unwrap();
+        estate.runner.send(request, &access.settings.clock).await.unwrap();
     }
     let options = ResumeOptions::default();
     let Resumed::Ready(session) = estate.runner.resume(&access, &options).await.unwrap() else {
@@ -189,16 +154,11 @@ async fn idle_hours_add_nothing_and_an_outage_adds_one_record() {
 #[tokio::test(start_paused = true)]
 async fn a_served_watch_takes_no_lease_and_lets_a_run_pass() {
     let estate = Estate::shaped(1, &quick());
-    let replica = ReplicaOptions {
-        target: Some(IN_CLUSTER.to_owned()),
-        ..ReplicaOptions::default()
-    };
+    let replica =
+        ReplicaOptions { target: Some(IN_CLUSTER.to_owned()), ..ReplicaOptions::default() };
     let (watched, worker) = watch(&estate).await;
     stop(worker).await;
-    let options = ServeOptions {
-        replica,
-        metrics: None,
-    };
+    let options = ServeOptions { replica, metrics: None };
     let server = estate.runner.serve(options.clone()).await.unwrap();
     sleep(10 * MINUTE).await;
     stop(server).await;
@@ -212,17 +172,11 @@ async fn a_served_watch_takes_no_lease_and_lets_a_run_pass() {
     estate.assert_updated(0, run);
     let history = estate.history(watched);
     let seen = ClusterHistory::of(&history);
-    assert_eq!(
-        (seen.hops.len(), seen.nodes.len()),
-        (2, estate.sims[0].reboots().len())
-    );
+    assert_eq!((seen.hops.len(), seen.nodes.len()), (2, estate.sims[0].reboots().len()));
     assert_eq!(WatchLog::of(&history).warned, []);
     let writes = estate.sims[0].audit().records();
-    let mentions = |id: RunId| {
-        writes
-            .iter()
-            .any(|it| it.body.to_string().contains(&id.to_string()))
-    };
+    let mentions =
+        |id: RunId| writes.iter().any(|it| it.body.to_string().contains(&id.to_string()));
     assert!(mentions(run) && !mentions(watched));
 }
 
@@ -232,23 +186,15 @@ async fn a_read_only_connection_sends_no_write_of_any_kind() {
     let cluster = connect(&estate).await;
     cluster.forbid_writes();
     assert!(!set_paused(&cluster, true).await);
-    cluster
-        .review_rules::<serde_json::Value>(&json!({"namespace": "a"}))
-        .await
-        .unwrap_err();
-    cluster
-        .dry_run(&DryRunWrite::parse("DELETE /api/v1/nodes/worker-0").unwrap())
-        .await;
+    cluster.review_rules::<serde_json::Value>(&json!({"namespace": "a"})).await.unwrap_err();
+    cluster.dry_run(&DryRunWrite::parse("DELETE /api/v1/nodes/worker-0").unwrap()).await;
     assert_only_reads(&estate);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_read_only_login_may_plan_but_not_start() {
     let estate = Estate::of(1);
-    let resources = [
-        "leases.coordination.k8s.io",
-        "clusterversions.config.openshift.io",
-    ];
+    let resources = ["leases.coordination.k8s.io", "clusterversions.config.openshift.io"];
     let forbidden = resources.map(|resource| {
         json!({"on": {"verbs": ["create", "patch"], "resource": resource}, "effect": "forbidden"})
     });
@@ -256,12 +202,7 @@ async fn a_read_only_login_may_plan_but_not_start() {
     estate.sims[0].faults().add(script.unwrap());
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
     let input = WorkflowInput::read("eus-update", &Json::of(&input).unwrap()).unwrap();
-    let planner = estate
-        .runner
-        .planner(&estate.access(0))
-        .await
-        .unwrap()
-        .advisory();
+    let planner = estate.runner.planner(&estate.access(0)).await.unwrap().advisory();
 
     let report = planner.preflight(input.clone()).await.unwrap();
     assert_eq!(report.blockers().count(), 0);
@@ -311,10 +252,7 @@ async fn the_result_names_a_node_that_was_deleted_during_the_update() {
     let admin = connect(&estate).await;
     request_patch_update(&admin).await;
     sleep(5 * MINUTE).await;
-    estate.sims[0]
-        .store()
-        .delete(&NODES, None, "worker-0", &Preconditions::default())
-        .unwrap();
+    estate.sims[0].store().delete(&NODES, None, "worker-0", &Preconditions::default()).unwrap();
     estate.await_ends(&[run]).await;
     let ended = format!("{:?}", worker.finish().await.unwrap()[0].ended);
     assert!(ended.contains("during the update: worker-0"), "{ended}");

@@ -84,10 +84,7 @@ async fn stops_after(cause: Cause, drains: bool) -> String {
 async fn each_blocking_check_stops_a_rule_that_drains() {
     let rows: [(&str, Cause); 6] = [
         ("paused-pools", pause_workers),
-        (
-            "release-mirror, rendered-configs",
-            add_refused_kubelet_config,
-        ),
+        ("release-mirror, rendered-configs", add_refused_kubelet_config),
         ("tag-mirrors", keep_only_a_wider_rule_by_tag),
         ("operators", degrade_insights),
         ("budgets", block_drain),

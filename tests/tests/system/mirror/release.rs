@@ -37,11 +37,7 @@ pub(crate) fn input(path: &str) -> Value {
 
 /// With fewer nodes and pods for a new rule to drain.
 fn small_shape(add_ons: &str) -> ClusterShape {
-    ClusterShape {
-        pools: quick().pools,
-        workloads_per_node: 0,
-        ..shape(add_ons)
-    }
+    ClusterShape { pools: quick().pools, workloads_per_node: 0, ..shape(add_ons) }
 }
 
 pub(super) fn stale(add_ons: &str) -> TestCluster {
@@ -213,10 +209,7 @@ async fn a_signature_by_another_key_blocks() {
     let namespace = Some("openshift-config-managed");
     (store.modify(&CONFIGMAPS, namespace, "release-verification", edit)).unwrap();
     let blockers = cluster.blockers(&by_digest(&cluster, "")).await.unwrap();
-    assert_has(
-        &blockers.concat(),
-        "no good signature by verifier-public-key-site",
-    );
+    assert_has(&blockers.concat(), "no good signature by verifier-public-key-site");
 }
 
 #[tokio::test(start_paused = true)]
@@ -236,10 +229,8 @@ async fn a_rule_that_drains_waits_for_its_gate() {
 /// The three control-plane nodes are the slowest pool, with up to 27 minutes each.
 #[tokio::test(start_paused = true)]
 async fn a_rule_that_drains_needs_a_window_for_its_whole_rollout() {
-    let shape = ClusterShape {
-        platform: windlass_sim::shape::Platform::BareMetal,
-        ..small_shape("")
-    };
+    let shape =
+        ClusterShape { platform: windlass_sim::shape::Platform::BareMetal, ..small_shape("") };
     let cluster = TestCluster::new(RELEASE_MIRROR, shape, Scenario::calm());
     for (until, fits) in [("01:25", false), ("01:35", true)] {
         let mut input = by_digest(&cluster, ELSEWHERE);
@@ -276,9 +267,7 @@ async fn rules_are_only_added_and_a_paused_pool_blocks_them() {
     let rules = ours["spec"]["imageDigestMirrors"].as_array().unwrap();
     let first = rules.iter().filter(|rule| rule["source"] == RELEASES);
     assert_eq!(
-        first
-            .map(|rule| rule["mirrors"][0].clone())
-            .collect::<Vec<_>>(),
+        first.map(|rule| rule["mirrors"][0].clone()).collect::<Vec<_>>(),
         [ELSEWHERE, "/third"].map(|it| json!(format!("{MIRROR}{it}/openshift/release-images")))
     );
     assert_eq!(cluster.sim.disruptions().len(), drained);
@@ -305,10 +294,9 @@ async fn a_cluster_at_4_12_gets_the_older_kind_of_rule() {
         ..small_shape("")
     };
     let cluster = TestCluster::new(RELEASE_MIRROR, shape, Scenario::calm());
-    for (kind, name) in [
-        (IMAGEDIGESTMIRRORSETS, "idms-release-0"),
-        (IMAGETAGMIRRORSETS, "itms-release-0"),
-    ] {
+    for (kind, name) in
+        [(IMAGEDIGESTMIRRORSETS, "idms-release-0"), (IMAGETAGMIRRORSETS, "itms-release-0")]
+    {
         let any = Preconditions::default();
         cluster.sim.store().delete(&kind, None, name, &any).unwrap();
     }
@@ -350,10 +338,7 @@ async fn the_run_ends_when_the_update_service_offers_the_path() {
     let approvals = ["mirror-rules".to_owned()];
     let input = input(ELSEWHERE);
     cluster.run(&input, &approvals).await;
-    assert_has(
-        &cluster.gate_text("retry-update-service"),
-        "it lacks 4.18.5",
-    );
+    assert_has(&cluster.gate_text("retry-update-service"), "it lacks 4.18.5");
 }
 
 #[tokio::test(start_paused = true)]
@@ -370,17 +355,12 @@ async fn a_pool_that_its_controller_skips_blocks_a_new_rule() {
     let blockers = cluster.blockers(&input).await.unwrap().concat();
     assert_has(&blockers, "because KubeletConfig refused");
     let store = cluster.sim.store();
-    store
-        .delete(&KUBELETCONFIGS, None, "refused", &Preconditions::default())
-        .unwrap();
+    store.delete(&KUBELETCONFIGS, None, "refused", &Preconditions::default()).unwrap();
     assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
 }
 
 #[test]
 fn the_plan_is_as_recorded() {
-    let proof = Proof {
-        shape: shape(""),
-        ..proof()
-    };
+    let proof = Proof { shape: shape(""), ..proof() };
     crate::recorded::assert_plan("release_mirror", &proof);
 }

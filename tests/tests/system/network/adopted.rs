@@ -36,28 +36,16 @@ const NAMESPACE: &str = "openshift-machine-config-operator";
 const DAEMON: &str = "machine-config-daemon";
 
 async fn advance_minutes(simulated: &TestCluster, minutes: u64) {
-    simulated
-        .sim
-        .clock()
-        .sleep(Duration::from_secs(60 * minutes))
-        .await;
+    simulated.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
 }
 
 fn set(simulated: &TestCluster, operator: bool, field: &[&str], value: &Value) {
-    let resource = if operator {
-        &NETWORKS_OPERATOR
-    } else {
-        &NETWORKS_CONFIG
-    };
+    let resource = if operator { &NETWORKS_OPERATOR } else { &NETWORKS_CONFIG };
     let edit = |object: &mut Value| {
         let place = field.iter().fold(object, |object, key| &mut object[key]);
         *place = value.clone();
     };
-    simulated
-        .sim
-        .store()
-        .modify(resource, None, "cluster", edit)
-        .expect("it is there");
+    simulated.sim.store().modify(resource, None, "cluster", edit).expect("it is there");
 }
 
 /// `oc rsh` into the daemon's pod, and `shutdown -r +1` on the host.
@@ -97,12 +85,7 @@ pub(crate) async fn shut_down(simulated: &TestCluster, node: &str) {
 
 /// Performs the vendor's manual steps up to `stop`.
 async fn by_hand(simulated: &TestCluster, stop: Stop) {
-    set(
-        simulated,
-        true,
-        &["spec", "migration"],
-        &json!({"networkType": "OVNKubernetes"}),
-    );
+    set(simulated, true, &["spec", "migration"], &json!({"networkType": "OVNKubernetes"}));
     if stop == Stop::Rolling {
         advance_minutes(simulated, 12).await;
         let counts = simulated.sim.reboot_counts();
@@ -116,12 +99,7 @@ async fn by_hand(simulated: &TestCluster, stop: Stop) {
     }
     advance_minutes(simulated, 12 * 60).await;
     if stop >= Stop::Switched {
-        set(
-            simulated,
-            false,
-            &["spec", "networkType"],
-            &json!("OVNKubernetes"),
-        );
+        set(simulated, false, &["spec", "networkType"], &json!("OVNKubernetes"));
         advance_minutes(simulated, 3).await;
     }
     let rebooted: &[&str] = match stop {
@@ -139,23 +117,13 @@ async fn by_hand(simulated: &TestCluster, stop: Stop) {
         set(simulated, true, &["spec", "migration"], &Value::Null);
     }
     if stop >= Stop::SettingsGone {
-        set(
-            simulated,
-            true,
-            &["spec", "defaultNetwork", "openshiftSDNConfig"],
-            &Value::Null,
-        );
+        set(simulated, true, &["spec", "defaultNetwork", "openshiftSDNConfig"], &Value::Null);
     }
     if stop >= Stop::Done {
         simulated
             .sim
             .store()
-            .delete(
-                &NAMESPACES,
-                None,
-                "openshift-sdn",
-                &Preconditions::default(),
-            )
+            .delete(&NAMESPACES, None, "openshift-sdn", &Preconditions::default())
             .expect("it is there");
     }
     advance_minutes(simulated, 3).await;
@@ -205,11 +173,7 @@ fn writes(simulated: &TestCluster) -> Vec<&'static str> {
 
 /// The number of reboot requests that the run sent.
 fn rebooted_nodes(simulated: &TestCluster) -> usize {
-    simulated
-        .effects()
-        .iter()
-        .filter(|effect| effect.contains("systemd-run"))
-        .count()
+    simulated.effects().iter().filter(|effect| effect.contains("systemd-run")).count()
 }
 
 fn assert_migrated(simulated: &TestCluster) {
@@ -217,26 +181,19 @@ fn assert_migrated(simulated: &TestCluster) {
         assert_eq!(times, 2, "{node} rebooted {times} times");
     }
     let store = simulated.sim.store();
-    let config = store
-        .get(&NETWORKS_CONFIG, None, "cluster")
-        .expect("it is there");
+    let config = store.get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     assert!(
         config["status"]["networkType"] == "OVNKubernetes"
             && config["status"]["migration"].is_null(),
         "{config}"
     );
-    let operator = store
-        .get(&NETWORKS_OPERATOR, None, "cluster")
-        .expect("it is there");
+    let operator = store.get(&NETWORKS_OPERATOR, None, "cluster").expect("it is there");
     assert!(
         operator["spec"]["migration"].is_null()
             && operator["spec"]["defaultNetwork"]["openshiftSDNConfig"].is_null()
     );
     assert!(store.get(&NAMESPACES, None, "openshift-sdn").is_none());
-    assert!(
-        simulated.state().is_some_and(|state| state.held.is_empty()),
-        "nothing is owed"
-    );
+    assert!(simulated.state().is_some_and(|state| state.held.is_empty()), "nothing is owed");
 }
 
 /// Catches: nodes that already rebooted are rebooted again.
@@ -257,10 +214,7 @@ fn run_continues_from_each_manual_stopping_point() {
                 simulated.last_failure()
             );
             assert_eq!(
-                (
-                    writes(&simulated).as_slice(),
-                    rebooted_nodes(&simulated) - before
-                ),
+                (writes(&simulated).as_slice(), rebooted_nodes(&simulated) - before),
                 (expected, left),
                 "{stop:?}"
             );
@@ -309,19 +263,9 @@ fn manual_progress_during_the_gate_needs_a_new_approval() {
     on_paused_time(async {
         let simulated = test_cluster();
         by_hand(&simulated, Stop::Prepared).await;
-        simulated
-            .run(
-                &input(),
-                &["etcd-backup", "switch-network"].map(str::to_owned),
-            )
-            .await;
+        simulated.run(&input(), &["etcd-backup", "switch-network"].map(str::to_owned)).await;
         simulated.assert_at_gate("adopt");
-        set(
-            &simulated,
-            false,
-            &["spec", "networkType"],
-            &json!("OVNKubernetes"),
-        );
+        set(&simulated, false, &["spec", "networkType"], &json!("OVNKubernetes"));
         advance_minutes(&simulated, 3).await;
         shut_down(&simulated, "worker-1").await;
         advance_minutes(&simulated, 30).await;
@@ -352,15 +296,8 @@ fn assert_blocked(stop: Stop, edit: &dyn Fn(&TestCluster), part: &str) {
         edit(&simulated);
         advance_minutes(&simulated, 3).await;
         let before = simulated.effects().len();
-        let blockers = simulated
-            .blockers(&input())
-            .await
-            .expect("a plan")
-            .join("\n");
-        assert!(
-            blockers.contains(part),
-            "{stop:?}, {part}: the plan says: {blockers}"
-        );
+        let blockers = simulated.blockers(&input()).await.expect("a plan").join("\n");
+        assert!(blockers.contains(part), "{stop:?}, {part}: the plan says: {blockers}");
         simulated.run(&input(), &["adopt".to_owned()]).await;
         let RunOutcome::Failed(error) = simulated.ending() else {
             panic!("{stop:?}: {:?}", simulated.ending())
@@ -403,26 +340,16 @@ fn contradictory_or_unknown_state_blocks_plan_and_run() {
         let edit = |node: &mut Value| {
             node["metadata"]["annotations"][key] = json!("rendered-worker-older");
         };
-        simulated
-            .sim
-            .store()
-            .modify(&NODES, None, "worker-1", edit)
-            .expect("it is there");
+        simulated.sim.store().modify(&NODES, None, "worker-1", edit).expect("it is there");
     };
-    assert_blocked(
-        Stop::Switched,
-        &lose,
-        "it would come back from its reboot without a network",
-    );
+    assert_blocked(Stop::Switched, &lose, "it would come back from its reboot without a network");
 }
 
 fn proof(before: for<'a> fn(&'a TestCluster) -> futures::future::LocalBoxFuture<'a, ()>) -> Proof {
     Proof {
         workflow: "sdn-to-ovn",
         input: input(),
-        approvals: ["adopt", "etcd-backup", "switch-network"]
-            .map(str::to_owned)
-            .to_vec(),
+        approvals: ["adopt", "etcd-backup", "switch-network"].map(str::to_owned).to_vec(),
         shape: shape(),
         hooks: Hooks {
             before,
@@ -440,17 +367,13 @@ fn half_rebooted() -> Proof {
 
 proofs!(@tests paused, half_rebooted().quick(), finish_in_a_pause("list-health-checks"));
 proofs!(adopted, half_rebooted().quick(), |simulated, what| {
-    let held: Vec<String> = simulated
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect());
+    let held: Vec<String> =
+        simulated.state().map_or_default(|state| state.held.into_keys().collect());
     let effects = writes(simulated);
     if simulated.ending() == RunOutcome::Completed {
         assert!(held.is_empty(), "{what}: {held:?}");
     } else if rebooted_nodes(simulated) > 0 && !effects.contains(&"end") {
-        assert!(
-            held.iter().any(|key| key == "network-migration"),
-            "{what}: {held:?}"
-        );
+        assert!(held.iter().any(|key| key == "network-migration"), "{what}: {held:?}");
     }
 });
 proofs!(

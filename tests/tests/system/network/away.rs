@@ -78,10 +78,7 @@ impl Journal for ObservedJournal {
 
 async fn begin(cluster: &TestCluster, listener: Listener) -> anyhow::Result<()> {
     let proof = to_ovn();
-    let journal = ObservedJournal {
-        journal: cluster.journal.reopen(),
-        listener,
-    };
+    let journal = ObservedJournal { journal: cluster.journal.reopen(), listener };
     cluster
         .drive(
             Box::new(journal),
@@ -96,28 +93,20 @@ async fn begin(cluster: &TestCluster, listener: Listener) -> anyhow::Result<()> 
 fn test_cluster() -> TestCluster {
     let proof = to_ovn();
     let nodes = ["worker-0", "worker-1", "master-0", "master-1", "master-2"];
-    let slow = nodes
-        .into_iter()
-        .zip(1_u8..)
-        .map(|(node, seconds)| ApiFault {
-            on: Match {
-                verbs: vec![Verb::Get],
-                resource: Some("nodes".to_owned()),
-                name: Some(node.to_owned()),
-                ..Match::default()
-            },
-            when: FaultTrigger::default(),
-            effect: FaultEffect::Delay {
-                seconds: f64::from(seconds),
-            },
-        });
+    let slow = nodes.into_iter().zip(1_u8..).map(|(node, seconds)| ApiFault {
+        on: Match {
+            verbs: vec![Verb::Get],
+            resource: Some("nodes".to_owned()),
+            name: Some(node.to_owned()),
+            ..Match::default()
+        },
+        when: FaultTrigger::default(),
+        effect: FaultEffect::Delay { seconds: f64::from(seconds) },
+    });
     TestCluster::new(
         proof.workflow,
         proof.shape,
-        Scenario {
-            api: slow.collect(),
-            ..Scenario::default()
-        },
+        Scenario { api: slow.collect(), ..Scenario::default() },
     )
 }
 
@@ -130,10 +119,7 @@ fn appends_during_outage() -> Vec<u64> {
             let arms = |event: &NewEvent| matches!(&event.event, Event::ActivityScheduled { activity, .. } if activity == "arm-reboot");
             let seen = |event: &NewEvent| matches!(&event.event, Event::ActivityCompleted { output, .. } if output.to_string().contains("have rebooted and are ready"));
             let entry = (append, events.iter().any(arms), events.iter().any(seen));
-            heard
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .push(entry);
+            heard.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
         })
     };
     on_paused_time(async {
@@ -143,16 +129,8 @@ fn appends_during_outage() -> Vec<u64> {
         assert_migrated(&cluster);
     });
     let heard = heard.lock().unwrap_or_else(PoisonError::into_inner).clone();
-    let first = heard
-        .iter()
-        .find(|(_, arms, _)| *arms)
-        .expect("hosts are told")
-        .0;
-    let last = heard
-        .iter()
-        .find(|(_, _, seen)| *seen)
-        .expect("the reboots are seen")
-        .0;
+    let first = heard.iter().find(|(_, arms, _)| *arms).expect("hosts are told").0;
+    let last = heard.iter().find(|(_, _, seen)| *seen).expect("the reboots are seen").0;
     (first..=last).collect()
 }
 
@@ -174,9 +152,9 @@ fn away(append: u64, minutes: u64, worker: Worker) {
     on_paused_time(async {
         let cluster = test_cluster();
         match worker {
-            Worker::Lives => begin(&cluster, cut(&cluster, append, stretch))
-                .await
-                .expect("the worker runs"),
+            Worker::Lives => {
+                begin(&cluster, cut(&cluster, append, stretch)).await.expect("the worker runs")
+            }
             Worker::DiesInTheMiddle => {
                 let died = async {
                     while cluster.journal.appends() < append {
@@ -199,12 +177,7 @@ fn away(append: u64, minutes: u64, worker: Worker) {
             }
         }
         resume_until_connected(&cluster, &what).await;
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{what}: {}",
-            cluster.last_failure()
-        );
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{what}: {}", cluster.last_failure());
         assert_migrated(&cluster);
         assert_each_rebooted(&cluster.sim, 2, &what);
         assert_one_reboot_request(&cluster, &what);
@@ -255,17 +228,8 @@ fn assert_one_reboot_request(cluster: &TestCluster, what: &str) {
         .iter()
         .filter_map(|path| path.split("command=--unit%3D").nth(1)?.split('&').next())
         .collect();
-    assert_eq!(
-        units.len(),
-        cluster.sim.reboot_counts().len(),
-        "{what}: {acts:?}"
-    );
-    assert!(
-        records
-            .iter()
-            .all(|record| !record.path.contains("command=shutdown")),
-        "{what}"
-    );
+    assert_eq!(units.len(), cluster.sim.reboot_counts().len(), "{what}: {acts:?}");
+    assert!(records.iter().all(|record| !record.path.contains("command=shutdown")), "{what}");
 }
 
 /// Catches: a reboot request or the post-reboot health check opens a gate after ten or thirty
@@ -273,13 +237,8 @@ fn assert_one_reboot_request(cluster: &TestCluster, what: &str) {
 #[test]
 fn survives_any_api_outage_between_arm_and_verify() {
     let appends = appends_during_outage();
-    assert!(
-        appends.len() > 5,
-        "five hosts are told and waited for: {appends:?}"
-    );
-    let cases = appends
-        .iter()
-        .flat_map(|append| STRETCHES.map(|minutes| (*append, minutes)));
+    assert!(appends.len() > 5, "five hosts are told and waited for: {appends:?}");
+    let cases = appends.iter().flat_map(|append| STRETCHES.map(|minutes| (*append, minutes)));
     for (append, minutes) in windlass_tests::sample_of_cases(cases) {
         for worker in [Worker::Lives, Worker::DiesInTheMiddle, Worker::DiesFirst] {
             away(append, minutes, worker);
@@ -292,9 +251,7 @@ fn survives_any_api_outage_between_arm_and_verify() {
 fn hosts_are_checked_during_the_api_outage() {
     on_paused_time(async {
         let cluster = test_cluster();
-        begin(&cluster, Arc::new(|_, _| ()))
-            .await
-            .expect("the worker runs");
+        begin(&cluster, Arc::new(|_, _| ())).await.expect("the worker runs");
         let log = cluster.progress_log();
         let looks: Vec<&String> = log
             .iter()
@@ -305,11 +262,6 @@ fn hosts_are_checked_during_the_api_outage() {
                 && text.contains(" of 3 on 6443; not answering: ")),
             "{log:?}"
         );
-        assert!(
-            looks
-                .iter()
-                .any(|text| text.contains("none of 5 hosts answers")),
-            "{log:?}"
-        );
+        assert!(looks.iter().any(|text| text.contains("none of 5 hosts answers")), "{log:?}");
     });
 }

@@ -37,11 +37,7 @@ fn test_cluster() -> TestCluster {
         ..ClusterShape::default()
     };
     shape.timing.write_minutes = 0.3;
-    TestCluster::new(
-        "sdn-to-ovn",
-        shape.with_nodes("3+1").expect("a shape"),
-        Scenario::default(),
-    )
+    TestCluster::new("sdn-to-ovn", shape.with_nodes("3+1").expect("a shape"), Scenario::default())
 }
 
 fn approvals() -> [String; 3] {
@@ -49,21 +45,14 @@ fn approvals() -> [String; 3] {
 }
 
 async fn start(cluster: &TestCluster, crash_after: Option<u64>) {
-    cluster
-        .start(&json!({}), &approvals(), crash_after, None)
-        .await
-        .expect("the worker runs");
+    cluster.start(&json!({}), &approvals(), crash_after, None).await.expect("the worker runs");
 }
 
 fn paused(cluster: &TestCluster) -> usize {
     let checks = cluster.sim.store().list(&MACHINEHEALTHCHECKS);
     checks
         .iter()
-        .filter(|check| {
-            check["metadata"]["annotations"]
-                .get("cluster.x-k8s.io/paused")
-                .is_some()
-        })
+        .filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some())
         .count()
 }
 
@@ -71,10 +60,7 @@ fn paused(cluster: &TestCluster) -> usize {
 async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
     // It crashed before its first event, or after its last.
     cluster.state().filter(|state| state.ended.is_none())?;
-    cluster
-        .send(Action::Cancel)
-        .expect("the journal works")
-        .expect("an open run");
+    cluster.send(Action::Cancel).expect("the journal works").expect("an open run");
     cluster.resume(None).await.expect("the worker runs");
     let error = match cluster.ending() {
         RunOutcome::Failed(error) => error,
@@ -87,43 +73,21 @@ async fn cancel(cluster: &TestCluster, what: &str) -> Option<CancelPoint> {
         }
     };
     let held = cluster.state().expect("it is there").held;
-    let on_record = held
-        .keys()
-        .filter(|key| key.starts_with("machine-health-check/"))
-        .count();
-    assert_eq!(
-        paused(cluster),
-        on_record,
-        "{what}: paused, and on record: {held:?}"
-    );
-    let config = cluster
-        .sim
-        .store()
-        .get(&NETWORKS_CONFIG, None, "cluster")
-        .expect("it is there");
+    let on_record = held.keys().filter(|key| key.starts_with("machine-health-check/")).count();
+    assert_eq!(paused(cluster), on_record, "{what}: paused, and on record: {held:?}");
+    let config = cluster.sim.store().get(&NETWORKS_CONFIG, None, "cluster").expect("it is there");
     let unfinished = harms(&model(cluster));
     if config["spec"]["networkType"] != "OVNKubernetes" {
         assert_eq!(unfinished, [], "{what}");
         return Some(CancelPoint::BeforeTheSwitch);
     }
-    if cluster
-        .sim
-        .reboot_counts()
-        .values()
-        .all(|times| *times == 2)
-    {
+    if cluster.sim.reboot_counts().values().all(|times| *times == 2) {
         assert_eq!(on_record, 0, "{what}: every node is back: {error}");
         assert_eq!(unfinished, [], "{what}");
         return Some(CancelPoint::Told);
     }
-    assert!(
-        on_record > 0,
-        "{what}: nodes are to boot, and health checks go on: {error}"
-    );
-    assert!(
-        error.contains("To continue: windlass adopt-procedure sdn-to-ovn"),
-        "{what}: {error}"
-    );
+    assert!(on_record > 0, "{what}: nodes are to boot, and health checks go on: {error}");
+    assert!(error.contains("To continue: windlass adopt-procedure sdn-to-ovn"), "{what}: {error}");
     assert!(held.contains_key("network-migration"), "{what}: {held:?}");
     assert_eq!(unfinished, [Harm::NetworkOutage], "{what}");
     Some(CancelPoint::Switched)
@@ -158,11 +122,7 @@ fn health_checks_stay_paused_while_reboots_are_pending() {
     }
     assert_eq!(
         places.into_iter().collect::<Vec<_>>(),
-        [
-            CancelPoint::BeforeTheSwitch,
-            CancelPoint::Switched,
-            CancelPoint::Told
-        ]
+        [CancelPoint::BeforeTheSwitch, CancelPoint::Switched, CancelPoint::Told]
     );
 }
 

@@ -49,9 +49,7 @@ fn from_sdn() -> Migration {
 /// Changes wait for a replica that goes down with the API.
 fn mirrored_in_the_cluster() -> Migration {
     let mut migration = from_sdn();
-    migration
-        .start
-        .push_str(" --replica cluster --replica-required");
+    migration.start.push_str(" --replica cluster --replica-required");
     migration
 }
 
@@ -59,11 +57,7 @@ fn off_kuryr() -> Migration {
     let verify = |sim: &Sim, cloud: Option<&CloudBaseline>| {
         assert_migrated_from_kuryr(sim, cloud.expect("it stands on a cloud"));
     };
-    Migration {
-        start: "kuryr-to-ovn".to_owned(),
-        shape: from_kuryr().shape,
-        verify,
-    }
+    Migration { start: "kuryr-to-ovn".to_owned(), shape: from_kuryr().shape, verify }
 }
 
 /// A served cluster, and the journal of a run on it.
@@ -76,18 +70,10 @@ struct MigrationRun {
 
 impl MigrationRun {
     async fn new(migration: Migration) -> Self {
-        let cluster = Fixture::of(migration.shape.clone())
-            .beginning_now()
-            .speed(SPEED)
-            .served()
-            .await;
+        let cluster =
+            Fixture::of(migration.shape.clone()).beginning_now().speed(SPEED).served().await;
         let cloud = cluster.sim.openstack().map(CloudBaseline::of);
-        Self {
-            cli: CommandRun::new(cluster.home(), &migration.start),
-            migration,
-            cluster,
-            cloud,
-        }
+        Self { cli: CommandRun::new(cluster.home(), &migration.start), migration, cluster, cloud }
     }
 
     /// Runs a command, checks its exit code, and returns its output.
@@ -112,9 +98,7 @@ async fn trial(migration: Migration, seed: u64) -> Result<()> {
     let run = MigrationRun::new(migration).await;
     for _ in 0..rng.range(KILLS) {
         let reboot = written(&run.cluster.sim, "systemd-run");
-        run.cli
-            .kill_within(LONGEST_LIFE_MILLIS, &mut rng, reboot)
-            .await;
+        run.cli.kill_within(LONGEST_LIFE_MILLIS, &mut rng, reboot).await;
         tokio::time::sleep(Duration::from_millis(rng.range(0..LONGEST_PAUSE_MILLIS))).await;
     }
     let resumed = run
@@ -175,8 +159,7 @@ async fn adopting_run_reverts_temporary_changes_of_a_cancelled_migration() -> Re
     let run = MigrationRun::new(from_sdn()).await;
     let switch = written(&run.cluster.sim, "/config.openshift.io/v1/networks/cluster");
     run.cli.kill_at(switch).await.expect("it switches");
-    run.expect(0, &["cancel", "latest", "--reason", "the shop called"])
-        .await;
+    run.expect(0, &["cancel", "latest", "--reason", "the shop called"]).await;
     run.expect(1, &["resume"]).await;
     let paused = || {
         let checks = run.cluster.sim.store().list(&MACHINEHEALTHCHECKS);
@@ -195,8 +178,7 @@ async fn adopting_run_reverts_temporary_changes_of_a_cancelled_migration() -> Re
     let faults =
         serde_json::json!({"api": [{"on": {"resource": "secrets"}, "effect": "forbidden"}]});
     (run.cluster.sim.faults()).add(serde_json::from_value(faults)?);
-    run.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"])
-        .await;
+    run.expect(0, &["adopt-procedure", "sdn-to-ovn", "--yes"]).await;
     let left = run.expect(0, &["leftovers"]).await;
     ensure!(
         left.contains("no temporary changes are left") && paused() == 0,

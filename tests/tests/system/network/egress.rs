@@ -26,14 +26,9 @@ const GATES: [&str; 3] = ["etcd-backup", "prepare-nodes", "switch-network"];
 const ALL: &str = "migrated: 3 egress IPs, 2 egress firewalls, multicast in 1 namespace";
 
 fn shape(network: NetworkPlugin) -> ClusterShape {
-    ClusterShape {
-        network,
-        egress: true,
-        health_check_minutes: None,
-        ..ClusterShape::default()
-    }
-    .with_nodes("3+2")
-    .expect("a shape")
+    ClusterShape { network, egress: true, health_check_minutes: None, ..ClusterShape::default() }
+        .with_nodes("3+2")
+        .expect("a shape")
 }
 
 async fn migrate(workflow: &'static str, shape: ClusterShape, input: Value) -> TestCluster {
@@ -60,16 +55,11 @@ fn report(cluster: &TestCluster) -> MigrationReport {
 }
 
 fn rules(store: &Store, kind: &ResourceType, namespace: &str) -> Option<Value> {
-    store
-        .get(kind, Some(namespace), "default")
-        .map(|firewall| firewall["spec"]["egress"].clone())
+    store.get(kind, Some(namespace), "default").map(|firewall| firewall["spec"]["egress"].clone())
 }
 
 fn names(objects: &[Arc<Value>]) -> Vec<&str> {
-    objects
-        .iter()
-        .filter_map(|object| object["metadata"]["name"].as_str())
-        .collect()
+    objects.iter().filter_map(|object| object["metadata"]["name"].as_str()).collect()
 }
 
 /// The objects in the backup that a result names.
@@ -93,9 +83,7 @@ fn a_stop_before_the_switch_says_that_egress_ips_stay_down() {
         let are_named = || {
             [Stop::Pause, Stop::End].map(|stop| {
                 let warnings = Aftermath::of(&model(&cluster), stop).warnings;
-                warnings
-                    .iter()
-                    .any(|it| it.starts_with("Egress IPs are down"))
+                warnings.iter().any(|it| it.starts_with("Egress IPs are down"))
             })
         };
         cluster.run(&json!({}), &[GATES[0].to_owned()]).await;
@@ -119,15 +107,9 @@ fn all_egress_migrates_to_ovn_kubernetes_with_a_backup() {
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
         let store = cluster.sim.store();
+        assert_eq!(names(&store.list(&EGRESSIPS)), ["egressip-billing", "egressip-mail"]);
         assert_eq!(
-            names(&store.list(&EGRESSIPS)),
-            ["egressip-billing", "egressip-mail"]
-        );
-        assert_eq!(
-            (
-                store.list(&EGRESSNETWORKPOLICIES).len(),
-                store.list(&NETNAMESPACES).len()
-            ),
+            (store.list(&EGRESSNETWORKPOLICIES).len(), store.list(&NETNAMESPACES).len()),
             (0, 0)
         );
         let items = copied(&result);
@@ -153,10 +135,7 @@ fn all_egress_migrates_to_openshift_sdn() {
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
         let store = cluster.sim.store();
-        assert_eq!(
-            names(&store.list(&NETNAMESPACES)),
-            ["billing", "mail", "ticker"]
-        );
+        assert_eq!(names(&store.list(&NETNAMESPACES)), ["billing", "mail", "ticker"]);
         assert!(
             rules(store, &EGRESSNETWORKPOLICIES, "mail").is_some()
                 && store.list(&EGRESSFIREWALLS).is_empty()
@@ -201,23 +180,14 @@ fn manually_recreated_egress_counts_as_migrated() {
             .expect("it is there until the migration is ended");
         let metadata = json!({"name": "default", "namespace": "mail"});
         store
-            .create(
-                &EGRESSFIREWALLS,
-                json!({"metadata": metadata, "spec": was["spec"]}),
-            )
+            .create(&EGRESSFIREWALLS, json!({"metadata": metadata, "spec": was["spec"]}))
             .expect("it is not there");
         let selector = json!({"matchLabels": {"kubernetes.io/metadata.name": "mail"}});
         let spec = json!({"egressIPs": ["10.0.200.3"], "namespaceSelector": selector});
         store
-            .create(
-                &EGRESSIPS,
-                json!({"metadata": {"name": "mail"}, "spec": spec}),
-            )
+            .create(&EGRESSIPS, json!({"metadata": {"name": "mail"}, "spec": spec}))
             .expect("it is not there");
-        cluster
-            .approve("egress-differs")
-            .await
-            .expect("an open gate");
+        cluster.approve("egress-differs").await.expect("an open gate");
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
     });
@@ -228,10 +198,7 @@ fn manually_recreated_egress_counts_as_migrated() {
 fn accepted_egress_loss_is_listed_in_the_result() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
-        cluster
-            .approve("egress-differs")
-            .await
-            .expect("an open gate");
+        cluster.approve("egress-differs").await.expect("an open gate");
         let result = result(&cluster);
         assert!(
             result.contains(
@@ -250,9 +217,7 @@ fn rejecting_the_gate_keeps_the_migration_open() {
     on_paused_time(async {
         let cluster = migrate("sdn-to-ovn", lossy(), json!({})).await;
         cluster
-            .send(Action::Reject {
-                gate: "egress-differs".to_owned(),
-            })
+            .send(Action::Reject { gate: "egress-differs".to_owned() })
             .expect("a journal")
             .expect("an open gate");
         cluster.resume(None).await.expect("the worker runs");
@@ -262,32 +227,18 @@ fn rejecting_the_gate_keeps_the_migration_open() {
             store.get(&NAMESPACES, None, "openshift-sdn").is_some()
                 && !store.list(&EGRESSNETWORKPOLICIES).is_empty()
         );
-        assert!(
-            cluster
-                .state()
-                .expect("it is on record")
-                .held
-                .contains_key("network-migration")
-        );
+        assert!(cluster.state().expect("it is on record").held.contains_key("network-migration"));
     });
 }
 
 /// A cluster on 4.14 whose nodes were prepared by hand.
 async fn prepared(egress: bool) -> TestCluster {
-    let shape = ClusterShape {
-        egress,
-        ..shape(NetworkPlugin::Sdn)
-    }
-    .with_version("4.14.20");
+    let shape = ClusterShape { egress, ..shape(NetworkPlugin::Sdn) }.with_version("4.14.20");
     let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
     let request = |operator: &mut Value| {
         operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
     };
-    cluster
-        .sim
-        .store()
-        .modify(&NETWORKS_OPERATOR, None, "cluster", request)
-        .expect("it is there");
+    cluster.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", request).expect("it is there");
     cluster.sim.clock().sleep(Duration::from_hours(3)).await;
     cluster
 }
@@ -297,19 +248,13 @@ async fn prepared(egress: bool) -> TestCluster {
 fn moved_egress_ips_forbid_a_revert_and_are_compared_and_copied_on_adoption() {
     on_paused_time(async {
         let cluster = prepared(true).await;
-        let blockers = cluster
-            .blockers(&json!({}))
-            .await
-            .expect("a plan")
-            .join("\n");
+        let blockers = cluster.blockers(&json!({})).await.expect("a plan").join("\n");
         assert!(
             blockers.contains("10.0.200.3")
                 && blockers.contains("windlass adopt-procedure sdn-to-ovn"),
             "{blockers}"
         );
-        cluster
-            .run(&json!({"adopt": true}), &GATES.map(str::to_owned))
-            .await;
+        cluster.run(&json!({"adopt": true}), &GATES.map(str::to_owned)).await;
         cluster.approve("adopt").await.expect("an open gate");
         let result = result(&cluster);
         assert!(result.contains(ALL), "{result}");
@@ -332,20 +277,9 @@ fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
             "metadata": {"name": "late"},
             "spec": {"egressIPs": ["10.0.200.9"], "namespaceSelector": {}},
         });
-        cluster
-            .sim
-            .store()
-            .create(&EGRESSIPS, late)
-            .expect("it is not there");
-        cluster
-            .approve("take-back-migration")
-            .await
-            .expect("an open gate");
-        assert!(
-            cluster.last_failure().contains("10.0.200.9"),
-            "{:?}",
-            cluster.ending()
-        );
+        cluster.sim.store().create(&EGRESSIPS, late).expect("it is not there");
+        cluster.approve("take-back-migration").await.expect("an open gate");
+        assert!(cluster.last_failure().contains("10.0.200.9"), "{:?}", cluster.ending());
         assert_eq!(names(&cluster.sim.store().list(&EGRESSIPS)), ["late"]);
     });
 }
@@ -354,23 +288,12 @@ fn a_revert_is_offered_without_egress_ips_and_checked_again_after_the_gate() {
 #[test]
 fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
     on_paused_time(async {
-        let shape = ClusterShape {
-            platform: Platform::BareMetal,
-            ..shape(NetworkPlugin::Ovn)
-        };
+        let shape = ClusterShape { platform: Platform::BareMetal, ..shape(NetworkPlugin::Ovn) };
         let cluster = migrate("ovn-to-sdn", shape.with_version("4.14.20"), json!({})).await;
         let warnings = report(&cluster).warnings.join("\n");
+        assert!(warnings.contains("egress IPs will not work after the switch: "), "{warnings}");
         assert!(
-            warnings.contains("egress IPs will not work after the switch: "),
-            "{warnings}"
-        );
-        assert!(
-            report(&cluster)
-                .ways
-                .unwrap()
-                .live
-                .join("\n")
-                .contains("a live rollback can stall")
+            report(&cluster).ways.unwrap().live.join("\n").contains("a live rollback can stall")
         );
         cluster.assert_at_gate("egress-differs");
         assert!(
@@ -379,15 +302,8 @@ fn egress_ips_that_no_node_may_host_are_not_called_migrated() {
                 .contains("mail has the egress IP 10.0.200.3, but no node may host it")
         );
         let assign = |host: &mut Value| host["egressCIDRs"] = json!(["10.0.200.0/24"]);
-        cluster
-            .sim
-            .store()
-            .modify(&HOSTSUBNETS, None, "worker-0", assign)
-            .expect("it is there");
-        cluster
-            .approve("egress-differs")
-            .await
-            .expect("an open gate");
+        cluster.sim.store().modify(&HOSTSUBNETS, None, "worker-0", assign).expect("it is there");
+        cluster.approve("egress-differs").await.expect("an open gate");
         assert!(result(&cluster).contains(ALL));
     });
 }

@@ -27,24 +27,12 @@ use Expected::{Asks, AsksLate, Parks, Passes, Refused, Told};
 
 const TABLE: &[(u8, Expected)] = &[
     (36, Refused("a live migration was requested")),
-    (
-        37,
-        AsksLate(
-            "retry-prepared",
-            &["the migration to OVN-Kubernetes was withdrawn"],
-        ),
-    ),
-    (
-        38,
-        Refused("pool worker is paused: its nodes would not be prepared"),
-    ),
+    (37, AsksLate("retry-prepared", &["the migration to OVN-Kubernetes was withdrawn"])),
+    (38, Refused("pool worker is paused: its nodes would not be prepared")),
     (39, Passes("0 of 5 multus pods are updated")),
     (40, Passes("the API server has been unreachable for 3")),
     (41, Passes("pool worker is moving")),
-    (
-        42,
-        Asks("delete-host-policies", "bond0-static: it configures bond0"),
-    ),
+    (42, Asks("delete-host-policies", "bond0-static: it configures bond0")),
     (
         43,
         Parks(&[
@@ -54,10 +42,7 @@ const TABLE: &[(u8, Expected)] = &[
         ]),
     ),
     (44, AsksLate("reboot-again", &["worker-0: "])),
-    (
-        45,
-        Refused("the internal subnet 100.64.0.0/16 overlaps the service network 100.64.0.0/17"),
-    ),
+    (45, Refused("the internal subnet 100.64.0.0/16 overlaps the service network 100.64.0.0/17")),
     // Catches: the old plugin's objects are checked.
     (
         46,
@@ -77,21 +62,16 @@ const TABLE: &[(u8, Expected)] = &[
 
 /// A cluster with this hazard, and its migration's input.
 fn cluster_with_hazard(number: u8) -> (TestCluster, Value) {
-    let mut shape = ClusterShape {
-        health_check_minutes: None,
-        ..ClusterShape::default()
-    }
-    .with_nodes("3+2")
-    .expect("a shape");
+    let mut shape = ClusterShape { health_check_minutes: None, ..ClusterShape::default() }
+        .with_nodes("3+2")
+        .expect("a shape");
     let hazard = hazards::numbered(number).expect("a hazard");
     (hazard.apply)(&mut shape);
     let (workflow, input) = match shape.network {
         NetworkPlugin::Kuryr => ("kuryr-to-ovn", json!({"cloud": "openstack"})),
         NetworkPlugin::Sdn | NetworkPlugin::Ovn => ("sdn-to-ovn", json!({})),
     };
-    let scenario = (hazard.scenario)()
-        .resolved(&shape)
-        .expect("it names what there is");
+    let scenario = (hazard.scenario)().resolved(&shape).expect("it names what there is");
     let cluster = TestCluster::new(workflow, shape, scenario);
     (cluster, input)
 }
@@ -110,13 +90,8 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
         });
     }
     let planned = plan.blockers.join("\n");
-    let approvals = [
-        "etcd-backup",
-        "prepare-nodes",
-        "switch-network",
-        "clean-up-kuryr",
-    ]
-    .map(str::to_owned);
+    let approvals =
+        ["etcd-backup", "prepare-nodes", "switch-network", "clean-up-kuryr"].map(str::to_owned);
     cluster.run(&input, &approvals).await;
     if let AsksLate(gate, parts) = comes {
         return asks_late(number, &cluster, gate, parts).await;
@@ -153,11 +128,7 @@ async fn deviations(number: u8, comes: &Expected) -> Option<String> {
 /// Whether each host got one reboot request and no Kuryr cloud resources remain.
 fn rebooted_each_node(cluster: &TestCluster) -> bool {
     let nodes = cluster.sim.reboot_counts().len();
-    let matching = cluster
-        .effects()
-        .iter()
-        .filter(|effect| effect.contains("/exec?"))
-        .count();
+    let matching = cluster.effects().iter().filter(|effect| effect.contains("/exec?")).count();
     matching == nodes
         && cluster
             .sim
@@ -186,23 +157,15 @@ async fn asks_late(
         return Some(format!("F{number}: at {gate} a person reads: {question}"));
     }
     cluster.approve(gate).await.expect("the worker runs");
-    (cluster.ending() != RunOutcome::Completed).then(|| {
-        format!(
-            "F{number}, approved: {:?}; {}",
-            cluster.ending(),
-            cluster.last_failure()
-        )
-    })
+    (cluster.ending() != RunOutcome::Completed)
+        .then(|| format!("F{number}, approved: {:?}; {}", cluster.ending(), cluster.last_failure()))
 }
 
 /// Catches: only a namespace's own finalizers are reported.
 #[test]
 fn each_hazard_is_refused_gated_or_reported() {
     let shown: Vec<u8> = NETWORK.iter().map(|hazard| hazard.number).collect();
-    assert_eq!(
-        shown,
-        TABLE.iter().map(|(number, _)| *number).collect::<Vec<_>>()
-    );
+    assert_eq!(shown, TABLE.iter().map(|(number, _)| *number).collect::<Vec<_>>());
     let mut all = Vec::new();
     for (number, comes) in TABLE {
         on_paused_time(async { all.extend(deviations(*number, comes).await) });

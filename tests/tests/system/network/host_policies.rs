@@ -14,12 +14,7 @@ use windlass_tests::{
     Hooks, Proof, RunOutcome, TestCluster, on_paused_time, recover_from_every_fault,
 };
 
-const GATES: [&str; 4] = [
-    "delete-host-policies",
-    "etcd-backup",
-    "prepare-nodes",
-    "switch-network",
-];
+const GATES: [&str; 4] = ["delete-host-policies", "etcd-backup", "prepare-nodes", "switch-network"];
 
 fn policy(name: &str, interface: &str, kind: &str) -> Value {
     json!({
@@ -65,9 +60,7 @@ fn shape() -> ClusterShape {
         }));
     }
     shape.objects.push(policy("bond0-static", "bond0", "bond"));
-    shape
-        .objects
-        .push(policy("storage-net", "eno5", "ethernet"));
+    shape.objects.push(policy("storage-net", "eno5", "ethernet"));
     shape
 }
 
@@ -85,19 +78,13 @@ fn assert_migrated(cluster: &TestCluster) {
         let ready =
             |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
         assert!(
-            node["status"]["conditions"]
-                .as_array()
-                .is_some_and(|all| all.iter().any(ready)),
+            node["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(ready)),
             "{}",
             node["metadata"]["name"]
         );
     }
     assert!(
-        cluster
-            .sim
-            .reboot_counts()
-            .values()
-            .all(|times| *times == 2),
+        cluster.sim.reboot_counts().values().all(|times| *times == 2),
         "{:?}",
         cluster.sim.reboot_counts()
     );
@@ -109,13 +96,7 @@ fn default_route_policy_is_deleted_at_a_gate_and_can_be_restored() {
     on_paused_time(async {
         let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
         cluster
-            .run(
-                &json!({}),
-                &GATES[1..]
-                    .iter()
-                    .map(ToString::to_string)
-                    .collect::<Vec<_>>(),
-            )
+            .run(&json!({}), &GATES[1..].iter().map(ToString::to_string).collect::<Vec<_>>())
             .await;
         cluster.assert_at_gate(GATES[0]);
         assert!(
@@ -156,9 +137,7 @@ fn recreated_policy_is_left_alone_and_reported() {
         store
             .delete(&POLICIES, None, "bond0-static", &Preconditions::default())
             .expect("it is there");
-        store
-            .create(&POLICIES, policy("bond0-static", "eno5", "ethernet"))
-            .expect("it is gone");
+        store.create(&POLICIES, policy("bond0-static", "eno5", "ethernet")).expect("it is gone");
         for gate in GATES.into_iter().filter(|gate| *gate != "etcd-backup") {
             cluster.approve(gate).await.expect("an open gate");
         }
@@ -179,9 +158,7 @@ fn a_policy_that_returns_is_asked_about_and_the_switch_gets_fresh_backups() {
         let backups = tempfile::tempdir().unwrap();
         let settings = json!({"dir": backups.path(), "access": {"ssh": {"user": "core"}}});
         let approvals = [GATES[0], GATES[2]].map(str::to_owned);
-        cluster
-            .run(&json!({"etcd_backup": settings}), &approvals)
-            .await;
+        cluster.run(&json!({"etcd_backup": settings}), &approvals).await;
         let again = policy("bond0-static", "bond0", "bond");
         cluster.sim.store().create(&POLICIES, again).unwrap();
         let hours = Duration::from_hours(3);
@@ -206,9 +183,7 @@ fn rejecting_the_deletion_ends_the_run_with_nothing_changed() {
         let cluster = TestCluster::new("sdn-to-ovn", shape(), Scenario::default());
         cluster.run(&json!({}), &["etcd-backup".to_owned()]).await;
         cluster
-            .send(Action::Reject {
-                gate: GATES[0].to_owned(),
-            })
+            .send(Action::Reject { gate: GATES[0].to_owned() })
             .expect("a journal")
             .expect("an open gate");
         cluster.resume(None).await.expect("it works");

@@ -12,21 +12,9 @@ use windlass_tests::migration::{
 };
 use windlass_tests::{Proof, TestCluster, on_paused_time, proofs};
 
-proofs!(
-    forward,
-    live(to_ovn()).quick_on("worker=1"),
-    assert_revert_pending_if_started
-);
-proofs!(
-    back,
-    live(to_sdn()).quick_on("worker=1"),
-    assert_revert_pending_if_started
-);
-proofs!(
-    hours_without_a_worker,
-    unattended(),
-    [crash_at_every_append]
-);
+proofs!(forward, live(to_ovn()).quick_on("worker=1"), assert_revert_pending_if_started);
+proofs!(back, live(to_sdn()).quick_on("worker=1"), assert_revert_pending_if_started);
+proofs!(hours_without_a_worker, unattended(), [crash_at_every_append]);
 
 /// The operator has finished when the worker returns, and has reset its conditions.
 fn unattended() -> Proof {
@@ -65,11 +53,7 @@ async fn start_by_hand(cluster: &TestCluster) {
 }
 
 fn wait_for(phase: LivePhase) -> AwaitLivePhase {
-    AwaitLivePhase {
-        from: NetworkPlugin::OpenShiftSdn,
-        to: NetworkPlugin::OvnKubernetes,
-        phase,
-    }
+    AwaitLivePhase { from: NetworkPlugin::OpenShiftSdn, to: NetworkPlugin::OvnKubernetes, phase }
 }
 
 /// upstream: live-request
@@ -78,17 +62,12 @@ fn no_rollback_starts_in_the_middle() {
     on_paused_time(async {
         let cluster = cluster_for(&to_ovn()).next_run("ovn-to-sdn");
         start_by_hand(&cluster).await;
-        cluster
-            .run_alone(wait_for(LivePhase::MtuReady), |_| {})
-            .await
-            .unwrap();
+        cluster.run_alone(wait_for(LivePhase::MtuReady), |_| {}).await.unwrap();
         cluster.sim.clock().sleep(Duration::from_secs(300)).await;
         for live in [true, false] {
             let blockers = cluster.blockers(&json!({"live": live})).await.unwrap();
             assert!(
-                blockers
-                    .iter()
-                    .any(|blocker| blocker.contains("live migration")),
+                blockers.iter().any(|blocker| blocker.contains("live migration")),
                 "{blockers:?}"
             );
         }
@@ -105,21 +84,14 @@ fn a_paused_pool_is_named_and_the_migration_continues_once_it_is_unpaused() {
         let wait = cluster.run_alone(wait_for(LivePhase::MtuReady), move |line| {
             tell.send(line).unwrap();
         });
-        assert!(
-            tokio::time::timeout(Duration::from_hours(3), wait)
-                .await
-                .is_err()
-        );
+        assert!(tokio::time::timeout(Duration::from_hours(3), wait).await.is_err());
         let last = log.try_iter().last().unwrap();
         assert!(
             last.contains("pool worker is paused") && last.contains("the network operator reports"),
             "{last}"
         );
         pause_by_hand(&cluster, "worker", false).await;
-        cluster
-            .run_alone(wait_for(LivePhase::Finished), |_| {})
-            .await
-            .unwrap();
+        cluster.run_alone(wait_for(LivePhase::Finished), |_| {}).await.unwrap();
         assert_each_rebooted(&cluster.sim, 2, "migrated");
     });
 }
@@ -130,18 +102,10 @@ fn a_request_that_the_operator_refuses_is_reported_within_a_minute() {
         let cluster = cluster_for(&to_ovn());
         let overlapping =
             json!({"ovnKubernetesConfig": {"ipv4": {"internalJoinSubnet": "10.128.0.0/16"}}});
-        patch_by_hand(
-            &cluster,
-            OPERATOR,
-            json!({"spec": {"defaultNetwork": overlapping}}),
-        )
-        .await;
+        patch_by_hand(&cluster, OPERATOR, json!({"spec": {"defaultNetwork": overlapping}})).await;
         start_by_hand(&cluster).await;
         let wait = cluster.run_alone(wait_for(LivePhase::Deployed), |_| {});
-        let error = tokio::time::timeout(Duration::from_secs(60), wait)
-            .await
-            .unwrap()
-            .unwrap_err();
+        let error = tokio::time::timeout(Duration::from_secs(60), wait).await.unwrap().unwrap_err();
         assert!(
             error.message.contains("overlap") && error.message.contains("to withdraw it"),
             "{error}"

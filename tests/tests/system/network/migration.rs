@@ -53,22 +53,14 @@ fn unattended() -> Proof {
     proof
 }
 
-proofs!(
-    an_hour_without_a_worker,
-    unattended(),
-    [crash_at_every_append]
-);
+proofs!(an_hour_without_a_worker, unattended(), [crash_at_every_append]);
 
 /// Requests the migration outside a run and waits for the rollout.
 async fn prepare_nodes_manually(cluster: &TestCluster) {
     let desired = |operator: &mut Value| {
         operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
     };
-    cluster
-        .sim
-        .store()
-        .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
-        .expect("it is there");
+    cluster.sim.store().modify(&NETWORKS_OPERATOR, None, "cluster", desired).expect("it is there");
     cluster.sim.clock().sleep(Duration::from_hours(12)).await;
 }
 
@@ -83,11 +75,7 @@ async fn a_migration_that_was_taken_back_is_no_leftover() {
     let settings = Settings::simulated(cluster.clock().clone());
     let reader = Cluster::from_client(client, settings).await.unwrap();
     let from = Json::of(&"OpenShiftSDN").unwrap();
-    let is_left = async || {
-        is_in_force(&reader, "network-migration", &from)
-            .await
-            .unwrap()
-    };
+    let is_left = async || is_in_force(&reader, "network-migration", &from).await.unwrap();
 
     prepare_nodes_manually(&cluster).await;
     assert_eq!(is_left().await, Some(true));
@@ -105,18 +93,8 @@ fn externally_requested_migration_is_reverted_after_approval() {
         proof.shape.health_check_minutes = None;
         let cluster = proof.cluster();
         prepare_nodes_manually(&cluster).await;
-        let each = |times: usize| {
-            cluster
-                .sim
-                .reboot_counts()
-                .values()
-                .all(|found| *found == times)
-        };
-        assert!(
-            each(1),
-            "all nodes are prepared: {:?}",
-            cluster.sim.reboot_counts()
-        );
+        let each = |times: usize| cluster.sim.reboot_counts().values().all(|found| *found == times);
+        assert!(each(1), "all nodes are prepared: {:?}", cluster.sim.reboot_counts());
         proof.run_on(&cluster).await;
         cluster.assert_at_gate("take-back-migration");
         assert!(
@@ -126,12 +104,7 @@ fn externally_requested_migration_is_reverted_after_approval() {
         );
         let gate = "take-back-migration".to_owned();
         cluster
-            .send(Action::Approve {
-                gate,
-                in_advance: false,
-                seen: None,
-                plan: None,
-            })
+            .send(Action::Approve { gate, in_advance: false, seen: None, plan: None })
             .expect("the journal works")
             .expect("the gate is open");
         cluster.resume(None).await.expect("the worker runs");
@@ -157,24 +130,14 @@ fn nodes_are_prepared_and_the_network_is_switched_in_a_window() {
         cluster.assert_completed();
         let records = cluster.sim.audit().records();
         let at = |part: &str| {
-            records
-                .iter()
-                .find(|record| record.path.contains(part))
-                .expect("it was written")
-                .at
+            records.iter().find(|record| record.path.contains(part)).expect("it was written").at
         };
         let prepared = at("operator.openshift.io/v1/networks");
         let switched = at("config.openshift.io/v1/networks");
         let opens = prepared.date_naive().weekday() == Weekday::Sat && prepared.hour() >= 21;
-        assert!(
-            opens && prepared < switched,
-            "prepared at {prepared}, switched at {switched}"
-        );
+        assert!(opens && prepared < switched, "prepared at {prepared}, switched at {switched}");
         // 22:00 in Berlin is 21:00 UTC in winter; the outage's P90 is 90 minutes.
-        assert!(
-            switched.hour() >= 21 || switched.hour() < 4,
-            "switched at {switched}"
-        );
+        assert!(switched.hour() >= 21 || switched.hour() < 4, "switched at {switched}");
         assert_migrated(&cluster);
     });
 }
@@ -200,10 +163,7 @@ fn mtu_too_large_for_one_host_stops_migration_before_any_change() {
                 "status": {"currentState": current},
             })
         };
-        proof
-            .shape
-            .objects
-            .extend([of_host("worker-0", 9001), of_host("worker-1", 8899)]);
+        proof.shape.objects.extend([of_host("worker-0", 9001), of_host("worker-1", 8899)]);
         let cluster = proof.run().await;
         let why = cluster.assert_failed();
         assert!(
@@ -241,19 +201,12 @@ fn failing_reboot_request_does_not_delay_other_hosts() {
     on_paused_time(async {
         let proof = proof();
         let cluster = proof.cluster();
-        let hook = UnreachableHost {
-            host: OnceLock::new(),
-            attempts: AtomicUsize::new(30),
-        };
-        cluster
-            .run_with(&proof.input, &proof.approvals, Arc::new(hook))
-            .await;
+        let hook = UnreachableHost { host: OnceLock::new(), attempts: AtomicUsize::new(30) };
+        cluster.run_with(&proof.input, &proof.approvals, Arc::new(hook)).await;
         cluster.assert_completed();
         assert_migrated(&cluster);
         let reboots = cluster.sim.reboots();
-        let [.., before, last] = reboots.as_slice() else {
-            panic!("{reboots:?}")
-        };
+        let [.., before, last] = reboots.as_slice() else { panic!("{reboots:?}") };
         assert_eq!(last.node, "worker-0");
         assert!(
             last.at - before.at > TimeDelta::minutes(5),
@@ -283,24 +236,13 @@ impl AttemptHook for FirstPodCheck {
 fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
     let run = |crash_after: Option<u64>| {
         on_paused_time(async {
-            let Proof {
-                workflow,
-                input,
-                approvals,
-                shape,
-                ..
-            } = quick_proof();
-            let stranded = WorldFault::PodsStranded {
-                when: When::default(),
-                node: "worker-0".to_owned(),
-            };
+            let Proof { workflow, input, approvals, shape, .. } = quick_proof();
+            let stranded =
+                WorldFault::PodsStranded { when: When::default(), node: "worker-0".to_owned() };
             let cluster = TestCluster::new(
                 workflow,
                 shape,
-                Scenario {
-                    world: vec![stranded],
-                    ..Scenario::default()
-                },
+                Scenario { world: vec![stranded], ..Scenario::default() },
             );
             let looked = Arc::new(FirstPodCheck {
                 journal: cluster.journal.clone(),
@@ -315,12 +257,7 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
             if !is_asked() {
                 cluster.resume(None).await.unwrap();
             }
-            let approval = Action::Approve {
-                gate,
-                in_advance: false,
-                seen: None,
-                plan: None,
-            };
+            let approval = Action::Approve { gate, in_advance: false, seen: None, plan: None };
             cluster.send(approval).unwrap().unwrap();
             let journal = cluster.journal.reopen();
             if let Some(left) = crash_after.and_then(|it| it.checked_sub(journal.appends())) {
@@ -354,11 +291,7 @@ fn extra_reboot_happens_once_despite_a_crash_at_any_append() {
 
 #[test]
 fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
-    let large = if windlass_tests::proving_all() {
-        "3+60"
-    } else {
-        "3+15"
-    };
+    let large = if windlass_tests::proving_all() { "3+60" } else { "3+15" };
     for nodes in ["3+6", large] {
         for mut proof in [to_ovn(), to_sdn(), live(to_ovn()), live(to_sdn())].map(Proof::quick) {
             proof.shape = proof.shape.with_nodes(nodes).unwrap();
@@ -367,10 +300,7 @@ fn nodes_reboot_as_often_as_the_plan_says_on_small_and_large_clusters() {
                 let what = format!("{} {} on {nodes}", proof.workflow, proof.input);
                 let facts = cluster.plan(&proof.input).await.unwrap().facts;
                 let planned = facts.iter().find_map(|fact| {
-                    fact.strip_prefix("reboots: ")?
-                        .strip_suffix(" per node")?
-                        .parse()
-                        .ok()
+                    fact.strip_prefix("reboots: ")?.strip_suffix(" per node")?.parse().ok()
                 });
                 proof.run_on(&cluster).await;
                 assert_eq!(
@@ -408,9 +338,7 @@ fn hosts_reboot_one_after_the_other_if_an_interval_is_given() {
         assert_migrated(&cluster);
         let reboots = cluster.sim.reboots();
         assert!(
-            reboots[5..]
-                .windows(2)
-                .all(|two| two[1].at - two[0].at > TimeDelta::minutes(15)),
+            reboots[5..].windows(2).all(|two| two[1].at - two[0].at > TimeDelta::minutes(15)),
             "{reboots:?}"
         );
     });
@@ -443,22 +371,14 @@ fn network_operator_blockers_are_shown_within_a_minute() {
                 migration: Some(NetworkPlugin::OvnKubernetes),
             };
             let wait = cluster.run_alone(wait, move |line| tell.send(line).unwrap());
-            let ended = tokio::time::timeout(Duration::from_secs(60), wait)
-                .await
-                .ok();
+            let ended = tokio::time::timeout(Duration::from_secs(60), wait).await.ok();
             assert_eq!(ended.is_some(), ends, "{reason}");
-            let output = ended.map_or_else(
-                || log.try_iter().collect(),
-                |ended| ended.unwrap_err().message,
-            );
+            let output =
+                ended.map_or_else(|| log.try_iter().collect(), |ended| ended.unwrap_err().message);
             assert!(output.contains(expect), "{reason}: {output}");
         });
     };
-    for reason in [
-        "InvalidOperatorConfig",
-        "InvalidClusterConfig",
-        "NetworkTypeMigrationFailed",
-    ] {
+    for reason in ["InvalidOperatorConfig", "InvalidClusterConfig", "NetworkTypeMigrationFailed"] {
         check(reason, true, "the quay is closed");
     }
     for reason in ["RenderError", "ApplyOperatorConfig"] {

@@ -46,9 +46,7 @@ async fn pass_minutes(cluster: &TestCluster, minutes: u64) {
 
 async fn await_switch(cluster: &TestCluster) {
     let audit = cluster.sim.audit();
-    audit
-        .next_write(|it| it.body.to_string().contains(SWITCH))
-        .await;
+    audit.next_write(|it| it.body.to_string().contains(SWITCH)).await;
 }
 
 /// What `explain` says now, and what the run needs a person for.
@@ -136,11 +134,7 @@ fn a_node_that_goes_off_in_the_outage_is_named_and_its_deletion_lets_the_run_fin
             let proof = to_ovn();
             let cluster = cluster_for(&proof);
             cluster.sim.disturb(WorldFault::NodeOff {
-                when: When {
-                    switched: true,
-                    after_minutes,
-                    ..When::default()
-                },
+                when: When { switched: true, after_minutes, ..When::default() },
                 node: "worker-1".to_owned(),
                 minutes: None,
             });

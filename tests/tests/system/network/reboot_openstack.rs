@@ -46,11 +46,7 @@ fn cloud(simulated: &TestCluster) -> &OpenStack {
 
 /// The reboot requests that Nova received.
 fn requests(simulated: &TestCluster) -> Vec<CloudRecord> {
-    cloud(simulated)
-        .audit()
-        .into_iter()
-        .filter(|record| record.path.ends_with("/action"))
-        .collect()
+    cloud(simulated).audit().into_iter().filter(|record| record.path.ends_with("/action")).collect()
 }
 
 fn assert_one_reboot_request(simulated: &TestCluster) {
@@ -60,11 +56,7 @@ fn assert_one_reboot_request(simulated: &TestCluster) {
         assert_eq!(record.body["reboot"]["type"], "SOFT", "{record:?}");
         *reboots.entry(record.path).or_default() += usize::from(record.status < 300);
     }
-    assert_eq!(
-        reboots.len(),
-        simulated.sim.reboot_counts().len(),
-        "{reboots:?}"
-    );
+    assert_eq!(reboots.len(), simulated.sim.reboot_counts().len(), "{reboots:?}");
     assert!(reboots.values().all(|times| *times == 1), "{reboots:?}");
 }
 
@@ -74,25 +66,13 @@ proofs!(by_nova, proof().quick(), assert_revert_pending_if_started);
 /// Catches: Nova's request history is not checked.
 #[test]
 fn it_survives_the_loss_of_every_reply_of_the_cloud() {
-    for nth in 1..=proof()
-        .shape
-        .nodes_by_pool()
-        .iter()
-        .map(|(_, nodes)| nodes.len())
-        .sum()
-    {
+    for nth in 1..=proof().shape.nodes_by_pool().iter().map(|(_, nodes)| nodes.len()).sum() {
         on_paused_time(async {
             let simulated = test_cluster();
             cloud(&simulated).lose_reply(nth);
             run(&simulated, None).await;
             assert_one_reboot_request(&simulated);
-            assert_eq!(
-                requests(&simulated)
-                    .iter()
-                    .filter(|record| !record.heard)
-                    .count(),
-                1
-            );
+            assert_eq!(requests(&simulated).iter().filter(|record| !record.heard).count(), 1);
         });
     }
 }
@@ -141,13 +121,8 @@ fn test_cluster() -> TestCluster {
 }
 
 async fn run(simulated: &TestCluster, hook: Option<Arc<dyn AttemptHook>>) {
-    let Proof {
-        input, approvals, ..
-    } = proof();
-    simulated
-        .start(&input, &approvals, None, hook)
-        .await
-        .expect("the worker runs");
+    let Proof { input, approvals, .. } = proof();
+    simulated.start(&input, &approvals, None, hook).await.expect("the worker runs");
     simulated.assert_completed();
 }
 
@@ -164,19 +139,13 @@ impl<'a> CloudSteps<'a> {
         Self {
             simulated,
             cluster: Arc::new(
-                Cluster::from_client(client, settings)
-                    .await
-                    .expect("the cluster answers"),
+                Cluster::from_client(client, settings).await.expect("the cluster answers"),
             ),
         }
     }
 
     fn context(&self) -> ActivityContext<Cluster> {
-        let attempt = Attempt {
-            run: self.simulated.run_id(),
-            command: CommandId(1),
-            number: 1,
-        };
+        let attempt = Attempt { run: self.simulated.run_id(), command: CommandId(1), number: 1 };
         ActivityContext::new(
             self.cluster.clone(),
             attempt,
@@ -190,25 +159,15 @@ impl<'a> CloudSteps<'a> {
     }
 
     async fn servers(&self) -> HostServers {
-        let boots = self
-            .attempt(&ReadBoots {})
+        let boots = self.attempt(&ReadBoots {}).await.expect("the cluster answers");
+        self.attempt(&ReadServers { cloud: "openstack".to_owned(), boots })
             .await
-            .expect("the cluster answers");
-        self.attempt(&ReadServers {
-            cloud: "openstack".to_owned(),
-            boots,
-        })
-        .await
-        .expect("the cloud answers")
+            .expect("the cloud answers")
     }
 }
 
 fn reboot(host: &HostServer) -> RebootServer {
-    RebootServer {
-        plugin: None,
-        cloud: "openstack".to_owned(),
-        host: host.clone(),
-    }
+    RebootServer { plugin: None, cloud: "openstack".to_owned(), host: host.clone() }
 }
 
 /// With two of three members down, only Nova knows whether the third got its request.
@@ -220,28 +179,17 @@ fn last_control_plane_node_gets_one_request_despite_api_outage() {
         let simulated = test_cluster();
         let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
         let servers = steps.servers().await;
-        let [first, second, third] = &servers.control_plane[..] else {
-            panic!("{servers:?}")
-        };
+        let [first, second, third] = &servers.control_plane[..] else { panic!("{servers:?}") };
         for host in [first, second] {
             steps.attempt(&reboot(host)).await.expect("it is told");
         }
         simulated.sim.clock().sleep(Duration::from_secs(60)).await;
-        assert!(
-            steps.attempt(&ReadBoots {}).await.is_err(),
-            "the API is away"
-        );
+        assert!(steps.attempt(&ReadBoots {}).await.is_err(), "the API is away");
         let found = reboot(third).check_outcome(steps.context()).await;
-        assert!(
-            matches!(found, Ok(OutcomeCheck::DidNotHappen(_))),
-            "{found:?}"
-        );
+        assert!(matches!(found, Ok(OutcomeCheck::DidNotHappen(_))), "{found:?}");
         steps.attempt(&reboot(third)).await.expect("it is told");
         let found = reboot(third).check_outcome(steps.context()).await;
-        assert!(
-            matches!(found, Ok(OutcomeCheck::Happened { .. })),
-            "{found:?}"
-        );
+        assert!(matches!(found, Ok(OutcomeCheck::Happened { .. })), "{found:?}");
         steps.attempt(&reboot(third)).await.expect("it was told");
         assert_eq!(requests(&simulated).len(), 3);
     });
@@ -259,10 +207,7 @@ fn rebooting_server_is_not_rebooted_again() {
         let step = reboot(&servers.workers[0]);
         let (one, other) = futures::join!(steps.attempt(&step), steps.attempt(&step));
         assert!(one.is_ok() && other.is_ok(), "{one:?}, {other:?}");
-        let mut codes: Vec<u16> = requests(&simulated)
-            .iter()
-            .map(|record| record.status)
-            .collect();
+        let mut codes: Vec<u16> = requests(&simulated).iter().map(|record| record.status).collect();
         codes.sort_unstable();
         assert_eq!(codes, [202, 409]);
     });
@@ -275,16 +220,9 @@ fn earlier_reboot_counts_only_while_in_progress() {
         let simulated = test_cluster();
         let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
         for (minutes, expect) in [(0, 1), (0, 1), (30, 2)] {
-            simulated
-                .sim
-                .clock()
-                .sleep(Duration::from_secs(minutes * 60))
-                .await;
+            simulated.sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
             let servers = steps.servers().await;
-            steps
-                .attempt(&reboot(&servers.workers[0]))
-                .await
-                .expect("it reboots");
+            steps.attempt(&reboot(&servers.workers[0])).await.expect("it reboots");
             assert_eq!(requests(&simulated).len(), expect);
         }
     });
@@ -305,10 +243,7 @@ fn a_server_that_is_off_or_busy_is_left_alone() {
                 server["status"] = json!(status);
                 server["OS-EXT-STS:task_state"] = json!(task);
             });
-            let refused = steps
-                .attempt(&reboot(&host))
-                .await
-                .expect_err("it is not told");
+            let refused = steps.attempt(&reboot(&host)).await.expect_err("it is not told");
             assert_eq!(refused.kind, kind, "{refused}");
         }
         assert_eq!(requests(&simulated), []);
@@ -353,15 +288,9 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
     on_paused_time(async {
         let simulated = test_cluster();
         let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
-        let check = CheckServers {
-            cloud: "openstack".to_owned(),
-        };
+        let check = CheckServers { cloud: "openstack".to_owned() };
         assert_eq!(
-            steps
-                .attempt(&check)
-                .await
-                .expect("it is looked at")
-                .blockers,
+            steps.attempt(&check).await.expect("it is looked at").blockers,
             Vec::<String>::new()
         );
         let off = steps.servers().await.workers.remove(1);
@@ -384,10 +313,7 @@ fn every_host_without_a_server_that_runs_is_named_before_anything_changes() {
         ] {
             assert!(why.contains(finding), "{why}");
         }
-        assert_eq!(
-            (simulated.effects(), requests(&simulated)),
-            (Vec::new(), Vec::new())
-        );
+        assert_eq!((simulated.effects(), requests(&simulated)), (Vec::new(), Vec::new()));
 
         let access = CloudAccess::application(
             "http://openstack.sim/identity/v3",
@@ -417,14 +343,9 @@ fn a_plan_shows_the_request_to_each_server() {
         let simulated = test_cluster();
         let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
         let input = Json::of(&proof().input).expect("it is JSON");
-        let draft = draft(
-            &steps.cluster,
-            simulated.clock(),
-            "sdn-to-ovn",
-            &input,
-            &Estimates::default(),
-        )
-        .await;
+        let draft =
+            draft(&steps.cluster, simulated.clock(), "sdn-to-ovn", &input, &Estimates::default())
+                .await;
         let registry = windlass_workflows::register(Registry::new(), &steps.cluster);
         let mut shown = Vec::new();
         for timed in draft.expect("the run can be planned").dry_run.deeds {
@@ -443,13 +364,7 @@ fn a_plan_shows_the_request_to_each_server() {
                 record.body
             )
         };
-        assert_eq!(
-            shown,
-            requests(&simulated)
-                .into_iter()
-                .map(made)
-                .collect::<Vec<_>>()
-        );
+        assert_eq!(shown, requests(&simulated).into_iter().map(made).collect::<Vec<_>>());
     });
 }
 
@@ -469,22 +384,15 @@ fn manually_rebooted_hosts_are_not_rebooted_again() {
         let desired = |operator: &mut serde_json::Value| {
             operator["spec"]["migration"] = json!({"networkType": "OVNKubernetes"});
         };
-        store
-            .modify(&NETWORKS_OPERATOR, None, "cluster", desired)
-            .expect("it is there");
+        store.modify(&NETWORKS_OPERATOR, None, "cluster", desired).expect("it is there");
         simulated.sim.clock().sleep(Duration::from_hours(12)).await;
         let switch = |network: &mut serde_json::Value| {
             network["spec"]["networkType"] = json!("OVNKubernetes");
         };
-        store
-            .modify(&NETWORKS_CONFIG, None, "cluster", switch)
-            .expect("it is there");
+        store.modify(&NETWORKS_CONFIG, None, "cluster", switch).expect("it is there");
         simulated.sim.clock().sleep(Duration::from_secs(180)).await;
         let steps = CloudSteps::new(&simulated, cloud_access(&simulated.sim)).await;
-        steps
-            .attempt(&reboot(&steps.servers().await.workers[0]))
-            .await
-            .expect("it is told");
+        steps.attempt(&reboot(&steps.servers().await.workers[0])).await.expect("it is told");
         simulated.sim.clock().sleep(Duration::from_mins(30)).await;
         proof.run_on(&simulated).await;
         simulated.assert_completed();

@@ -34,17 +34,11 @@ impl SshHosts {
     /// The first control-plane node comes first. If `locked`, the last worker's host rejects all
     /// logins.
     async fn begin(locked: bool) -> Result<Option<Self>> {
-        let shape = ClusterShape::default()
-            .with_nodes("3+2")
-            .map_err(anyhow::Error::msg)?;
+        let shape = ClusterShape::default().with_nodes("3+2").map_err(anyhow::Error::msg)?;
         let sim = Fixture::of(shape).beginning_now().sim();
         let cluster = connect(&sim, ExternalTransport::simulated_hosts()).await?;
         let found = attempt(&cluster, SystemClock, ReadBoots {}).await?;
-        let boots: Vec<Boot> = found
-            .control_plane
-            .into_iter()
-            .chain(found.workers)
-            .collect();
+        let boots: Vec<Boot> = found.control_plane.into_iter().chain(found.workers).collect();
         let addresses: Vec<String> = boots.iter().map(address).collect();
         let last = addresses.last().filter(|_| locked).map(String::as_str);
         let Some(sshd) = Sshd::start(&addresses, last)? else {
@@ -54,42 +48,24 @@ impl SshHosts {
             sshd.set_boot(&address(boot), &boot.boot_id)?;
         }
         let cluster = connect(&sim, ExternalTransport::with_ssh(sshd.ssh())).await?;
-        Ok(Some(Self {
-            sim,
-            cluster,
-            sshd,
-            boots,
-        }))
+        Ok(Some(Self { sim, cluster, sshd, boots }))
     }
 
     async fn arm(&self, boot: &Boot) -> Result<RebootArmed, ActivityError> {
         let at = SystemClock.now().plus(Duration::from_secs(60));
-        let way = HostAccess::Ssh {
-            user: RebootMethod::USER.to_owned(),
-        };
-        let arm = ArmReboot {
-            plugin: None,
-            boot: boot.clone(),
-            at,
-            unit: UNIT.to_owned(),
-            way,
-        };
+        let way = HostAccess::Ssh { user: RebootMethod::USER.to_owned() };
+        let arm = ArmReboot { plugin: None, boot: boot.clone(), at, unit: UNIT.to_owned(), way };
         attempt(&self.cluster, SystemClock, arm).await
     }
 
     async fn logins(&self) -> Result<Vec<String>, ActivityError> {
-        let check = CheckLogins {
-            user: RebootMethod::USER.to_owned(),
-        };
+        let check = CheckLogins { user: RebootMethod::USER.to_owned() };
         Ok(attempt(&self.cluster, SystemClock, check).await?.blockers)
     }
 
     /// The number of pending units across all hosts.
     fn waiting(&self) -> Result<usize> {
-        let counts = self
-            .boots
-            .iter()
-            .map(|boot| Ok(self.sshd.units(&address(boot))?.len()));
+        let counts = self.boots.iter().map(|boot| Ok(self.sshd.units(&address(boot))?.len()));
         counts.sum::<Result<usize>>()
     }
 }
@@ -99,10 +75,7 @@ async fn connect(sim: &Sim, external: ExternalTransport) -> Result<Arc<Cluster>>
     Ok(Arc::new(
         Cluster::from_client(
             client,
-            Settings {
-                external,
-                ..Settings::simulated(Arc::new(SystemClock))
-            },
+            Settings { external, ..Settings::simulated(Arc::new(SystemClock)) },
         )
         .await?,
     ))
@@ -118,10 +91,7 @@ async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
     let at = address(&hosts.boots[0]);
     assert_eq!(hosts.arm(boot).await?, RebootArmed::Armed);
     assert_eq!(hosts.arm(boot).await?, RebootArmed::AlreadyArmed);
-    assert_eq!(
-        (hosts.sshd.units(&at)?, hosts.waiting()?),
-        (vec![UNIT.to_owned()], 1)
-    );
+    assert_eq!((hosts.sshd.units(&at)?, hosts.waiting()?), (vec![UNIT.to_owned()], 1));
     let log = hosts.sshd.command_log(&at);
     assert!(
         log.lines().count() == 1 && log.starts_with(&format!("--unit={UNIT} --on-active=")),
@@ -143,9 +113,7 @@ async fn a_host_is_armed_once_and_reboots_once() -> Result<()> {
     })?;
     assert_eq!(
         hosts.arm(boot).await?,
-        RebootArmed::AlreadyRebooted {
-            boot_id: "another-boot".to_owned()
-        }
+        RebootArmed::AlreadyRebooted { boot_id: "another-boot".to_owned() }
     );
 
     // Even a stale unit applies only to its own boot id.
@@ -171,26 +139,12 @@ async fn an_answer_that_is_lost_arms_nothing_twice() -> Result<()> {
     // First lose the response to the read-only boot id query, then to the reboot request.
     hosts.sshd.inject_fault(&at, HostFault::HangsUp)?;
     let asked = hosts.arm(boot).await.unwrap_err();
-    assert_eq!(
-        (asked.kind, hosts.waiting()?),
-        (FailureKind::Transient, 0),
-        "{asked}"
-    );
+    assert_eq!((asked.kind, hosts.waiting()?), (FailureKind::Transient, 0), "{asked}");
     hosts.sshd.inject_fault(&at, HostFault::HangsUpOnceArmed)?;
     let armed = hosts.arm(boot).await.unwrap_err();
-    assert_eq!(
-        (armed.kind, hosts.waiting()?),
-        (FailureKind::Unknown, 1),
-        "{armed}"
-    );
+    assert_eq!((armed.kind, hosts.waiting()?), (FailureKind::Unknown, 1), "{armed}");
     assert_eq!(hosts.arm(boot).await?, RebootArmed::AlreadyArmed);
-    assert_eq!(
-        (
-            hosts.waiting()?,
-            hosts.sshd.command_log(&at).lines().count()
-        ),
-        (1, 1)
-    );
+    assert_eq!((hosts.waiting()?, hosts.sshd.command_log(&at).lines().count()), (1, 1));
     Ok(())
 }
 
@@ -211,24 +165,16 @@ async fn another_host_behind_the_address_is_left_alone() -> Result<()> {
         "{refused}"
     );
     assert!(
-        refused
-            .message
-            .contains(&format!("that is {}; nothing was changed", second.node)),
+        refused.message.contains(&format!("that is {}; nothing was changed", second.node)),
         "{refused}"
     );
     assert_eq!(hosts.waiting()?, 0);
     let [found] = hosts.logins().await?.try_into().ok().context("one cause")?;
     assert!(
-        found.starts_with(&format!(
-            "{}, {} can't be rebooted",
-            first.node, second.node
-        )),
+        found.starts_with(&format!("{}, {} can't be rebooted", first.node, second.node)),
         "{found}"
     );
-    assert!(
-        found.contains("another host answers at its address"),
-        "{found}"
-    );
+    assert!(found.contains("another host answers at its address"), "{found}");
     Ok(())
 }
 
@@ -242,14 +188,10 @@ async fn every_host_that_rejects_login_is_reported_before_any_change() -> Result
     let Some(hosts) = SshHosts::begin(true).await? else {
         return Ok(());
     };
-    hosts
-        .sshd
-        .inject_fault(&address(&hosts.boots[0]), HostFault::AsksForPassword)?;
+    hosts.sshd.inject_fault(&address(&hosts.boots[0]), HostFault::AsksForPassword)?;
     let found = hosts.logins().await?;
     let expected = |boot: &Boot, what: &str| {
-        found
-            .iter()
-            .any(|line| line.starts_with(boot.node.as_str()) && line.contains(what))
+        found.iter().any(|line| line.starts_with(boot.node.as_str()) && line.contains(what))
     };
     assert!(
         expected(
@@ -259,18 +201,12 @@ async fn every_host_that_rejects_login_is_reported_before_any_change() -> Result
         "{found:?}"
     );
     assert!(
-        expected(
-            &hosts.boots[4],
-            "can't be rebooted over ssh as core: Permission denied"
-        ),
+        expected(&hosts.boots[4], "can't be rebooted over ssh as core: Permission denied"),
         "{found:?}"
     );
     assert_eq!(found.len(), 2);
     let refused = hosts.arm(&hosts.boots[4]).await.unwrap_err();
-    assert!(
-        refused.message.contains("must log in without a prompt"),
-        "{refused}"
-    );
+    assert!(refused.message.contains("must log in without a prompt"), "{refused}");
     assert_eq!(hosts.waiting()?, 0);
     Ok(())
 }

@@ -15,11 +15,7 @@ use windlass_tests::migration::{
 use windlass_tests::{RunOutcome, on_paused_time, proofs};
 
 proofs!(@tests paused_rollback, to_sdn().quick_on("worker=1"), finish_in_a_pause("switch-network-plugin"));
-proofs!(
-    rollback,
-    to_sdn().quick_on("worker=1"),
-    assert_revert_pending_if_started
-);
+proofs!(rollback, to_sdn().quick_on("worker=1"), assert_revert_pending_if_started);
 proofs!(
     an_hour_without_a_worker,
     to_sdn().quick_on("worker=1").away_for_hours(1),
@@ -62,16 +58,9 @@ fn pools_are_paused_from_before_the_request_until_every_node_has_rebooted() {
             .collect();
         seen.dedup();
         assert_eq!(seen, order);
-        let operator = cluster
-            .sim
-            .store()
-            .get(&NETWORKS_OPERATOR, None, "cluster")
-            .unwrap();
+        let operator = cluster.sim.store().get(&NETWORKS_OPERATOR, None, "cluster").unwrap();
         let settings = &operator["spec"]["defaultNetwork"]["openshiftSDNConfig"];
-        assert_eq!(
-            (&settings["mtu"], &settings["vxlanPort"]),
-            (&json!(1300), &json!(4790))
-        );
+        assert_eq!((&settings["mtu"], &settings["vxlanPort"]), (&json!(1300), &json!(4790)));
     });
 }
 
@@ -87,10 +76,7 @@ fn the_request_is_refused_while_a_pool_is_not_paused() {
             settings: OvnSettings::default(),
         };
         let error = cluster.run_alone(request, |_| {}).await.unwrap_err();
-        assert!(
-            error.message.starts_with("pool worker is not paused"),
-            "{error}"
-        );
+        assert!(error.message.starts_with("pool worker is not paused"), "{error}");
         assert_eq!(cluster.effects().len(), 1);
     });
 }
@@ -117,10 +103,7 @@ fn a_rollback_that_was_requested_without_the_pause_is_adopted_once_the_pools_are
         cluster.sim.clock().sleep(Duration::from_mins(30)).await;
         let input = json!({"adopt": true});
         let blockers = cluster.blockers(&input).await.unwrap();
-        assert!(
-            blockers.len() == 2 && blockers[0].contains("oc patch mcp/master"),
-            "{blockers:?}"
-        );
+        assert!(blockers.len() == 2 && blockers[0].contains("oc patch mcp/master"), "{blockers:?}");
         for pool in ["master", "worker"] {
             pause_by_hand(&cluster, pool, true).await;
         }
@@ -151,11 +134,7 @@ fn previous_migration_is_ended_first_without_a_reboot() {
                 .contains(&"reboots: 2 per node".to_owned())
         );
         proof.run_on(&cluster).await;
-        assert!(
-            cluster
-                .gate_text("take-back-migration")
-                .contains("No node reboots")
-        );
+        assert!(cluster.gate_text("take-back-migration").contains("No node reboots"));
         cluster.approve("take-back-migration").await.unwrap();
         cluster.assert_completed();
         assert_migrated_to_sdn(&cluster.sim);

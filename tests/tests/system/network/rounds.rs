@@ -102,24 +102,16 @@ fn a_critical_alert_that_begins_during_the_preparation_holds_the_switch() {
         proof.input["extras"] = json!({"alerts": {}});
         let fault = json!([{"kind": "alert-fires", "name": "etcdNoLeader", "severity": "critical",
             "when": {"after_minutes": 5}}]);
-        let scenario = Scenario {
-            world: serde_json::from_value(fault).unwrap(),
-            ..Scenario::default()
-        };
+        let scenario =
+            Scenario { world: serde_json::from_value(fault).unwrap(), ..Scenario::default() };
         let cluster = TestCluster::new(proof.workflow, proof.shape.clone(), scenario);
         cluster.run(&proof.input, &proof.approvals).await;
         cluster.assert_at_gate("despite-1");
         let question = cluster.gate_text("despite-1");
-        assert!(
-            question.contains("new critical alert: etcdNoLeader"),
-            "{question}"
-        );
+        assert!(question.contains("new critical alert: etcdNoLeader"), "{question}");
         assert_eq!(chosen(&cluster.sim), 2);
         let network = cluster.sim.store().get(&NETWORKS_OPERATOR, None, "cluster");
-        assert_eq!(
-            network.unwrap()["spec"]["defaultNetwork"]["type"],
-            "OpenShiftSDN"
-        );
+        assert_eq!(network.unwrap()["spec"]["defaultNetwork"]["type"], "OpenShiftSDN");
         cluster.approve("despite-1").await.unwrap();
         cluster.assert_completed();
     });
@@ -129,9 +121,7 @@ fn a_critical_alert_that_begins_during_the_preparation_holds_the_switch() {
 #[test]
 fn the_workers_take_the_nights_of_their_plan_and_rest_with_working_health_checks() {
     on_paused_time(async {
-        let Proof {
-            workflow, shape, ..
-        } = in_rounds().quick_on("worker=3");
+        let Proof { workflow, shape, .. } = in_rounds().quick_on("worker=3");
         let midnight = Utc.with_ymd_and_hms(2026, 3, 6, 0, 0, 0).unwrap();
         let cluster = TestCluster::beginning_at(midnight, workflow, shape, Scenario::default());
         let sim = &cluster.sim;
@@ -163,11 +153,7 @@ fn the_workers_take_the_nights_of_their_plan_and_rest_with_working_health_checks
 
 #[test]
 fn another_configuration_or_size_or_the_pause_of_a_person_opens_the_gate_again() {
-    for news in [
-        "another configuration",
-        "someone else has paused",
-        "maxUnavailable",
-    ] {
+    for news in ["another configuration", "someone else has paused", "maxUnavailable"] {
         on_paused_time(async {
             let cluster = kill_when(&forward(), |sim| chosen(sim) == 1).await;
             if news == "another configuration" {
@@ -178,9 +164,7 @@ fn another_configuration_or_size_or_the_pause_of_a_person_opens_the_gate_again()
             } else if news == "maxUnavailable" {
                 let raise = |pool: &mut Value| pool["spec"]["maxUnavailable"] = json!(2);
                 let store = cluster.sim.store();
-                store
-                    .modify(&MACHINECONFIGPOOLS, None, "worker", raise)
-                    .unwrap();
+                store.modify(&MACHINECONFIGPOOLS, None, "worker", raise).unwrap();
             } else {
                 pause_by_hand(&cluster, "worker", false).await;
                 pause_by_hand(&cluster, "worker", true).await;
@@ -206,9 +190,7 @@ fn a_pool_stays_paused_if_the_migration_is_withdrawn_before_its_rounds() {
             until(&cluster.sim, || !cluster.sim.reboots().is_empty()).await;
             let withdraw = |it: &mut Value| it["spec"]["migration"] = Value::Null;
             let store = cluster.sim.store();
-            store
-                .modify(&NETWORKS_OPERATOR, None, "cluster", withdraw)
-                .unwrap();
+            store.modify(&NETWORKS_OPERATOR, None, "cluster", withdraw).unwrap();
         });
         cluster.assert_at_gate("retry-prepared");
         assert!(is_paused(&cluster.sim));

@@ -38,9 +38,7 @@ fn remove_ports(rule: &mut Value) {
 async fn start_and_spoil(cluster: &TestCluster, proof: &Proof, write: &str) {
     let spoil = async {
         let audit = cluster.sim.audit();
-        audit
-            .next_write(|it| it.body.to_string().contains(write))
-            .await;
+        audit.next_write(|it| it.body.to_string().contains(write)).await;
         edit_rule(cluster, add_ports);
     };
     let start = cluster.start(&proof.input, &proof.approvals, None, None);
@@ -76,11 +74,7 @@ async fn the_plan_and_the_request_refuse_it_unless_it_is_left_behind() {
     cluster.run(&json!({}), &gates).await;
     edit_rule(&cluster, add_ports);
     for live in [false, true] {
-        let found = cluster
-            .blockers(&json!({"live": live}))
-            .await
-            .unwrap()
-            .concat();
+        let found = cluster.blockers(&json!({"live": live})).await.unwrap().concat();
         assert!(
             found.contains(CAUSE) && found.contains("--leave-behind egress-firewall"),
             "{found}"
@@ -105,11 +99,7 @@ async fn the_switch_checks_again() {
     assert!(!cluster.effects().concat().contains(SWITCH));
     patch_by_hand(&cluster, OPERATOR, patch).await;
     cluster.approve("retry-switch").await.unwrap();
-    assert_asks(
-        &cluster,
-        "egress-differs",
-        "mail no longer has an egress firewall",
-    );
+    assert_asks(&cluster, "egress-differs", "mail no longer has an egress firewall");
     cluster.approve("egress-differs").await.unwrap();
     assert_completed(&cluster);
 }
@@ -136,20 +126,12 @@ async fn the_outage_is_reported_and_adopted_without_a_status() {
     let clock = cluster.sim.clock().clone();
     let switched = async {
         let audit = cluster.sim.audit();
-        audit
-            .next_write(|it| it.body.to_string().contains(REQUEST))
-            .await;
+        audit.next_write(|it| it.body.to_string().contains(REQUEST)).await;
         assert!(!reports_outage(&cluster));
-        audit
-            .next_write(|it| it.body.to_string().contains(SWITCH))
-            .await;
+        audit.next_write(|it| it.body.to_string().contains(SWITCH)).await;
         clock.sleep(Duration::from_secs(10)).await;
         assert!(reports_outage(&cluster));
-        cluster
-            .send_with_reason(Action::Cancel, "test")
-            .await
-            .unwrap()
-            .unwrap();
+        cluster.send_with_reason(Action::Cancel, "test").await.unwrap().unwrap();
     };
     tokio::join!(switched, start_and_spoil(&cluster, &proof, SWITCH));
     clock.sleep(Duration::from_secs(300)).await;
@@ -163,11 +145,7 @@ async fn the_outage_is_reported_and_adopted_without_a_status() {
     clock.sleep(Duration::from_mins(17)).await;
     cluster.approve("retry-egress").await.unwrap();
     // The fix has changed the rule.
-    assert_asks(
-        &cluster,
-        "egress-differs",
-        "mail has another egress firewall",
-    );
+    assert_asks(&cluster, "egress-differs", "mail has another egress firewall");
     cluster.approve("egress-differs").await.unwrap();
     assert_completed(&cluster);
 }

@@ -23,19 +23,10 @@ fn row_000_missing_comma_and_a_prefix_in_quotes() {
         )
         .is_err()
     );
-    let range = ClusterRange {
-        cidr: "10.132.0.0/14".parse().expect("a range"),
-        host_prefix: 23,
-    };
+    let range = ClusterRange { cidr: "10.132.0.0/14".parse().expect("a range"), host_prefix: 23 };
     let from = NetworkPlugin::OpenShiftSdn;
     let to = NetworkPlugin::OvnKubernetes;
-    let request = SwitchPlugin {
-        from,
-        to,
-        cluster_network: vec![range],
-    }
-    .requests()
-    .remove(0);
+    let request = SwitchPlugin { from, to, cluster_network: vec![range] }.requests().remove(0);
     let body: Value =
         serde_json::from_str(&request[request.find('[').expect("a patch")..]).expect("it is JSON");
     let network = body
@@ -44,10 +35,7 @@ fn row_000_missing_comma_and_a_prefix_in_quotes() {
         .iter()
         .find(|one| one["path"] == "/spec/clusterNetwork")
         .expect("it is set");
-    assert_eq!(
-        network["value"],
-        json!([{"cidr": "10.132.0.0/14", "hostPrefix": 23}])
-    );
+    assert_eq!(network["value"], json!([{"cidr": "10.132.0.0/14", "hostPrefix": 23}]));
 }
 
 /// `10064.0.0/16` for `100.64.0.0/16`.
@@ -62,12 +50,9 @@ fn row_000_invalid_cidr() {
 /// A whole migration on a simulated cluster.
 fn migrate(verify: impl Fn(&TestCluster)) {
     on_paused_time(async {
-        let shape = ClusterShape {
-            network: shape::NetworkPlugin::Sdn,
-            ..ClusterShape::default()
-        }
-        .with_nodes("3+2")
-        .expect("a shape");
+        let shape = ClusterShape { network: shape::NetworkPlugin::Sdn, ..ClusterShape::default() }
+            .with_nodes("3+2")
+            .expect("a shape");
         let cluster = TestCluster::new("sdn-to-ovn", shape, Scenario::default());
         let approvals = ["etcd-backup", "prepare-nodes", "switch-network"].map(str::to_owned);
         cluster.run(&json!({}), &approvals).await;
@@ -79,17 +64,9 @@ fn migrate(verify: impl Fn(&TestCluster)) {
 /// The results of one kind in a run's history.
 fn results<T: serde::de::DeserializeOwned>(cluster: &TestCluster) -> Vec<T> {
     let result = |event: &Event| {
-        if let Event::ActivityCompleted { output, .. } = event {
-            output.to().ok()
-        } else {
-            None
-        }
+        if let Event::ActivityCompleted { output, .. } = event { output.to().ok() } else { None }
     };
-    cluster
-        .history()
-        .iter()
-        .filter_map(|record| result(&record.event))
-        .collect()
+    cluster.history().iter().filter_map(|record| result(&record.event)).collect()
 }
 
 /// systemd ignores the `-t 3` in `shutdown -r -t 3`, and `until oc rsh … shutdown` reboots twice if
@@ -97,11 +74,8 @@ fn results<T: serde::de::DeserializeOwned>(cluster: &TestCluster) -> Vec<T> {
 #[test]
 fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
     migrate(|cluster| {
-        let reboots: Vec<String> = cluster
-            .effects()
-            .into_iter()
-            .filter(|effect| effect.contains("/exec?"))
-            .collect();
+        let reboots: Vec<String> =
+            cluster.effects().into_iter().filter(|effect| effect.contains("/exec?")).collect();
         assert_eq!(reboots.len(), 5, "each host once: {reboots:?}");
         for one in &reboots {
             assert!(
@@ -111,11 +85,7 @@ fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
             assert!(!one.contains("shutdown"), "{one}");
         }
         assert!(
-            cluster
-                .sim
-                .reboot_counts()
-                .values()
-                .all(|times| *times == 2),
+            cluster.sim.reboot_counts().values().all(|times| *times == 2),
             "{:?}",
             cluster.sim.reboot_counts()
         );
@@ -128,16 +98,11 @@ fn row_000_shutdown_minus_t_and_row_001_until_oc_rsh() {
 fn row_001_column_of_the_node() {
     migrate(|cluster| {
         let boots = results::<Boots>(cluster).into_iter().next();
-        let reboots: Vec<String> = cluster
-            .effects()
-            .into_iter()
-            .filter(|effect| effect.contains("/exec?"))
-            .collect();
+        let reboots: Vec<String> =
+            cluster.effects().into_iter().filter(|effect| effect.contains("/exec?")).collect();
         for boot in boots.expect("they were read").all() {
-            let own: Vec<&String> = reboots
-                .iter()
-                .filter(|one| one.contains(&boot.boot_id))
-                .collect();
+            let own: Vec<&String> =
+                reboots.iter().filter(|one| one.contains(&boot.boot_id)).collect();
             assert!(
                 own.len() == 1 && own[0].contains(&format!("-{}", boot.node)),
                 "{}: {own:?}",
@@ -150,11 +115,8 @@ fn row_001_column_of_the_node() {
 /// `oc delete nncp FILE`: we delete by name and uid.
 #[test]
 fn row_001_policy_by_the_name_of_a_file() {
-    let policy = HostPolicy {
-        name: "bond0-static".to_owned(),
-        uid: "u".to_owned(),
-        why: String::new(),
-    };
+    let policy =
+        HostPolicy { name: "bond0-static".to_owned(), uid: "u".to_owned(), why: String::new() };
     let requests = DeleteHostPolicy { policy }.requests();
     assert_eq!(
         requests,
@@ -167,28 +129,16 @@ fn row_001_policy_by_the_name_of_a_file() {
 #[test]
 fn row_001_three_waits_in_sequence() {
     migrate(|cluster| {
-        let samples: Vec<u32> = results::<Healthy>(cluster)
-            .into_iter()
-            .map(|healthy| healthy.samples)
-            .collect();
-        assert!(
-            samples.len() >= 4 && samples.iter().all(|found| *found == 3),
-            "{samples:?}"
-        );
+        let samples: Vec<u32> =
+            results::<Healthy>(cluster).into_iter().map(|healthy| healthy.samples).collect();
+        assert!(samples.len() >= 4 && samples.iter().all(|found| *found == 3), "{samples:?}");
     });
 }
 
 /// The title says rollback but means migration. Our plan states source and target.
 #[test]
 fn row_001_title_with_the_wrong_direction() {
-    let say = |from, to| {
-        SwitchPlugin {
-            from,
-            to,
-            cluster_network: Vec::new(),
-        }
-        .summary()
-    };
+    let say = |from, to| SwitchPlugin { from, to, cluster_network: Vec::new() }.summary();
     let sdn = NetworkPlugin::OpenShiftSdn;
     let ovn = NetworkPlugin::OvnKubernetes;
     assert!(say(sdn, ovn).starts_with("switch the network from OpenShift SDN to OVN-Kubernetes"));

@@ -42,9 +42,7 @@ fn march(day: u32, hour: u32, minute: u32) -> DateTime<Utc> {
 
 /// Six workers, with an hour on Friday, and on Saturday from 10:00 `until` then.
 fn scene(proof: Proof, until: &str) -> (TestCluster, Value) {
-    let Proof {
-        workflow, shape, ..
-    } = proof.quick();
+    let Proof { workflow, shape, .. } = proof.quick();
     let shape = shape.with_pools("worker=6").unwrap();
     let cluster = TestCluster::beginning_at(march(6, 0, 0), workflow, shape, Scenario::default());
     (cluster, json!({"windows": windows(until)}))
@@ -102,10 +100,7 @@ fn a_migration_passes_over_a_short_window_and_asks_nothing() {
 
             run(&cluster, &planned).await;
             let (first, last) = rollouts(&cluster);
-            assert!(
-                march(7, 10, 0) < first && last < march(7, 15, 0),
-                "{first}, {last}"
-            );
+            assert!(march(7, 10, 0) < first && last < march(7, 15, 0), "{first}, {last}");
         });
     }
 }
@@ -120,9 +115,7 @@ fn an_overrun_blocks_until_it_is_accepted_and_then_takes_the_longest_window() {
             panic!("{:?}", blocked.plan.blockers);
         };
         assert!(line.contains("up to 6 h after the close"), "{line}");
-        cluster
-            .run(&blocked.input.to_value(), &blocked.plan.gates())
-            .await;
+        cluster.run(&blocked.input.to_value(), &blocked.plan.gates()).await;
         assert!(cluster.assert_failed().contains("--accept-check window"));
         assert_eq!(cluster.sim.reboots().len(), 0);
 
@@ -133,10 +126,7 @@ fn an_overrun_blocks_until_it_is_accepted_and_then_takes_the_longest_window() {
         assert_eq!(accepted.outline.overrun_seconds / 600, 7);
         run(&cluster, &accepted).await;
         let (first, _) = rollouts(&cluster);
-        assert!(
-            march(7, 10, 0) < first && first < march(7, 10, 30),
-            "{first}"
-        );
+        assert!(march(7, 10, 0) < first && first < march(7, 10, 30), "{first}");
         let question = cluster.gate_text("start-live-migration");
         assert!(question.contains("up to 6 h after"), "{question}");
     });
@@ -145,11 +135,9 @@ fn an_overrun_blocks_until_it_is_accepted_and_then_takes_the_longest_window() {
 /// upstream: egress-ips-moved-early
 #[test]
 fn only_egress_ips_demand_one_window_for_all_nodes_and_the_switch() {
-    for (proof, keeps_ips, blocks) in [
-        (to_ovn(), true, true),
-        (to_ovn(), false, false),
-        (in_rounds(), true, false),
-    ] {
+    for (proof, keeps_ips, blocks) in
+        [(to_ovn(), true, true), (to_ovn(), false, false), (in_rounds(), true, false)]
+    {
         on_paused_time(async {
             let (cluster, mut input) = scene(proof, "12:00");
             input["features"] = json!({"egress_ip": keeps_ips});
@@ -191,10 +179,7 @@ fn a_migration_from_kuryr_is_blocked_too() {
         let mut proof = from_kuryr();
         proof.input["migration"] = json!({"windows": windows("12:00"), "estimates": nodes_of(60)});
         let blockers = plan(&proof.cluster(), &proof.input).await.plan.blockers;
-        assert!(
-            blockers[0].starts_with("window: the preparation"),
-            "{blockers:?}"
-        );
+        assert!(blockers[0].starts_with("window: the preparation"), "{blockers:?}");
     });
 }
 
@@ -202,18 +187,10 @@ fn a_migration_from_kuryr_is_blocked_too() {
 fn more_nodes_at_a_time_fit_and_the_pool_gets_its_own_value_back() {
     on_paused_time(async {
         let (cluster, mut input) = scene(to_ovn(), "14:00");
-        patch_by_hand(
-            &cluster,
-            WORKERS,
-            json!({"spec": {"maxUnavailable": "20%"}}),
-        )
-        .await;
+        patch_by_hand(&cluster, WORKERS, json!({"spec": {"maxUnavailable": "20%"}})).await;
         input["estimates"] = nodes_of(30);
         let blockers = plan(&cluster, &input).await.plan.blockers;
-        assert!(
-            blockers[0].contains("--max-unavailable worker=2"),
-            "{blockers:?}"
-        );
+        assert!(blockers[0].contains("--max-unavailable worker=2"), "{blockers:?}");
 
         input["max_unavailable"] = json!({"master": "2", "wroker": "2"});
         let blockers = plan(&cluster, &input).await.plan.blockers.concat();

@@ -28,37 +28,20 @@ fn a_cancel_lets_no_update_loose_and_the_next_run_takes_the_holds_over() {
     on_paused_time(async {
         let mut trial = Trial::one_hop(shape(&[Beacon, Virtualization]));
         let cancel = async {
-            until(&trial.cluster.sim, || {
-                trial.has_reached("await-control-plane")
-            })
-            .await;
+            until(&trial.cluster.sim, || trial.has_reached("await-control-plane")).await;
             trial.send(Action::Cancel).await;
         };
         tokio::join!(trial.start(&GATES), cancel);
-        assert_has(
-            &trial.error(),
-            &["beacon-system/beacon-operator stays held"],
-        );
+        assert_has(&trial.error(), &["beacon-system/beacon-operator stays held"]);
         let held = trial.held();
-        assert!(
-            [BEACON, SETTING]
-                .iter()
-                .all(|key| held.contains(&(*key).to_owned())),
-            "{held:?}"
-        );
+        assert!([BEACON, SETTING].iter().all(|key| held.contains(&(*key).to_owned())), "{held:?}");
         assert_rule(&trial.cluster, "a day later").await;
-        let old = [
-            ("beacon-operator", "2.0.0"),
-            ("kubevirt-hyperconverged", "4.16.0"),
-        ];
+        let old = [("beacon-operator", "2.0.0"), ("kubevirt-hyperconverged", "4.16.0")];
         trial.assert_versions(&old);
 
         trial.cluster = trial.cluster.next_run("cluster-update");
         trial.start_as_planned().await;
-        let new = [
-            ("beacon-operator", "2.1.2"),
-            ("kubevirt-hyperconverged", "4.17.1"),
-        ];
+        let new = [("beacon-operator", "2.1.2"), ("kubevirt-hyperconverged", "4.17.1")];
         trial.assert_updated(&new).await;
     });
 }
@@ -87,21 +70,11 @@ fn a_hold_that_another_actor_undoes_is_restored_and_reported() {
             until(sim, || trial.has_reached("await-control-plane")).await;
             let sync = |it: &mut Value| it["spec"]["installPlanApproval"] = json!("Automatic");
             let store = sim.store();
-            store
-                .modify(
-                    &SUBSCRIPTIONS,
-                    Some("beacon-system"),
-                    "beacon-operator",
-                    sync,
-                )
-                .unwrap();
+            store.modify(&SUBSCRIPTIONS, Some("beacon-system"), "beacon-operator", sync).unwrap();
         };
         tokio::join!(trial.start(&GATES), meddle);
         let report = trial.assert_updated(&[("beacon-operator", "2.1.2")]).await;
-        assert_has(
-            &report,
-            &["subscription beacon-system/beacon-operator was released by"],
-        );
+        assert_has(&report, &["subscription beacon-system/beacon-operator was released by"]);
         assert_eq!(trial.approved(), ["beacon-operator.v2.1.2"]);
     });
 }

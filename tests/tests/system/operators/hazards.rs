@@ -23,12 +23,8 @@ fn delete(trial: &Trial, kind: &windlass_sim::store::ResourceType, is_it: fn(&Va
     let found = store.list(kind).into_iter().find(|it| is_it(it));
     let metadata = &found.expect("the hazard has left one")["metadata"];
     let name = metadata["name"].as_str().unwrap_or_default();
-    let deleted = store.delete(
-        kind,
-        metadata["namespace"].as_str(),
-        name,
-        &Preconditions::default(),
-    );
+    let deleted =
+        store.delete(kind, metadata["namespace"].as_str(), name, &Preconditions::default());
     deleted.expect("it can be deleted");
 }
 
@@ -37,10 +33,7 @@ fn a_stale_plan_is_replaced() {
     on_paused_time(async {
         let trial = hop_with(Anchor, OlmTrouble::StalePlan).await;
         trial.assert_updated(&[ANCHOR]).await;
-        assert_eq!(
-            trial.approved(),
-            ["anchor-operator.v1.1.0", "anchor-operator.v1.1.1"]
-        );
+        assert_eq!(trial.approved(), ["anchor-operator.v1.1.0", "anchor-operator.v1.1.1"]);
     });
 }
 
@@ -50,10 +43,7 @@ fn a_superseded_plan_is_reported_and_never_approved() {
         let trial = hop_with(Crane, OlmTrouble::SupersededPlan).await;
         let versions = [("cargo-operator", "3.1.1"), ("crane-operator", "0.6.0")];
         let report = trial.assert_updated(&versions).await;
-        assert_has(
-            &report,
-            &["Delete the superseded InstallPlan openshift-operators/"],
-        );
+        assert_has(&report, &["Delete the superseded InstallPlan openshift-operators/"]);
     });
 }
 
@@ -61,9 +51,7 @@ fn a_superseded_plan_is_reported_and_never_approved() {
 fn a_stale_plan_of_generated_subscriptions_does_not_stop_olm() {
     on_paused_time(async {
         let trial = hop_with(Odf, OlmTrouble::GeneratedBy).await;
-        trial
-            .assert_updated(&[("odf-operator", "4.17.0"), ("mcg-operator", "4.17.0")])
-            .await;
+        trial.assert_updated(&[("odf-operator", "4.17.0"), ("mcg-operator", "4.17.0")]).await;
     });
 }
 
@@ -87,15 +75,9 @@ fn a_limit_on_the_first_hop_is_lifted_with_the_pools_paused() {
 fn an_operator_that_never_starts_stops_the_run_before_the_pools() {
     on_paused_time(async {
         let trial = hop_with(Anchor, OlmTrouble::NeverReady).await;
-        let words = [
-            "anchor-operator.v1.1.0 is Failed",
-            "oc -n anchor-system describe csv",
-        ];
+        let words = ["anchor-operator.v1.1.0 is Failed", "oc -n anchor-system describe csv"];
         trial.assert_at_gate(RETRY, &words);
-        assert_has(
-            &trial.cluster.progress_log().join("\n"),
-            &["!! csv anchor-system/"],
-        );
+        assert_has(&trial.cluster.progress_log().join("\n"), &["!! csv anchor-system/"]);
         // Its subscription names the new CSV, which must not pass for an update.
         trial.approve(RETRY).await;
         trial.assert_at_gate(RETRY, &words);
@@ -108,9 +90,7 @@ fn a_failed_plan_counts_although_its_operator_runs() {
     on_paused_time(async {
         let trial = hop_with(Anchor, OlmTrouble::FailedPlan).await;
         trial.assert_at_gate(RETRY, &["has failed", "delete installplan"]);
-        delete(&trial, &INSTALLPLANS, |plan| {
-            plan["status"]["phase"] == "Failed"
-        });
+        delete(&trial, &INSTALLPLANS, |plan| plan["status"]["phase"] == "Failed");
         trial.approve(RETRY).await;
         trial.assert_updated(&[ANCHOR]).await;
     });
@@ -121,9 +101,7 @@ fn a_failed_unpack_job_is_named_and_a_retry_wakes_olm() {
     on_paused_time(async {
         let trial = hop_with(Anchor, OlmTrouble::FailedUnpack).await;
         trial.assert_at_gate(RETRY, &["BundleUnpackFailed", "delete the failed Job"]);
-        delete(&trial, &JOBS, |job| {
-            job["metadata"]["namespace"] == "openshift-marketplace"
-        });
+        delete(&trial, &JOBS, |job| job["metadata"]["namespace"] == "openshift-marketplace");
         trial.approve(RETRY).await;
         trial.assert_updated(&[ANCHOR]).await;
     });
@@ -148,9 +126,7 @@ fn an_unrelated_dead_catalog_is_named_by_the_plan_and_by_the_run() {
         let retired = catalogs.find(|it| is_retired(it)).unwrap();
         delete(&trial, &CATALOGSOURCES, is_retired);
         tokio::time::sleep(resync).await;
-        trial
-            .start(&["operators-before", "ack-hop-1", "release-pool-worker"])
-            .await;
+        trial.start(&["operators-before", "ack-hop-1", "release-pool-worker"]).await;
         let again = json!({
             "apiVersion": retired["apiVersion"], "kind": retired["kind"], "spec": retired["spec"],
             "metadata": {"name": "retired-operators", "namespace": "openshift-marketplace"},
@@ -175,9 +151,7 @@ fn a_veto_is_read_before_the_approval() {
         };
         let store = trial.cluster.sim.store();
         let name = "anchor-operator.v1.0.0";
-        store
-            .modify(&OPERATORCONDITIONS, Some("anchor-system"), name, lift)
-            .unwrap();
+        store.modify(&OPERATORCONDITIONS, Some("anchor-system"), name, lift).unwrap();
         trial.approve(RETRY).await;
         trial.assert_updated(&[ANCHOR]).await;
     });
@@ -188,12 +162,7 @@ fn nothing_is_pinned_from_a_catalog_that_does_not_run() {
     on_paused_time(async {
         let trial = hop_with(Anchor, OlmTrouble::SlowCatalog).await;
         trial.assert_at_gate(RETRY, &["catalog redhat-operators"]);
-        trial
-            .cluster
-            .sim
-            .clock()
-            .sleep(Duration::from_hours(2))
-            .await;
+        trial.cluster.sim.clock().sleep(Duration::from_hours(2)).await;
         trial.approve(RETRY).await;
         trial.assert_updated(&[ANCHOR]).await;
     });
@@ -206,10 +175,7 @@ fn a_channel_without_an_edge_is_news_that_no_approval_in_advance_covers() {
         let RunOutcome::AtGates(gates) = trial.cluster.ending() else {
             panic!("{}", trial.diagnosis());
         };
-        assert_has(
-            &trial.cluster.gate_text(&gates[0]),
-            &["ferry-operator", "stable-4.17"],
-        );
+        assert_has(&trial.cluster.gate_text(&gates[0]), &["ferry-operator", "stable-4.17"]);
         assert!(gates[0].ends_with("operators-hop-1"), "{gates:?}");
         assert_eq!(trial.approved(), [""; 0]);
     });
@@ -243,10 +209,7 @@ fn pools_are_paused_only_once_a_product_has_stopped_pausing_them() {
         assert_rule(&trial.cluster, "the run").await;
         trial.assert_versions(&[("sriov-network-operator", "4.17.0")]);
         assert_eq!(crate::allowed::undone(&trial.cluster.history()), [""; 0]);
-        assert_has(
-            &trial.cluster.progress_log().join("\n"),
-            &["sriovnetworknodestates"],
-        );
+        assert_has(&trial.cluster.progress_log().join("\n"), &["sriovnetworknodestates"]);
     });
 }
 
@@ -260,18 +223,13 @@ async fn a_catalog_whose_image_is_set_back_stops_the_slot() {
     let sim = &trial.cluster.sim;
     let at = Some("openshift-marketplace");
     let image = || {
-        sim.store()
-            .get(&CATALOGSOURCES, at, "harbour-operators")
-            .unwrap()["spec"]["image"]
-            .clone()
+        sim.store().get(&CATALOGSOURCES, at, "harbour-operators").unwrap()["spec"]["image"].clone()
     };
     let old = image();
     let git = async {
         crate::allowed::until(sim, || image() != old).await;
         let set_back = |source: &mut serde_json::Value| source["spec"]["image"] = old.clone();
-        (sim.store()
-            .modify(&CATALOGSOURCES, at, "harbour-operators", set_back))
-        .unwrap();
+        (sim.store().modify(&CATALOGSOURCES, at, "harbour-operators", set_back)).unwrap();
     };
     tokio::join!(trial.start(&super::GATES), git);
     let question = trial.cluster.gate_text("retry-operators-hop-1");
@@ -300,12 +258,7 @@ fn a_reconciler_blocks_only_with_a_field_of_an_operator_that_the_run_changes() {
     for (operator, kind, spec, blocks) in [
         (Ferry, &SUBSCRIPTIONS, json!({"channel": "old"}), true),
         (Ferry, &SUBSCRIPTIONS, json!({"source": "any"}), false),
-        (
-            Beacon,
-            &SUBSCRIPTIONS,
-            json!({"installPlanApproval": "Automatic"}),
-            true,
-        ),
+        (Beacon, &SUBSCRIPTIONS, json!({"installPlanApproval": "Automatic"}), true),
         (Virtualization, &HYPERCONVERGEDS, methods, true),
     ] {
         on_paused_time(async {
@@ -317,11 +270,7 @@ fn a_reconciler_blocks_only_with_a_field_of_an_operator_that_the_run_changes() {
                 });
             });
             let blockers = trial.cluster.blockers(&trial.input).await.unwrap().concat();
-            assert_eq!(
-                blockers.contains("owned by argocd"),
-                blocks,
-                "{spec}: {blockers}"
-            );
+            assert_eq!(blockers.contains("owned by argocd"), blocks, "{spec}: {blockers}");
         });
     }
 }

@@ -57,11 +57,7 @@ impl Trial {
         input["channel"] = json!("eus-4.18");
         input["pause_days"] = json!(30);
         input["terms"] = json!({"operators": {"update": true}});
-        Self {
-            before: ClusterBaseline::of(&cluster.sim),
-            cluster,
-            input,
-        }
+        Self { before: ClusterBaseline::of(&cluster.sim), cluster, input }
     }
 
     fn eus(shape: ClusterShape) -> Self {
@@ -69,11 +65,7 @@ impl Trial {
     }
 
     fn one_hop(shape: ClusterShape) -> Self {
-        Self::new(
-            "cluster-update",
-            shape,
-            json!({"wanted": {"version": "4.17.11"}}),
-        )
+        Self::new("cluster-update", shape, json!({"wanted": {"version": "4.17.11"}}))
     }
 
     async fn start(&self, gates: &[&str]) {
@@ -86,8 +78,7 @@ impl Trial {
         let plan = crate::dry_runs::checked_plan(&self.cluster, &self.input).await;
         assert_eq!(plan.blockers, [""; 0]);
         let gates = plan.gates();
-        self.start(&gates.iter().map(String::as_str).collect::<Vec<_>>())
-            .await;
+        self.start(&gates.iter().map(String::as_str).collect::<Vec<_>>()).await;
         gates
     }
 
@@ -135,12 +126,7 @@ impl Trial {
     /// Asserts these versions, the rule, and that nothing is left. Returns the report.
     async fn assert_updated(&self, versions: &[(&str, &str)]) -> String {
         let Self { cluster, .. } = self;
-        assert_eq!(
-            cluster.ending(),
-            RunOutcome::Completed,
-            "{}",
-            self.diagnosis()
-        );
+        assert_eq!(cluster.ending(), RunOutcome::Completed, "{}", self.diagnosis());
         let report = cluster.history().into_iter().find_map(|it| match it.event {
             Event::RunCompleted { output } => Some(output.to_string()),
             _ => None,
@@ -197,9 +183,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 #[test]
 fn every_kind_of_operator_follows_both_hops_and_none_moves_by_itself() {
     on_paused_time(async {
-        let mut trial = Trial::eus(shape(&[
-            Anchor, Beacon, Cargo, Crane, Dredger, Ferry, Gantry,
-        ]));
+        let mut trial = Trial::eus(shape(&[Anchor, Beacon, Cargo, Crane, Dredger, Ferry, Gantry]));
         trial.input["terms"]["operators"] = settings();
         trial.start_as_planned().await;
         let versions = [
@@ -212,10 +196,7 @@ fn every_kind_of_operator_follows_both_hops_and_none_moves_by_itself() {
             ("gantry-operator", "1.2.0"),
         ];
         let report = trial.assert_updated(&versions).await;
-        let lasting = [
-            "ferry-operator: stable-4.18",
-            "harbour/operator-index:v4.18",
-        ];
+        let lasting = ["ferry-operator: stable-4.18", "harbour/operator-index:v4.18"];
         assert_has(&report, &lasting);
         // Two edges for each chain, and one plan for both of a namespace.
         let approved = trial.approved();
@@ -223,10 +204,7 @@ fn every_kind_of_operator_follows_both_hops_and_none_moves_by_itself() {
         assert!(approved.contains(&"cargo-operator.v3.1.0 crane-operator.v0.6.0".to_owned()));
         // Without a wake, OLM makes the next plan only at its resync.
         let approvals = trial.cluster.sim.ledger().operators.approvals.clone();
-        assert!(
-            (approvals[1].at - approvals[0].at).num_minutes() < 5,
-            "{approvals:#?}"
-        );
+        assert!((approvals[1].at - approvals[0].at).num_minutes() < 5, "{approvals:#?}");
     });
 }
 
@@ -258,18 +236,11 @@ fn products_settle_before_the_next_step_and_workloads_move_once() {
         let drains = times(|kind, pool| *kind == Kind::Drain && pool == "worker");
         let hops = times(|kind, _| matches!(kind, Kind::Update(_)));
         let changes = sim.ledger().operators.changes.clone();
-        let done = |csv: &str| {
-            changes
-                .iter()
-                .find(|it| it.name == csv && it.phase == "Succeeded")
-        };
+        let done = |csv: &str| changes.iter().find(|it| it.name == csv && it.phase == "Succeeded");
         assert_eq!(migrations.len(), 1);
         assert!(done("kubevirt-hyperconverged-operator.v4.18.1").unwrap().at < migrations[0]);
         assert!(migrations[0] < drains[0]);
-        assert_has(
-            &trial.cluster.progress_log().join("\n"),
-            &["has not migrated yet"],
-        );
+        assert_has(&trial.cluster.progress_log().join("\n"), &["has not migrated yet"]);
         // Ceph restarts for at least six minutes after the operator that ODF moves.
         assert!((hops[1] - done("ocs-operator.v4.17.0").unwrap().at).num_minutes() >= 6);
         assert!((drains[0] - done("ocs-operator.v4.18.0").unwrap().at).num_minutes() >= 6);
@@ -285,21 +256,14 @@ fn an_extension_is_pinned_moved_and_released() {
         trial.input["target"] = json!("4.20");
         crate::dry_runs::checked_plan(&trial.cluster, &trial.input).await;
         trial.start(&["ack-hop-1", "ack-hop-2"]).await;
-        trial.assert_at_gate(
-            "operators-hop-1",
-            &["extension lantern-operator", "1.0.0 to 1.1.1"],
-        );
+        trial.assert_at_gate("operators-hop-1", &["extension lantern-operator", "1.0.0 to 1.1.1"]);
         trial.assert_versions(&[("lantern-operator", "1.0.0")]);
         for gate in ["operators-hop-1", "operators-hop-2", "release-pool-worker"] {
             trial.approve(gate).await;
         }
         trial.assert_updated(&[("lantern-operator", "1.2.1")]).await;
         let extension = &trial.cluster.sim.store().list(&CLUSTEREXTENSIONS)[0];
-        assert!(
-            !extension["metadata"]["annotations"]
-                .to_string()
-                .contains("windlass")
-        );
+        assert!(!extension["metadata"]["annotations"].to_string().contains("windlass"));
     });
 }
 

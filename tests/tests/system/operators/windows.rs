@@ -32,12 +32,7 @@ fn a_chain_goes_on_in_the_next_window_and_nothing_changes_before_the_first() {
         let delay = async {
             until(sim, || !trial.cluster.effects().is_empty()).await;
             assert!(sim.clock().now().ordinal() > first_day);
-            until(sim, || {
-                trial
-                    .approved()
-                    .contains(&"anchor-operator.v1.1.0".to_owned())
-            })
-            .await;
+            until(sim, || trial.approved().contains(&"anchor-operator.v1.1.0".to_owned())).await;
             trial.send(Action::Pause).await;
         };
         tokio::join!(trial.start_as_planned(), delay);
@@ -47,9 +42,7 @@ fn a_chain_goes_on_in_the_next_window_and_nothing_changes_before_the_first() {
         let versions = [("anchor-operator", "1.1.1"), ("dredger-operator", "5.1.0")];
         trial.assert_updated(&versions).await;
         let approvals = sim.ledger().operators.approvals.clone();
-        let chain = approvals
-            .iter()
-            .filter(|it| it.namespace == "anchor-system");
+        let chain = approvals.iter().filter(|it| it.namespace == "anchor-system");
         let nights: BTreeSet<u32> = chain.map(|it| it.at.ordinal()).collect();
         assert_eq!(nights.len(), 2, "{approvals:#?}");
         assert_lists_its_windows(&trial);
@@ -63,12 +56,7 @@ fn the_digest_does_not_depend_on_how_the_edges_fall_into_windows() {
         let mut plans = Vec::new();
         // In the day, at the opening of a window, and late in it.
         for minutes in [0, 18 * 60, 40] {
-            trial
-                .cluster
-                .sim
-                .clock()
-                .sleep(Duration::from_secs(minutes * 60))
-                .await;
+            trial.cluster.sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
             plans.push(trial.cluster.plan(&trial.input).await.unwrap());
         }
         for plan in &plans {
@@ -87,10 +75,7 @@ fn assert_lists_its_windows(trial: &Trial) {
     let schedule = RunSchedule::of(&view);
     let lines = schedule.windows(view.state.last_at);
     assert!(lines.iter().all(|it| it.starts_with("used: ")), "{lines:?}");
-    assert_eq!(
-        schedule.window_objects(view.state.last_at).len(),
-        lines.len()
-    );
+    assert_eq!(schedule.window_objects(view.state.last_at).len(), lines.len());
     let approvals = trial.cluster.sim.ledger().operators.approvals.clone();
     for approval in approvals.iter().filter(|it| it.by_client) {
         let day = approval.at.date_naive().to_string();

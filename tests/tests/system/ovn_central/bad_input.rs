@@ -30,10 +30,7 @@ fn remove(what: &'static str, node: &str, spoil: fn(&TestCluster)) -> BadInput {
 }
 
 fn add(what: &'static str, node: &str, spoil: fn(&TestCluster)) -> BadInput {
-    BadInput {
-        workflow: "ovn-central-add",
-        ..remove(what, node, spoil)
-    }
+    BadInput { workflow: "ovn-central-add", ..remove(what, node, spoil) }
 }
 
 fn replace(what: &'static str, node: &str, with: &str, spoil: fn(&TestCluster)) -> BadInput {
@@ -53,14 +50,8 @@ fn kick_from_one(cluster: &TestCluster) {
     let ovn = ovn(cluster).clone();
     let clock = cluster.sim.clock().clone();
     tokio::spawn(async move {
-        let status = ovn
-            .status("control-plane-2", Database::Northbound)
-            .await
-            .expect("an answer");
-        let line = status
-            .lines()
-            .find_map(|line| line.strip_prefix("Server ID: "))
-            .expect("an id");
+        let status = ovn.status("control-plane-2", Database::Northbound).await.expect("an answer");
+        let line = status.lines().find_map(|line| line.strip_prefix("Server ID: ")).expect("an id");
         let id = line.split(['(', ')']).nth(1).expect("a full id").to_owned();
         clock.sleep(Duration::from_secs(1)).await;
         let words = [
@@ -71,27 +62,15 @@ fn kick_from_one(cluster: &TestCluster) {
             "OVN_Northbound",
             &id,
         ];
-        assert_eq!(
-            ovn.exec("control-plane-0", &words)
-                .await
-                .expect("an answer")
-                .code,
-            0
-        );
+        assert_eq!(ovn.exec("control-plane-0", &words).await.expect("an answer").code, 0);
     });
 }
 
 fn unlabel(cluster: &TestCluster) {
     let labels = |node: &mut Value| {
-        _ = node["metadata"]["labels"]
-            .as_object_mut()
-            .and_then(|all| all.remove("kube-ovn/role"));
+        _ = node["metadata"]["labels"].as_object_mut().and_then(|all| all.remove("kube-ovn/role"));
     };
-    cluster
-        .sim
-        .store()
-        .modify(&NODES, None, "control-plane-1", labels)
-        .expect("the node is there");
+    cluster.sim.store().modify(&NODES, None, "control-plane-1", labels).expect("the node is there");
 }
 
 /// Sets a variable of a Deployment's only container.
@@ -100,9 +79,8 @@ fn set_env(cluster: &TestCluster, deployment: &str, variable: &str, value: &str)
         let env = object["spec"]["template"]["spec"]["containers"][0]["env"]
             .as_array_mut()
             .expect("variables");
-        env.iter_mut()
-            .find(|known| known["name"] == variable)
-            .expect("the variable")["value"] = json!(value);
+        env.iter_mut().find(|known| known["name"] == variable).expect("the variable")["value"] =
+            json!(value);
     };
     cluster
         .sim
@@ -164,11 +142,9 @@ fn invalid_additions_and_replacements(out: &str, new: &str) -> Vec<BadInput> {
         replace("a cluster that is short of a member", out, new, |cluster| {
             suspend(cluster, &["control-plane-1"]);
         }),
-        add(
-            "a cluster that is short of a member, and a new one",
-            new,
-            |cluster| suspend(cluster, &["control-plane-1"]),
-        ),
+        add("a cluster that is short of a member, and a new one", new, |cluster| {
+            suspend(cluster, &["control-plane-1"])
+        }),
         replace("NODE_IPS with an address more", out, new, |cluster| {
             set_env(
                 cluster,
@@ -178,35 +154,15 @@ fn invalid_additions_and_replacements(out: &str, new: &str) -> Vec<BadInput> {
             );
         }),
         replace("a member without its label", out, new, unlabel),
-        replace(
-            "a member whose node is gone, by the node's name",
-            out,
-            new,
-            delete_node,
-        ),
+        replace("a member whose node is gone, by the node's name", out, new, delete_node),
         BadInput {
             shape: |shape| shape.ghost = true,
             ..replace("a server of a node that is gone", out, new, |_| ())
         },
-        replace(
-            "a client that is told other addresses",
-            out,
-            new,
-            |cluster| {
-                set_env(
-                    cluster,
-                    "kube-ovn-controller",
-                    "OVN_DB_IPS",
-                    "172.18.0.3,172.18.0.5",
-                );
-            },
-        ),
-        replace(
-            "a new node that is a member",
-            out,
-            "control-plane-1",
-            |_| (),
-        ),
+        replace("a client that is told other addresses", out, new, |cluster| {
+            set_env(cluster, "kube-ovn-controller", "OVN_DB_IPS", "172.18.0.3,172.18.0.5");
+        }),
+        replace("a new node that is a member", out, "control-plane-1", |_| ()),
         BadInput {
             shape: |shape| shape.stale_files = true,
             ..replace("files of a membership that ended", out, new, |_| ())
@@ -218,12 +174,9 @@ fn invalid_additions_and_replacements(out: &str, new: &str) -> Vec<BadInput> {
 async fn refusals_of(bad: &BadInput) -> String {
     let mut kube_ovn = KubeOvnShape::default();
     (bad.shape)(&mut kube_ovn);
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    }
-    .with_nodes("3+2")
-    .expect("node counts");
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() }
+        .with_nodes("3+2")
+        .expect("node counts");
     let cluster = TestCluster::new(bad.workflow, shape, Scenario::calm());
     cluster.sim.clock().sleep(Duration::from_secs(60)).await;
     (bad.spoil)(&cluster);
@@ -231,54 +184,36 @@ async fn refusals_of(bad: &BadInput) -> String {
     cluster.sim.clock().sleep(Duration::from_secs(600)).await;
     let kicks = ovn(&cluster).kicks().len();
     let changes = cluster.changes().len();
-    let blockers = cluster
-        .blockers(&bad.input)
-        .await
-        .expect("a plan")
-        .join("\n");
+    let blockers = cluster.blockers(&bad.input).await.expect("a plan").join("\n");
     let gate = format!("kick-{}", bad.input["node"].as_str().unwrap_or_default());
     cluster.run(&bad.input, &[gate]).await;
-    assert_eq!(
-        cluster.changes()[changes..],
-        Vec::<String>::new(),
-        "{}",
-        bad.what
-    );
+    assert_eq!(cluster.changes()[changes..], Vec::<String>::new(), "{}", bad.what);
     assert_eq!(ovn(&cluster).kicks().len(), kicks, "{}", bad.what);
     let ending = cluster.ending();
     let RunOutcome::Failed(output) = &ending else {
         return format!("## {}: {ending:?}\n", bad.what);
     };
-    let held: Vec<String> = cluster
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect());
+    let held: Vec<String> =
+        cluster.state().map_or_default(|state| state.held.into_keys().collect());
     assert_eq!(held, Vec::<String>::new(), "{}", bad.what);
     let plan = if blockers.is_empty() {
         "the plan shows nothing of it".to_owned()
     } else {
         format!("plan:\n{blockers}")
     };
-    let output = output
-        .strip_prefix("ovn-central can't be changed now:\n")
-        .unwrap_or(output);
+    let output = output.strip_prefix("ovn-central can't be changed now:\n").unwrap_or(output);
     let run = if output == blockers {
         "the run says the same".to_owned()
     } else {
         format!("run:\n{output}")
     };
-    format!(
-        "## {}: {} {}\n{plan}\n{run}\n\n",
-        bad.what, bad.workflow, bad.input
-    )
+    format!("## {}: {} {}\n{plan}\n{run}\n\n", bad.what, bad.workflow, bad.input)
 }
 
 /// Catches: clients configured with other addresses are accepted.
 #[test]
 fn bad_input_stops_before_any_change_and_reports_findings() {
     let all = all();
-    let output: String = all
-        .iter()
-        .map(|bad| on_paused_time(refusals_of(bad)))
-        .collect();
+    let output: String = all.iter().map(|bad| on_paused_time(refusals_of(bad))).collect();
     insta::assert_snapshot!(output);
 }

@@ -14,33 +14,18 @@ use windlass_tests::raft::{real_raft, until};
 
 fn tool(words: &[&str]) -> Result<String> {
     let output = Command::new("ovsdb-tool").args(words).output()?;
-    ensure!(
-        output.status.success(),
-        "{words:?}: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    ensure!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
 /// The contents of a new database created from a backup.
 fn founded_of(back_up: &BackUpDatabase, copy: &str, folder: &Path) -> Result<String> {
-    let file = |name: &str| {
-        folder
-            .join(name)
-            .to_str()
-            .map(str::to_owned)
-            .context("a path")
-    };
+    let file = |name: &str| folder.join(name).to_str().map(str::to_owned).context("a path");
     let member = file("member.db")?;
     let alone = file("alone.db")?;
     let [.., create] = back_up.restore_lines(copy);
-    let create = create
-        .replace("NEW-FILE", &member)
-        .replace("ADDRESS", "127.0.0.9");
-    ensure!(
-        Command::new("sh").args(["-c", &create]).status()?.success(),
-        "{create}"
-    );
+    let create = create.replace("NEW-FILE", &member).replace("ADDRESS", "127.0.0.9");
+    ensure!(Command::new("sh").args(["-c", &create]).status()?.success(), "{create}");
     tool(&["cluster-to-standalone", &alone, &member])?;
     Ok(std::fs::read_to_string(alone)?)
 }
@@ -123,24 +108,10 @@ async fn database_is_restored_from_its_backup() -> Result<()> {
     };
     let harness = OvnHarness::begin_real(raft).await?;
     for node in ["control-plane-0", "control-plane-1", "control-plane-2"] {
-        let words = [
-            "ovn-nbctl",
-            "--timeout=5",
-            "--no-leader-only",
-            "--may-exist",
-            "ls-add",
-            "kept",
-        ];
-        let written = harness
-            .kube_ovn()
-            .exec(node, &words)
-            .await
-            .context("a pod")?;
-        ensure!(
-            written.code == 0,
-            "{}",
-            String::from_utf8_lossy(&written.stderr)
-        );
+        let words =
+            ["ovn-nbctl", "--timeout=5", "--no-leader-only", "--may-exist", "ls-add", "kept"];
+        let written = harness.kube_ovn().exec(node, &words).await.context("a pod")?;
+        ensure!(written.code == 0, "{}", String::from_utf8_lossy(&written.stderr));
     }
     for database in Database::BOTH {
         let back_up = BackUpDatabase {
@@ -153,10 +124,7 @@ async fn database_is_restored_from_its_backup() -> Result<()> {
         assert_eq!(tool(&["db-name", &copy.path])?, database.schema());
         let folder = tempfile::tempdir()?;
         let founded = founded_of(&back_up, &copy.path, folder.path())?;
-        assert_eq!(
-            founded.contains("\"kept\""),
-            database == Database::Northbound
-        );
+        assert_eq!(founded.contains("\"kept\""), database == Database::Northbound);
     }
     Ok(())
 }

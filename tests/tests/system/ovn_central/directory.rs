@@ -24,9 +24,7 @@ const MARKER: &str = "run-1";
 const ASIDE: &str = "/etc/origin/ovn.windlass-run-1";
 
 fn access() -> HostAccess {
-    HostAccess::Pod {
-        image: "docker.io/kubeovn/kube-ovn:v1.13.2".to_owned(),
-    }
+    HostAccess::Pod { image: "docker.io/kubeovn/kube-ovn:v1.13.2".to_owned() }
 }
 
 fn address(last: u8) -> IpAddr {
@@ -83,12 +81,7 @@ fn ours(harness: &OvnHarness) -> Vec<String> {
             request.split(' ').next().unwrap_or_default().to_owned()
         }
     };
-    harness
-        .writes()
-        .into_iter()
-        .filter(of_host)
-        .map(word)
-        .collect()
+    harness.writes().into_iter().filter(of_host).map(word).collect()
 }
 
 fn files(harness: &OvnHarness, node: &str) -> Result<(PathBuf, PathBuf)> {
@@ -105,11 +98,7 @@ async fn after_a_removal() -> Result<OvnHarness> {
     harness
         .attempt(
             5,
-            &RemoveCentralPod {
-                node,
-                address: address(5),
-                namespace: OvnNamespace::default(),
-            },
+            &RemoveCentralPod { node, address: address(5), namespace: OvnNamespace::default() },
         )
         .await?;
     tokio::time::sleep(Duration::from_secs(120)).await;
@@ -126,35 +115,19 @@ async fn disk_inspection_leaves_nothing_behind() -> Result<()> {
     let (worker, _) = files(&harness, "worker-0")?;
     std::fs::create_dir_all(&worker)?;
     std::fs::copy(member.join("ovnnb_db.db"), worker.join("ovnnb_db.db"))?;
-    for name in [
-        "ovnsb_db.hdr",
-        "ovnsb_db.db.bak",
-        "notes",
-        ".ovnnb_db.db.~lock~",
-    ] {
+    for name in ["ovnsb_db.hdr", "ovnsb_db.db.bak", "notes", ".ovnnb_db.db.~lock~"] {
         std::fs::write(worker.join(name), "")?;
     }
     let (found, _) = harness.retry(2, &look("worker-0", 6)).await?;
-    assert_eq!(
-        found.stale,
-        ["ovnnb_db.db", "ovnsb_db.db.bak", "ovnsb_db.hdr"]
-    );
+    assert_eq!(found.stale, ["ovnnb_db.db", "ovnsb_db.db.bak", "ovnsb_db.hdr"]);
     assert_eq!(found.belongs_to, ["tcp:[172.18.0.4]:6643"]);
     assert_eq!(host_pods(&harness), Vec::<Value>::new());
     assert_eq!(ours(&harness), ["create", "delete", "create", "delete"]);
 
     // Another host's files are not moved, whichever node they are on.
     let wrong = harness.attempt(3, &aside("worker-0", 6)).await.unwrap_err();
-    assert_eq!(
-        (wrong.kind, wrong.code.as_str()),
-        (FailureKind::Permanent, "wrong-host")
-    );
-    assert!(
-        wrong
-            .message
-            .contains("there belong to tcp:[172.18.0.4]:6643"),
-        "{wrong}"
-    );
+    assert_eq!((wrong.kind, wrong.code.as_str()), (FailureKind::Permanent, "wrong-host"));
+    assert!(wrong.message.contains("there belong to tcp:[172.18.0.4]:6643"), "{wrong}");
     assert!(worker.join("ovnnb_db.db").exists());
     assert_eq!(host_pods(&harness), Vec::<Value>::new());
     Ok(())
@@ -174,23 +147,11 @@ async fn a_directory_is_moved_once_whatever_reply_is_lost() -> Result<()> {
         assert!(here.join("ovnnb_db.db").exists());
         harness.fault(nth, effect);
         let (moved, attempts) = harness.retry(6, &aside("control-plane-2", 5)).await?;
-        assert_eq!(
-            moved.to.as_deref(),
-            Some(ASIDE),
-            "write {nth} meets {effect}"
-        );
+        assert_eq!(moved.to.as_deref(), Some(ASIDE), "write {nth} meets {effect}");
         // A deletion is retried immediately; everything else on the next attempt.
-        assert_eq!(
-            attempts,
-            if nth == 3 { 1 } else { 2 },
-            "write {nth} meets {effect}"
-        );
+        assert_eq!(attempts, if nth == 3 { 1 } else { 2 }, "write {nth} meets {effect}");
         assert!(there.join("ovnnb_db.db").exists() && !here.exists());
-        assert_eq!(
-            host_pods(&harness),
-            Vec::<Value>::new(),
-            "write {nth} meets {effect}"
-        );
+        assert_eq!(host_pods(&harness), Vec::<Value>::new(), "write {nth} meets {effect}");
         let done = ours(&harness);
         let count = |word: &str| done.iter().filter(|request| *request == word).count();
         assert!(
@@ -208,40 +169,22 @@ async fn a_directory_is_moved_once_whatever_reply_is_lost() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn a_directory_that_is_or_may_be_in_use_stays() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
-    let member = harness
-        .attempt(1, &aside("control-plane-2", 5))
-        .await
-        .unwrap_err();
-    assert_eq!(
-        (member.kind, member.code.as_str()),
-        (FailureKind::Transient, "quorum-guard")
-    );
+    let member = harness.attempt(1, &aside("control-plane-2", 5)).await.unwrap_err();
+    assert_eq!((member.kind, member.code.as_str()), (FailureKind::Transient, "quorum-guard"));
     let node = NodeName::new("control-plane-2");
     harness.remove_member(&node).await?;
-    let used = harness
-        .attempt(2, &aside("control-plane-2", 5))
-        .await
-        .unwrap_err();
+    let used = harness.attempt(2, &aside("control-plane-2", 5)).await.unwrap_err();
     assert_eq!(used.code, "central-pod-there", "{used}");
     let other = harness.attempt(3, &aside("worker-0", 7)).await.unwrap_err();
-    assert_eq!(
-        (other.kind, other.code.as_str()),
-        (FailureKind::Permanent, "wrong-host")
-    );
+    assert_eq!((other.kind, other.code.as_str()), (FailureKind::Permanent, "wrong-host"));
     assert_eq!(ours(&harness), Vec::<String>::new());
 
     let harness = after_a_removal().await?;
     harness.retry(6, &aside("control-plane-2", 5)).await?;
     let (here, there) = files(&harness, "control-plane-2")?;
     std::fs::create_dir_all(&here)?;
-    let both = harness
-        .attempt(6, &aside("control-plane-2", 5))
-        .await
-        .unwrap_err();
-    assert_eq!(
-        (both.kind, both.code.as_str()),
-        (FailureKind::Permanent, "both-there")
-    );
+    let both = harness.attempt(6, &aside("control-plane-2", 5)).await.unwrap_err();
+    assert_eq!((both.kind, both.code.as_str()), (FailureKind::Permanent, "both-there"));
     assert!(here.exists() && there.join("ovnnb_db.db").exists());
     assert_eq!(host_pods(&harness), Vec::<Value>::new());
     Ok(())
@@ -253,27 +196,19 @@ async fn a_directory_that_is_or_may_be_in_use_stays() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn pod_left_by_a_crash_is_deleted() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
-    let crashed = tokio::time::timeout(
-        Duration::from_secs(3),
-        harness.attempt(1, &look("worker-0", 6)),
-    )
-    .await;
+    let crashed =
+        tokio::time::timeout(Duration::from_secs(3), harness.attempt(1, &look("worker-0", 6)))
+            .await;
     assert!(crashed.is_err());
     let left = host_pods(&harness);
     assert_eq!(left.len(), 1);
     let uid = left[0]["metadata"]["uid"].clone();
-    let name = left[0]["metadata"]["name"]
-        .as_str()
-        .context("a name")?
-        .to_owned();
+    let name = left[0]["metadata"]["name"].as_str().context("a name")?.to_owned();
     harness.attempt(1, &look("worker-0", 6)).await?;
     assert_eq!(ours(&harness), ["create", "delete", "create", "delete"]);
     assert_eq!(host_pods(&harness), Vec::<Value>::new());
     assert!(
-        harness
-            .progress_log()
-            .iter()
-            .any(|output| output.contains("of an earlier attempt")),
+        harness.progress_log().iter().any(|output| output.contains("of an earlier attempt")),
         "{:?} {uid}",
         harness.progress_log()
     );
@@ -283,10 +218,7 @@ async fn pod_left_by_a_crash_is_deleted() -> Result<()> {
         json!({"name": name, "namespace": "kube-system", "labels": foreign["metadata"]["labels"]});
     harness.sim.store().create(&PODS, foreign)?;
     let refused = harness.attempt(1, &look("worker-0", 6)).await.unwrap_err();
-    assert_eq!(
-        (refused.kind, refused.code.as_str()),
-        (FailureKind::Permanent, "foreign-pod")
-    );
+    assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "foreign-pod"));
     assert_eq!(host_pods(&harness).len(), 1);
     // Another step's pod has another name.
     harness.attempt(2, &look("worker-0", 6)).await?;
@@ -301,20 +233,12 @@ async fn pod_on_a_silent_node_is_given_up() -> Result<()> {
         node: "worker-0".to_owned(),
         minutes: None,
     };
-    let harness = OvnHarness::begin_with(
-        "1.13.2",
-        Scenario {
-            world: vec![silent],
-            ..Scenario::default()
-        },
-    )
-    .await?;
+    let harness =
+        OvnHarness::begin_with("1.13.2", Scenario { world: vec![silent], ..Scenario::default() })
+            .await?;
     let started = tokio::time::Instant::now();
     let failed = harness.attempt(1, &look("worker-0", 6)).await.unwrap_err();
-    assert_eq!(
-        (failed.kind, failed.code.as_str()),
-        (FailureKind::Permanent, "node-silent")
-    );
+    assert_eq!((failed.kind, failed.code.as_str()), (FailureKind::Permanent, "node-silent"));
     assert!(
         started.elapsed() < Duration::from_mins(9),
         "the attempts of the workflows have ten minutes"
@@ -331,18 +255,10 @@ async fn an_image_may_take_minutes_to_be_pulled() -> Result<()> {
         node: "worker-0".to_owned(),
         minutes: Some(3.0),
     };
-    let harness = OvnHarness::begin_with(
-        "1.13.2",
-        Scenario {
-            world: vec![slow],
-            ..Scenario::default()
-        },
-    )
-    .await?;
-    assert_eq!(
-        harness.attempt(1, &look("worker-0", 6)).await?.stale,
-        Vec::<String>::new()
-    );
+    let harness =
+        OvnHarness::begin_with("1.13.2", Scenario { world: vec![slow], ..Scenario::default() })
+            .await?;
+    assert_eq!(harness.attempt(1, &look("worker-0", 6)).await?.stale, Vec::<String>::new());
     assert_eq!(host_pods(&harness), Vec::<Value>::new());
     Ok(())
 }
@@ -353,11 +269,9 @@ async fn an_image_may_take_minutes_to_be_pulled() -> Result<()> {
 #[tokio::test(start_paused = true)]
 async fn pod_left_by_a_cancelled_step_is_swept() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
-    let broken_off = tokio::time::timeout(
-        Duration::from_secs(3),
-        harness.attempt(1, &look("worker-0", 6)),
-    )
-    .await;
+    let broken_off =
+        tokio::time::timeout(Duration::from_secs(3), harness.attempt(1, &look("worker-0", 6)))
+            .await;
     assert!(broken_off.is_err());
     let left = host_pods(&harness);
     assert_eq!(left.len(), 1);
@@ -365,39 +279,16 @@ async fn pod_left_by_a_cancelled_step_is_swept() -> Result<()> {
     other["metadata"]["name"] = json!("windlass-host-other");
     other["metadata"]["annotations"]["windlass.dev/run"] = json!("another run");
     for field in ["uid", "resourceVersion", "creationTimestamp"] {
-        other["metadata"]
-            .as_object_mut()
-            .context("an object")?
-            .remove(field);
+        other["metadata"].as_object_mut().context("an object")?.remove(field);
     }
     harness.sim.store().create(&PODS, other)?;
-    let swept = harness
-        .attempt(
-            9,
-            &SweepHostPods {
-                namespace: OvnNamespace::default(),
-            },
-        )
-        .await?;
-    assert_eq!(
-        swept.deleted,
-        [left[0]["metadata"]["name"].as_str().context("a name")?]
-    );
-    let rest: Vec<Value> = host_pods(&harness)
-        .iter()
-        .map(|pod| pod["metadata"]["name"].clone())
-        .collect();
+    let swept = harness.attempt(9, &SweepHostPods { namespace: OvnNamespace::default() }).await?;
+    assert_eq!(swept.deleted, [left[0]["metadata"]["name"].as_str().context("a name")?]);
+    let rest: Vec<Value> =
+        host_pods(&harness).iter().map(|pod| pod["metadata"]["name"].clone()).collect();
     assert_eq!(rest, ["windlass-host-other"]);
     assert_eq!(
-        harness
-            .attempt(
-                9,
-                &SweepHostPods {
-                    namespace: OvnNamespace::default()
-                }
-            )
-            .await?
-            .deleted,
+        harness.attempt(9, &SweepHostPods { namespace: OvnNamespace::default() }).await?.deleted,
         Vec::<String>::new()
     );
     Ok(())

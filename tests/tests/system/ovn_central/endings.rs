@@ -14,15 +14,8 @@ use windlass_sim::{ClusterShape, Scenario};
 use windlass_tests::{TestCluster, on_paused_time};
 
 fn test_cluster(workflow: &'static str, scenario: Scenario) -> TestCluster {
-    let shape = ClusterShape {
-        kube_ovn: Some(KubeOvnShape::default()),
-        ..ClusterShape::default()
-    };
-    TestCluster::new(
-        workflow,
-        shape.with_nodes("3+2").expect("node counts"),
-        scenario,
-    )
+    let shape = ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() };
+    TestCluster::new(workflow, shape.with_nodes("3+2").expect("node counts"), scenario)
 }
 
 fn ovn(cluster: &TestCluster) -> &KubeOvn {
@@ -30,30 +23,18 @@ fn ovn(cluster: &TestCluster) -> &KubeOvn {
 }
 
 async fn advance_minutes(cluster: &TestCluster, minutes: u64) {
-    cluster
-        .sim
-        .clock()
-        .sleep(Duration::from_secs(60 * minutes))
-        .await;
+    cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
 }
 
 /// The number of disk access pods.
 fn host_pods(cluster: &TestCluster) -> usize {
     let ours =
         |pod: &Value| pod["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "windlass";
-    cluster
-        .sim
-        .store()
-        .list(&PODS)
-        .iter()
-        .filter(|pod| ours(pod))
-        .count()
+    cluster.sim.store().list(&PODS).iter().filter(|pod| ours(pod)).count()
 }
 
 fn held(cluster: &TestCluster) -> Vec<String> {
-    cluster
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect())
+    cluster.state().map_or_default(|state| state.held.into_keys().collect())
 }
 
 /// Asserts that both databases are healthy and each leaving server was kicked once.
@@ -61,10 +42,7 @@ async fn assert_healthy(cluster: &TestCluster) {
     advance_minutes(cluster, 5).await;
     assert_eq!(ovn(cluster).violations().await, Vec::<String>::new());
     let kicks = ovn(cluster).accepted_kicks();
-    assert!(
-        kicks.len() == 2 && kicks.values().all(|times| *times == 1),
-        "{kicks:?}"
-    );
+    assert!(kicks.len() == 2 && kicks.values().all(|times| *times == 1), "{kicks:?}");
     assert_eq!(held(cluster), Vec::<String>::new());
     assert_eq!(host_pods(cluster), 0);
 }
@@ -72,19 +50,10 @@ async fn assert_healthy(cluster: &TestCluster) {
 /// Deletes a Node and, as Kubernetes does, all its pods.
 fn delete_node(cluster: &TestCluster, node: &str) {
     let store = cluster.sim.store();
-    store
-        .delete(&NODES, None, node, &Preconditions::default())
-        .expect("the node is there");
-    for pod in store
-        .list(&PODS)
-        .iter()
-        .filter(|pod| pod["spec"]["nodeName"] == node)
-    {
+    store.delete(&NODES, None, node, &Preconditions::default()).expect("the node is there");
+    for pod in store.list(&PODS).iter().filter(|pod| pod["spec"]["nodeName"] == node) {
         let name = pod["metadata"]["name"].as_str().expect("a name");
-        let at_once = Removal {
-            grace_seconds: Some(0),
-            ..Removal::default()
-        };
+        let at_once = Removal { grace_seconds: Some(0), ..Removal::default() };
         store
             .delete_with(&PODS, pod["metadata"]["namespace"].as_str(), name, &at_once)
             .expect("the pod is there");
@@ -94,10 +63,8 @@ fn delete_node(cluster: &TestCluster, node: &str) {
 /// Catches: `NODE_IPS` is compared with the removed address.
 #[test]
 fn member_without_a_node_is_removed_by_address() {
-    for input in [
-        json!({"node": "172.18.0.5"}),
-        json!({"node": "172.18.0.5", "with": "worker-0"}),
-    ] {
+    for input in [json!({"node": "172.18.0.5"}), json!({"node": "172.18.0.5", "with": "worker-0"})]
+    {
         on_paused_time(async {
             let workflow = if input["with"].is_string() {
                 "ovn-central-replace"
@@ -108,10 +75,7 @@ fn member_without_a_node_is_removed_by_address() {
             advance_minutes(&cluster, 1).await;
             delete_node(&cluster, "control-plane-2");
             advance_minutes(&cluster, 5).await;
-            assert_eq!(
-                cluster.blockers(&input).await.expect("a plan"),
-                Vec::<String>::new()
-            );
+            assert_eq!(cluster.blockers(&input).await.expect("a plan"), Vec::<String>::new());
             cluster.run(&input, &[]).await;
             cluster.assert_at_gate("kick-172.18.0.5");
             let asked = cluster.gate_text("kick-172.18.0.5");
@@ -121,10 +85,7 @@ fn member_without_a_node_is_removed_by_address() {
                 ),
                 "{asked}"
             );
-            cluster
-                .approve("kick-172.18.0.5")
-                .await
-                .expect("an open gate");
+            cluster.approve("kick-172.18.0.5").await.expect("an open gate");
             cluster.assert_completed();
             assert_healthy(&cluster).await;
             let result = cluster.history().into_iter().find_map(|record| {
@@ -135,10 +96,7 @@ fn member_without_a_node_is_removed_by_address() {
             });
             let left = "172.18.0.5 is no longer a node: the files in /etc/origin/ovn on its disk \
                  were left there";
-            assert!(
-                result.as_ref().is_some_and(|result| result.contains(left)),
-                "{result:?}"
-            );
+            assert!(result.as_ref().is_some_and(|result| result.contains(left)), "{result:?}");
         });
     }
 }
@@ -171,15 +129,8 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
                 driven = cluster.start(&input, &approvals, None, None) => panic!("it ended: {driven:?}"),
                 () = reached => {}
             }
-            assert!(
-                held(&cluster).contains(&"host-pods".to_owned()),
-                "{:?}",
-                held(&cluster)
-            );
-            cluster
-                .send(Action::Cancel)
-                .expect("a journal")
-                .expect("an open run");
+            assert!(held(&cluster).contains(&"host-pods".to_owned()), "{:?}", held(&cluster));
+            cluster.send(Action::Cancel).expect("a journal").expect("an open run");
             cluster.resume(None).await.expect("the worker runs");
             cluster.assert_failed();
             assert_eq!((host_pods(&cluster), held(&cluster)), (0, owed));
@@ -193,22 +144,10 @@ fn a_run_that_is_cancelled_leaves_no_pod() {
 #[test]
 fn slow_image_pull_does_not_time_out() {
     on_paused_time(async {
-        let when = When {
-            after_minutes: 5.0,
-            ..When::default()
-        };
-        let slow = WorldFault::NodeSilent {
-            when,
-            node: "worker-0".to_owned(),
-            minutes: Some(3.0),
-        };
-        let cluster = test_cluster(
-            "ovn-central-add",
-            Scenario {
-                world: vec![slow],
-                ..Scenario::default()
-            },
-        );
+        let when = When { after_minutes: 5.0, ..When::default() };
+        let slow = WorldFault::NodeSilent { when, node: "worker-0".to_owned(), minutes: Some(3.0) };
+        let cluster =
+            test_cluster("ovn-central-add", Scenario { world: vec![slow], ..Scenario::default() });
         advance_minutes(&cluster, 5).await;
         cluster.run(&json!({"node": "worker-0"}), &[]).await;
         cluster.assert_completed();
@@ -239,21 +178,14 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
     let input = by_night(&json!({"node": "control-plane-2", "with": "worker-0"}));
     let start = async |cluster: &TestCluster| {
         advance_minutes(cluster, 1).await;
-        assert_eq!(
-            cluster.blockers(&input).await.expect("a plan"),
-            Vec::<String>::new()
-        );
-        cluster
-            .run(&input, &["kick-control-plane-2".to_owned()])
-            .await;
+        assert_eq!(cluster.blockers(&input).await.expect("a plan"), Vec::<String>::new());
+        cluster.run(&input, &["kick-control-plane-2".to_owned()]).await;
     };
     on_paused_time(async {
         let cluster = test_cluster("ovn-central-replace", Scenario::calm());
         start(&cluster).await;
         cluster.assert_completed();
-        let ten = "2026-03-02T22:00:00Z"
-            .parse::<chrono::DateTime<chrono::Utc>>()
-            .expect("a time");
+        let ten = "2026-03-02T22:00:00Z".parse::<chrono::DateTime<chrono::Utc>>().expect("a time");
         let kicks = ovn(&cluster).kicks();
         assert!(kicks.iter().all(|kick| kick.at >= ten), "{kicks:?}");
         let copied = cluster.history().into_iter().find(
@@ -263,21 +195,12 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
         assert_healthy(&cluster).await;
     });
     on_paused_time(async {
-        let when = When {
-            after_minutes: 300.0,
-            ..When::default()
-        };
-        let gone = WorldFault::NodeSilent {
-            when,
-            node: "control-plane-1".to_owned(),
-            minutes: None,
-        };
+        let when = When { after_minutes: 300.0, ..When::default() };
+        let gone =
+            WorldFault::NodeSilent { when, node: "control-plane-1".to_owned(), minutes: None };
         let cluster = test_cluster(
             "ovn-central-replace",
-            Scenario {
-                world: vec![gone],
-                ..Scenario::default()
-            },
+            Scenario { world: vec![gone], ..Scenario::default() },
         );
         tokio::select! {
             () = start(&cluster) => panic!("it did not wait: {:?}", cluster.ending()),
@@ -287,10 +210,7 @@ fn a_member_is_changed_in_its_window_and_as_it_was_planned() {
         assert!(text.contains("not safe to remove 172.18.0.5"), "{text}");
         cluster.send(Action::Cancel).unwrap().unwrap();
         cluster.resume(None).await.unwrap();
-        assert_eq!(
-            (cluster.changes(), held(&cluster)),
-            (Vec::new(), Vec::new())
-        );
+        assert_eq!((cluster.changes(), held(&cluster)), (Vec::new(), Vec::new()));
     });
 }
 

@@ -11,14 +11,8 @@ use windlass_tests::{Hooks, Proof, RunOutcome, TestCluster, proofs};
 
 /// Three members and some spare nodes.
 fn shape(version: &str) -> ClusterShape {
-    let kube_ovn = KubeOvnShape {
-        version: version.to_owned(),
-        ..KubeOvnShape::default()
-    };
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    };
+    let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
     shape.with_nodes("3+2").expect("a shape")
 }
 
@@ -40,18 +34,12 @@ fn proof(workflow: &'static str, input: Value) -> Proof {
 
 /// A worker replaces the middle member.
 fn replace() -> Proof {
-    proof(
-        "ovn-central-replace",
-        json!({"node": "control-plane-2", "with": "worker-0"}),
-    )
+    proof("ovn-central-replace", json!({"node": "control-plane-2", "with": "worker-0"}))
 }
 
 /// Up to 1.11 the pods of ovs-ovn are restarted one by one.
 fn replace_on_delete() -> Proof {
-    Proof {
-        shape: shape("1.11.0"),
-        ..replace()
-    }
+    Proof { shape: shape("1.11.0"), ..replace() }
 }
 
 fn add() -> Proof {
@@ -76,10 +64,7 @@ fn add_first() -> Proof {
 
 /// The first member, the initial leader of both databases, leaves and rejoins with empty databases.
 fn replace_leader_by_itself() -> Proof {
-    proof(
-        "ovn-central-replace",
-        json!({"node": "control-plane-0", "with": "control-plane-0"}),
-    )
+    proof("ovn-central-replace", json!({"node": "control-plane-0", "with": "control-plane-0"}))
 }
 
 /// The control plane's label selects the members, so the Deployment is switched to Kube-OVN's. It
@@ -100,22 +85,16 @@ fn replace_with_switch() -> Proof {
 /// Disk checks may repeat, a kick may go to any member's pod, and pod names differ between runs.
 fn normalize_write(effect: &str) -> Option<String> {
     if let Some((_, command)) = effect.split_once("/exec?") {
-        let words = command
-            .split(['&', ' '])
-            .filter_map(|word| word.strip_prefix("command="));
+        let words = command.split(['&', ' ']).filter_map(|word| word.strip_prefix("command="));
         return Some(words.collect::<Vec<_>>().join(" "));
     }
     if effect.contains("windlass-host-") {
         return None;
     }
     let generated = |set: &str| {
-        effect.starts_with(&format!(
-            "delete /api/v1/namespaces/kube-system/pods/{set}-"
-        ))
+        effect.starts_with(&format!("delete /api/v1/namespaces/kube-system/pods/{set}-"))
     };
-    let set = ["ovn-central", "ovs-ovn", "kube-ovn-monitor"]
-        .into_iter()
-        .find(|set| generated(set));
+    let set = ["ovn-central", "ovs-ovn", "kube-ovn-monitor"].into_iter().find(|set| generated(set));
     Some(set.map_or_else(|| effect.to_owned(), |set| format!("delete a pod of {set}")))
 }
 
@@ -130,10 +109,7 @@ async fn remember(cluster: &TestCluster, what: &str) {
             } else {
                 &[tool, verb, what, "geneve", "10.0.0.1"]
             };
-            written |= kube_ovn
-                .exec(&node, words)
-                .await
-                .is_some_and(|output| output.code == 0);
+            written |= kube_ovn.exec(&node, words).await.is_some_and(|output| output.code == 0);
             if written {
                 break;
             }
@@ -167,57 +143,37 @@ async fn assert_healthy(cluster: &TestCluster) {
     let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     for database in Database::BOTH {
         let kicks = kube_ovn.accepted_kicks();
-        let kicks: Vec<_> = kicks
-            .iter()
-            .filter(|((kicked, _), _)| *kicked == database)
-            .collect();
-        assert!(
-            kicks.len() == 1 && *kicks[0].1 == 1,
-            "{database:?}: {kicks:?}"
-        );
+        let kicks: Vec<_> = kicks.iter().filter(|((kicked, _), _)| *kicked == database).collect();
+        assert!(kicks.len() == 1 && *kicks[0].1 == 1, "{database:?}: {kicks:?}");
     }
 }
 
 proofs!(@tests paused_exchange, replace_with_switch(), finish_in_a_pause("kick-ovn-server"));
 proofs!(add, add(), assert_revert_pending_if_started);
 proofs!(remove, remove(), assert_revert_pending_if_started);
-proofs!(
-    exchange,
-    replace_with_switch(),
-    assert_revert_pending_if_started
-);
+proofs!(exchange, replace_with_switch(), assert_revert_pending_if_started);
 proofs!(
     pods_restarted_one_by_one,
     replace_on_delete(),
     [recover_from_every_fault, repeat_every_activity]
 );
 proofs!(the_other_order, add_first(), [crash_at_every_append]);
-proofs!(
-    leader_comes_back_empty,
-    replace_leader_by_itself(),
-    [crash_at_every_append]
-);
+proofs!(leader_comes_back_empty, replace_leader_by_itself(), [crash_at_every_append]);
 
 /// The change is recorded as pending from its first write to its last.
 fn assert_revert_pending_if_started(cluster: &TestCluster, what: &str) {
-    let held: Vec<String> = cluster
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect());
+    let held: Vec<String> =
+        cluster.state().map_or_default(|state| state.held.into_keys().collect());
     let kube_ovn = cluster.sim.kube_ovn().expect("a Kube-OVN cluster");
     let started = !kube_ovn.accepted_kicks().is_empty();
     let completed = cluster.ending() == RunOutcome::Completed;
-    assert!(
-        !completed || held.is_empty(),
-        "{what}: done, and still owed: {held:?}"
-    );
+    assert!(!completed || held.is_empty(), "{what}: done, and still owed: {held:?}");
     if !started || completed || !held.is_empty() {
         return;
     }
     // A cancel can still come while the run compares the workloads, after the change is complete.
     let members = kube_ovn.central_nodes();
-    let replaces = cluster
-        .state()
-        .is_some_and(|run| run.workflow == "ovn-central-replace");
+    let replaces = cluster.state().is_some_and(|run| run.workflow == "ovn-central-replace");
     let is_whole = kube_ovn.violations().now_or_never() == Some(Vec::new());
     assert!(
         is_whole

@@ -21,9 +21,7 @@ use windlass_sim::store::resources::PODS;
 use windlass_tests::ovn_harness::OvnHarness;
 
 fn ips(last: &[u8]) -> Vec<IpAddr> {
-    last.iter()
-        .map(|last| IpAddr::from([172, 18, 0, *last]))
-        .collect()
+    last.iter().map(|last| IpAddr::from([172, 18, 0, *last])).collect()
 }
 
 fn set_members(node_ips: &[u8], was: &[u8]) -> SetCentralMembers {
@@ -36,11 +34,7 @@ fn set_members(node_ips: &[u8], was: &[u8]) -> SetCentralMembers {
 }
 
 fn paths(harness: &OvnHarness) -> Vec<String> {
-    harness
-        .writes()
-        .into_iter()
-        .map(|(request, _)| request)
-        .collect()
+    harness.writes().into_iter().map(|(request, _)| request).collect()
 }
 
 const MEMBERS: [&str; 3] = ["control-plane-0", "control-plane-1", "control-plane-2"];
@@ -58,11 +52,8 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
     ];
     for effect in effects {
         let harness = OvnHarness::begin("1.13.2").await?;
-        let label = LabelNode {
-            node: "worker-0".into(),
-            central: true,
-            label: NodeLabel::default(),
-        };
+        let label =
+            LabelNode { node: "worker-0".into(), central: true, label: NodeLabel::default() };
         harness.attempt(1, &label).await?;
         harness.fault(1, &effect);
         let set = set_members(&[3, 4, 5, 6], &[3, 4, 5]);
@@ -86,10 +77,7 @@ async fn members_are_set_once_whatever_reply_is_lost() -> Result<()> {
         assert_eq!(patches.len(), 1, "{patches:?}");
         assert_eq!(patches[0].as_array().map(Vec::len), Some(5), "{patches:?}");
         let central = harness.look().await?;
-        assert_eq!(
-            (central.replicas, central.node_ips.len(), central.pods.len()),
-            (4, 4, 4)
-        );
+        assert_eq!((central.replicas, central.node_ips.len(), central.pods.len()), (4, 4, 4));
     }
     Ok(())
 }
@@ -100,14 +88,9 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
     let without = set_members(&[3, 4], &[3, 4, 5]);
     let refused = harness.attempt(1, &without).await.unwrap_err();
-    assert_eq!(
-        (refused.kind, refused.code.as_str()),
-        (FailureKind::Permanent, "members-refused")
-    );
+    assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "members-refused"));
     assert!(
-        refused
-            .message
-            .contains("172.18.0.5 is a member of the northbound database"),
+        refused.message.contains("172.18.0.5 is a member of the northbound database"),
         "{refused}"
     );
     let pod = RemoveCentralPod {
@@ -116,28 +99,15 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
         namespace: OvnNamespace::default(),
     };
     let refused = harness.attempt(2, &pod).await.unwrap_err();
-    assert_eq!(
-        (refused.kind, refused.code.as_str()),
-        (FailureKind::Transient, "quorum-guard")
-    );
-    assert!(
-        refused
-            .message
-            .contains("is a member: it must be removed first"),
-        "{refused}"
-    );
+    assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Transient, "quorum-guard"));
+    assert!(refused.message.contains("is a member: it must be removed first"), "{refused}");
 
     harness.kube_ovn().suspend("control-plane-1", true);
     tokio::time::sleep(Duration::from_secs(30)).await;
     let more = set_members(&[3, 4, 5, 6], &[3, 4, 5]);
     let refused = harness.attempt(3, &more).await.unwrap_err();
     assert_eq!(refused.code, "quorum-guard", "{refused}");
-    assert!(
-        refused
-            .message
-            .contains("restart the members one after the other"),
-        "{refused}"
-    );
+    assert!(refused.message.contains("restart the members one after the other"), "{refused}");
     assert_eq!(paths(&harness), Vec::<String>::new());
     assert_eq!(
         harness.progress_log().len(),
@@ -151,10 +121,7 @@ async fn nothing_is_done_to_members_that_are_needed() -> Result<()> {
     tokio::time::sleep(Duration::from_secs(30)).await;
     let other = set_members(&[3, 4], &[3, 4]);
     let refused = harness.attempt(4, &other).await.unwrap_err();
-    assert!(
-        refused.message.contains("someone else changed it"),
-        "{refused}"
-    );
+    assert!(refused.message.contains("someone else changed it"), "{refused}");
     Ok(())
 }
 
@@ -184,10 +151,7 @@ async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
         let central = harness.look().await?;
         let raft = central.raft(database).context("a raft")?;
         let source = raft.servers.iter().find(|server| {
-            server
-                .pod
-                .as_ref()
-                .is_some_and(|pod| copy.evidence.contains(pod.as_str()))
+            server.pod.as_ref().is_some_and(|pod| copy.evidence.contains(pod.as_str()))
         });
         assert_eq!(
             source.map(|server| &server.standing),
@@ -200,17 +164,13 @@ async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
         assert!(text.contains(database.schema()), "{text}");
         assert_eq!(text.contains("kept"), database == Database::Northbound);
         assert!(
-            copy.path
-                .starts_with(&harness.files.path().join("run-1").display().to_string()),
+            copy.path.starts_with(&harness.files.path().join("run-1").display().to_string()),
             "{}",
             copy.path
         );
         assert_eq!(harness.attempt(1, &back_up).await?, copy);
     }
-    assert_eq!(
-        std::fs::read_dir(harness.files.path().join("run-1"))?.count(),
-        2
-    );
+    assert_eq!(std::fs::read_dir(harness.files.path().join("run-1"))?.count(), 2);
     assert_eq!(paths(&harness), Vec::<String>::new());
 
     for node in MEMBERS {
@@ -222,10 +182,7 @@ async fn databases_are_copied_from_a_follower_and_found_again() -> Result<()> {
         namespace: OvnNamespace::default(),
     };
     let failed = harness.attempt(1, &back_up).await.unwrap_err();
-    assert_eq!(
-        (failed.kind, failed.code.as_str()),
-        (FailureKind::Transient, "not-backed-up")
-    );
+    assert_eq!((failed.kind, failed.code.as_str()), (FailureKind::Transient, "not-backed-up"));
     Ok(())
 }
 
@@ -234,16 +191,10 @@ async fn set_addresses(
     client: &OvnClient,
     addresses: &[IpAddr],
 ) -> Result<String> {
-    let set = SetDatabaseAddresses {
-        client: client.clone(),
-        addresses: addresses.to_vec(),
-    };
+    let set = SetDatabaseAddresses { client: client.clone(), addresses: addresses.to_vec() };
     assert!(!harness.attempt(1, &set).await?.already);
     assert!(harness.attempt(1, &set).await?.already);
-    let wait = AwaitClient {
-        client: client.clone(),
-        addresses: addresses.to_vec(),
-    };
+    let wait = AwaitClient { client: client.clone(), addresses: addresses.to_vec() };
     Ok(harness.attempt(2, &wait).await?.evidence)
 }
 
@@ -256,14 +207,9 @@ fn started_with(harness: &OvnHarness) -> BTreeSet<String> {
         .into_iter()
         .filter(|pod| pod["metadata"]["labels"]["app"] == "ovs");
     let env = pods.flat_map(|pod| {
-        pod["spec"]["containers"][0]["env"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default()
+        pod["spec"]["containers"][0]["env"].as_array().cloned().unwrap_or_default()
     });
-    env.filter(|one| one["name"] == "OVN_DB_IPS")
-        .map(|one| one["value"].to_string())
-        .collect()
+    env.filter(|one| one["name"] == "OVN_DB_IPS").map(|one| one["value"].to_string()).collect()
 }
 
 /// Catches: an `OnDelete` DaemonSet is awaited as if it replaced its own pods.
@@ -271,14 +217,8 @@ fn started_with(harness: &OvnHarness) -> BTreeSet<String> {
 async fn clients_get_the_addresses_with_either_update_strategy() -> Result<()> {
     for (version, on_delete) in [("1.13.2", false), ("1.11.0", true)] {
         let harness = OvnHarness::begin(version).await?;
-        let clients = harness
-            .attempt(
-                0,
-                &ListClients {
-                    namespace: OvnNamespace::default(),
-                },
-            )
-            .await?;
+        let clients =
+            harness.attempt(0, &ListClients { namespace: OvnNamespace::default() }).await?;
         let names: Vec<&str> = clients.iter().map(|client| client.name.as_str()).collect();
         assert_eq!(names, ["ovs-ovn", "kube-ovn-controller"]);
         let requested = ips(&[3, 4]);
@@ -287,17 +227,11 @@ async fn clients_get_the_addresses_with_either_update_strategy() -> Result<()> {
             let evidence = set_addresses(&harness, client, &requested).await?;
             assert!(evidence.starts_with(&client.name), "{evidence}");
         }
-        let list = ListStalePods {
-            client: clients[0].clone(),
-            addresses: requested.clone(),
-        };
+        let list = ListStalePods { client: clients[0].clone(), addresses: requested.clone() };
         let stale = harness.attempt(3, &list).await?;
         assert_eq!(stale.len(), if on_delete { 5 } else { 0 });
         for pod in stale {
-            let restart = RestartOvsPod {
-                client: clients[0].clone(),
-                pod,
-            };
+            let restart = RestartOvsPod { client: clients[0].clone(), pod };
             assert!(!harness.attempt(4, &restart).await?.already);
             assert!(harness.attempt(4, &restart).await?.already);
         }
@@ -305,10 +239,8 @@ async fn clients_get_the_addresses_with_either_update_strategy() -> Result<()> {
             started_with(&harness),
             BTreeSet::from([json!("172.18.0.3,172.18.0.4").to_string()])
         );
-        let deleted = paths(&harness)
-            .iter()
-            .filter(|request| request.starts_with("delete "))
-            .count();
+        let deleted =
+            paths(&harness).iter().filter(|request| request.starts_with("delete ")).count();
         assert_eq!(deleted, if on_delete { 5 } else { 0 });
     }
     Ok(())
@@ -319,11 +251,8 @@ async fn a_pod_of_a_former_member_is_deleted_once() -> Result<()> {
     let harness = OvnHarness::begin("1.13.2").await?;
     let node = NodeName::new("control-plane-2");
     harness.remove_member(&node).await?;
-    let remove = RemoveCentralPod {
-        node,
-        address: ips(&[5])[0],
-        namespace: OvnNamespace::default(),
-    };
+    let remove =
+        RemoveCentralPod { node, address: ips(&[5])[0], namespace: OvnNamespace::default() };
     let before = paths(&harness).len();
     harness.fault(1, &json!("reset_after"));
     let lost = harness.attempt(5, &remove).await.unwrap_err();
@@ -340,36 +269,20 @@ async fn no_client_restarts_while_the_databases_have_no_leader() -> Result<()> {
     let clients = harness.attempt(0, &ListClients { namespace }).await?;
     let addresses = ips(&[3, 4]);
     set_addresses(&harness, &clients[0], &addresses).await?;
-    let list = ListStalePods {
-        client: clients[0].clone(),
-        addresses: addresses.clone(),
-    };
+    let list = ListStalePods { client: clients[0].clone(), addresses: addresses.clone() };
     let pod = harness.attempt(3, &list).await?.remove(0);
-    let restart = RestartOvsPod {
-        client: clients[0].clone(),
-        pod,
-    };
-    let set = SetDatabaseAddresses {
-        client: clients[1].clone(),
-        addresses,
-    };
+    let restart = RestartOvsPod { client: clients[0].clone(), pod };
+    let set = SetDatabaseAddresses { client: clients[1].clone(), addresses };
     for node in MEMBERS {
         harness.kube_ovn().cut(node, true);
     }
-    harness
-        .sim
-        .clock()
-        .sleep(std::time::Duration::from_secs(30))
-        .await;
+    harness.sim.clock().sleep(std::time::Duration::from_secs(30)).await;
     let before = paths(&harness);
     for refusal in [
         harness.attempt(4, &set).await.unwrap_err(),
         harness.attempt(5, &restart).await.unwrap_err(),
     ] {
-        assert!(
-            refusal.message.contains("database has no leader"),
-            "{refusal}"
-        );
+        assert!(refusal.message.contains("database has no leader"), "{refusal}");
     }
     assert_eq!(paths(&harness), before);
     Ok(())

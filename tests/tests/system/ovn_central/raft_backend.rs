@@ -18,14 +18,8 @@ async fn check(name: &str) -> Result<()> {
     let Some(raft) = real_raft(RealSettings::default()) else {
         return Ok(());
     };
-    let pods = Pods::new(
-        raft.clone(),
-        (1..=4).map(|node| raft.address(node)).collect(),
-    )?;
-    let case = CASES
-        .iter()
-        .find(|case| case.name == name)
-        .context("there is such a case")?;
+    let pods = Pods::new(raft.clone(), (1..=4).map(|node| raft.address(node)).collect())?;
+    let case = CASES.iter().find(|case| case.name == name).context("there is such a case")?;
     assert_eq!((case.run)(&pods).await?, case.comes_out, "{name}");
     Ok(())
 }
@@ -85,10 +79,7 @@ async fn nothing_is_left_when_it_is_dropped() -> Result<()> {
         return Ok(());
     };
     let root = raft.root().to_owned();
-    let pods = Pods::new(
-        raft.clone(),
-        (1..=2).map(|node| raft.address(node)).collect(),
-    )?;
+    let pods = Pods::new(raft.clone(), (1..=2).map(|node| raft.address(node)).collect())?;
     pods.start(&[1, 2], &[1, 2]);
     pods.members(Database::Northbound, &[1, 2]).await?;
     pods.suspend(2, true);
@@ -120,8 +111,7 @@ async fn nothing_outlives_a_process_that_is_killed() -> Result<()> {
     let scratch = tempfile::tempdir()?;
     let mut test = Command::new(std::env::current_exe()?);
     test.env("TMPDIR", scratch.path());
-    test.args(["nothing_outlives_a_process_that_is_killed", "--nocapture"])
-        .env(VICTIM, "1");
+    test.args(["nothing_outlives_a_process_that_is_killed", "--nocapture"]).env(VICTIM, "1");
     let mut test = test.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
     let output = BufReader::new(test.stdout.take().context("its output is a pipe")?);
     let root = output

@@ -95,10 +95,7 @@ async fn damaged(members: usize, damage: &[Damage]) -> TestCluster {
         ghost: damage.iter().any(|it| matches!(it, Ghost)),
         ..KubeOvnShape::default()
     };
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
     let mut shape = shape.with_nodes("3+2").expect("node counts");
     shape.control_plane = members;
     let cluster = TestCluster::new("ovn-central-add", shape, Scenario::calm());
@@ -193,17 +190,7 @@ async fn follow(cluster: TestCluster, command: &str) -> TestCluster {
             let workflow = known.into_iter().find(|it| *it == workflow).unwrap();
             return run(cluster.next_run(workflow), input_of(options)).await;
         }
-        [
-            "kubectl",
-            "set",
-            "env",
-            "-n",
-            namespace,
-            workload,
-            "-c",
-            container,
-            variable,
-        ] => {
+        ["kubectl", "set", "env", "-n", namespace, workload, "-c", container, variable] => {
             set_variable(&cluster, namespace, workload, container, variable);
         }
         ["kubectl", "delete", "node", node] => delete_node(&cluster, node),
@@ -213,22 +200,8 @@ async fn follow(cluster: TestCluster, command: &str) -> TestCluster {
         ["kubectl", "label", "node", node, "kube-ovn/role=master", _] => {
             apply(&cluster, Label(name(node))).await;
         }
-        [
-            "kubectl",
-            "exec",
-            "-n",
-            namespace,
-            pod,
-            "-c",
-            container,
-            "--",
-            ref words @ ..,
-        ] => {
-            let pod = cluster
-                .sim
-                .store()
-                .get(&PODS, Some(namespace), pod)
-                .unwrap();
+        ["kubectl", "exec", "-n", namespace, pod, "-c", container, "--", ref words @ ..] => {
+            let pod = cluster.sim.store().get(&PODS, Some(namespace), pod).unwrap();
             let words = words.iter().map(ToString::to_string).collect();
             let answer = ovn(&cluster).run(pod, container.to_owned(), words).await;
             assert_eq!(answer.expect("an answer").code, 0);
@@ -360,10 +333,7 @@ fn a_node_that_cannot_join_is_removed_as_its_cancelled_run_advises() {
         ovn(&cluster).close_raft_ports("worker-1", true);
         cluster.approve(&format!("kick-{THIRD}")).await.unwrap();
         let question = cluster.gate_text("retry-members-northbound-with-worker-1");
-        assert!(
-            question.contains("6643 and 6644") && question.contains(REMOVE),
-            "{question}"
-        );
+        assert!(question.contains("6643 and 6644") && question.contains(REMOVE), "{question}");
 
         cluster.send(Action::Cancel).unwrap().unwrap();
         cluster.resume(None).await.unwrap();
@@ -446,12 +416,8 @@ fn a_change_whose_first_write_was_refused_leaves_nothing_to_finish() {
 #[test]
 fn two_healthy_members_of_three_are_not_the_end_of_a_replacement() {
     on_paused_time(async {
-        let cluster = Box::pin(cancelled_at(
-            "--with worker-1",
-            "move-ovn-directory-aside",
-            1,
-        ))
-        .await;
+        let cluster =
+            Box::pin(cancelled_at("--with worker-1", "move-ovn-directory-aside", 1)).await;
         let ended = model(&cluster);
         let add = "windlass start ovn-central-add --node worker-1";
         assert_eq!(way_out(&ended), add);

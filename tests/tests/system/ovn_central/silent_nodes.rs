@@ -30,14 +30,8 @@ const fn minutes(count: u64) -> Duration {
 }
 
 async fn settled(version: &str) -> TestCluster {
-    let kube_ovn = KubeOvnShape {
-        version: version.to_owned(),
-        ..KubeOvnShape::default()
-    };
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    };
+    let kube_ovn = KubeOvnShape { version: version.to_owned(), ..KubeOvnShape::default() };
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() };
     let shape = shape.with_nodes("3+2").unwrap();
     let cluster = TestCluster::new("ovn-central-replace", shape, Scenario::calm());
     sleep(minutes(2)).await;
@@ -45,11 +39,7 @@ async fn settled(version: &str) -> TestCluster {
 }
 
 fn switch_off(sim: &Sim, node: &str, minutes: Option<f64>) {
-    sim.disturb(WorldFault::NodeOff {
-        when: When::default(),
-        node: node.to_owned(),
-        minutes,
-    });
+    sim.disturb(WorldFault::NodeOff { when: When::default(), node: node.to_owned(), minutes });
 }
 
 fn gates() -> [String; 1] {
@@ -103,10 +93,7 @@ fn a_member_whose_machine_is_off_is_replaced_without_a_person() {
         sleep(minutes(2)).await;
         let input = json!({"node": LEAVING, "with": JOINING});
         let warnings = cluster.plan(&input).await.unwrap().warnings.join("\n");
-        assert!(
-            warnings.contains("so its databases will stay in /etc/origin/ovn"),
-            "{warnings}"
-        );
+        assert!(warnings.contains("so its databases will stay in /etc/origin/ovn"), "{warnings}");
         cluster.run(&input, &gates()).await;
         let follow_up = follow_up(&cluster);
         assert!(follow_up.contains(FILES_STAY), "{follow_up}");
@@ -120,12 +107,7 @@ fn a_run_goes_on_without_the_node_that_leaves_or_is_only_a_client() {
     let deletion = "run `kubectl delete pod -n kube-system ovs-ovn-";
     for (version, node, moment, expect) in [
         (ROLLING, LEAVING, ("kick-ovn-server", 2), FILES_STAY),
-        (
-            ROLLING,
-            LEAVING,
-            ("move-ovn-directory-aside", 1),
-            FILES_STAY,
-        ),
+        (ROLLING, LEAVING, ("move-ovn-directory-aside", 1), FILES_STAY),
         (ROLLING, CLIENT, ("set-database-addresses", 1), CLIENT),
         (ON_DELETE, CLIENT, ("restart-ovs-pod", 1), deletion),
     ] {
@@ -136,10 +118,7 @@ fn a_run_goes_on_without_the_node_that_leaves_or_is_only_a_client() {
             run_with_power_cut(&cluster, &input, moment, node, None).await;
             let follow_up = follow_up(&cluster);
             let silence = format!("node {node} has been silent since");
-            assert!(
-                follow_up.contains(&silence) && follow_up.contains(expect),
-                "{follow_up}"
-            );
+            assert!(follow_up.contains(&silence) && follow_up.contains(expect), "{follow_up}");
         });
     }
 }
@@ -149,12 +128,7 @@ fn a_run_that_needs_the_node_asks_within_ten_minutes_and_goes_on_when_it_is_back
     let removal = "`windlass start ovn-central-remove --node ";
     let another = "windlass start ovn-central-add --node NODE`";
     for (with, node, moment, remedy) in [
-        (
-            JOINING,
-            JOINING,
-            ("look-at-ovn-directory", 1),
-            "another node",
-        ),
+        (JOINING, JOINING, ("look-at-ovn-directory", 1), "another node"),
         (JOINING, JOINING, ("kick-ovn-server", 1), another),
         (JOINING, JOINING, ("await-central-rollout", 2), removal),
         (JOINING, STAYING, ("back-up-ovn-database", 2), removal),
@@ -174,10 +148,7 @@ fn a_run_that_needs_the_node_asks_within_ten_minutes_and_goes_on_when_it_is_back
             let question = cluster.gate_text(&open[0]);
             assert!(waited < minutes(10), "{waited:?}: {question}");
             let silence = format!("node {node} has been silent since");
-            assert!(
-                question.contains(&silence) && question.contains(remedy),
-                "{question}"
-            );
+            assert!(question.contains(&silence) && question.contains(remedy), "{question}");
 
             sleep(minutes(30)).await;
             cluster.approve(&open[0]).await.unwrap();

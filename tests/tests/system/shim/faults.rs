@@ -11,41 +11,18 @@ use crate::shapes::quick_with_seed;
 use crate::shim::update::{AT_ONCE, SPEED, assert_on_record, run_with_fault};
 
 const CASES: [(&str, Fault); 7] = [
-    (
-        "the disk fills up",
-        Fault {
-            on: "write",
-            files: "/log/",
-            nth: 9,
-            what: FaultKind::FillUp,
-        },
-    ),
+    ("the disk fills up", Fault { on: "write", files: "/log/", nth: 9, what: FaultKind::FillUp }),
     (
         "the disk is full for a new segment",
-        Fault {
-            on: "create",
-            files: "/log/",
-            nth: 1,
-            what: FaultKind::Fail(Errno::NOSPC),
-        },
+        Fault { on: "create", files: "/log/", nth: 1, what: FaultKind::Fail(Errno::NOSPC) },
     ),
     (
         "a write fails",
-        Fault {
-            on: "write",
-            files: "/log/",
-            nth: 9,
-            what: FaultKind::Fail(Errno::IO),
-        },
+        Fault { on: "write", files: "/log/", nth: 9, what: FaultKind::Fail(Errno::IO) },
     ),
     (
         "a sync fails",
-        Fault {
-            on: "sync",
-            files: "/log/",
-            nth: 9,
-            what: FaultKind::FailOnce(Errno::IO),
-        },
+        Fault { on: "sync", files: "/log/", nth: 9, what: FaultKind::FailOnce(Errno::IO) },
     ),
     (
         "the file system turns read-only",
@@ -58,21 +35,11 @@ const CASES: [(&str, Fault); 7] = [
     ),
     (
         "the file system is read-only",
-        Fault {
-            on: "create mkdir",
-            files: "",
-            nth: 1,
-            what: FaultKind::Fail(Errno::ROFS),
-        },
+        Fault { on: "create mkdir", files: "", nth: 1, what: FaultKind::Fail(Errno::ROFS) },
     ),
     (
         "too many files are open",
-        Fault {
-            on: "open create",
-            files: "/log/",
-            nth: 1,
-            what: FaultKind::Fail(Errno::MFILE),
-        },
+        Fault { on: "open create", files: "/log/", nth: 1, what: FaultKind::Fail(Errno::MFILE) },
     ),
 ];
 
@@ -107,9 +74,8 @@ async fn refused(name: &str, fault: Fault) -> String {
 
 fn assert_no_sync_after_a_failed_one(name: &str, harness: &CliHarness) {
     let mut failed = Vec::new();
-    for call in trace(&harness.beside("trace"))
-        .into_iter()
-        .filter(|call| call.change == Change::Sync)
+    for call in
+        trace(&harness.beside("trace")).into_iter().filter(|call| call.change == Change::Sync)
     {
         assert!(
             !failed.contains(&call.path),

@@ -35,12 +35,7 @@ impl StormHarness {
         fs::create_dir(scratch.path().join("disk")).unwrap();
         fs::create_dir(scratch.path().join("world")).unwrap();
         let shim = Shim::build(scratch.path());
-        Self {
-            scratch,
-            shim,
-            runs,
-            steps,
-        }
+        Self { scratch, shim, runs, steps }
     }
 
     /// The folder that holds the journal and nothing else.
@@ -59,22 +54,12 @@ impl StormHarness {
 
     /// The program; its output is appended to earlier output.
     fn command(&self) -> Command {
-        let output = |file| {
-            OpenOptions::new()
-                .append(true)
-                .create(true)
-                .open(self.world(file))
-                .unwrap()
-        };
+        let output =
+            |file| OpenOptions::new().append(true).create(true).open(self.world(file)).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_storm"));
-        command
-            .arg(self.journal())
-            .arg(self.scratch.path().join("world"));
+        command.arg(self.journal()).arg(self.scratch.path().join("world"));
         command.args([self.runs.to_string(), self.steps.to_string()]);
-        command
-            .stdin(Stdio::null())
-            .stdout(output("acknowledged"))
-            .stderr(output("complaints"));
+        command.stdin(Stdio::null()).stdout(output("acknowledged")).stderr(output("complaints"));
         command
     }
 
@@ -84,9 +69,7 @@ impl StormHarness {
         let _ = fs::remove_file(&traced);
         let mut command = self.command();
         match fault {
-            Some(fault) => self
-                .shim
-                .strike(&mut command, self.scratch.path(), &traced, fault),
+            Some(fault) => self.shim.strike(&mut command, self.scratch.path(), &traced, fault),
             None => self.shim.watch(&mut command, self.scratch.path(), &traced),
         }
         let status = command.status().unwrap();
@@ -96,30 +79,19 @@ impl StormHarness {
     /// Runs it without faults and checks the result.
     fn finish(&self, what: &str) {
         let status = self.command().status().unwrap();
-        assert!(
-            status.success(),
-            "{what}: {status}: {}",
-            text(&self.world("complaints"))
-        );
+        assert!(status.success(), "{what}: {status}: {}", text(&self.world("complaints")));
         self.verify(what);
     }
 
     /// Checks the final invariants, regardless of faults.
     fn verify(&self, what: &str) {
         for run in 0..self.runs {
-            let wanted: Vec<String> = (0..self.steps)
-                .map(|step| format!("{run} {step}"))
-                .collect();
+            let wanted: Vec<String> = (0..self.steps).map(|step| format!("{run} {step}")).collect();
             let of_run = format!("{run} ");
             let effects = text(&self.world("effects"));
-            let made: Vec<&str> = effects
-                .lines()
-                .filter(|line| line.starts_with(&of_run))
-                .collect();
-            assert_eq!(
-                made, wanted,
-                "{what}: every effect of run {run} once, in order"
-            );
+            let made: Vec<&str> =
+                effects.lines().filter(|line| line.starts_with(&of_run)).collect();
+            assert_eq!(made, wanted, "{what}: every effect of run {run} once, in order");
         }
         let report = verify(&self.journal()).unwrap();
         assert!(report.damage.is_none(), "{what}: {:?}", report.damage);
@@ -135,14 +107,9 @@ impl StormHarness {
 
 /// Asserts that every event printed as acknowledged is recorded. Ignores lines cut off by a kill.
 fn assert_nothing_lost(what: &str, records: &[Record], acknowledged: &str) {
-    let known: BTreeSet<String> = records
-        .iter()
-        .map(|record| format!("{} {}", record.run, record.seq))
-        .collect();
-    for event in acknowledged
-        .split_inclusive('\n')
-        .filter(|line| line.ends_with('\n'))
-    {
+    let known: BTreeSet<String> =
+        records.iter().map(|record| format!("{} {}", record.run, record.seq)).collect();
+    for event in acknowledged.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
         assert!(
             known.contains(event.trim_end()),
             "{what}: event {event:?} was acknowledged and is lost"

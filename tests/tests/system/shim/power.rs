@@ -37,11 +37,7 @@ fn a_power_cut_after_any_call_loses_nothing_acknowledged() {
                 "WINDLASS_SEED={seed}, the power is cut after call {at} of {}",
                 calls.len()
             );
-            check(
-                &disk.cut(Unsynced::Lost),
-                &world,
-                &format!("{what}, nothing unsynced is kept"),
-            );
+            check(&disk.cut(Unsynced::Lost), &world, &format!("{what}, nothing unsynced is kept"));
             let cut = disk.cut(Unsynced::Some(rng.fork(&at.to_string())));
             check(&cut, &world, &format!("{what}, some unsynced is kept"));
             // A process for each would take too long, so sample them.
@@ -121,17 +117,8 @@ fn crashes_in_a_row_lose_nothing_acknowledged() {
         let mut disk = Disk::load(&storm.disk());
         let mut what = format!("WINDLASS_SEED={seed}");
         for crash in 0..=rng.range(0..MAX_CRASHES) {
-            let kill = if rng.chance(0.5) {
-                FaultKind::KillBefore
-            } else {
-                FaultKind::KillAfter
-            };
-            let fault = Fault {
-                on: "",
-                files: "/disk/",
-                nth: 1 + rng.range(0..CALLS),
-                what: kill,
-            };
+            let kill = if rng.chance(0.5) { FaultKind::KillBefore } else { FaultKind::KillAfter };
+            let fault = Fault { on: "", files: "/disk/", nth: 1 + rng.range(0..CALLS), what: kill };
             let (_, calls) = storm.watch(Some(&fault));
             disk.apply(&calls);
             what = format!("{what}, {kill:?} at call {}", fault.nth);
@@ -158,12 +145,8 @@ fn restart_syncs_files_left_by_a_killed_start() {
     for nth in 1.. {
         let storm = StormHarness::new(1, 1);
         let mut disk = Disk::load(&storm.disk());
-        let (killed, first) = storm.watch(Some(&Fault {
-            on: "",
-            files: "/disk/",
-            nth,
-            what: FaultKind::KillAfter,
-        }));
+        let (killed, first) =
+            storm.watch(Some(&Fault { on: "", files: "/disk/", nth, what: FaultKind::KillAfter }));
         let (status, second) = storm.watch(None);
         assert!(status.success());
         let mut world = ExternalEffects::default();

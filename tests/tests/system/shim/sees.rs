@@ -25,9 +25,7 @@ fn every_change_of_many_runs_is_seen() {
     let written: usize = calls.iter().map(written_to_log).sum();
     assert_eq!(
         written as u64,
-        fs::metadata(storm.journal().join("log/00000001.seg"))
-            .unwrap()
-            .len()
+        fs::metadata(storm.journal().join("log/00000001.seg")).unwrap().len()
     );
 }
 
@@ -38,17 +36,9 @@ async fn every_change_of_an_update_is_seen() {
     let shim = Shim::build(&harness.beside(""));
     let mut disk = Disk::load(&harness.disk());
     let mut command = harness.command();
-    shim.watch(
-        command.as_std_mut(),
-        &harness.disk(),
-        &harness.beside("trace"),
-    );
+    shim.watch(command.as_std_mut(), &harness.disk(), &harness.beside("trace"));
     let output = command.output().await.unwrap();
-    assert!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     disk.apply(&trace(&harness.beside("trace")));
     assert_same(&disk.contents(), &harness.disk());
 }
@@ -62,10 +52,7 @@ fn a_step_costs_one_sync() {
         let storm = StormHarness::new(1, steps);
         let (status, calls) = storm.watch(None);
         assert!(status.success());
-        calls
-            .iter()
-            .filter(|call| call.change == Change::Sync && is_log(call))
-            .count()
+        calls.iter().filter(|call| call.change == Change::Sync && is_log(call)).count()
     };
     assert_eq!(syncs(40) - syncs(10), 30);
 }
@@ -84,11 +71,7 @@ fn is_log(call: &Call) -> bool {
 
 fn assert_same(files: &BTreeMap<PathBuf, Vec<u8>>, folder: &Path) {
     let real = Disk::load(folder).contents();
-    assert_eq!(
-        files.keys().collect::<Vec<_>>(),
-        real.keys().collect::<Vec<_>>(),
-        "the files"
-    );
+    assert_eq!(files.keys().collect::<Vec<_>>(), real.keys().collect::<Vec<_>>(), "the files");
     for (path, content) in &real {
         assert!(
             files[path] == *content,

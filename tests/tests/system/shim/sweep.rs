@@ -17,12 +17,7 @@ fn worker_killed_at_any_call_resumes_with_the_same_effects() {
     let files = if soaking() { "" } else { "/log/" };
     for what in [FaultKind::KillBefore, FaultKind::KillAfter] {
         let mut nth = 1;
-        while strike(&Fault {
-            on: "",
-            files,
-            nth,
-            what,
-        }) {
+        while strike(&Fault { on: "", files, nth, what }) {
             nth += 1;
         }
         assert!(nth > 10, "the program makes more than {nth} calls");

@@ -33,9 +33,7 @@ const LOG_CALLS: u64 = 90;
 /// Catches: the trace omits syncs of the journal's directory, which is then lost with its contents.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_power_cuts_and_kills_at_any_call() {
-    stream::iter(seeds(6))
-        .for_each_concurrent(AT_ONCE, crash_in_a_row)
-        .await;
+    stream::iter(seeds(6)).for_each_concurrent(AT_ONCE, crash_in_a_row).await;
 }
 
 async fn crash_in_a_row(seed: u64) {
@@ -45,17 +43,8 @@ async fn crash_in_a_row(seed: u64) {
     let mut disk = Disk::load(&harness.disk());
     let mut what = format!("WINDLASS_SEED={seed}");
     for _ in 0..=rng.range(0..MAX_CRASHES) {
-        let kill = if rng.chance(0.5) {
-            FaultKind::KillBefore
-        } else {
-            FaultKind::KillAfter
-        };
-        let fault = Fault {
-            on: "",
-            files: "/journal/",
-            nth: 1 + rng.range(0..CALLS),
-            what: kill,
-        };
+        let kill = if rng.chance(0.5) { FaultKind::KillBefore } else { FaultKind::KillAfter };
+        let fault = Fault { on: "", files: "/journal/", nth: 1 + rng.range(0..CALLS), what: kill };
         let (_, printed) = run_with_fault(&harness, &shim, &fault).await;
         disk.apply(&trace(&harness.beside("trace")));
         what = format!("{what}, {kill:?} at call {}", fault.nth);
@@ -74,33 +63,19 @@ async fn crash_in_a_row(seed: u64) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_update_survives_a_kill_at_every_call_on_its_log() {
     let some = seeds(2).map(|seed| 1 + Rng::new(seed).range(0..LOG_CALLS));
-    let calls: Vec<u64> = if proving_all() {
-        (1..=LOG_CALLS).collect()
-    } else {
-        some.collect()
-    };
+    let calls: Vec<u64> = if proving_all() { (1..=LOG_CALLS).collect() } else { some.collect() };
     let cases = calls
         .iter()
         .flat_map(|nth| [FaultKind::KillBefore, FaultKind::KillAfter].map(|what| (*nth, what)));
-    stream::iter(cases)
-        .for_each_concurrent(AT_ONCE, |(nth, what)| kill_at(nth, what))
-        .await;
+    stream::iter(cases).for_each_concurrent(AT_ONCE, |(nth, what)| kill_at(nth, what)).await;
 }
 
 async fn kill_at(nth: u64, what: FaultKind) {
     let harness = CliHarness::new(quick_with_seed(nth), SPEED).await;
-    let fault = Fault {
-        on: "",
-        files: "/log/",
-        nth,
-        what,
-    };
+    let fault = Fault { on: "", files: "/log/", nth, what };
     let (status, printed) =
         run_with_fault(&harness, &Shim::build(&harness.beside("")), &fault).await;
-    assert!(
-        status.success() || status.signal() == Some(9),
-        "{fault:?}: {status}: {printed}"
-    );
+    assert!(status.success() || status.signal() == Some(9), "{fault:?}: {status}: {printed}");
     let known = harness.records();
     assert_on_record(&format!("{fault:?}"), &printed, &known);
     if !status.success() {
@@ -118,29 +93,16 @@ pub(crate) async fn run_with_fault(
     let mut command = harness.command();
     command.arg("-v");
     let _ = std::fs::remove_file(harness.beside("trace"));
-    shim.strike(
-        command.as_std_mut(),
-        &harness.disk(),
-        &harness.beside("trace"),
-        fault,
-    );
+    shim.strike(command.as_std_mut(), &harness.disk(), &harness.beside("trace"), fault);
     let output = output_of(&mut command).await;
-    (
-        output.status,
-        String::from_utf8_lossy(&output.stderr).into_owned(),
-    )
+    (output.status, String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
 /// Asserts that each step logged as started or done is recorded as such.
 pub(crate) fn assert_on_record(what: &str, output: &str, records: &[Record]) {
     let steps = |word: &str| {
         let numbers = output.lines().filter_map(|line| {
-            line.split_once(word)?
-                .1
-                .split_whitespace()
-                .next()?
-                .parse::<u32>()
-                .ok()
+            line.split_once(word)?.1.split_whitespace().next()?.parse::<u32>().ok()
         });
         numbers.collect::<Vec<_>>()
     };
@@ -148,18 +110,12 @@ pub(crate) fn assert_on_record(what: &str, output: &str, records: &[Record]) {
         let started = records.iter().any(
             |r| matches!(&r.event, Event::ActivityScheduled { command, .. } if command.0 == step),
         );
-        assert!(
-            started,
-            "{what}: step {step} was said to have begun and is not on record"
-        );
+        assert!(started, "{what}: step {step} was said to have begun and is not on record");
     }
     for step in steps("done: #") {
         let done = records.iter().any(
             |r| matches!(&r.event, Event::ActivityCompleted { command, .. } if command.0 == step),
         );
-        assert!(
-            done,
-            "{what}: step {step} was said to be done and is not on record"
-        );
+        assert!(done, "{what}: step {step} was said to be done and is not on record");
     }
 }

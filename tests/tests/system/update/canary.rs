@@ -37,27 +37,17 @@ fn failing_proof() -> Proof {
         "on_failure": "drain",
         "waves": waves,
     });
-    Proof {
-        input: json!({"spec": spec}),
-        approvals: vec!["canary-canary".to_owned()],
-        ..proof()
-    }
+    Proof { input: json!({"spec": spec}), approvals: vec!["canary-canary".to_owned()], ..proof() }
 }
 
 /// Asserts that every unreverted change is recorded in the journal, and nothing reboots.
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
-    let held: Vec<String> = cluster
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect());
+    let held: Vec<String> =
+        cluster.state().map_or_default(|state| state.held.into_keys().collect());
     let pools = cluster.sim.store().list(&MACHINECONFIGPOOLS);
-    let waves = pools
-        .iter()
-        .map(|pool| name(pool))
-        .filter(|name| name.starts_with("workerpool-"));
-    let out: Vec<String> = waves
-        .map(|pool| format!("pool/{pool}/wave"))
-        .chain(cordons(cluster))
-        .collect();
+    let waves = pools.iter().map(|pool| name(pool)).filter(|name| name.starts_with("workerpool-"));
+    let out: Vec<String> =
+        waves.map(|pool| format!("pool/{pool}/wave")).chain(cordons(cluster)).collect();
     // A step that failed before acting stays recorded as pending until a check finds no change.
     assert!(
         out.iter().all(|change| held.contains(change)),
@@ -76,10 +66,7 @@ fn cordons(cluster: &TestCluster) -> Vec<String> {
 }
 
 fn name(object: &Value) -> String {
-    object["metadata"]["name"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned()
+    object["metadata"]["name"].as_str().unwrap_or_default().to_owned()
 }
 
 /// Summaries of the writes to pools and nodes.
@@ -90,13 +77,9 @@ fn moves(cluster: &TestCluster) -> Vec<String> {
     });
     own.map(|record| {
         let label = |value: &Value| {
-            value["metadata"]["labels"]
-                .as_object()
-                .map(|labels| json!(labels).to_string())
+            value["metadata"]["labels"].as_object().map(|labels| json!(labels).to_string())
         };
-        let what = label(&record.body)
-            .filter(|_| record.verb == "patch")
-            .unwrap_or_default();
+        let what = label(&record.body).filter(|_| record.verb == "patch").unwrap_or_default();
         format!(
             "{} {} {what}",
             record.verb,
@@ -186,11 +169,7 @@ async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
             },
         },
     });
-    cluster
-        .sim
-        .store()
-        .create(&windlass_sim::store::resources::MACHINECONFIGS, config)
-        .unwrap();
+    cluster.sim.store().create(&windlass_sim::store::resources::MACHINECONFIGS, config).unwrap();
     let widen = |pool: &mut Value| {
         let key = "machineconfiguration.openshift.io/role";
         let roles = json!({"key": key, "operator": "In", "values": ["worker", "extra"]});
@@ -205,10 +184,7 @@ async fn pool_that_renders_differently_moves_no_node_and_is_reverted() {
         error.contains("the contents differ, so every node that moves would reboot"),
         "{error}"
     );
-    assert_eq!(
-        moves(&cluster),
-        ["create machineconfigpools", "delete workerpool-canary"]
-    );
+    assert_eq!(moves(&cluster), ["create machineconfigpools", "delete workerpool-canary"]);
     assert!(cluster.state().unwrap().held.is_empty());
 }
 
@@ -238,10 +214,8 @@ async fn an_alert_that_begins_to_fire_in_the_soak_stops_there_and_is_shown() {
         "summary": "checkout is down",
         "from_minutes": 15,
     });
-    let shape = ClusterShape {
-        alerts: serde_json::from_value(json!([alert])).unwrap(),
-        ..shape(5)
-    };
+    let shape =
+        ClusterShape { alerts: serde_json::from_value(json!([alert])).unwrap(), ..shape(5) };
     let probes = json!({"prometheus": {"url": "http://simulated/prometheus"}});
     let waves = json!([
         {"name": "canary", "select": {"percent": 10}},
@@ -254,17 +228,9 @@ async fn an_alert_that_begins_to_fire_in_the_soak_stops_there_and_is_shown() {
     .await;
     cluster.assert_at_gate("canary-canary");
     let text_of = |event: Event| {
-        if let Event::GateOpened { text, .. } = event {
-            Some(text)
-        } else {
-            None
-        }
+        if let Event::GateOpened { text, .. } = event { Some(text) } else { None }
     };
-    let question = cluster
-        .history()
-        .into_iter()
-        .find_map(|record| text_of(record.event))
-        .unwrap();
+    let question = cluster.history().into_iter().find_map(|record| text_of(record.event)).unwrap();
     assert!(
         question.starts_with(
             "Canary wave canary failed: run the health probes for wave canary after its soak: \
@@ -300,19 +266,10 @@ async fn failed_wave_is_drained_on_request_and_stays_drained_if_stopped() {
         cluster.assert_at_gate(&gate);
         assert_eq!(
             cordons(&cluster),
-            if on_failure == "drain" {
-                vec!["node/worker-1/cordon"]
-            } else {
-                vec![]
-            }
+            if on_failure == "drain" { vec!["node/worker-1/cordon"] } else { vec![] }
         );
         let what = if approve {
-            Action::Approve {
-                gate,
-                in_advance: false,
-                seen: None,
-                plan: None,
-            }
+            Action::Approve { gate, in_advance: false, seen: None, plan: None }
         } else {
             Action::Reject { gate }
         };
@@ -334,13 +291,7 @@ async fn failed_wave_is_drained_on_request_and_stays_drained_if_stopped() {
         assert_changes_recorded(&cluster, expect);
     };
     check("hold", true, "Completed", &[]).await;
-    check(
-        "hold",
-        false,
-        "tester stopped the run after canary wave canary failed",
-        &[],
-    )
-    .await;
+    check("hold", false, "tester stopped the run after canary wave canary failed", &[]).await;
     check("drain", true, "Completed", &[]).await;
     let owed = ["node/worker-1/cordon", "pool/workerpool-canary/wave"];
     check(
@@ -361,11 +312,7 @@ fn update(probes: &Value) -> Value {
 
 fn approvals() -> Vec<String> {
     let pools = ["workerpool-canary", "infra", "worker"].map(|pool| format!("release-pool-{pool}"));
-    ["ack-hop-1", "ack-hop-2"]
-        .map(str::to_owned)
-        .into_iter()
-        .chain(pools)
-        .collect()
+    ["ack-hop-1", "ack-hop-2"].map(str::to_owned).into_iter().chain(pools).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -380,11 +327,7 @@ async fn an_update_with_a_wave_reboots_each_worker_once_and_the_wave_first() {
         .map(|reboot| reboot.node)
         .filter(|node| node.starts_with("worker"))
         .collect();
-    assert_eq!(
-        (workers.len(), workers[0].as_str()),
-        (5, "worker-0"),
-        "{workers:?}"
-    );
+    assert_eq!((workers.len(), workers[0].as_str()), (5, "worker-0"), "{workers:?}");
     assert!(
         cluster
             .sim
@@ -392,13 +335,8 @@ async fn an_update_with_a_wave_reboots_each_worker_once_and_the_wave_first() {
             .iter()
             .all(|(node, count)| !node.starts_with("worker") || *count == 1)
     );
-    let pools: Vec<String> = cluster
-        .sim
-        .store()
-        .list(&MACHINECONFIGPOOLS)
-        .iter()
-        .map(|pool| name(pool))
-        .collect();
+    let pools: Vec<String> =
+        cluster.sim.store().list(&MACHINECONFIGPOOLS).iter().map(|pool| name(pool)).collect();
     assert_eq!(pools, ["infra", "master", "worker"]);
     assert!(cluster.state().unwrap().held.is_empty());
 }
@@ -428,12 +366,5 @@ async fn update_stopped_at_wave_spares_workers_and_lists_pending_reverts() {
         .collect();
     assert_eq!(rebooted, ["worker-0"]);
     let held: Vec<String> = cluster.state().unwrap().held.into_keys().collect();
-    assert_eq!(
-        held,
-        [
-            "pool/infra/paused",
-            "pool/worker/paused",
-            "pool/workerpool-canary/wave"
-        ]
-    );
+    assert_eq!(held, ["pool/infra/paused", "pool/worker/paused", "pool/workerpool-canary/wave"]);
 }

@@ -24,18 +24,12 @@ async fn rejected_at(
     cluster.run(input, &gates(approvals)).await;
     assert_eq!(cluster.ending(), RunOutcome::AtGates(gates(&[gate])));
     cluster
-        .send(Action::Reject {
-            gate: gate.to_owned(),
-        })
+        .send(Action::Reject { gate: gate.to_owned() })
         .expect("the journal works")
         .expect("the gate is open");
     cluster.resume(None).await.expect("the worker runs");
     let ending = cluster.ending();
-    let failed = if let RunOutcome::Failed(error) = ending {
-        Ok(error)
-    } else {
-        Err(ending)
-    };
+    let failed = if let RunOutcome::Failed(error) = ending { Ok(error) } else { Err(ending) };
     failed.expect("a rejected run fails")
 }
 
@@ -47,9 +41,7 @@ async fn continued(cluster: TestCluster, input: &Value, approvals: &[&str]) -> T
         "cluster-update"
     });
     assert_eq!(
-        Box::pin(cluster.blockers(input))
-            .await
-            .expect("there is a plan"),
+        Box::pin(cluster.blockers(input)).await.expect("there is a plan"),
         Vec::<String>::new()
     );
     cluster.run(input, &gates(approvals)).await;
@@ -62,11 +54,7 @@ async fn continued(cluster: TestCluster, input: &Value, approvals: &[&str]) -> T
 }
 
 fn broken(before: &ClusterBaseline, cluster: &TestCluster, releases: &[&str]) -> Vec<String> {
-    before
-        .check_update(&cluster.sim, releases)
-        .iter()
-        .map(ToString::to_string)
-        .collect()
+    before.check_update(&cluster.sim, releases).iter().map(ToString::to_string).collect()
 }
 
 #[test]
@@ -101,11 +89,7 @@ fn pools_that_a_rejected_update_left_paused_are_updated_by_the_next_run() {
         &["release-pool-infra", "release-pool-worker"],
     );
     // The control plane is halfway: its remaining second hop is now hop 1.
-    check(
-        &["ack-hop-1"],
-        "ack-hop-2",
-        &["ack-hop-1", "release-pool-infra", "release-pool-worker"],
-    );
+    check(&["ack-hop-1"], "ack-hop-2", &["ack-hop-1", "release-pool-infra", "release-pool-worker"]);
 }
 
 /// The pool's field manager shows that a run has paused it, also without that run's journal.
@@ -114,22 +98,12 @@ fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
     on_paused_time(async {
         let cluster = TestCluster::new("cluster-update", quick(), Scenario::default());
         let newest = json!({"wanted": "newest", "pause_days": 14});
-        let error = rejected_at(
-            &cluster,
-            &newest,
-            &["release-pool-infra"],
-            "release-pool-worker",
-        )
-        .await;
-        let version = cluster
-            .sim
-            .store()
-            .get(&CLUSTERVERSIONS, None, "version")
-            .expect("it is there");
-        let release = version["status"]["desired"]["version"]
-            .as_str()
-            .expect("it has a release")
-            .to_owned();
+        let error =
+            rejected_at(&cluster, &newest, &["release-pool-infra"], "release-pool-worker").await;
+        let version =
+            cluster.sim.store().get(&CLUSTERVERSIONS, None, "version").expect("it is there");
+        let release =
+            version["status"]["desired"]["version"].as_str().expect("it has a release").to_owned();
         let again = format!("windlass start cluster-update --to {release}");
         assert!(error.lines().any(|line| line.ends_with(&again)), "{error}");
         let input = json!({"wanted": {"version": release}, "pause_days": 14});
@@ -138,11 +112,7 @@ fn a_rejected_patch_update_is_continued_by_naming_its_release_again() {
         assert_eq!(blockers, [""; 0]);
         let cluster = continued(cluster, &input, &["release-pool-worker"]).await;
         assert!(
-            cluster
-                .sim
-                .reboot_counts()
-                .values()
-                .all(|count| *count == 1),
+            cluster.sim.reboot_counts().values().all(|count| *count == 1),
             "{:?}",
             cluster.sim.reboot_counts()
         );
@@ -174,21 +144,13 @@ fn canary_waves_of_a_stopped_update_are_taken_over() {
         // The controller has yet to see that the wave's pool was unpaused.
         let minute = std::time::Duration::from_secs(60);
         cluster.sim.clock().sleep(minute).await;
-        let cluster = continued(
-            cluster,
-            &update(json!({})),
-            &["release-pool-infra", "release-pool-worker"],
-        )
-        .await;
-        assert_eq!(
-            broken(&before, &cluster, &["4.17.11", "4.18.5"]),
-            Vec::<String>::new()
-        );
+        let cluster =
+            continued(cluster, &update(json!({})), &["release-pool-infra", "release-pool-worker"])
+                .await;
+        assert_eq!(broken(&before, &cluster, &["4.17.11", "4.18.5"]), Vec::<String>::new());
         let pools = cluster.sim.store().list(&MACHINECONFIGPOOLS);
-        let pools: Vec<&str> = pools
-            .iter()
-            .filter_map(|pool| pool["metadata"]["name"].as_str())
-            .collect();
+        let pools: Vec<&str> =
+            pools.iter().filter_map(|pool| pool["metadata"]["name"].as_str()).collect();
         assert_eq!(pools, ["infra", "master", "worker"]);
     });
 }

@@ -43,10 +43,7 @@ fn by_digest(shape: &ClusterShape) -> Value {
 fn stage(version: &str, add_ons: &str) -> (TestCluster, Value) {
     let shape = shape(version, add_ons);
     let input = by_digest(&shape);
-    (
-        TestCluster::new("eus-update", shape, Scenario::calm()),
-        input,
-    )
+    (TestCluster::new("eus-update", shape, Scenario::calm()), input)
 }
 
 fn usual() -> (TestCluster, Value) {
@@ -112,32 +109,17 @@ async fn a_missing_part_of_the_last_hop_blocks_before_any_change() {
 
     let lacks = format!("4.18.5: {MIRROR_COMPONENTS} lacks");
     for (pruned, id, part) in [
-        (
-            Pruned::Signature,
-            "release-signature",
-            "4.18.5: no ConfigMap",
-        ),
+        (Pruned::Signature, "release-signature", "4.18.5: no ConfigMap"),
         (Pruned::Blob, "mirror", &*format!("{lacks} blob sha256:")),
-        (
-            Pruned::Component,
-            "mirror",
-            &*format!("{lacks} ovn-kubernetes"),
-        ),
+        (Pruned::Component, "mirror", &*format!("{lacks} ovn-kubernetes")),
     ] {
         registries(&cluster).refill("4.18.5");
         registries(&cluster).prune("4.18.5", pruned);
-        assert_says(
-            &check(&cluster, &input, id).await,
-            CheckVerdict::Block,
-            part,
-        );
+        assert_says(&check(&cluster, &input, id).await, CheckVerdict::Block, part);
     }
     start(&cluster, &input, &GATES).await;
     let ending = cluster.ending();
-    assert!(
-        matches!(&ending, RunOutcome::Failed(why) if why.contains(&lacks)),
-        "{ending:?}"
-    );
+    assert!(matches!(&ending, RunOutcome::Failed(why) if why.contains(&lacks)), "{ending:?}");
     assert_eq!(cluster.changes(), [""; 0]);
 }
 
@@ -148,24 +130,9 @@ async fn sigstore_signatures_are_needed_where_the_payload_says_so() {
     let hops = eus_path(&shape("4.20.8", "disconnected,multi-arch"));
     let [first, second] = [0, 1].map(|hop| hops[hop].version.as_str());
     for (version, pruned, verdict, part) in [
-        (
-            first,
-            Pruned::Sigstore,
-            CheckVerdict::Block,
-            "signature of the release image",
-        ),
-        (
-            second,
-            Pruned::ComponentSigstore,
-            CheckVerdict::Block,
-            "signature of ovn-kubernetes",
-        ),
-        (
-            first,
-            Pruned::ComponentSigstore,
-            CheckVerdict::Pass,
-            "can pull all",
-        ),
+        (first, Pruned::Sigstore, CheckVerdict::Block, "signature of the release image"),
+        (second, Pruned::ComponentSigstore, CheckVerdict::Block, "signature of ovn-kubernetes"),
+        (first, Pruned::ComponentSigstore, CheckVerdict::Pass, "can pull all"),
     ] {
         registries(&cluster).prune(version, pruned);
         assert_says(&check(&cluster, &input, "mirror").await, verdict, part);
@@ -190,11 +157,7 @@ async fn each_repository_of_a_payload_needs_a_rule() {
     let store = cluster.sim.store();
     (store.modify(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", drop_rule)).unwrap();
     let lacks = "no mirror rule covers quay.io/openshift-release-dev/ocp-v5.0-art-dev";
-    assert_says(
-        &check(&cluster, &input, "mirror").await,
-        CheckVerdict::Block,
-        lacks,
-    );
+    assert_says(&check(&cluster, &input, "mirror").await, CheckVerdict::Block, lacks);
 }
 
 #[tokio::test(start_paused = true)]
@@ -212,10 +175,7 @@ async fn what_is_pruned_while_the_run_waits_is_asked_for_before_it_is_needed() {
     mirror.prune("4.18.5", Pruned::Blob);
     cluster.approve("ack-hop-2").await.unwrap();
     assert_at(&cluster, "retry-mirror-before-hop-2", "of ovn-kubernetes");
-    assert_eq!(
-        version(&cluster)["spec"]["desiredUpdate"]["version"],
-        "4.17.11"
-    );
+    assert_eq!(version(&cluster)["spec"]["desiredUpdate"]["version"], "4.17.11");
 
     mirror.refill("4.18.5");
     mirror.set_access(MIRROR, Access::Unreachable);
@@ -226,29 +186,13 @@ async fn what_is_pruned_while_the_run_waits_is_asked_for_before_it_is_needed() {
     cluster.approve("mirror-unread-hop-2").await.unwrap();
     mirror.prune("4.18.5", Pruned::Component);
     cluster.approve("release-pool-worker").await.unwrap();
-    assert_at(
-        &cluster,
-        "retry-mirror-before-pool-worker",
-        "lacks ovn-kubernetes",
-    );
-    assert!(
-        !cluster
-            .sim
-            .reboots()
-            .iter()
-            .any(|it| it.node.starts_with("worker"))
-    );
+    assert_at(&cluster, "retry-mirror-before-pool-worker", "lacks ovn-kubernetes");
+    assert!(!cluster.sim.reboots().iter().any(|it| it.node.starts_with("worker")));
 
     mirror.refill("4.18.5");
-    cluster
-        .approve("retry-mirror-before-pool-worker")
-        .await
-        .unwrap();
+    cluster.approve("retry-mirror-before-pool-worker").await.unwrap();
     cluster.assert_completed();
-    assert_eq!(
-        version(&cluster)["spec"]["channel"],
-        at_start["spec"]["channel"]
-    );
+    assert_eq!(version(&cluster)["spec"]["channel"], at_start["spec"]["channel"]);
     let used = cluster.sim.audit().accesses();
     crate::rbac::assert_granted("eus-update --with secrets", &used);
 }
@@ -258,28 +202,18 @@ async fn what_is_pruned_while_the_run_waits_is_asked_for_before_it_is_needed() {
 async fn hops_are_judged_by_their_payloads() {
     let (cluster, mut input) = stage("4.16.21", "stale-mirror");
     let mirror = registries(&cluster);
-    assert!(
-        refusal(&cluster, &input)
-            .await
-            .contains("it is not in mirror.")
-    );
+    assert!(refusal(&cluster, &input).await.contains("it is not in mirror."));
 
     for version in ["4.17.11", "4.17.12", "4.18.5"] {
         mirror.refill(version);
     }
     input["images"] = json!([mirror.release("4.18.5")]);
     let why = refusal(&cluster, &input).await;
-    assert!(
-        why.contains("needs one release of 4.17 and one of 4.18"),
-        "{why}"
-    );
+    assert!(why.contains("needs one release of 4.17 and one of 4.18"), "{why}");
 
     input["images"] = json!([mirror.release("4.17.12"), mirror.release("4.18.5")]);
     let why = refusal(&cluster, &input).await;
-    assert!(
-        why.contains("4.18.5 supports no update from 4.17.12"),
-        "{why}"
-    );
+    assert!(why.contains("4.18.5 supports no update from 4.17.12"), "{why}");
     input["terms"] = json!({"accepted_risks": ["NoUpdatePath"]});
     assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
 }
@@ -287,10 +221,7 @@ async fn hops_are_judged_by_their_payloads() {
 fn one_hop() -> (TestCluster, Value) {
     let shape = shape("4.16.21", "disconnected");
     let input = json!({"wanted": {"digest": eus_path(&shape)[0].image()}, "pause_days": 14});
-    (
-        TestCluster::new("cluster-update", shape, Scenario::calm()),
-        input,
-    )
+    (TestCluster::new("cluster-update", shape, Scenario::calm()), input)
 }
 
 #[tokio::test(start_paused = true)]
@@ -300,10 +231,7 @@ async fn a_minor_update_by_digest_gets_the_checks_of_one() {
     assert_ne!(acknowledgements.evidence, ["a patch release needs none"]);
     start(&cluster, &input, &GATES).await;
     cluster.assert_completed();
-    assert_eq!(
-        version(&cluster)["spec"]["desiredUpdate"]["version"],
-        "4.17.11"
-    );
+    assert_eq!(version(&cluster)["spec"]["desiredUpdate"]["version"], "4.17.11");
 }
 
 #[tokio::test(start_paused = true)]
@@ -316,16 +244,8 @@ async fn a_mirror_that_cannot_be_read_blocks_only_if_its_login_was_named() {
         (Access::Unreachable, "can't be reached from this machine"),
     ] {
         registries(&cluster).set_access(MIRROR, access);
-        assert_says(
-            &check(&cluster, &input, "mirror").await,
-            CheckVerdict::NotChecked,
-            why,
-        );
-        assert_says(
-            &check(&cluster, &named, "mirror").await,
-            CheckVerdict::Block,
-            why,
-        );
+        assert_says(&check(&cluster, &input, "mirror").await, CheckVerdict::NotChecked, why);
+        assert_says(&check(&cluster, &named, "mirror").await, CheckVerdict::Block, why);
     }
     start(&cluster, &input, &GATES).await;
     cluster.assert_completed();
@@ -484,10 +404,9 @@ async fn a_hop_that_is_not_pinned_does_not_pass() {
     let first = json!({"version": "4.17.11", "image": registries(&cluster).release("4.17.11")});
     let hops = json!([{"minor": "4.17", "release": first}, {"minor": "4.18"}]);
     let hops: Vec<Hop> = serde_json::from_value(hops).unwrap();
-    for (ca_file, verdict) in [
-        (None, CheckVerdict::NotChecked),
-        (Some("ca.pem".to_owned()), CheckVerdict::Block),
-    ] {
+    for (ca_file, verdict) in
+        [(None, CheckVerdict::NotChecked), (Some("ca.pem".to_owned()), CheckVerdict::Block)]
+    {
         let auth_file = None;
         let find = FindMirrored::of(&hops, &RegistryAccess { auth_file, ca_file });
         let checks = cluster.run_alone(find, drop).await.unwrap().findings.checks;
@@ -503,54 +422,29 @@ async fn a_closer_rule_by_tag_hides_the_mirror_until_it_has_one_by_digest() {
     let _graph = add_graph(&cluster, &mut input);
     let rename = |from: &str, to: &str| {
         let edit = |set: &mut Value| {
-            let mut rules = set["spec"]["imageDigestMirrors"]
-                .as_array_mut()
-                .unwrap()
-                .iter_mut();
+            let mut rules = set["spec"]["imageDigestMirrors"].as_array_mut().unwrap().iter_mut();
             rules.find(|it| it["source"] == from).unwrap()["source"] = json!(to);
         };
         let store = cluster.sim.store();
-        store
-            .modify(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", edit)
-            .unwrap();
+        store.modify(&IMAGEDIGESTMIRRORSETS, None, "idms-release-0", edit).unwrap();
     };
     rename(RELEASES, "quay.io/openshift-release-dev");
     let advice = format!("add the source {RELEASES} to an ImageDigestMirrorSet");
-    assert_says(
-        &check(&cluster, &input, "mirror").await,
-        CheckVerdict::Block,
-        &advice,
-    );
+    assert_says(&check(&cluster, &input, "mirror").await, CheckVerdict::Block, &advice);
     rename("quay.io/openshift-release-dev", RELEASES);
-    assert_says(
-        &check(&cluster, &input, "mirror").await,
-        CheckVerdict::Pass,
-        "can pull all",
-    );
+    assert_says(&check(&cluster, &input, "mirror").await, CheckVerdict::Pass, "can pull all");
 
     forbid_list(&cluster, "imagetagmirrorsets*", None);
-    assert_says(
-        &check(&cluster, &input, "mirror").await,
-        CheckVerdict::NotChecked,
-        "rules by tag",
-    );
+    assert_says(&check(&cluster, &input, "mirror").await, CheckVerdict::NotChecked, "rules by tag");
     assert_eq!(cluster.blockers(&input).await.unwrap(), [""; 0]);
 }
 
 async fn assert_is_read_with(quirk: Quirk) {
     let (cluster, input) = usual();
     registries(&cluster).add_quirk(MIRROR, quirk);
-    assert_says(
-        &check(&cluster, &input, "mirror").await,
-        CheckVerdict::Pass,
-        "can pull all",
-    );
+    assert_says(&check(&cluster, &input, "mirror").await, CheckVerdict::Pass, "can pull all");
     registries(&cluster).prune("4.18.5", Pruned::Blob);
-    assert_says(
-        &check(&cluster, &input, "mirror").await,
-        CheckVerdict::Block,
-        "lacks blob",
-    );
+    assert_says(&check(&cluster, &input, "mirror").await, CheckVerdict::Block, "lacks blob");
 }
 
 /// upstream: registry-proxy-cache

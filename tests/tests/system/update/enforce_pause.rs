@@ -26,19 +26,14 @@ async fn after_first_hop() -> TestCluster {
 
 /// Whether another client would be refused.
 fn is_held(cluster: &TestCluster, pool: &str) -> bool {
-    let how = Edit {
-        scope: Scope::Main,
-        dry_run: true,
-    };
+    let how = Edit { scope: Scope::Main, dry_run: true };
     let unpause = |pool: Option<&Value>| {
         let mut pool = pool.unwrap().clone();
         pool["spec"]["paused"] = json!(false);
         Ok(pool)
     };
     let store = cluster.sim.store();
-    store
-        .edit(&MACHINECONFIGPOOLS, None, pool, how, unpause)
-        .is_err()
+    store.edit(&MACHINECONFIGPOOLS, None, pool, how, unpause).is_err()
 }
 
 fn assert_nothing_left(cluster: &TestCluster) {
@@ -91,9 +86,6 @@ fn the_preflight_warns_if_a_hop_brings_policies_and_blocks_if_none_does() {
         let patch = json!({"wanted": "newest", "pause_days": 14, "terms": input()["terms"]});
         let cluster = cluster.next_run("cluster-update");
         let blockers = cluster.blockers(&patch).await.unwrap().join("\n");
-        assert!(
-            blockers.starts_with("enforce-pause: the cluster does not serve"),
-            "{blockers}"
-        );
+        assert!(blockers.starts_with("enforce-pause: the cluster does not serve"), "{blockers}");
     });
 }

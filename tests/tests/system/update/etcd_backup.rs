@@ -45,10 +45,7 @@ pub(super) fn nights(until: &str) -> Value {
 
 pub(super) fn with_faults(faults: &[Value]) -> Scenario {
     let fault = |fault: &Value| serde_json::from_value(fault.clone()).unwrap();
-    Scenario {
-        world: faults.iter().map(fault).collect(),
-        ..Scenario::default()
-    }
+    Scenario { world: faults.iter().map(fault).collect(), ..Scenario::default() }
 }
 
 /// When each step of this activity was scheduled.
@@ -93,11 +90,7 @@ struct BackedUp {
 
 impl BackedUp {
     fn patch_update(faults: &[Value]) -> Self {
-        Self::of(TestCluster::new(
-            "cluster-update",
-            small(),
-            with_faults(faults),
-        ))
+        Self::of(TestCluster::new("cluster-update", small(), with_faults(faults)))
     }
 
     fn of(cluster: TestCluster) -> Self {
@@ -126,14 +119,9 @@ impl BackedUp {
             let snapshot = EtcdFile::examine(&files[1]).unwrap();
             assert!(line.contains(&snapshot.sha256) && line.contains(dir.to_str().unwrap()));
             assert_eq!(mode(dir), 0o700);
-            assert_eq!(
-                files.iter().map(|it| mode(it)).collect::<Vec<_>>(),
-                [0o600; 3]
-            );
+            assert_eq!(files.iter().map(|it| mode(it)).collect::<Vec<_>>(), [0o600; 3]);
             let mut check = std::process::Command::new("sha256sum");
-            check
-                .current_dir(dir)
-                .args(["--status", "-c", "SHA256SUMS"]);
+            check.current_dir(dir).args(["--status", "-c", "SHA256SUMS"]);
             assert!(check.status().unwrap().success());
         }
         self.assert_no_trace();
@@ -144,11 +132,7 @@ impl BackedUp {
         assert_hosts_are_clean(&self.cluster);
         let held = self.cluster.state().unwrap().held;
         assert!(held.keys().all(|key| !key.starts_with("etcd-backup")));
-        let recorded = format!(
-            "{:?}{:?}",
-            self.cluster.history(),
-            self.cluster.progress_log()
-        );
+        let recorded = format!("{:?}{:?}", self.cluster.history(), self.cluster.progress_log());
         assert!(!recorded.contains(BACKUP_SECRET));
     }
 }
@@ -162,20 +146,13 @@ fn each_release_of_an_eus_update_is_backed_up_in_the_window_of_its_hop() {
         let input =
             json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14, "terms": settings});
         let plan = run.cluster.plan(&input).await.unwrap();
-        assert!(
-            plan.warnings.iter().all(|line| !line.contains("backup")),
-            "{:?}",
-            plan.warnings
-        );
+        assert!(plan.warnings.iter().all(|line| !line.contains("backup")), "{:?}", plan.warnings);
         assert_eq!(entries(run.dir.path()).len(), 0);
         run.cluster.run(&input, &gates()).await;
         let lines = run.verified();
         assert_eq!(lines.len(), 3);
         for (line, minor) in lines.iter().zip(["4.16.", "4.17.", "4.18."]) {
-            assert!(
-                line.starts_with(&format!("etcd backup of {minor}")),
-                "{line}"
-            );
+            assert!(line.starts_with(&format!("etcd backup of {minor}")), "{line}");
             assert!(line.contains(" at revision ") && line.contains(" from master-0: "));
         }
         let backups = times_of(&run.cluster, "start-etcd-backup");
@@ -212,25 +189,14 @@ fn a_hop_gets_a_new_backup_in_another_window_but_not_for_another_check() {
             let run = BackedUp::patch_update(&[]);
             let BackedUp { cluster, .. } = &run;
             let send = async |what| {
-                cluster
-                    .send_with_reason(what, "a test")
-                    .await
-                    .unwrap()
-                    .unwrap();
+                cluster.send_with_reason(what, "a test").await.unwrap().unwrap();
             };
             let pause = async {
-                until(&cluster.sim, || {
-                    times_of(cluster, "check-health").len() == 2
-                })
-                .await;
+                until(&cluster.sim, || times_of(cluster, "check-health").len() == 2).await;
                 send(Action::Pause).await;
             };
             tokio::join!(run.start(nights("05:00")), pause);
-            cluster
-                .sim
-                .clock()
-                .sleep(Duration::from_secs(minutes * 60))
-                .await;
+            cluster.sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
             send(Action::Unpause).await;
             cluster.resume(None).await.unwrap();
             let hop = times_of(cluster, "request-update").pop().unwrap();
@@ -293,11 +259,7 @@ fn a_bad_backup_is_taken_again_elsewhere_and_a_bad_copy_is_made_again() {
             let input = json!({"etcd_backup": settings});
             run.cluster.run(&input, &[]).await;
             let gate = "prepare-nodes".to_owned();
-            assert_eq!(
-                run.cluster.ending(),
-                RunOutcome::AtGates(vec![gate.clone()]),
-                "{how}"
-            );
+            assert_eq!(run.cluster.ending(), RunOutcome::AtGates(vec![gate.clone()]), "{how}");
             run.assert_no_trace();
             let [kept] = &entries(run.dir.path())[..] else {
                 panic!("{how}: not one backup");
@@ -324,11 +286,7 @@ fn no_hop_starts_without_its_backup() {
         run.start(json!({})).await;
         let gate = "retry-etcd-backup-before-hop-1";
         run.cluster.assert_at_gate(gate);
-        assert!(
-            run.cluster
-                .gate_text(gate)
-                .contains("does not match the checksum")
-        );
+        assert!(run.cluster.gate_text(gate).contains("does not match the checksum"));
         assert_eq!(times_of(&run.cluster, "request-update"), []);
         assert_eq!(entries(run.dir.path()).len(), 0);
         run.assert_no_trace();
@@ -345,61 +303,37 @@ fn the_script_is_not_started_while_an_operator_progresses() {
             let operators = &windlass_sim::store::resources::CLUSTEROPERATORS;
             let conditions = json!([{"type": "Progressing", "status": status}]);
             let change = |operator: &mut Value| operator["status"]["conditions"] = conditions;
-            cluster
-                .sim
-                .store()
-                .modify(operators, None, "kube-scheduler", change)
-                .unwrap();
+            cluster.sim.store().modify(operators, None, "kube-scheduler", change).unwrap();
         };
         set("True");
         let found = cluster.run_alone(find_host(), drop);
         tokio::pin!(found);
-        assert!(
-            tokio::time::timeout(Duration::from_secs(10), &mut found)
-                .await
-                .is_err()
-        );
+        assert!(tokio::time::timeout(Duration::from_secs(10), &mut found).await.is_err());
         set("False");
         assert_eq!(found.await.unwrap().node().as_str(), "master-0");
     });
 }
 
 fn find_host() -> FindBackupHost {
-    FindBackupHost {
-        access: HostAccess::Daemon,
-        failed: Vec::new(),
-    }
+    FindBackupHost { access: HostAccess::Daemon, failed: Vec::new() }
 }
 
 #[test]
 fn a_killed_copy_is_continued_from_its_last_whole_block() {
     on_paused_time(async {
-        let shape = ClusterShape {
-            etcd_bytes: Some(33 << 20),
-            ..small()
-        };
+        let shape = ClusterShape { etcd_bytes: Some(33 << 20), ..small() };
         let BackedUp { cluster, dir } =
             BackedUp::of(TestCluster::new("eus-update", shape, Scenario::calm()));
         let host = cluster.run_alone(find_host(), drop).await.unwrap();
-        let start = StartEtcdBackup {
-            host: host.clone(),
-            occasion: String::new(),
-        };
+        let start = StartEtcdBackup { host: host.clone(), occasion: String::new() };
         let attempt = cluster.run_alone(start, drop).await.unwrap();
-        let wait = AwaitEtcdBackup {
-            host: host.clone(),
-            attempt,
-        };
+        let wait = AwaitEtcdBackup { host: host.clone(), attempt };
         let backup = cluster.run_alone(wait, drop).await.unwrap();
         let settings = BackupSettings {
             dir: Some(dir.path().display().to_string()),
             ..BackupSettings::default()
         };
-        let copy = CopyEtcdBackup {
-            host,
-            backup,
-            settings,
-        };
+        let copy = CopyEtcdBackup { host, backup, settings };
 
         let (sender, mut progress) = tokio::sync::watch::channel(String::new());
         tokio::select! {
@@ -416,10 +350,7 @@ fn a_killed_copy_is_continued_from_its_last_whole_block() {
         let lines = log.clone();
         let kept = cluster.run_alone(copy.clone(), move |text| lines.lock().unwrap().push(text));
         let kept = PathBuf::from(kept.await.unwrap());
-        assert_eq!(
-            *log.lock().unwrap(),
-            ["32.0 MiB of 33.0 MiB copied from master-0"]
-        );
+        assert_eq!(*log.lock().unwrap(), ["32.0 MiB of 33.0 MiB copied from master-0"]);
         let snapshot = EtcdFile::examine(&entries(&kept)[1]).unwrap();
         assert_eq!(snapshot.sha256, copy.backup.snapshot.sha256);
     });
@@ -453,14 +384,8 @@ async fn an_upload_gets_a_whole_backup_also_on_another_machine() {
 #[test]
 fn a_run_that_could_not_keep_its_backups_changes_nothing() {
     for (settings, expected) in [
-        (
-            json!({"dir": "/dev/null/backups"}),
-            "can't be written to /dev/null/backups",
-        ),
-        (
-            json!({"upload": "no-such-program"}),
-            "has no program \"no-such-program\"",
-        ),
+        (json!({"dir": "/dev/null/backups"}), "can't be written to /dev/null/backups"),
+        (json!({"upload": "no-such-program"}), "has no program \"no-such-program\""),
     ] {
         on_paused_time(async {
             let BackedUp { cluster, .. } = BackedUp::patch_update(&[]);
@@ -480,9 +405,7 @@ async fn a_backup_on_the_first_day_of_a_cluster_gets_a_warning() {
     let cluster = TestCluster::new("eus-update", small(), Scenario::calm());
     let warns = async || {
         let settings = BackupSettings::default();
-        let found = cluster
-            .run_alone(FindBackupProblems { settings }, drop)
-            .await;
+        let found = cluster.run_alone(FindBackupProblems { settings }, drop).await;
         format!("{:?}", found.unwrap()).contains("less than a day old")
     };
     assert!(!warns().await);
@@ -492,9 +415,7 @@ async fn a_backup_on_the_first_day_of_a_cluster_gets_a_warning() {
         }
     };
     let store = cluster.sim.store();
-    store
-        .modify(&CLUSTERVERSIONS, None, "version", install_now)
-        .unwrap();
+    store.modify(&CLUSTERVERSIONS, None, "version", install_now).unwrap();
     assert!(warns().await);
 }
 
@@ -509,15 +430,10 @@ async fn the_plan_tries_every_host_that_a_backup_over_ssh_may_need() {
     let store = cluster.sim.store();
     store.modify(nodes, None, "master-2", fill_disk).unwrap();
     let settings = BackupSettings {
-        access: HostAccess::Ssh {
-            user: "core".to_owned(),
-        },
+        access: HostAccess::Ssh { user: "core".to_owned() },
         ..BackupSettings::default()
     };
     let found = cluster.run_alone(FindBackupProblems { settings }, drop);
     let found = format!("{:?}", found.await.unwrap());
-    assert!(
-        found.contains("could not take the etcd backup: master-2"),
-        "{found}"
-    );
+    assert!(found.contains("could not take the etcd backup: master-2"), "{found}");
 }

@@ -12,18 +12,10 @@ fn proof() -> Proof {
     Proof {
         workflow: "eus-update",
         input: json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14}),
-        approvals: [
-            "ack-hop-1",
-            "ack-hop-2",
-            "release-pool-infra",
-            "release-pool-worker",
-        ]
-        .map(str::to_owned)
-        .to_vec(),
-        shape: ClusterShape {
-            node_health_checks: true,
-            ..ClusterShape::default()
-        },
+        approvals: ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"]
+            .map(str::to_owned)
+            .to_vec(),
+        shape: ClusterShape { node_health_checks: true, ..ClusterShape::default() },
         hooks: Hooks::default(),
     }
 }
@@ -39,9 +31,7 @@ fn proof_with_settings() -> Proof {
     });
     let mut proof = proof();
     proof.input["terms"] = settings;
-    proof
-        .approvals
-        .push("release-pool-workerpool-first".to_owned());
+    proof.approvals.push("release-pool-workerpool-first".to_owned());
     proof.hooks = hooks_of_rounds();
     proof
 }
@@ -61,11 +51,7 @@ proofs!(
     undo_every_change(),
     overtake_every_wait()
 );
-proofs!(
-    with_settings,
-    proof_with_settings().quick_on(POOLS),
-    |_, _| ()
-);
+proofs!(with_settings, proof_with_settings().quick_on(POOLS), |_, _| ());
 
 proofs!(
     @tests one_hop,
@@ -123,20 +109,12 @@ fn hooks_of_rounds() -> Hooks {
 
 /// Which nodes share a round depends on the disturbance. How often each reboots does not.
 pub(super) fn is_of_a_round(write: &str) -> bool {
-    let signs = [
-        "pause",
-        "/spec/variables/",
-        "how-to-stop",
-        "/desiredConfig",
-        "\"taints\"",
-    ];
+    let signs = ["pause", "/spec/variables/", "how-to-stop", "/desiredConfig", "\"taints\""];
     signs.iter().any(|sign| write.contains(sign))
 }
 
 pub(super) fn assert_no_extra_reboot(cluster: &TestCluster) {
-    let is_eus = cluster
-        .state()
-        .is_some_and(|run| run.workflow == "eus-update");
+    let is_eus = cluster.state().is_some_and(|run| run.workflow == "eus-update");
     for (node, count) in cluster.sim.reboot_counts() {
         let has_two_hops = is_eus && node.starts_with("master");
         assert_eq!(count, 1 + usize::from(has_two_hops), "{node}");
@@ -153,38 +131,24 @@ fn cluster_update() -> Proof {
 
 /// Asserts that the journal's pending reverts exactly match the cluster's unreverted changes.
 fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
-    let held: Vec<String> = cluster
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect());
-    assert_eq!(
-        held,
-        temporary_changes(cluster),
-        "{what}: held on record, and out on the cluster"
-    );
+    let held: Vec<String> =
+        cluster.state().map_or_default(|state| state.held.into_keys().collect());
+    assert_eq!(held, temporary_changes(cluster), "{what}: held on record, and out on the cluster");
 }
 
 fn temporary_changes(cluster: &TestCluster) -> Vec<String> {
     let store = cluster.sim.store();
-    let name = |object: &Value| {
-        object["metadata"]["name"]
-            .as_str()
-            .unwrap_or_default()
-            .to_owned()
-    };
+    let name = |object: &Value| object["metadata"]["name"].as_str().unwrap_or_default().to_owned();
     let checks = store.list(&resources::MACHINEHEALTHCHECKS);
-    let checks = checks.iter().filter(|check| {
-        check["metadata"]["annotations"]
-            .get("cluster.x-k8s.io/paused")
-            .is_some()
-    });
+    let checks = checks
+        .iter()
+        .filter(|check| check["metadata"]["annotations"].get("cluster.x-k8s.io/paused").is_some());
     let pools = store.list(&resources::MACHINECONFIGPOOLS);
     let pools = pools.iter().filter(|pool| pool["spec"]["paused"] == true);
     let checks = checks.map(|check| format!("machine-health-check/{}/paused", name(check)));
     let node_checks = store.list(&resources::NODEHEALTHCHECKS);
     let requested = |check: &&Value| {
-        check["spec"]["pauseRequests"]
-            .as_array()
-            .is_some_and(|requests| !requests.is_empty())
+        check["spec"]["pauseRequests"].as_array().is_some_and(|requests| !requests.is_empty())
     };
     let node_checks = node_checks.iter().map(|check| &**check).filter(requested);
     let node_checks = node_checks.map(|check| format!("node-health-check/{}/paused", name(check)));

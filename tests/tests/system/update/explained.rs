@@ -23,15 +23,9 @@ const SOON: TimeDelta = TimeDelta::seconds(60);
 const TIMEOUT: Duration = Duration::from_hours(12);
 
 async fn start(world: Vec<WorldFault>) -> ConnectedCluster {
-    let scenario = Scenario {
-        world,
-        ..Scenario::calm()
-    };
+    let scenario = Scenario { world, ..Scenario::calm() };
     // Health checks deleting the machines of unreachable nodes would be a different scenario.
-    let shape = ClusterShape {
-        health_check_minutes: None,
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { health_check_minutes: None, ..ClusterShape::default() };
     Fixture::of(shape).scenario(scenario).connected().await
 }
 
@@ -76,10 +70,7 @@ async fn watch<A: ClusterActivity>(
 
 fn check_times((visible, reported): (DateTime<Utc>, DateTime<Utc>), expected: &str) {
     let late = reported - visible;
-    assert!(
-        late <= SOON,
-        "{expected:?} was visible at {visible} and told at {reported}"
-    );
+    assert!(late <= SOON, "{expected:?} was visible at {visible} and told at {reported}");
     // A report long before the fact would be a guess.
     assert!(
         late >= TimeDelta::seconds(-10),
@@ -99,21 +90,12 @@ fn paused(scenario: impl Future<Output = ()>) {
 /// A pool that rolls out because a machine config was added, while something else goes wrong.
 fn rolling(faults: &[WorldFault], fact: impl Fn(&Sim) -> bool, expected: &str) {
     paused(async {
-        let mut world = vec![WorldFault::MachineConfigAdded {
-            when: after(2.0),
-            pool: "worker".into(),
-        }];
+        let mut world =
+            vec![WorldFault::MachineConfigAdded { when: after(2.0), pool: "worker".into() }];
         world.extend_from_slice(faults);
         let connected = start(world).await;
-        let was = connected
-            .sim
-            .store()
-            .get(&MACHINECONFIGPOOLS, None, "worker")
-            .unwrap();
-        let was = was["spec"]["configuration"]["name"]
-            .as_str()
-            .unwrap()
-            .into();
+        let was = connected.sim.store().get(&MACHINECONFIGPOOLS, None, "worker").unwrap();
+        let was = was["spec"]["configuration"]["name"].as_str().unwrap().into();
         check_times(
             watch(
                 &connected,
@@ -142,22 +124,13 @@ fn updating(fault: WorldFault, fact: impl Fn(&Sim) -> bool, expected: &str) {
         let node = nodes
             .iter()
             .find(|node| {
-                node["version"]
-                    .as_str()
-                    .is_some_and(|version| version.starts_with("4.17."))
+                node["version"].as_str().is_some_and(|version| version.starts_with("4.17."))
             })
             .unwrap();
         let version = node["version"].as_str().unwrap().parse().unwrap();
-        let release = Release {
-            version,
-            image: node["payload"].as_str().unwrap().to_owned(),
-        };
+        let release = Release { version, image: node["payload"].as_str().unwrap().to_owned() };
         let seen = ReadUpdateState {}.run(connected.context()).await.unwrap();
-        let request = RequestUpdate {
-            release: release.clone(),
-            seen,
-            accepted_risks: Vec::new(),
-        };
+        let request = RequestUpdate { release: release.clone(), seen, accepted_risks: Vec::new() };
         request.run(connected.context()).await.unwrap();
         check_times(
             watch(&connected, AwaitControlPlane { release }, &fact, expected).await,
@@ -167,26 +140,15 @@ fn updating(fault: WorldFault, fact: impl Fn(&Sim) -> bool, expected: &str) {
 }
 
 fn after(minutes: f64) -> When {
-    When {
-        after_minutes: minutes,
-        ..When::default()
-    }
+    When { after_minutes: minutes, ..When::default() }
 }
 
 fn during(minutes: f64) -> When {
-    When {
-        update: Some(1),
-        after_minutes: minutes,
-        ..When::default()
-    }
+    When { update: Some(1), after_minutes: minutes, ..When::default() }
 }
 
 fn nodes(sim: &Sim) -> Vec<Value> {
-    sim.store()
-        .list(&NODES)
-        .iter()
-        .map(|node| Value::clone(node))
-        .collect()
+    sim.store().list(&NODES).iter().map(|node| Value::clone(node)).collect()
 }
 
 fn annotation<'a>(node: &'a Value, key: &str) -> &'a str {
@@ -207,21 +169,15 @@ fn lasts(object: &Value, kind: &str, status: &str, minutes: i64, sim: &Sim) -> b
         .iter()
         .find(|condition| condition["type"] == kind && condition["status"] == status);
     let since = condition.and_then(|condition| {
-        condition["lastTransitionTime"]
-            .as_str()?
-            .parse::<DateTime<Utc>>()
-            .ok()
+        condition["lastTransitionTime"].as_str()?.parse::<DateTime<Utc>>().ok()
     });
     since.is_some_and(|since| sim.clock().now() - since >= TimeDelta::minutes(minutes))
 }
 
 #[test]
 fn a_drain_that_a_budget_blocks() {
-    let fault = WorldFault::DrainBlocked {
-        when: after(0.0),
-        node: "worker/0".into(),
-        minutes: None,
-    };
+    let fault =
+        WorldFault::DrainBlocked { when: after(0.0), node: "worker/0".into(), minutes: None };
     rolling(
         &[fault],
         |sim| {
@@ -235,11 +191,7 @@ fn a_drain_that_a_budget_blocks() {
 
 #[test]
 fn a_node_that_does_not_come_back() {
-    let fault = WorldFault::NodeStuck {
-        when: after(0.0),
-        node: "worker/0".into(),
-        minutes: None,
-    };
+    let fault = WorldFault::NodeStuck { when: after(0.0), node: "worker/0".into(), minutes: None };
     let lost = |sim: &Sim| {
         nodes(sim).iter().any(|node| {
             lasts(node, "Ready", "Unknown", 20, sim) || lasts(node, "Ready", "False", 20, sim)
@@ -250,11 +202,7 @@ fn a_node_that_does_not_come_back() {
 
 #[test]
 fn a_node_that_is_off_before_its_turn() {
-    let fault = WorldFault::NodeOff {
-        when: after(3.0),
-        node: "worker/2".into(),
-        minutes: None,
-    };
+    let fault = WorldFault::NodeOff { when: after(3.0), node: "worker/2".into(), minutes: None };
     let silent = |sim: &Sim| {
         let is_silent = |node: &Value| lasts(node, "Ready", "Unknown", 0, sim);
         nodes(sim).iter().any(is_silent)
@@ -264,30 +212,19 @@ fn a_node_that_is_off_before_its_turn() {
 
 #[test]
 fn an_external_cordon() {
-    let fault = WorldFault::NodeCordoned {
-        when: after(3.0),
-        node: "worker/2".into(),
-        minutes: None,
-    };
+    let fault =
+        WorldFault::NodeCordoned { when: after(3.0), node: "worker/2".into(), minutes: None };
     let cordoned = |sim: &Sim| {
         nodes(sim).iter().any(|node| {
             node["metadata"]["name"] == "worker-2" && node["spec"]["unschedulable"] == true
         })
     };
-    rolling(
-        &[fault],
-        cordoned,
-        "node worker-2 is cordoned, and not by the update",
-    );
+    rolling(&[fault], cordoned, "node worker-2 is cordoned, and not by the update");
 }
 
 #[test]
 fn a_pod_stuck_terminating() {
-    let fault = WorldFault::PodStuck {
-        when: after(0.0),
-        node: "worker/0".into(),
-        minutes: None,
-    };
+    let fault = WorldFault::PodStuck { when: after(0.0), node: "worker/0".into(), minutes: None };
     let stuck = |sim: &Sim| {
         let pods = sim.store().list(&windlass_sim::store::resources::PODS);
         pods.iter().any(|pod| {
@@ -302,10 +239,7 @@ fn a_pod_stuck_terminating() {
 
 #[test]
 fn a_machine_that_is_deleted() {
-    let fault = WorldFault::MachineDeleted {
-        when: after(4.0),
-        node: "worker/0".into(),
-    };
+    let fault = WorldFault::MachineDeleted { when: after(4.0), node: "worker/0".into() };
     let deleted = |sim: &Sim| {
         sim.store()
             .list(&MACHINES)
@@ -323,11 +257,8 @@ fn a_pool_that_is_degraded_with_the_nodes_own_reason() {
         reason: "disk is on fire".into(),
         minutes: None,
     };
-    let degraded = |sim: &Sim| {
-        nodes(sim)
-            .iter()
-            .any(|node| annotation(node, "state") == "Degraded")
-    };
+    let degraded =
+        |sim: &Sim| nodes(sim).iter().any(|node| annotation(node, "state") == "Degraded");
     rolling(&[fault], degraded, "disk is on fire");
 }
 
@@ -341,17 +272,10 @@ fn an_operator_that_stays_degraded() {
         minutes: None,
     };
     let degraded = |sim: &Sim| {
-        let operator = sim
-            .store()
-            .get(&CLUSTEROPERATORS, None, "monitoring")
-            .unwrap();
+        let operator = sim.store().get(&CLUSTEROPERATORS, None, "monitoring").unwrap();
         lasts(&operator, "Degraded", "True", 5, sim)
     };
-    rolling(
-        &[fault],
-        degraded,
-        "slow: operator monitoring is degraded: ",
-    );
+    rolling(&[fault], degraded, "slow: operator monitoring is degraded: ");
 }
 
 #[test]
@@ -366,11 +290,7 @@ fn an_update_that_is_refused() {
         let version = sim.store().get(&CLUSTERVERSIONS, None, "version").unwrap();
         lasts(&version, "ReleaseAccepted", "False", 0, sim)
     };
-    updating(
-        fault,
-        refused,
-        "the update is not accepted yet, the cluster is retrying: ",
-    );
+    updating(fault, refused, "the update is not accepted yet, the cluster is retrying: ");
 }
 
 #[test]
@@ -389,10 +309,8 @@ fn a_stalled_update() {
             .iter()
             .find(|condition| condition["type"] == "Progressing" && condition["status"] == "True");
         let operators = sim.store().list(&CLUSTEROPERATORS);
-        let versions: Vec<String> = operators
-            .iter()
-            .map(|operator| operator["status"]["versions"].to_string())
-            .collect();
+        let versions: Vec<String> =
+            operators.iter().map(|operator| operator["status"]["versions"].to_string()).collect();
         let reported = format!(
             "{} {versions:?}",
             reported.map_or_default(|reported| reported["message"].to_string())
@@ -408,61 +326,32 @@ fn a_stalled_update() {
 
 #[test]
 fn a_master_that_is_rebooted_twice() {
-    let fault = WorldFault::NodeRebootsTwice {
-        when: during(0.0),
-        node: "master/0".into(),
-    };
-    let twice = |sim: &Sim| {
-        sim.reboot_counts()
-            .get("master-0")
-            .copied()
-            .unwrap_or_default()
-            > 1
-    };
+    let fault = WorldFault::NodeRebootsTwice { when: during(0.0), node: "master/0".into() };
+    let twice = |sim: &Sim| sim.reboot_counts().get("master-0").copied().unwrap_or_default() > 1;
     updating(fault, twice, "was rebooted 2 times");
 }
 
 #[test]
 fn an_external_uncordon_of_a_draining_node() {
     // A stuck pod keeps the drain open long enough to be interfered with.
-    let stuck = WorldFault::PodStuck {
-        when: after(0.0),
-        node: "worker/0".into(),
-        minutes: None,
-    };
+    let stuck = WorldFault::PodStuck { when: after(0.0), node: "worker/0".into(), minutes: None };
     // After an hour the operator looks only every five minutes, so the test can't miss the uncordon.
-    let uncordoned = WorldFault::NodeUncordoned {
-        when: after(55.0),
-        node: "worker/0".into(),
-    };
+    let uncordoned = WorldFault::NodeUncordoned { when: after(55.0), node: "worker/0".into() };
     let free = |sim: &Sim| {
         nodes(sim).iter().any(|node| {
             is_draining(node) && node["spec"]["unschedulable"] != true && after_minutes(sim, 6)
         })
     };
-    rolling(
-        &[stuck, uncordoned],
-        free,
-        "was uncordoned during its drain",
-    );
+    rolling(&[stuck, uncordoned], free, "was uncordoned during its drain");
 }
 
 #[test]
 fn a_machine_config_that_is_added_during_the_update() {
-    let fault = WorldFault::MachineConfigAdded {
-        when: during(35.0),
-        pool: "master".into(),
-    };
+    let fault = WorldFault::MachineConfigAdded { when: during(35.0), pool: "master".into() };
     let seen = std::cell::RefCell::new(Vec::<String>::new());
     let moved = |sim: &Sim| {
-        let pool = sim
-            .store()
-            .get(&MACHINECONFIGPOOLS, None, "master")
-            .unwrap();
-        let target = pool["spec"]["configuration"]["name"]
-            .as_str()
-            .unwrap()
-            .to_owned();
+        let pool = sim.store().get(&MACHINECONFIGPOOLS, None, "master").unwrap();
+        let target = pool["spec"]["configuration"]["name"].as_str().unwrap().to_owned();
         let mut seen = seen.borrow_mut();
         if seen.last() != Some(&target) {
             seen.push(target);

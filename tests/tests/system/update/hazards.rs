@@ -40,33 +40,16 @@ use Detector::{Check, NoWay, Way, Words};
 const TABLE: &[(u8, Detector)] = &[
     (
         1,
-        Words(
-            &["node worker-0 does not drain", "PDB legacy/till-worker-0"],
-            |sim| drains(sim, "worker-0"),
-        ),
+        Words(&["node worker-0 does not drain", "PDB legacy/till-worker-0"], |sim| {
+            drains(sim, "worker-0")
+        }),
     ),
     (2, Check("budgets", "image-registry-extra")),
     (3, Check("nodes", "worker-1")),
     (4, Check("cordons", "worker-1")),
-    (
-        5,
-        Check(
-            "certificates",
-            "kube-apiserver-to-kubelet-signer expires in",
-        ),
-    ),
-    (
-        6,
-        Words(&["node master-0", "was rebooted 2 times"], |sim| {
-            rebooted(sim, "master-0", 2)
-        }),
-    ),
-    (
-        7,
-        Words(&["node worker-0 is not ready"], |sim| {
-            is_down(sim, "worker-0")
-        }),
-    ),
+    (5, Check("certificates", "kube-apiserver-to-kubelet-signer expires in")),
+    (6, Words(&["node master-0", "was rebooted 2 times"], |sim| rebooted(sim, "master-0", 2))),
+    (7, Words(&["node worker-0 is not ready"], |sim| is_down(sim, "worker-0"))),
     (8, Check("images", "master-1")),
     (9, Check("signing-requests", "csr-worker-1")),
     (10, Check("nodes", "worker-1")),
@@ -74,20 +57,14 @@ const TABLE: &[(u8, Detector)] = &[
     (12, Check("nodes", "gpu-0 is in several custom pools")),
     (
         13,
-        Words(
-            &[
-                "pool master has changed its target again",
-                "99-master-added",
-            ],
-            |sim| has_config(sim, "99-master-added"),
-        ),
+        Words(&["pool master has changed its target again", "99-master-added"], |sim| {
+            has_config(sim, "99-master-added")
+        }),
     ),
     (
         14,
         Words(&["is being deleted (node worker-1)"], |sim| {
-            any(sim, &MACHINES, |m| {
-                m["metadata"]["deletionTimestamp"].is_string()
-            })
+            any(sim, &MACHINES, |m| m["metadata"]["deletionTimestamp"].is_string())
         }),
     ),
     (
@@ -124,10 +101,7 @@ const TABLE: &[(u8, Detector)] = &[
             is_degraded_long(sim, "image-registry")
         }),
     ),
-    (
-        27,
-        Check("upgradeable", "KubeletMinorVersionUnsupportedNextUpgrade"),
-    ),
+    (27, Check("upgradeable", "KubeletMinorVersionUnsupportedNextUpgrade")),
     (28, Check("pools", "pool worker is moving to")),
     (29, Check("upgradeable", "MissingUpgradeableAnnotation")),
     (30, Check("upgradeable", "ClusterVersionOverridesSet")),
@@ -138,17 +112,11 @@ const TABLE: &[(u8, Detector)] = &[
 ];
 
 fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
-    object["status"]["conditions"]
-        .as_array()?
-        .iter()
-        .find(|condition| condition["type"] == kind)
+    object["status"]["conditions"].as_array()?.iter().find(|condition| condition["type"] == kind)
 }
 
 fn any(sim: &Sim, resource: &ResourceType, verify: fn(&Value) -> bool) -> bool {
-    sim.store()
-        .list(resource)
-        .iter()
-        .any(|object| verify(object))
+    sim.store().list(resource).iter().any(|object| verify(object))
 }
 
 fn drains(sim: &Sim, node: &str) -> bool {
@@ -159,16 +127,12 @@ fn drains(sim: &Sim, node: &str) -> bool {
         node["metadata"]["annotations"][format!("machineconfiguration.openshift.io/{key}")].clone()
     };
     let requested = annotation("desiredDrain");
-    requested
-        .as_str()
-        .is_some_and(|requested| requested.starts_with("drain-"))
+    requested.as_str().is_some_and(|requested| requested.starts_with("drain-"))
         && requested != annotation("lastAppliedDrain")
 }
 
 fn rebooted(sim: &Sim, node: &str, times: usize) -> bool {
-    sim.reboot_counts()
-        .get(node)
-        .is_some_and(|count| *count >= times)
+    sim.reboot_counts().get(node).is_some_and(|count| *count >= times)
 }
 
 fn is_down(sim: &Sim, node: &str) -> bool {
@@ -181,9 +145,7 @@ fn is_down(sim: &Sim, node: &str) -> bool {
 fn has_config(sim: &Sim, prefix: &str) -> bool {
     let configs = sim.store().list(&MACHINECONFIGS);
     configs.iter().any(|config| {
-        config["metadata"]["name"]
-            .as_str()
-            .is_some_and(|name| name.starts_with(prefix))
+        config["metadata"]["name"].as_str().is_some_and(|name| name.starts_with(prefix))
     })
 }
 
@@ -194,9 +156,7 @@ fn is_overdue(sim: &Sim, prefix: &str) -> bool {
         let end = pod["metadata"]["deletionTimestamp"]
             .as_str()
             .and_then(|end| DateTime::parse_from_rfc3339(end).ok());
-        let ours = pod["metadata"]["name"]
-            .as_str()
-            .is_some_and(|name| name.starts_with(prefix));
+        let ours = pod["metadata"]["name"].as_str().is_some_and(|name| name.starts_with(prefix));
         ours && end.is_some_and(|end| now - end.to_utc() > TimeDelta::minutes(5))
     })
 }
@@ -222,19 +182,11 @@ fn is_uncordoned(sim: &Sim, node: &str) -> bool {
         .is_some_and(|node| node["spec"]["unschedulable"] != true);
     let applications = |pod: &Value| {
         pod["spec"]["nodeName"] == node
-            && pod["metadata"]["namespace"]
-                .as_str()
-                .is_some_and(|ns| ns.starts_with("shop-"))
+            && pod["metadata"]["namespace"].as_str().is_some_and(|ns| ns.starts_with("shop-"))
     };
     // Every node starts with eight.
     open && drains(sim, node)
-        && sim
-            .store()
-            .list(&PODS)
-            .iter()
-            .filter(|pod| applications(pod))
-            .count()
-            < 4
+        && sim.store().list(&PODS).iter().filter(|pod| applications(pod)).count() < 4
 }
 
 fn version_says(sim: &Sim, kind: &str, status: &str) -> bool {
@@ -246,9 +198,7 @@ fn version_says(sim: &Sim, kind: &str, status: &str) -> bool {
 
 fn version_waits(sim: &Sim, part: &str) -> bool {
     let version = sim.store().get(&CLUSTERVERSIONS, None, "version");
-    let output = version
-        .as_ref()
-        .and_then(|version| condition(version, "Progressing"));
+    let output = version.as_ref().and_then(|version| condition(version, "Progressing"));
     output
         .and_then(|output| output["message"].as_str())
         .is_some_and(|message| message.contains(part))
@@ -267,15 +217,9 @@ const LONG_ENOUGH: Duration = Duration::from_hours(16);
 async fn cluster_with(hazard: &Hazard) -> ConnectedCluster {
     let mut shape = ClusterShape::default();
     (hazard.apply)(&mut shape);
-    let scenario = (hazard.scenario)()
-        .resolved(&shape)
-        .expect("names of this cluster");
+    let scenario = (hazard.scenario)().resolved(&shape).expect("names of this cluster");
     let epoch = DateTime::from_timestamp(1_762_156_800, 0).unwrap_or_default();
-    let connected = Fixture::of(shape)
-        .scenario(scenario)
-        .beginning_at(epoch)
-        .connected()
-        .await;
+    let connected = Fixture::of(shape).scenario(scenario).beginning_at(epoch).connected().await;
     connected.sim.clock().sleep(SETTLING).await;
     connected
 }
@@ -301,14 +245,9 @@ async fn start_update(
     revision: u32,
     input: Json,
 ) {
-    let approvals = [
-        "ack-hop-1",
-        "ack-hop-2",
-        "release-pool-infra",
-        "release-pool-worker",
-    ]
-    .map(str::to_owned)
-    .to_vec();
+    let approvals = ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"]
+        .map(str::to_owned)
+        .to_vec();
     let what = Action::Start {
         workflow: "eus-update".to_owned(),
         revision,
@@ -319,14 +258,7 @@ async fn start_update(
         plan: None,
     };
     let run = RunId::new(connected.clock.now(), [7; 10]);
-    let sent = handle
-        .send(Request {
-            run,
-            by: "tester".to_owned(),
-            reason: None,
-            what,
-        })
-        .await;
+    let sent = handle.send(Request { run, by: "tester".to_owned(), reason: None, what }).await;
     sent.expect("a worker").expect("a run");
 }
 
@@ -338,19 +270,10 @@ async fn time_to_report(
     visible: fn(&Sim) -> bool,
 ) -> Result<Duration, String> {
     let registry = windlass_workflows::register(Registry::new(), &connected.cluster);
-    let options = WorkerOptions {
-        until: Until::Ended,
-        ..WorkerOptions::default()
-    };
-    let revision = registry
-        .revision("eus-update")
-        .expect("the workflow is registered");
-    let worker = Worker::new(
-        Box::new(MemoryJournal::new()),
-        registry,
-        connected.clock.clone(),
-        options,
-    );
+    let options = WorkerOptions { until: Until::Ended, ..WorkerOptions::default() };
+    let revision = registry.revision("eus-update").expect("the workflow is registered");
+    let worker =
+        Worker::new(Box::new(MemoryJournal::new()), registry, connected.clock.clone(), options);
     let handle = worker.handle();
     let mut updates = handle.watch();
     let input = update_input(connected).await;
@@ -358,10 +281,7 @@ async fn time_to_report(
     start_update(connected, &handle, revision, input).await;
     let glances = async {
         while !visible(&connected.sim) {
-            connected
-                .clock
-                .sleep_until(connected.clock.now().plus(POLL_INTERVAL))
-                .await;
+            connected.clock.sleep_until(connected.clock.now().plus(POLL_INTERVAL)).await;
         }
         connected.clock.now()
     };
@@ -392,11 +312,7 @@ async fn time_to_report(
     working.abort();
     Err(format!(
         "{}; at the end it says: {output}",
-        if shown.is_some() {
-            "not said"
-        } else {
-            "there was nothing to see"
-        }
+        if shown.is_some() { "not said" } else { "there was nothing to see" }
     ))
 }
 
@@ -409,12 +325,7 @@ async fn accept_news(worker: &WorkerHandle, record: &Record) {
             run: record.run,
             by: "tester".to_owned(),
             reason: None,
-            what: Action::Approve {
-                gate: gate.clone(),
-                in_advance: false,
-                seen: None,
-                plan: None,
-            },
+            what: Action::Approve { gate: gate.clone(), in_advance: false, seen: None, plan: None },
         };
         let answer = worker.send(request).await;
         answer.expect("a worker").expect("the gate is open");
@@ -428,9 +339,7 @@ async fn detection_failure(hazard: &Hazard, sight: &Detector) -> Option<String> 
     let way = json!({ "channel": "eus-4.18", "target": "4.18" });
     match sight {
         Check(id, part) => {
-            let report = look::<Preflight>(&connected, preflight)
-                .await
-                .expect("a preflight");
+            let report = look::<Preflight>(&connected, preflight).await.expect("a preflight");
             let Some(check) = report.checks.iter().find(|check| check.id == *id) else {
                 return Some(format!("no check {id}"));
             };
@@ -484,12 +393,8 @@ fn every_hazard_is_detected() {
 
 #[test]
 fn no_hazard_is_detected_on_a_healthy_cluster() {
-    let calm = Hazard {
-        number: 0,
-        title: "none",
-        apply: |_| {},
-        scenario: windlass_sim::Scenario::calm,
-    };
+    let calm =
+        Hazard { number: 0, title: "none", apply: |_| {}, scenario: windlass_sim::Scenario::calm };
     // Clusters don't record their backups (F33), so that warning always appears.
     for (number, sight) in TABLE
         .iter()

@@ -37,32 +37,18 @@ fn assert_nothing_left(cluster: &TestCluster, what: &str) {
 fn pinned(cluster: &TestCluster, name: &str) -> Vec<Vec<String>> {
     let images = |set: &Value| {
         let images = set["spec"]["pinnedImages"].as_array().unwrap().iter();
-        images
-            .map(|it| it["name"].as_str().unwrap().to_owned())
-            .collect()
+        images.map(|it| it["name"].as_str().unwrap().to_owned()).collect()
     };
     let writes = cluster.sim.audit().records();
     let sets = writes.iter().map(|write| &write.body);
-    sets.filter(|set| set["metadata"]["name"] == name)
-        .map(images)
-        .collect()
+    sets.filter(|set| set["metadata"]["name"] == name).map(images).collect()
 }
 
 /// The release images that the cluster has had, oldest first.
 fn releases(cluster: &TestCluster) -> Vec<String> {
-    let version = cluster
-        .sim
-        .store()
-        .get(&CLUSTERVERSIONS, None, "version")
-        .unwrap();
-    let history = version["status"]["history"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .rev();
-    history
-        .map(|it| it["image"].as_str().unwrap().to_owned())
-        .collect()
+    let version = cluster.sim.store().get(&CLUSTERVERSIONS, None, "version").unwrap();
+    let history = version["status"]["history"].as_array().unwrap().iter().rev();
+    history.map(|it| it["image"].as_str().unwrap().to_owned()).collect()
 }
 
 fn image(release: &str, component: &str) -> String {
@@ -78,16 +64,10 @@ pub(crate) fn run_release_image_on_worker(cluster: &TestCluster) {
         pod["spec"]["nodeName"] == "worker-0"
             && pod["metadata"]["labels"]["app"] == "machine-config-daemon"
     };
-    let pod = store
-        .list(&PODS)
-        .into_iter()
-        .find(|pod| is_daemon(pod))
-        .unwrap();
+    let pod = store.list(&PODS).into_iter().find(|pod| is_daemon(pod)).unwrap();
     let [namespace, name] = ["namespace", "name"].map(|key| pod["metadata"][key].as_str());
     let run_dns = |pod: &mut Value| pod["spec"]["initContainers"] = json!([{"image": dns}]);
-    store
-        .modify(&PODS, namespace, name.unwrap(), run_dns)
-        .unwrap();
+    store.modify(&PODS, namespace, name.unwrap(), run_dns).unwrap();
 }
 
 /// upstream: pinned-images-set, pinned-images-progress, pinned-images-no-reboot, release-image-references
@@ -165,10 +145,7 @@ fn nothing_is_pulled_right_before_a_window_and_the_plan_is_the_same() {
         assert_eq!(cluster.plan(&input).await.unwrap().digest, early.digest);
         cluster.run(&input, &gates()).await;
         assert_eq!(pinned(&cluster, "windlass-master").len(), 0);
-        assert_eq!(
-            times_of(&cluster, "request-update")[0].to_datetime().hour(),
-            0
-        );
+        assert_eq!(times_of(&cluster, "request-update")[0].to_datetime().hour(), 0);
         assert_eq!(
             notices(&cluster, "--prepull"),
             ["--prepull before hop-1: the window was too near"]
@@ -182,16 +159,8 @@ fn the_plan_says_if_the_cluster_has_no_pinned_image_sets() {
         let cluster = TestCluster::new("cluster-update", small(), Scenario::default());
         let plan = cluster.plan(&patch_update(json!({}))).await.unwrap();
         assert_eq!(plan.blockers, [""; 0]);
-        assert!(
-            plan.warnings
-                .iter()
-                .any(|it| it.contains("has no PinnedImageSets"))
-        );
-        assert!(
-            plan.steps
-                .iter()
-                .all(|step| !step.summary.contains("images"))
-        );
+        assert!(plan.warnings.iter().any(|it| it.contains("has no PinnedImageSets")));
+        assert!(plan.steps.iter().all(|step| !step.summary.contains("images")));
     });
 }
 

@@ -44,11 +44,8 @@ async fn start(alerts: serde_json::Value) -> (ServedCluster, Arc<Cluster>) {
     // As `oc whoami -t > token` writes it.
     std::fs::write(served.path("token"), format!("{TOKEN}\n")).expect("a file can be written");
     std::fs::write(served.path("wrong"), "stale").expect("a file can be written");
-    std::fs::write(
-        served.path("ca.pem"),
-        certificate(served.server.kubeconfig()),
-    )
-    .expect("a file can be written");
+    std::fs::write(served.path("ca.pem"), certificate(served.server.kubeconfig()))
+        .expect("a file can be written");
     (served, cluster)
 }
 
@@ -63,10 +60,7 @@ fn prometheus(served: &ServedCluster, token: Option<&str>, ca: Option<&str>) -> 
         ca_file: ca.map(|name| path_text(served, name)),
         allow: vec!["TargetDown".to_owned()],
     };
-    HealthProbes {
-        prometheus: Some(probe),
-        ..HealthProbes::default()
-    }
+    HealthProbes { prometheus: Some(probe), ..HealthProbes::default() }
 }
 
 /// Runs the probes. Returns the evidence, or the failure kind and reason.
@@ -77,9 +71,7 @@ async fn ask(
     probes.check().expect("usable probes");
     let label = "a test".to_owned();
     let outcome = attempt(cluster, InstantClock, ProbeHealth { probes, label }).await;
-    outcome
-        .map(|well| well.evidence.join("; "))
-        .map_err(|error| (error.kind, error.message))
+    outcome.map(|well| well.evidence.join("; ")).map_err(|error| (error.kind, error.message))
 }
 
 /// The certificate in a kubeconfig, as a file.
@@ -90,9 +82,7 @@ fn certificate(kubeconfig: &Path) -> Vec<u8> {
         .find_map(|line| line.split_once("certificate-authority-data:"))
         .expect("a certificate")
         .1;
-    STANDARD
-        .decode(data.trim().trim_matches(['"', '\'']))
-        .expect("base64")
+    STANDARD.decode(data.trim().trim_matches(['"', '\''])).expect("base64")
 }
 
 #[tokio::test]
@@ -108,27 +98,18 @@ async fn alerts_are_queried_with_the_token_over_verified_tls() {
         Ok("alerts: no critical alert is firing except those allowed: TargetDown".to_owned())
     );
     let check = async |token: Option<&str>, ca: Option<&str>, expect: &str| {
-        let (kind, message) = ask(&cluster, prometheus(&served, token, ca))
-            .await
-            .expect_err("a refusal");
+        let (kind, message) =
+            ask(&cluster, prometheus(&served, token, ca)).await.expect_err("a refusal");
         assert_eq!(kind, FailureKind::Transient, "{message}");
         assert!(
             message.contains("alerts: can't be read from ") && message.contains(expect),
             "{message}"
         );
-        assert!(
-            !message.contains(TOKEN) && !message.contains("stale"),
-            "{message}"
-        );
+        assert!(!message.contains(TOKEN) && !message.contains("stale"), "{message}");
     };
     check(Some("token"), None, "certificate").await;
     check(None, Some("ca.pem"), "it answered 401; name a token_file").await;
-    check(
-        Some("wrong"),
-        Some("ca.pem"),
-        "it answered 401; name a token_file",
-    )
-    .await;
+    check(Some("wrong"), Some("ca.pem"), "it answered 401; name a token_file").await;
     check(Some("absent"), Some("ca.pem"), "absent cannot be read").await;
     check(Some("token"), Some("absent"), "absent cannot be read").await;
     check(Some("token"), Some("token"), "").await;
@@ -156,10 +137,7 @@ async fn each_failing_probe_is_named() {
         http: vec![http(Some(path_text(&served, "ca.pem")))],
         ..HealthProbes::default()
     };
-    assert_eq!(
-        ask(&cluster, well).await,
-        Ok(format!("http {}: answered 401", url("/readyz")))
-    );
+    assert_eq!(ask(&cluster, well).await, Ok(format!("http {}: answered 401", url("/readyz"))));
     let http = vec![http(None)];
     let command = |program: &str| CommandProbe {
         program: program.to_owned(),
@@ -167,17 +145,11 @@ async fn each_failing_probe_is_named() {
         timeout_seconds: 20,
     };
     let commands = vec![command("true"), command("false")];
-    let probes = HealthProbes {
-        http,
-        commands,
-        ..prometheus(&served, Some("token"), Some("ca.pem"))
-    };
+    let probes =
+        HealthProbes { http, commands, ..prometheus(&served, Some("token"), Some("ca.pem")) };
     let (kind, message) = ask(&cluster, probes).await.expect_err("not well");
     assert_eq!(kind, FailureKind::Permanent);
-    assert!(
-        message.starts_with("alerts: ShopDown has been firing since "),
-        "{message}"
-    );
+    assert!(message.starts_with("alerts: ShopDown has been firing since "), "{message}");
     // A probe treats an untrusted certificate as no response.
     assert!(
         message.contains("/readyz: does not answer: ") && message.contains("certificate"),

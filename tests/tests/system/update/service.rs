@@ -25,22 +25,12 @@ use windlass_tests::{Fixture, ServedCluster, attempt};
 async fn connect_through(served: &ServedCluster, port: u16) -> Arc<Cluster> {
     let text =
         std::fs::read_to_string(served.server.kubeconfig()).expect("the kubeconfig is there");
-    let text = text.replacen(
-        "server: ",
-        &format!("proxy-url: http://127.0.0.1:{port}\n    server: "),
-        1,
-    );
+    let text =
+        text.replacen("server: ", &format!("proxy-url: http://127.0.0.1:{port}\n    server: "), 1);
     let kubeconfig = served.path("behind-a-proxy");
     std::fs::write(&kubeconfig, text).expect("a file can be written");
-    let connection = Connection {
-        kubeconfig: Some(kubeconfig),
-        context: None,
-    };
-    Arc::new(
-        Cluster::connect(&connection)
-            .await
-            .expect("the proxy leads there"),
-    )
+    let connection = Connection { kubeconfig: Some(kubeconfig), context: None };
+    Arc::new(Cluster::connect(&connection).await.expect("the proxy leads there"))
 }
 
 async fn resolve(cluster: &Arc<Cluster>) -> Result<UpdatePath, ActivityError> {
@@ -65,17 +55,9 @@ async fn send(served: &ServedCluster, method: &str, path: &str, media: &str, bod
         .await
         .expect("a kubeconfig");
     let client = kube::Client::try_from(config).expect("a kubeconfig");
-    let request = http::Request::builder()
-        .method(method)
-        .uri(path)
-        .header("content-type", media);
-    let request = request
-        .body(body.to_string().into_bytes())
-        .expect("a request");
-    client
-        .request::<Value>(request)
-        .await
-        .expect("the cluster takes it");
+    let request = http::Request::builder().method(method).uri(path).header("content-type", media);
+    let request = request.body(body.to_string().into_bytes()).expect("a request");
+    client.request::<Value>(request).await.expect("the cluster takes it");
 }
 
 async fn ask_at(served: &ServedCluster, upstream: &str) {
@@ -116,14 +98,10 @@ async fn service(document: Value) -> (u16, String) {
         ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
             .and_then(|config| {
-                config
-                    .with_no_client_auth()
-                    .with_single_cert(vec![made.cert.der().clone()], key)
+                config.with_no_client_auth().with_single_cert(vec![made.cert.der().clone()], key)
             })
             .expect("a usable certificate");
-    let listener = TcpListener::bind("127.0.0.1:0")
-        .await
-        .expect("loopback can be listened on");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback can be listened on");
     let port = listener.local_addr().expect("an address").port();
     let tls = TlsAcceptor::from(Arc::new(config));
     let body = document.to_string();
@@ -142,10 +120,7 @@ async fn service(document: Value) -> (u16, String) {
                 "HTTP/1.1 200 OK\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
                 body.len()
             );
-            stream
-                .write_all(answer.as_bytes())
-                .await
-                .expect("the client listens");
+            stream.write_all(answer.as_bytes()).await.expect("the client listens");
             stream.shutdown().await.expect("the client listens");
         }
     });
@@ -154,9 +129,7 @@ async fn service(document: Value) -> (u16, String) {
 
 /// A proxy that maps port 9 to the service and forwards everything else unchanged.
 async fn proxy(service: u16) -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0")
-        .await
-        .expect("loopback can be listened on");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback can be listened on");
     let port = listener.local_addr().expect("an address").port();
     tokio::spawn(async move {
         while let Ok((mut near, _)) = listener.accept().await {
@@ -167,12 +140,9 @@ async fn proxy(service: u16) -> u16 {
                 .and_then(|port| port.parse().ok())
                 .expect("CONNECT HOST:PORT");
             let to = if to == 9 { service } else { to };
-            near.write_all(b"HTTP/1.1 200 OK\r\n\r\n")
-                .await
-                .expect("the client listens");
-            let mut far = TcpStream::connect(("127.0.0.1", to))
-                .await
-                .expect("a server of this test");
+            near.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.expect("the client listens");
+            let mut far =
+                TcpStream::connect(("127.0.0.1", to)).await.expect("a server of this test");
             tokio::spawn(async move { tokio::io::copy_bidirectional(&mut near, &mut far).await });
         }
     });
@@ -185,50 +155,26 @@ async fn in_cluster_service_is_trusted_and_reached_through_the_proxy() {
     let served = Fixture::default().beginning_now().listening().await;
     let cluster = served.connect().await;
     let (port, certificate) = service(served.sim.update_document("eus-4.18")).await;
-    ask_at(
-        &served,
-        &format!("https://me:secret@localhost:{port}/graph"),
-    )
-    .await;
-    let refused = resolve(&cluster)
-        .await
-        .expect_err("the certificate is not trusted")
-        .message;
+    ask_at(&served, &format!("https://me:secret@localhost:{port}/graph")).await;
+    let refused = resolve(&cluster).await.expect_err("the certificate is not trusted").message;
     let address =
         format!("the update service https://localhost:{port}/graph can't be reached from here: ");
-    assert!(
-        refused.starts_with(&address) && refused.contains("certificate"),
-        "{refused}"
-    );
+    assert!(refused.starts_with(&address) && refused.contains("certificate"), "{refused}");
     assert!(
         refused.contains("`oc adm upgrade channel eus-4.18`") && refused.contains("--graph FILE"),
         "{refused}"
     );
 
     trust(&served, &certificate).await;
-    let path = resolve(&cluster)
-        .await
-        .expect("its certificate is the cluster's");
+    let path = resolve(&cluster).await.expect("its certificate is the cluster's");
     assert_eq!(path.source, format!("https://localhost:{port}/graph"));
-    assert!(
-        path.hops.len() == 2 && path.hops.iter().all(|hop| hop.release.is_some()),
-        "{path:?}"
-    );
+    assert!(path.hops.len() == 2 && path.hops.iter().all(|hop| hop.release.is_some()), "{path:?}");
 
     // Nothing listens on port 9 of loopback, but behind the kubeconfig's proxy the service does.
     ask_at(&served, "https://localhost:9/graph").await;
-    assert!(
-        resolve(&cluster)
-            .await
-            .expect_err("nothing listens")
-            .message
-            .contains("refused")
-    );
+    assert!(resolve(&cluster).await.expect_err("nothing listens").message.contains("refused"));
     let cluster = connect_through(&served, proxy(port).await).await;
-    assert_eq!(
-        resolve(&cluster).await.expect("the proxy leads there").hops,
-        path.hops
-    );
+    assert_eq!(resolve(&cluster).await.expect("the proxy leads there").hops, path.hops);
 }
 
 /// Catches: single-arch releases are pinned, which a multi-arch cluster is never offered.
@@ -243,15 +189,9 @@ async fn multi_arch_payload_is_identified_by_its_digest() {
     let cluster = served.connect().await;
     let offered = served.sim.update_document("eus-4.18").to_string();
     let path = resolve(&cluster).await.expect("the service answers");
-    let pinned: Vec<String> = path
-        .hops
-        .into_iter()
-        .filter_map(|hop| Some(hop.release?.image))
-        .collect();
-    assert!(
-        pinned.len() == 2 && pinned.iter().all(|image| offered.contains(image)),
-        "{pinned:?}"
-    );
+    let pinned: Vec<String> =
+        path.hops.into_iter().filter_map(|hop| Some(hop.release?.image)).collect();
+    assert!(pinned.len() == 2 && pinned.iter().all(|image| offered.contains(image)), "{pinned:?}");
 }
 
 /// Catches: practice on a served simulator sends a request to the vendor's real service.
@@ -278,8 +218,5 @@ async fn a_served_simulator_plays_the_vendors_service() {
     let text = printed(&output);
     assert!(output.status.success() && text.contains("4.18.5"), "{text}");
     // The cluster has no rule for that path.
-    assert!(
-        text.contains("every node drains") && text.contains("KiB"),
-        "{text}"
-    );
+    assert!(text.contains("every node drains") && text.contains("KiB"), "{text}");
 }

@@ -13,13 +13,8 @@ async fn health_check_writes(nodes: &str) -> Vec<String> {
     let cluster = TestCluster::new("eus-update", shape, Scenario::calm());
     let before = ClusterBaseline::of(&cluster.sim);
     let input = json!({"channel": "eus-4.18", "target": "4.18", "pause_days": 14});
-    let approvals = [
-        "ack-hop-1",
-        "ack-hop-2",
-        "release-pool-infra",
-        "release-pool-worker",
-    ]
-    .map(str::to_owned);
+    let approvals =
+        ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"].map(str::to_owned);
     cluster.run(&input, &approvals).await;
     assert_eq!(cluster.ending(), RunOutcome::Completed, "{nodes}");
     let broken: Vec<String> = before

@@ -55,35 +55,20 @@ fn paused(scenario: impl Future<Output = ()>) {
 fn every_target_form_resolves_to_one_release_or_an_error() {
     paused(async {
         let connected = settled(ClusterShape::default()).await;
-        let newest = resolve(&connected, "eus-4.18", "newest", &[])
-            .await
-            .unwrap();
+        let newest = resolve(&connected, "eus-4.18", "newest", &[]).await.unwrap();
         assert_eq!(
-            (
-                Minor::of(&newest.release.version).to_string(),
-                newest.disconnected
-            ),
+            (Minor::of(&newest.release.version).to_string(), newest.disconnected),
             ("4.17".to_owned(), false)
         );
         assert!(
             newest.release.version > newest.from.version
                 && newest.release.image.contains("@sha256:")
         );
-        let same_minor = resolve(&connected, "stable-4.16", "newest", &[])
+        let same_minor = resolve(&connected, "stable-4.16", "newest", &[]).await.unwrap();
+        assert_eq!(Minor::of(&same_minor.release.version), Minor::of(&newest.from.version));
+        let again = resolve(&connected, "eus-4.18", &newest.release.version.to_string(), &[])
             .await
             .unwrap();
-        assert_eq!(
-            Minor::of(&same_minor.release.version),
-            Minor::of(&newest.from.version)
-        );
-        let again = resolve(
-            &connected,
-            "eus-4.18",
-            &newest.release.version.to_string(),
-            &[],
-        )
-        .await
-        .unwrap();
         assert_eq!(again.release, newest.release);
         let digest = format!("mirror.example.com/ocp@{}", newest.release.digest());
         let mirrored = resolve(&connected, "eus-4.18", &digest, &[]).await.unwrap();
@@ -92,10 +77,7 @@ fn every_target_form_resolves_to_one_release_or_an_error() {
             (&newest.release.version, &digest)
         );
         let refused = async |wanted: &str, accept: &[&str]| {
-            resolve(&connected, "eus-4.18", wanted, accept)
-                .await
-                .unwrap_err()
-                .code
+            resolve(&connected, "eus-4.18", wanted, accept).await.unwrap_err().code
         };
         assert_eq!(refused("4.17.99", &[]).await, "not-offered");
         assert_eq!(refused("4.18.5", &[]).await, "giant-hop");
@@ -103,51 +85,28 @@ fn every_target_form_resolves_to_one_release_or_an_error() {
         assert_eq!(refused("newest", &["NoSuchRisk"]).await, "unknown-risk");
         // One of the next minor's releases has an unevaluated risk.
         assert_eq!(refused("4.17.10", &[]).await, "risk-not-accepted");
-        let risky = resolve(
-            &connected,
-            "eus-4.18",
-            "4.17.10",
-            &["MonitoringConfigReset"],
-        )
-        .await
-        .unwrap();
-        assert!(
-            risky.risks.iter().all(|risk| risk.accepted),
-            "{:?}",
-            risky.risks
-        );
+        let risky =
+            resolve(&connected, "eus-4.18", "4.17.10", &["MonitoringConfigReset"]).await.unwrap();
+        assert!(risky.risks.iter().all(|risk| risk.accepted), "{:?}", risky.risks);
     });
 }
 
 #[test]
 fn risks_are_rechecked_and_a_withdrawn_edge_stops_the_request() {
     paused(async {
-        let connected = settled(ClusterShape {
-            channel: "eus-4.18".into(),
-            ..ClusterShape::default()
-        })
-        .await;
-        let target = resolve(&connected, "eus-4.18", "newest", &[])
-            .await
-            .unwrap();
+        let connected =
+            settled(ClusterShape { channel: "eus-4.18".into(), ..ClusterShape::default() }).await;
+        let target = resolve(&connected, "eus-4.18", "newest", &[]).await.unwrap();
         connected
-            .run(CheckRisks {
-                release: target.release.clone(),
-                accepted: Vec::new(),
-            })
+            .run(CheckRisks { release: target.release.clone(), accepted: Vec::new() })
             .await
             .unwrap();
         let gone = Release {
             version: "4.17.99".parse().unwrap(),
             image: format!("r@sha256:{}", "0".repeat(64)),
         };
-        let error = connected
-            .run(CheckRisks {
-                release: gone,
-                accepted: Vec::new(),
-            })
-            .await
-            .unwrap_err();
+        let error =
+            connected.run(CheckRisks { release: gone, accepted: Vec::new() }).await.unwrap_err();
         assert_eq!(error.code, "edge-withdrawn");
     });
 }
@@ -157,58 +116,31 @@ fn update_server_override_is_reverted_unless_changed_externally() {
     paused(async {
         let connected = settled(ClusterShape::default()).await;
         let ours = Some("https://osus.example.com/api/upgrades_info/v1/graph".to_owned());
-        let seen = connected
-            .run(SetUpstream {
-                url: ours.clone(),
-                seen: None,
-            })
-            .await
-            .unwrap()
-            .before;
+        let seen =
+            connected.run(SetUpstream { url: ours.clone(), seen: None }).await.unwrap().before;
         assert_eq!(seen, None);
-        connected
-            .run(SetUpstream {
-                url: ours.clone(),
-                seen: None,
-            })
-            .await
-            .unwrap();
+        connected.run(SetUpstream { url: ours.clone(), seen: None }).await.unwrap();
         let error = connected
-            .run(SetUpstream {
-                url: None,
-                seen: Some("https://else.example.com/".to_owned()),
-            })
+            .run(SetUpstream { url: None, seen: Some("https://else.example.com/".to_owned()) })
             .await
             .unwrap_err();
         assert_eq!(error.code, "upstream-changed");
-        connected
-            .run(SetUpstream {
-                url: None,
-                seen: ours,
-            })
-            .await
-            .unwrap();
+        connected.run(SetUpstream { url: None, seen: ours }).await.unwrap();
     });
 }
 
 #[test]
 fn the_check_of_earlier_builds_names_what_is_missing() {
     paused(async {
-        let connected = settled(ClusterShape {
-            disconnected: true,
-            ..ClusterShape::default()
-        })
-        .await;
+        let connected =
+            settled(ClusterShape { disconnected: true, ..ClusterShape::default() }).await;
         let repository = "quay.io/openshift-release-dev/ocp-release";
         let release = Release::unnamed(format!("{repository}@sha256:{}", "ab".repeat(32)));
         let found = connected.run(CheckDisconnected { release }).await.unwrap();
         let [rule, signature] = &found.findings[..] else {
             panic!("{found:?}");
         };
-        assert!(
-            rule.what
-                .contains(&format!("no mirror rule covers {repository}"))
-        );
+        assert!(rule.what.contains(&format!("no mirror rule covers {repository}")));
         assert!(signature.what.contains("no ConfigMap in"));
     });
 }
@@ -221,16 +153,9 @@ fn manual_credentials_permit_the_next_minor_once_annotated() {
             root_secret: false,
             ..CredentialsShape::default()
         };
-        let connected = settled(ClusterShape {
-            credentials,
-            ..ClusterShape::default()
-        })
-        .await;
+        let connected = settled(ClusterShape { credentials, ..ClusterShape::default() }).await;
         let before = connected.run(ReadCredentials {}).await.unwrap();
-        assert_eq!(
-            (before.mode, before.platform.as_str()),
-            (CredentialsMode::Manual, "AWS")
-        );
+        assert_eq!((before.mode, before.platform.as_str()), (CredentialsMode::Manual, "AWS"));
         assert!(
             before
                 .objection
@@ -238,32 +163,15 @@ fn manual_credentials_permit_the_next_minor_once_annotated() {
                 .is_some_and(|why| why.starts_with("MissingUpgradeableAnnotation")),
             "{before:?}"
         );
-        let release = resolve(&connected, "eus-4.18", "newest", &[])
-            .await
-            .unwrap()
-            .release;
+        let release = resolve(&connected, "eus-4.18", "newest", &[]).await.unwrap().release;
         assert!(before.needs_preparation(&release));
         assert_eq!(
-            connected
-                .run(SetUpgradeableTo {
-                    to: "4.17".to_owned()
-                })
-                .await
-                .unwrap_err()
-                .code,
+            connected.run(SetUpgradeableTo { to: "4.17".to_owned() }).await.unwrap_err().code,
             "bad-version"
         );
-        connected
-            .run(SetUpgradeableTo {
-                to: release.version.to_string(),
-            })
-            .await
-            .unwrap();
+        connected.run(SetUpgradeableTo { to: release.version.to_string() }).await.unwrap();
         connected.run(AwaitCredentialsUpgradeable {}).await.unwrap();
         let after = connected.run(ReadCredentials {}).await.unwrap();
-        assert!(
-            !after.needs_preparation(&release) && after.objection.is_none(),
-            "{after:?}"
-        );
+        assert!(!after.needs_preparation(&release) && after.objection.is_none(), "{after:?}");
     });
 }

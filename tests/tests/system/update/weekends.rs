@@ -36,14 +36,9 @@ fn input() -> Value {
 }
 
 fn approvals() -> Vec<String> {
-    [
-        "ack-hop-1",
-        "ack-hop-2",
-        "release-pool-infra",
-        "release-pool-worker",
-    ]
-    .map(str::to_owned)
-    .to_vec()
+    ["ack-hop-1", "ack-hop-2", "release-pool-infra", "release-pool-worker"]
+        .map(str::to_owned)
+        .to_vec()
 }
 
 fn shape() -> ClusterShape {
@@ -52,9 +47,7 @@ fn shape() -> ClusterShape {
         workloads_per_node: 1,
         ..ClusterShape::default()
     };
-    let shape = shape
-        .with_pools("worker=8,infra=1")
-        .expect("these pools can be");
+    let shape = shape.with_pools("worker=8,infra=1").expect("these pools can be");
     let mut shape = shape.with_nodes("3+9").expect("these nodes can be");
     for pool in &mut shape.pools {
         let limit = if pool.name == "worker" { "50%" } else { "1" };
@@ -66,11 +59,8 @@ fn shape() -> ClusterShape {
 /// A drain blocked by a budget, a refused first update, a manual cordon, a laptop asleep for a day,
 /// and an API outage at each control-plane reboot.
 fn scenario() -> Scenario {
-    let on = |update, after_minutes| When {
-        update: Some(update),
-        after_minutes,
-        ..When::default()
-    };
+    let on =
+        |update, after_minutes| When { update: Some(update), after_minutes, ..When::default() };
     // The worker pool's turn, in minutes after the second hop's request.
     let workers = 80.0;
     Scenario {
@@ -82,10 +72,7 @@ fn scenario() -> Scenario {
                 version: None,
                 minutes: Some(25.0),
             },
-            WorldFault::ClockJump {
-                when: on(1, 600.0),
-                hours: 24.0,
-            },
+            WorldFault::ClockJump { when: on(1, 600.0), hours: 24.0 },
             WorldFault::NodeCordoned {
                 when: on(2, workers + 20.0),
                 node: "worker/7".into(),
@@ -138,10 +125,9 @@ async fn fix(cluster: &TestCluster) {
                 sent.expect("the journal works").expect("the gate is open");
             }
         }
-        RunOutcome::Parked(_) => cluster
-            .send(Action::Unpark)
-            .expect("the journal works")
-            .expect("it is parked"),
+        RunOutcome::Parked(_) => {
+            cluster.send(Action::Unpark).expect("the journal works").expect("it is parked")
+        }
         RunOutcome::Completed
         | RunOutcome::Failed(_)
         | RunOutcome::Held(_)
@@ -152,19 +138,11 @@ async fn fix(cluster: &TestCluster) {
 /// The weekend on which each hop was requested.
 fn weekends(history: &[Record]) -> Vec<(String, String)> {
     let disruptive = |record: &Record| {
-        let Event::ActivityScheduled {
-            activity, summary, ..
-        } = &record.event
-        else {
+        let Event::ActivityScheduled { activity, summary, .. } = &record.event else {
             return None;
         };
         let at: DateTime<Utc> = record.at.to_datetime();
-        let what = summary
-            .split(['(', ':'])
-            .next()
-            .unwrap_or_default()
-            .trim()
-            .to_owned();
+        let what = summary.split(['(', ':']).next().unwrap_or_default().trim().to_owned();
         (activity == "request-update").then(|| (at.format("%Y-%m-%d").to_string(), what))
     };
     history.iter().filter_map(disruptive).collect()
@@ -207,11 +185,8 @@ fn completes_within_its_windows() {
         ("2026-03-21", "ask the cluster to update to 4.17.11"),
         ("2026-04-04", "ask the cluster to update to 4.18.5"),
     ];
-    let started: Vec<(&str, &str)> = calm
-        .started
-        .iter()
-        .map(|(day, what)| (day.as_str(), what.as_str()))
-        .collect();
+    let started: Vec<(&str, &str)> =
+        calm.started.iter().map(|(day, what)| (day.as_str(), what.as_str())).collect();
     assert_eq!(started, expect);
     assert_eq!(calm.violations, Vec::<String>::new());
 }
@@ -220,24 +195,14 @@ fn completes_within_its_windows() {
 fn kills_at_every_journal_boundary_produce_the_same_writes() {
     let (kills, stormy) = on_paused_time(async {
         let cluster = test_cluster();
-        cluster
-            .start(&input(), &approvals(), Some(1), None)
-            .await
-            .expect("the worker runs");
+        cluster.start(&input(), &approvals(), Some(1), None).await.expect("the worker runs");
         let mut kills = 1;
         while cluster.ending() != RunOutcome::Completed {
-            assert!(
-                kills < MAX_KILLS,
-                "the run does not get on: {:?}",
-                cluster.ending()
-            );
+            assert!(kills < MAX_KILLS, "the run does not get on: {:?}", cluster.ending());
             fix(&cluster).await;
             // One append records the resume, one makes progress, and the next kills the worker.
             let journal = DyingJournal::after(2, &cluster.journal);
-            cluster
-                .drive(Box::new(journal), None, None)
-                .await
-                .expect("the worker runs");
+            cluster.drive(Box::new(journal), None, None).await.expect("the worker runs");
             kills += 1;
         }
         assert_no_extra_reboot(&cluster);

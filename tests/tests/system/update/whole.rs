@@ -103,13 +103,9 @@ fn once_only(effect: &str) -> Option<String> {
     (!may_repeat.iter().any(|word| effect.contains(word))).then(|| effect.to_owned())
 }
 
-proofs!(
-    everything,
-    proof().quick_on("worker=1"),
-    |cluster: &TestCluster, what| {
-        assert_nothing_harmed(&cluster.sim, what);
-    }
-);
+proofs!(everything, proof().quick_on("worker=1"), |cluster: &TestCluster, what| {
+    assert_nothing_harmed(&cluster.sim, what);
+});
 
 /// Catches: the run starts a day after its plan, and takes what the catalogs have by then.
 #[tokio::test(start_paused = true)]
@@ -119,10 +115,7 @@ async fn a_run_whose_operators_would_go_elsewhere_than_planned_changes_nothing()
     proof.input["terms"]["planned"] = json!({"operators at 4.17": planned});
     let cluster = proof.run().await;
     let ending = format!("{:?}", cluster.ending());
-    assert!(
-        ending.contains(&format!("the plan has [{planned}]")),
-        "{ending}"
-    );
+    assert!(ending.contains(&format!("the plan has [{planned}]")), "{ending}");
     assert_eq!(cluster.effects(), [""; 0]);
 }
 
@@ -179,16 +172,10 @@ async fn one_command_does_it_all_over_several_nights_with_a_kill_at_every_write(
     assert_nothing_harmed(sim, "after the kills");
     assert!(!sim.monitoring().silences().is_empty());
     let started = history.first().map(|record| format!("{:?}", record.event));
-    assert!(
-        started.unwrap().contains("operators at 4.18"),
-        "the ranges are pinned"
-    );
+    assert!(started.unwrap().contains("operators at 4.18"), "the ranges are pinned");
     assert_each_hook_ran_once(&hook_log(&harness));
     let backups = std::fs::read_dir(harness.beside("backups")).unwrap();
-    assert!(
-        backups.count() >= 3,
-        "one before each hop, and one at the end"
-    );
+    assert!(backups.count() >= 3, "one before each hop, and one at the end");
 }
 
 fn hook_log(harness: &CliHarness) -> String {

@@ -22,10 +22,7 @@ fn contents(path: &Path) -> String {
 async fn the_login_goes_over_verified_tls_and_appears_nowhere() {
     let scratch = tempfile::tempdir().unwrap();
     let at = |name: &str| scratch.path().join(name);
-    let sim = Fixture::of(super::shape())
-        .beginning_now()
-        .speed(200.0)
-        .sim();
+    let sim = Fixture::of(super::shape()).beginning_now().speed(200.0).sim();
     let _api = serve(&sim, &at("sim")).await;
     let vcenter = sim.vsphere().unwrap();
     let served = vcenter.serve().await.unwrap();
@@ -95,10 +92,7 @@ async fn the_login_goes_over_verified_tls_and_appears_nowhere() {
 async fn the_first_signal_lets_a_runner_or_a_server_start_the_vm_again() {
     for (is_server, signal) in [(false, Signal::INT), (true, Signal::TERM)] {
         let scratch = tempfile::tempdir().unwrap();
-        let sim = Fixture::of(super::shape())
-            .beginning_now()
-            .speed(200.0)
-            .sim();
+        let sim = Fixture::of(super::shape()).beginning_now().speed(200.0).sim();
         let _api = serve(&sim, &scratch.path().join("sim")).await;
         let vcenter = sim.vsphere().unwrap();
         for vm in vcenter.vms() {

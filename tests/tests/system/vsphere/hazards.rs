@@ -62,27 +62,15 @@ async fn the_checks_refuse_before_any_change() {
             |it| it.change_vm("worker-0", |vm| vm.schedule.policy = UpgradePolicy::Always),
             "beyond this version",
         ),
-        (
-            |it| it.change_host(2, |host| "7.0.0".clone_into(&mut host.version)),
-            "choose version 17",
-        ),
-        (
-            |it| it.change_host(1, |host| host.in_maintenance = true),
-            "in maintenance",
-        ),
-        (
-            |it| it.change_vm("worker-0", |vm| vm.tools_run = false),
-            "does not run VMware Tools",
-        ),
+        (|it| it.change_host(2, |host| "7.0.0".clone_into(&mut host.version)), "choose version 17"),
+        (|it| it.change_host(1, |host| host.in_maintenance = true), "in maintenance"),
+        (|it| it.change_vm("worker-0", |vm| vm.tools_run = false), "does not run VMware Tools"),
         (|it| it.copy_vm("worker-1"), "2 VMs have the UUID"),
         (
             |it| it.change_vm("worker-1", |vm| vm.uuid.replace_range(..1, "x")),
             "no VM that this login can see",
         ),
-        (
-            |it| it.deny("VirtualMachine.Interact.PowerOn"),
-            "lacks VirtualMachine.Interact.PowerOn",
-        ),
+        (|it| it.deny("VirtualMachine.Interact.PowerOn"), "lacks VirtualMachine.Interact.PowerOn"),
         (
             |it| it.deny("VirtualMachine.Provisioning.MarkAsTemplate"),
             "lacks VirtualMachine.Provisioning.MarkAsTemplate",
@@ -100,10 +88,7 @@ async fn the_checks_refuse_before_any_change() {
         spoil(vcenter(&cluster));
         refuses(cluster, words).await;
     }
-    let single = ClusterShape {
-        control_plane: 1,
-        ..shape()
-    };
+    let single = ClusterShape { control_plane: 1, ..shape() };
     let cluster = TestCluster::new(VSPHERE_HARDWARE, single, Scenario::calm());
     refuses(cluster, "would go down with the VM").await;
 }
@@ -224,10 +209,7 @@ async fn a_machine_that_a_dead_worker_left_off_is_started_outside_the_windows() 
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_upgrade_is_asked_about_with_everything_back_in_service() {
-    for (old, gate) in [
-        ("worker-0", "retry-node-worker-0"),
-        (TEMPLATE, "retry-template"),
-    ] {
+    for (old, gate) in [("worker-0", "retry-node-worker-0"), (TEMPLATE, "retry-template")] {
         let cluster = only(&[old]);
         let before = ClusterBaseline::of(&cluster.sim);
         vcenter(&cluster).fail_next("UpgradeVM_Task");
@@ -286,11 +268,7 @@ async fn no_control_plane_node_stops_while_another_is_down() {
     let mut found = cluster.run_alone(found, |_| ()).await.unwrap();
     vcenter(&cluster).power_off("master-2");
     cluster.sim.clock().sleep(Duration::from_secs(120)).await;
-    let upgrade = UpgradeVm {
-        node: found.nodes.remove(0),
-        version: 19,
-        stop: Stop::Guest,
-    };
+    let upgrade = UpgradeVm { node: found.nodes.remove(0), version: 19, stop: Stop::Guest };
     let refusal = cluster.run_alone(upgrade, |_| ()).await.unwrap_err();
     let refusal = refusal.to_string();
     assert!(refusal.contains("master-2 is not ready"), "{refusal}");
@@ -311,12 +289,8 @@ async fn only_a_person_pulls_the_plug() {
             assert_eq!(called(&cluster, "PowerOffVM_Task"), [""; 0]);
             match answer {
                 "approve" => {
-                    let approval = Action::Approve {
-                        gate: gate(),
-                        in_advance: false,
-                        seen: None,
-                        plan: None,
-                    };
+                    let approval =
+                        Action::Approve { gate: gate(), in_advance: false, seen: None, plan: None };
                     send(&cluster, approval).await;
                 }
                 "reject" => send(&cluster, Action::Reject { gate: gate() }).await,
@@ -358,20 +332,11 @@ async fn assert_unfinished_until_it_has_booted(cluster: &TestCluster, node: &str
 #[tokio::test(start_paused = true)]
 async fn without_its_lease_a_worker_upgrades_nothing_but_powers_on() {
     let no_lease = ApiFault {
-        on: Match {
-            resource: Some("leases*".to_owned()),
-            ..Match::default()
-        },
-        when: FaultTrigger {
-            from_seconds: Some(3600.0),
-            ..FaultTrigger::default()
-        },
+        on: Match { resource: Some("leases*".to_owned()), ..Match::default() },
+        when: FaultTrigger { from_seconds: Some(3600.0), ..FaultTrigger::default() },
         effect: FaultEffect::ResetBefore,
     };
-    let scenario = Scenario {
-        api: vec![no_lease],
-        ..Scenario::calm()
-    };
+    let scenario = Scenario { api: vec![no_lease], ..Scenario::calm() };
     let cluster = TestCluster::new(VSPHERE_HARDWARE, shape(), scenario);
     leave_old(&cluster, &[FIRST]);
     let clock = cluster.sim.clock();
@@ -413,8 +378,7 @@ async fn without_its_lease_a_worker_upgrades_nothing_but_powers_on() {
     let history = cluster.history();
     let seen = history.iter().filter_map(|it| Observation::of(&it.event));
     let sent = seen.filter_map(|it| it.read::<SentRequest>(SentRequest::KIND)?.body);
-    let calls: Vec<String> = sent
-        .filter_map(|body| Some(body["call"].as_str()?.to_owned()))
-        .collect();
+    let calls: Vec<String> =
+        sent.filter_map(|body| Some(body["call"].as_str()?.to_owned())).collect();
     assert_eq!(calls, ["ShutdownGuest", "PowerOnVM_Task"]);
 }

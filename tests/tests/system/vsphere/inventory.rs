@@ -43,11 +43,7 @@ async fn the_result_names_what_was_not_found() {
     let cluster = only(&[]);
     name_template(&cluster, "retired");
     let detach = |node: &mut Value| node["spec"]["providerID"] = json!("");
-    cluster
-        .sim
-        .store()
-        .modify(&NODES, None, "worker-1", detach)
-        .unwrap();
+    cluster.sim.store().modify(&NODES, None, "worker-1", detach).unwrap();
     let mut input = input();
     input["terms"]["accepted_checks"] =
         json!([{"check": "vsphere-nodes", "reason": "bare metal", "by": "ana"}]);
@@ -55,8 +51,5 @@ async fn the_result_names_what_was_not_found() {
     let report = report(&cluster);
     assert_eq!(report["summary"], "nothing was upgraded");
     let rest = report["follow_up"].to_string();
-    assert!(
-        rest.contains("retired") && rest.contains("worker-1"),
-        "{rest}"
-    );
+    assert!(rest.contains("retired") && rest.contains("worker-1"), "{rest}");
 }

@@ -20,11 +20,7 @@ use windlass_tests::{Hooks, Proof, TestCluster, assert_rule, proofs};
 use windlass_workflows::VSPHERE_HARDWARE;
 
 const FIRST: &str = "master-0";
-const GATES: [&str; 3] = [
-    "upgrade-control-plane",
-    "upgrade-workers",
-    "upgrade-templates",
-];
+const GATES: [&str; 3] = ["upgrade-control-plane", "upgrade-workers", "upgrade-templates"];
 
 fn shape() -> ClusterShape {
     let shape = ClusterShape::default().with_pools("worker=2");
@@ -147,10 +143,7 @@ async fn the_control_plane_goes_first_and_a_second_run_finds_nothing() {
     assert_upgraded(&cluster);
     let nodes = [FIRST, "master-1", "master-2", "worker-0", "worker-1"];
     assert_eq!(called(&cluster, "ShutdownGuest"), nodes);
-    assert_eq!(
-        called(&cluster, "UpgradeVM_Task"),
-        [&nodes[..], &[TEMPLATE]].concat()
-    );
+    assert_eq!(called(&cluster, "UpgradeVM_Task"), [&nodes[..], &[TEMPLATE]].concat());
     assert_eq!(before.check_reverted(&cluster.sim), []);
     assert_eq!(budgets_kept(&cluster.sim.ledger()), []);
     assert_eq!(vcenter(&cluster).open_sessions(), 0);
@@ -168,11 +161,7 @@ async fn the_control_plane_goes_first_and_a_second_run_finds_nothing() {
 fn the_judge_sees_nodes_and_templates() {
     windlass_tests::assert_judge_sees(
         &proof(),
-        &[
-            "the cordon of",
-            "the drain of",
-            "the upgrade of the template",
-        ],
+        &["the cordon of", "the drain of", "the upgrade of the template"],
     );
 }
 

@@ -78,10 +78,7 @@ async fn each_blocking_check_stops_the_turn_that_it_can_harm() {
         }),
         ("nodes asks at node-worker-0", |it| cordon(it, "worker-2")),
         ("nodes holds node-worker-0", |it| cordon(it, NEXT)),
-        (
-            "nodes holds node-worker-0, pools holds node-worker-0",
-            |it| cordon(it, FIRST),
-        ),
+        ("nodes holds node-worker-0, pools holds node-worker-0", |it| cordon(it, FIRST)),
     ];
     for (row, (expect, cause)) in rows.into_iter().enumerate() {
         assert_eq!(stops_after(cause).await, expect, "row {row}");

@@ -47,10 +47,7 @@ async fn the_report_names_the_command_for_what_a_restart_has_not_upgraded() {
         let report = report(&cluster);
         let command =
             format!("{words}: windlass start vsphere-hardware --to 19 --vcenter {SERVER}");
-        assert!(
-            report["follow_up"].to_string().contains(&command),
-            "{report}"
-        );
+        assert!(report["follow_up"].to_string().contains(&command), "{report}");
         for vm in vcenter(&cluster).vms() {
             assert_eq!(vm.version, if vm.node == TEMPLATE { 15 } else { version });
         }
@@ -66,10 +63,7 @@ async fn nothing_is_scheduled_while_a_host_can_not_be_judged() {
     let cluster = update(shape());
     for is_away in [false, true] {
         vcenter(&cluster).change_host(1, |host| host.in_maintenance = is_away);
-        let find = FindOldVms {
-            goal: serde_json::from_value(goal()).unwrap(),
-            pool: None,
-        };
+        let find = FindOldVms { goal: serde_json::from_value(goal()).unwrap(), pool: None };
         let old = cluster.run_alone(find, |_| ()).await.unwrap();
         let verdicts: Vec<bool> = old.iter().map(|it| it.can_be_scheduled).collect();
         assert_eq!(verdicts, [!is_away; 5]);

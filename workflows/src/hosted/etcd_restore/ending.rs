@@ -33,9 +33,7 @@ impl Restore {
              `windlass start hosted-restart --cluster {cluster}`"
         );
         let tasks = follow_up.join("\n");
-        run.note(format!(
-            "etcd is restored and in use. Still to do:\n{restart}\n{tasks}"
-        ));
+        run.note(format!("etcd is restored and in use. Still to do:\n{restart}\n{tasks}"));
         run.revert(Rank::Replicas).await?;
         run.revert(Rank::HostedPause).await?;
         let pause = if self.report.paused {
@@ -95,9 +93,7 @@ impl Restore {
         let key = format!("etcd-volume-pods/{}", self.run.cluster);
         let this = self.clone();
         let change = Change::new(&key, text, Rank::EtcdPods);
-        self.run.change(change, |_| async move {
-            this.or_stay_stopped(this.remove_pods().await)
-        })
+        self.run.change(change, |_| async move { this.or_stay_stopped(this.remove_pods().await) })
     }
 
     pub(super) async fn remove_pods(&self) -> WorkflowResult<()> {
@@ -117,10 +113,8 @@ impl Restore {
              back, see \"Directories on a volume\" in docs/hosted-etcd.md"
         );
         let gate = format!("revert-{member}");
-        let revert = RevertEtcdData {
-            volumes: self.report.volumes.clone(),
-            member: member.to_owned(),
-        };
+        let revert =
+            RevertEtcdData { volumes: self.report.volumes.clone(), member: member.to_owned() };
         let this = self.clone();
         let change = Change::new(&key, text, Rank::EtcdData);
         self.run.change(change, |run| async move {
@@ -140,10 +134,7 @@ impl Restore {
     async fn stop_unless_in_use(&self) -> WorkflowResult<()> {
         let run = &self.run;
         let cluster = &self.run.cluster;
-        let stopped = AwaitPlaneStopped {
-            cluster: cluster.clone(),
-            workloads: writers().into(),
-        };
+        let stopped = AwaitPlaneStopped { cluster: cluster.clone(), workloads: writers().into() };
         match run.step(stopped).await {
             Err(WorkflowError::Activity { error, .. }) if error.code == "scaled-up" => {
                 run.forget(Rank::EtcdData);
@@ -165,12 +156,7 @@ impl Restore {
             Err(WorkflowError::Cancelled) => return Err(WorkflowError::Cancelled),
             Err(failure) => failure,
         };
-        for rank in [
-            Rank::EtcdData,
-            Rank::EtcdPods,
-            Rank::Replicas,
-            Rank::HostedPause,
-        ] {
+        for rank in [Rank::EtcdData, Rank::EtcdPods, Rank::Replicas, Rank::HostedPause] {
             self.run.leave(rank);
         }
         self.run.note(format!(

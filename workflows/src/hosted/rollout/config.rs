@@ -25,11 +25,7 @@ impl PoolRollout<'_> {
         let Some(work) = self.config else {
             return Ok(());
         };
-        let missing = self
-            .changes
-            .maps
-            .iter()
-            .filter(|it| work.missing.contains(&it.name));
+        let missing = self.changes.maps.iter().filter(|it| work.missing.contains(&it.name));
         let maps: Vec<_> = missing.chain(&work.rerolls).cloned().collect();
         for map in maps {
             let cluster = self.run.target();
@@ -52,10 +48,7 @@ impl PoolRollout<'_> {
             // While the step waits for another window, holds that nothing needs yet are lifted.
             let is_first = run.pending(Rank::HostedPause).is_empty();
             let lifted: &[Rank] = if is_first { &[Rank::HostedPause] } else { &[] };
-            let health = || AwaitHostedHealthy {
-                excused: self.excused(None),
-                ..self.health()
-            };
+            let health = || AwaitHostedHealthy { excused: self.excused(None), ..self.health() };
             let subject = self.checks_after(Vec::new());
             let disruption = run
                 .disruption("config", &what, p90(CONFIG_TIME), &subject)
@@ -68,10 +61,7 @@ impl PoolRollout<'_> {
             let text = "the new settings may restart the control plane whenever its operators \
                  act, and so may a return to the old ones";
             run.name_request("config", text)?;
-            let change = ChangeHostedConfig {
-                cluster: run.target(),
-                spec: work.spec.clone(),
-            };
+            let change = ChangeHostedConfig { cluster: run.target(), spec: work.spec.clone() };
             run.step(change).starts(&clearance).or_ask("config").await?;
         }
         let wait = AwaitHostedConfig {
@@ -121,9 +111,7 @@ async fn unstage(run: Run, back: SetPoolConfig, config: PoolConfig) -> WorkflowR
     let cluster = back.cluster.clone();
     if !run.step(back).await? {
         let pool = &config.name;
-        run.note(format!(
-            "Node pool {pool} keeps what another client left it with."
-        ));
+        run.note(format!("Node pool {pool} keeps what another client left it with."));
     } else if config.is_tuned() {
         // The MachineConfig of the withdrawn profile may still come, and go again.
         match run.step(AwaitPoolConfigValid { cluster, config }).await {

@@ -32,17 +32,12 @@ pub(crate) fn record_hold(run: &Run, cluster: &HostedRef, pool: &HeldPool) -> Wo
         pool.unpause_command(cluster)
     );
     let change = Change::new(&hold_key(cluster, pool), text, Rank::HostedPause);
-    let unpause = UnpauseUnchangedPool {
-        cluster: cluster.clone(),
-        pool: pool.clone(),
-    };
+    let unpause = UnpauseUnchangedPool { cluster: cluster.clone(), pool: pool.clone() };
     run.change(change.with_prior(&pool.prior), |run| async move {
         if !run.has_left(Rank::PoolConfig) && run.step(unpause).await? {
             return Ok(Reverted::Done);
         }
-        run.note(format!(
-            "Node pool {name} stays paused, or its nodes would roll."
-        ));
+        run.note(format!("Node pool {name} stays paused, or its nodes would roll."));
         Ok(Reverted::Left)
     })
 }
@@ -125,9 +120,7 @@ impl PoolRollout<'_> {
     pub(crate) fn leave_holds(&self) -> Vec<String> {
         let cluster = &self.run.cluster;
         let left = self.run.leave(Rank::HostedPause);
-        let held = self
-            .holds()
-            .filter(|pool| left.contains(&hold_key(cluster, pool)));
+        let held = self.holds().filter(|pool| left.contains(&hold_key(cluster, pool)));
         held.map(|pool| {
             // An update without changes may have found a pool that waits for some.
             let is_foreign = pool.is_for_config() && self.config.is_none();

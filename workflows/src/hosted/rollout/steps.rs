@@ -45,11 +45,8 @@ impl PoolRollout<'_> {
     }
 
     fn checks_of(&self, steps: Vec<CheckedStep>) -> HostedChecks {
-        let checks = RolloutChecks {
-            with_api: self.with_api,
-            changes: self.changes.clone(),
-            steps,
-        };
+        let checks =
+            RolloutChecks { with_api: self.with_api, changes: self.changes.clone(), steps };
         self.run.checks_of(HostedWork::Rollout(Box::new(checks)))
     }
 }

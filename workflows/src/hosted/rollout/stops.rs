@@ -46,9 +46,7 @@ impl RollingPool<'_, '_> {
             self.halt_at_end(false);
         }
         let name = self.clearance.name();
-        rollout
-            .start(name, self.change, Some(self.approval), clearance)
-            .await
+        rollout.start(name, self.change, Some(self.approval), clearance).await
     }
 
     /// Waits for the goals in turn, of which the first takes this `time`. Returns their evidence.
@@ -181,9 +179,7 @@ impl RollingPool<'_, '_> {
 
     /// Outwaits the stop, and ends the hold.
     async fn go_on(&self, held: &HeldPool, left: u32) -> WorkflowResult<()> {
-        let Self {
-            rollout, clearance, ..
-        } = *self;
+        let Self { rollout, clearance, .. } = *self;
         let run = rollout.run;
         self.left.set(Some(left));
         clearance.resize(p90(rollout.time_of(self.pool, Some(left))));

@@ -46,8 +46,7 @@ impl Update<'_> {
         let cluster = &self.run.cluster;
         let has_hops = !self.path.hops.is_empty();
         if self.found.single_replica && (has_hops || self.changes_cluster()) {
-            run.agree_on_outage("in each update of the control plane")
-                .await?;
+            run.agree_on_outage("in each update of the control plane").await?;
         }
         if let Some(image) = self.found.forced.as_ref().filter(|_| has_hops) {
             let question = format!(
@@ -90,8 +89,7 @@ impl Update<'_> {
             .checking(|_| self.prepare(&hop, &acknowledged, &snapshots))
             .relying_on(self.safeguards(&hop.change), || self.safeguard(&hop.change));
         let clearance = disruption.ready(Basis::Nothing).await?;
-        self.start(&hop.name, &hop.change, None, Some(&clearance))
-            .await?;
+        self.start(&hop.name, &hop.change, None, Some(&clearance)).await?;
         let mut evidence = snapshots.get();
         evidence.push(self.finish_hop(&hop.name, release).await?);
         run.finish_disruption().await?;
@@ -171,10 +169,7 @@ impl Update<'_> {
             let step = AcknowledgeGate { gate: gate.clone() };
             run.step(InHosted::new(&run.cluster, step)).await?;
         }
-        let health = AwaitHostedHealthy {
-            before_minor: hop.leaves_minor,
-            ..self.health()
-        };
+        let health = AwaitHostedHealthy { before_minor: hop.leaves_minor, ..self.health() };
         let subject = self.checks_after(Vec::from_iter(self.hop_step(hop.index, true)));
         self.healthy_before(&subject, health).await?;
         await_healthy(run, AwaitEtcdHealthy::of(&run.cluster)).await?;

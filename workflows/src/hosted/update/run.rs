@@ -89,12 +89,7 @@ impl<'a> Update<'a> {
             changes: &input.changes,
             mirror: found.mirror.as_ref().map(|it| (it, &input.query.registry)),
         };
-        let update = Self {
-            rollout,
-            input,
-            found,
-            path,
-        };
+        let update = Self { rollout, input, found, path };
         update.advise(path.from.version == path.target().version, 0, false);
         Ok(update)
     }
@@ -102,16 +97,12 @@ impl<'a> Update<'a> {
     /// The multicluster engine must support each release before its hop.
     pub(super) async fn forecast(&self) -> WorkflowResult<Forecast> {
         let hops = self.path.hops.iter().map(|hop| Minor::of(&hop.version));
-        let read = self
-            .input
-            .operators
-            .clone()
-            .map(|settings| ForecastOperators {
-                settings,
-                from: Minor::of(&self.path.from.version),
-                hops: hops.collect(),
-                hosted: true,
-            });
+        let read = self.input.operators.clone().map(|settings| ForecastOperators {
+            settings,
+            from: Minor::of(&self.path.from.version),
+            hops: hops.collect(),
+            hosted: true,
+        });
         let settings = &self.input.settings;
         forecast(self.run, read, &settings.accepted_checks, &settings.planned).await
     }

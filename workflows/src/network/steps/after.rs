@@ -51,21 +51,13 @@ impl Migration<'_> {
         }
         run.status("checking that egress IPs, egress firewalls and multicast were migrated");
         let compare = |minutes| {
-            let wait = run.step(AwaitEgress {
-                plugin: to,
-                expected: expected.clone(),
-                minutes,
-            });
+            let wait = run.step(AwaitEgress { plugin: to, expected: expected.clone(), minutes });
             wait.or_ask("egress")
         };
         let mut astray = compare(EGRESS_MINUTES).await?.astray;
         if !astray.is_empty() {
             let copy = self.seen().copy.clone();
-            let deletes = if self.input.live {
-                "has deleted"
-            } else {
-                "then deletes"
-            };
+            let deletes = if self.input.live { "has deleted" } else { "then deletes" };
             let question = format!(
                 "Finish the migration without these? They were not migrated from {from} to \
                  {to}:\n- {}\nRecreate them first, or approve to continue without them: the \
@@ -73,8 +65,7 @@ impl Migration<'_> {
                 astray.join("\n- "),
             );
             // The gate `egress-differs` opens when the egress objects differ after the migration.
-            run.ask_with_news("egress-differs", question, &astray)
-                .await?;
+            run.ask_with_news("egress-differs", question, &astray).await?;
             astray = compare(0).await?.astray;
         }
         run.add_evidence(match astray.as_slice() {
@@ -107,10 +98,7 @@ impl Migration<'_> {
             return Ok(());
         };
         let name = self.from.namespace().to_owned();
-        let delete = DeleteNamespace {
-            name: name.clone(),
-            uid: uid.clone(),
-        };
+        let delete = DeleteNamespace { name: name.clone(), uid: uid.clone() };
         let mut delete = run.step(delete);
         // Kuryr's namespace goes in the middle of its clean-up, which is under way.
         if self.from != NetworkPlugin::Kuryr {
@@ -126,16 +114,10 @@ impl Migration<'_> {
     /// The final health check. Returns the run's result.
     pub(crate) async fn verify(&self) -> WorkflowResult<NetworkMigrated> {
         if self.run.patched_onward(Patch::DisruptionsRecheck) {
-            self.run
-                .await_health_at_end(false, "health-at-the-end")
-                .await?;
+            self.run.await_health_at_end(false, "health-at-the-end").await?;
         } else {
             self.await_health("at-the-end").await?;
         }
-        Ok(NetworkMigrated {
-            from: self.from,
-            to: self.to,
-            evidence: self.run.evidence(),
-        })
+        Ok(NetworkMigrated { from: self.from, to: self.to, evidence: self.run.evidence() })
     }
 }

@@ -48,8 +48,7 @@ impl Migration<'_> {
         refuse(&blockers)?;
         self.seen().reserve = found.reserve_seconds.map(Duration::from_secs);
         self.note_egress_ips(found.egress.as_ref());
-        self.run
-            .accept_checks(&self.input.accepted_checks, &found.checks);
+        self.run.accept_checks(&self.input.accepted_checks, &found.checks);
         // These have a gate of their own.
         for policy in &found.host_policies {
             self.run.accept_findings([policy.key()].into());

@@ -96,15 +96,7 @@ impl<'a> Migration<'a> {
             RebootMethod::OpenStack { cloud } => Some(cloud.as_str()),
             RebootMethod::Daemon | RebootMethod::Ssh { .. } => None,
         };
-        Self {
-            run,
-            input,
-            from,
-            to,
-            cloud,
-            seen: Mutex::default(),
-            accounts: Accounts::new(run),
-        }
+        Self { run, input, from, to, cloud, seen: Mutex::default(), accounts: Accounts::new(run) }
     }
 
     /// Never held across an await.

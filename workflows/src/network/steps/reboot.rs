@@ -58,10 +58,7 @@ impl Migration<'_> {
             return Ok(());
         };
         let by = self.input.reboot_by.clone();
-        let mut found = run
-            .step(FindRebooted { plugin, by })
-            .or_ask("rebooted")
-            .await?;
+        let mut found = run.step(FindRebooted { plugin, by }).or_ask("rebooted").await?;
         // On a host whose clock is ahead, the boot of the preparation looks like a later one.
         for boot in boots.all() {
             if self.seen().old_boot_ids.contains(&boot.boot_id) {
@@ -123,9 +120,7 @@ impl Migration<'_> {
             }
             answer => answer?,
         };
-        let again = run
-            .disruption(AGAIN, "reboot nodes once more", Exception::Repair)
-            .aside();
+        let again = run.disruption(AGAIN, "reboot nodes once more", Exception::Repair).aside();
         let again = again.within(input.windows.as_ref(), FIRST_NODE_P90);
         let mut clearance = None;
         if run.patched_onward(Patch::RebootAgainExpires) {
@@ -236,10 +231,7 @@ impl Migration<'_> {
         starts: Option<&Clearance<'_>>,
     ) -> WorkflowResult<()> {
         let run = self.run;
-        let read = ReadServers {
-            cloud: cloud.clone(),
-            boots: boots.clone(),
-        };
+        let read = ReadServers { cloud: cloud.clone(), boots: boots.clone() };
         let servers = run.step(read).or_ask("servers").await?;
         let plugin = self.required_plugin();
         let at_a_time = starts.map_or(SERVERS_AT_A_TIME, |_| 1);
@@ -249,11 +241,7 @@ impl Migration<'_> {
             for host in few.iter().cloned() {
                 let name = format!("reboot-{}", host.node);
                 let cloud = cloud.clone();
-                let reboot = run.step(RebootServer {
-                    cloud,
-                    host,
-                    plugin,
-                });
+                let reboot = run.step(RebootServer { cloud, host, plugin });
                 reboots.push(reboot.or_ask(name).starts_if(starts));
             }
             run.side_by_side(reboots).await?;

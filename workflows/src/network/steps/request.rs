@@ -29,8 +29,7 @@ impl Migration<'_> {
     ) -> WorkflowResult<bool> {
         let Self { run, from, to, .. } = *self;
         if !run.patched_onward(Patch::MigrationRequestsAreWithdrawn) {
-            self.start_rollouts(run.step(self.request()), rollouts)
-                .await?;
+            self.start_rollouts(run.step(self.request()), rollouts).await?;
             return Ok(false);
         }
         let mut asked = 0;
@@ -38,20 +37,11 @@ impl Migration<'_> {
             let text = format!(
                 "the migration to {to} may be requested, and reboots every node. {BY_HAND}"
             );
-            run.change(
-                Change::new(REQUEST, text, Rank::Request),
-                move |run| async move {
-                    withdraw(&run, WithdrawMigration { from, to })
-                        .await
-                        .map(|_| Reverted::Done)
-                },
-            )?;
-            self.start_rollouts(run.step(self.request()), rollouts)
-                .await?;
-            let wait = run.step(AwaitNetworkOperator {
-                applied: from,
-                migration: Some(to),
-            });
+            run.change(Change::new(REQUEST, text, Rank::Request), move |run| async move {
+                withdraw(&run, WithdrawMigration { from, to }).await.map(|_| Reverted::Done)
+            })?;
+            self.start_rollouts(run.step(self.request()), rollouts).await?;
+            let wait = run.step(AwaitNetworkOperator { applied: from, migration: Some(to) });
             // All attempts together fit into what its window has for the first node.
             let wait = wait.timeout(minutes(5)).fail_when_exhausted().into_future();
             let failure = match run.unless_stopped(rollouts.needs(), wait).await {
@@ -69,8 +59,7 @@ impl Migration<'_> {
                     error.message.push_str("; the request was withdrawn");
                 }
                 let failure = WorkflowError::Activity { summary, error };
-                run.ask_to_retry("operator-accepted", &mut asked, failure)
-                    .await?;
+                run.ask_to_retry("operator-accepted", &mut asked, failure).await?;
                 rollouts.confirm().await?;
             } else {
                 rollouts.outwait_stop().await?;

@@ -37,9 +37,7 @@ impl Migration<'_> {
         approval: &Approval,
     ) -> WorkflowResult<Vec<PoolState>> {
         let run = self.run;
-        let outage = self
-            .outage()
-            .checking(|_| self.recheck_and_back_up("in-window"));
+        let outage = self.outage().checking(|_| self.recheck_and_back_up("in-window"));
         let outage = self.await_time_for(outage).await?;
         let pools = self.pause_health_checks_and_list_pools(&outage).await?;
         keep_paused(run, &pools).await?;
@@ -94,8 +92,7 @@ impl Migration<'_> {
             let question = "Roll the network back although a pool is paused?\nIts nodes reboot \
                             with all others, and the run unpauses it afterwards. Rejecting ends the run.";
             // The gate `paused-pools` opens when someone has paused a pool since the preflight of `ovn-to-sdn`.
-            run.ask_with_news("paused-pools", question.to_owned(), &news)
-                .await?;
+            run.ask_with_news("paused-pools", question.to_owned(), &news).await?;
             outage.confirm().await?;
         }
     }
@@ -120,11 +117,7 @@ impl Migration<'_> {
             return Ok(());
         }
         let names: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
-        let verb = if self.has_rounds() {
-            "Update"
-        } else {
-            "Unpause"
-        };
+        let verb = if self.has_rounds() { "Update" } else { "Unpause" };
         let question = format!(
             "{verb} the pools {}?\nPods run on {to} now. Each of the {} nodes drains and reboots \
              once more, to remove the bridges of {from}; workloads keep running. Until then the \
@@ -137,9 +130,7 @@ impl Migration<'_> {
         let news = stall.map(|cause| {
             format!("pods may lack their egress firewalls, egress IPs and multicast: {cause}")
         });
-        let approval = run
-            .ask_with_news(PREPARE_GATE, question, news.as_slice())
-            .await?;
+        let approval = run.ask_with_news(PREPARE_GATE, question, news.as_slice()).await?;
         self.note_approval(approval.clone());
         self.plan_rounds(pools.to_vec());
         let pools: Vec<&PoolState> = pools.iter().filter(|it| !self.is_in_rounds(it)).collect();
@@ -178,10 +169,7 @@ async fn keep_paused(run: &Run, pools: &[PoolState]) -> WorkflowResult<()> {
              network): windlass adopt-procedure ovn-to-sdn"
         );
         hold_pool(run, name, text, *paused)?;
-        let pause = PausePool {
-            pool: name.clone(),
-            even_required: true,
-        };
+        let pause = PausePool { pool: name.clone(), even_required: true };
         if *paused {
             run.keep(pool_key(name), &pause);
         } else {

@@ -77,10 +77,7 @@ impl Migration<'_> {
             let run = self.run;
             let mut found = Vec::new();
             for pool in self.pools_in_rounds() {
-                let find = FindRollout {
-                    pool: pool.name.clone(),
-                    was: pool.rolled_out.clone(),
-                };
+                let find = FindRollout { pool: pool.name.clone(), was: pool.rolled_out.clone() };
                 let find = run.step(find).or_ask(format!("rollout-{}", pool.name));
                 let mut seen = find.await?;
                 // An earlier run may have left nodes under way.
@@ -153,10 +150,7 @@ impl Migration<'_> {
         let what = format!("update pool {}", pool.name);
         let disruption = run.disruption(stage, what, self.precondition());
         let disruption = disruption
-            .within(
-                self.input.windows.as_ref(),
-                self.round_needs(&seen).at_first(),
-            )
+            .within(self.input.windows.as_ref(), self.round_needs(&seen).at_first())
             .in_rounds()
             .checking(|_| gate.check());
         let clearance = &disruption.ready(Basis::Nothing).await?;
@@ -225,10 +219,7 @@ impl PoolQuestions<'_> {
 
     /// Leaves out a pause that was shown.
     async fn find_drains(&self) -> WorkflowResult<DrainsChecked> {
-        let check = CheckDrains {
-            pool: self.pool.name.clone(),
-            deletion: None,
-        };
+        let check = CheckDrains { pool: self.pool.name.clone(), deletion: None };
         let run = self.migration.run;
         let mut drains = run.step(FindBlockedDrains(check)).await?;
         let shown = lock(&self.shown_pause).clone();
@@ -244,11 +235,7 @@ impl PoolQuestions<'_> {
         let shown = self.read_size().await?;
         run.note_shown(name, |it| it.max_unavailable = None);
         self.ask(refusal).await?;
-        if let Some(size) = self
-            .read_size()
-            .await?
-            .filter(|it| Some(it) == shown.as_ref())
-        {
+        if let Some(size) = self.read_size().await?.filter(|it| Some(it) == shown.as_ref()) {
             *lock(&self.size) = size;
         }
         let size = lock(&self.size).clone();
@@ -338,9 +325,7 @@ impl Turns for MigrationTurns<'_, '_> {
     }
 
     async fn review(&mut self, turn: Turn) -> WorkflowResult<Turn> {
-        let PoolQuestions {
-            migration, pool, ..
-        } = *self.gate;
+        let PoolQuestions { migration, pool, .. } = *self.gate;
         if let Turn::Failed(failure) = &turn
             && let Some(refusal) = size_refusal(failure)
         {

@@ -24,12 +24,8 @@ fn propose_after_hop(hop_minutes: u64, pools: &[(&str, u32, u32)], budget_minute
     let work = |pool: &PoolState| PoolWork::of(&settings, pool.clone(), false);
     let mut parts = vec![TimelinePart::Work(Duration::from_mins(hop_minutes))];
     parts.extend(states.iter().map(work).map(TimelinePart::Rounds));
-    let timeline = RunTimeline {
-        settings: &settings,
-        begins: Timestamp::from_micros(0),
-        parts,
-        lanes: None,
-    };
+    let timeline =
+        RunTimeline { settings: &settings, begins: Timestamp::from_micros(0), parts, lanes: None };
     let room = |&(name, _, most): &(&str, u32, u32)| {
         let headroom = Headroom {
             nodes: most,
@@ -78,10 +74,9 @@ fn the_plan_proposes_the_lowest_values_that_reach_the_fewest_windows() {
 
 #[test]
 fn a_window_that_a_quick_hop_would_save_anyway_is_not_promised() {
-    for (nodes, expected) in [
-        (7, "protects a window against slow hops"),
-        (10, "takes 1 window, not 2"),
-    ] {
+    for (nodes, expected) in
+        [(7, "protects a window against slow hops"), (10, "takes 1 window, not 2")]
+    {
         let line = propose_after_hop(120, &[("worker", nodes, 5)], 0);
         assert!(line.contains(expected), "{nodes}: {line}");
     }

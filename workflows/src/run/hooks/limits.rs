@@ -74,9 +74,7 @@ impl Run {
             return pending().await;
         }
         if let Some(close) = close {
-            let closing = self
-                .sleep_until(close)
-                .because("the hook's window to close");
+            let closing = self.sleep_until(close).because("the hook's window to close");
             if closing.await.is_ok() {
                 return Overdue::WindowClosed;
             }
@@ -101,8 +99,7 @@ impl Run {
         }
         let now = self.now();
         let timeout = now.plus(Duration::from_secs(step.work.timeout_seconds));
-        self.close_with_hooks()
-            .filter(|close| (now..timeout).contains(close))
+        self.close_with_hooks().filter(|close| (now..timeout).contains(close))
     }
 }
 
@@ -120,9 +117,5 @@ fn is_new_work(step: &HookStep) -> bool {
 }
 
 fn limit_after_cancel(step: &HookStep) -> Duration {
-    if is_new_work(step) {
-        CANCELLED_LIMIT
-    } else {
-        CANCELLED_LIMIT.max(step.work.expected() * 2)
-    }
+    if is_new_work(step) { CANCELLED_LIMIT } else { CANCELLED_LIMIT.max(step.work.expected() * 2) }
 }

@@ -45,14 +45,8 @@ impl Run {
         &self,
         undo: &HookStep,
     ) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        let read = ReadForHook(HookStep {
-            task: HookTask::Start,
-            ..undo.clone()
-        });
-        let without_end = RetryPolicy {
-            attempts: u32::MAX,
-            ..RetryPolicy::default()
-        };
+        let read = ReadForHook(HookStep { task: HookTask::Start, ..undo.clone() });
+        let without_end = RetryPolicy { attempts: u32::MAX, ..RetryPolicy::default() };
         Box::pin(async move {
             // After a refusal the question stands, and a cancel reaches the gate too.
             if self.step(read).retry(without_end).await.is_err() {

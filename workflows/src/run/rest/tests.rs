@@ -129,10 +129,7 @@ const GATE: &[Row] = &[
 
 #[test]
 fn a_run_rests_at_a_gate() {
-    check(
-        |run| async move { drain_after(&run, ask(&run)).await },
-        GATE,
-    );
+    check(|run| async move { drain_after(&run, ask(&run)).await }, GATE);
 }
 
 // The first `pause` stands for the earlier run's.

@@ -41,14 +41,7 @@ impl<'r> RollingPool<'r> {
         lane: Lane,
         seen: PoolProgress,
     ) -> Self {
-        Self {
-            run,
-            rules,
-            lane,
-            seen,
-            chosen: BTreeSet::new(),
-            sent_to: None,
-        }
+        Self { run, rules, lane, seen, chosen: BTreeSet::new(), sent_to: None }
     }
 
     /// A lost node holds the next recheck, until it is back or has been replaced.

@@ -33,11 +33,7 @@ impl Oracle for Script {
             .0
             .get_mut(asked.activity.as_str())
             .ok_or_else(|| format!("unforeseen: {}", asked.activity))?;
-        let answer = if answers.len() > 1 {
-            answers.remove(0)
-        } else {
-            answers[0].clone()
-        };
+        let answer = if answers.len() > 1 { answers.remove(0) } else { answers[0].clone() };
         Ok(PredictedResult {
             result: Ok(Json::of(&answer).map_err(|error| error.to_string())?),
             takes: Duration::ZERO,
@@ -59,16 +55,11 @@ fn files(changed: &[&str], without_file: &[&str]) -> Value {
 }
 
 fn release() -> Release {
-    Release {
-        version: "4.17.9".parse().unwrap(),
-        image: "quay.example.com/r@sha256:aa".to_owned(),
-    }
+    Release { version: "4.17.9".parse().unwrap(), image: "quay.example.com/r@sha256:aa".to_owned() }
 }
 
 fn spec(commands: bool) -> CredentialsSpec {
-    let ccoctl_arguments = ["aws", "create-iam-roles", "--name=prod"]
-        .map(str::to_owned)
-        .to_vec();
+    let ccoctl_arguments = ["aws", "create-iam-roles", "--name=prod"].map(str::to_owned).to_vec();
     CredentialsSpec {
         manifests_dir: Some("/creds".to_owned()),
         use_commands: commands,
@@ -83,10 +74,7 @@ fn done(
 ) -> (Vec<String>, Vec<String>) {
     let mut script: BTreeMap<&'static str, Vec<Value>> = answers.iter().cloned().collect();
     script.insert("set-upgradeable-to", vec![json!({"to": "4.17.9"})]);
-    script.insert(
-        "await-credentials-upgradeable",
-        vec![json!({"evidence": "yes"})],
-    );
+    script.insert("await-credentials-upgradeable", vec![json!({"evidence": "yes"})]);
     let registry = Registry::new().workflow("prepare", 1, prepare_hop_1);
     let input = Json::of(&(release(), spec)).unwrap();
     let mut oracle = Script(script);
@@ -120,37 +108,20 @@ const TOLD: [&str; 2] = ["set-upgradeable-to", "await-credentials-upgradeable"];
 fn a_cluster_that_makes_its_credentials_itself_is_left_alone() {
     for mode in ["mint", "passthrough"] {
         assert_eq!(
-            done(
-                &spec(true),
-                &[("read-credentials", vec![state(mode, false)])]
-            )
-            .0,
+            done(&spec(true), &[("read-credentials", vec![state(mode, false)])]).0,
             ["read-credentials"]
         );
     }
     let mut prepared = state("manual", true);
     prepared["upgradeable_to"] = json!("4.17.0");
-    assert_eq!(
-        done(&spec(true), &[("read-credentials", vec![prepared])]).0,
-        ["read-credentials"]
-    );
+    assert_eq!(done(&spec(true), &[("read-credentials", vec![prepared])]).0, ["read-credentials"]);
 }
 
 #[test]
 fn without_files_the_gate_lists_every_command() {
     let nothing = CredentialsSpec::default();
-    let (steps, gates) = done(
-        &nothing,
-        &[("read-credentials", vec![state("manual", true)])],
-    );
-    assert_eq!(
-        steps,
-        [
-            &["read-credentials", "gate credentials-hop-1"],
-            TOLD.as_slice()
-        ]
-        .concat()
-    );
+    let (steps, gates) = done(&nothing, &[("read-credentials", vec![state("manual", true)])]);
+    assert_eq!(steps, [&["read-credentials", "gate credentials-hop-1"], TOLD.as_slice()].concat());
     let expect = "Prepare the cloud credentials for 4.17.9: this cluster's are managed manually \
          (AWS, created with ccoctl).\n1. oc adm release extract --credentials-requests \
          --cloud=aws --to=REQUESTS quay.example.com/r@sha256:aa\n2. ccoctl aws create-iam-roles \
@@ -166,30 +137,17 @@ fn with_commands_the_gate_lists_only_manual_work() {
     let answers = |files: Vec<Value>| {
         vec![
             ("read-credentials", vec![state("manual", true)]),
-            (
-                "extract-requests",
-                vec![json!({"ran": true, "note": "", "requests": 2})],
-            ),
+            ("extract-requests", vec![json!({"ran": true, "note": "", "requests": 2})]),
             ("check-credential-files", files),
-            (
-                "run-ccoctl",
-                vec![json!({"ran": true, "note": "", "manifests": 2})],
-            ),
+            ("run-ccoctl", vec![json!({"ran": true, "note": "", "manifests": 2})]),
         ]
     };
     // Nothing changed since the previous release, so there is no gate.
     let (steps, _) = done(&spec(true), &answers(vec![files(&[], &[])]));
     assert_eq!(
         steps,
-        [
-            &[
-                "read-credentials",
-                "extract-requests",
-                "check-credential-files"
-            ],
-            TOLD.as_slice()
-        ]
-        .concat()
+        [&["read-credentials", "extract-requests", "check-credential-files"], TOLD.as_slice()]
+            .concat()
     );
     // A new request: its roles and manifest are created, the user applies it, and the secret is
     // checked.
@@ -200,21 +158,11 @@ fn with_commands_the_gate_lists_only_manual_work() {
         "without_file": [],
         "without_secret": ["openshift-storage/cloud"],
     });
-    let (steps, gates) = done(
-        &spec(true),
-        &answers(vec![open, made, files(&["storage"], &[])]),
-    );
-    let looked = [
-        "extract-requests",
-        "check-credential-files",
-        "run-ccoctl",
-        "check-credential-files",
-    ];
+    let (steps, gates) = done(&spec(true), &answers(vec![open, made, files(&["storage"], &[])]));
+    let looked =
+        ["extract-requests", "check-credential-files", "run-ccoctl", "check-credential-files"];
     let asked = ["gate credentials-hop-1", "check-credential-files"];
-    assert_eq!(
-        steps,
-        [&["read-credentials"], looked.as_slice(), &asked, &TOLD].concat()
-    );
+    assert_eq!(steps, [&["read-credentials"], looked.as_slice(), &asked, &TOLD].concat());
     let expect = "Prepare the cloud credentials for 4.17.9: this cluster's are managed manually \
          (AWS, created with ccoctl).\n1. oc create namespace openshift-storage   (if it does not \
          exist yet)\n2. ls /creds/hop-1/manifests/*-credentials.yaml | xargs -I{} oc apply -f \
@@ -250,10 +198,7 @@ fn user_provided_files_are_compared_without_running_commands() {
 
 #[test]
 fn a_directory_is_quoted_in_the_commands_of_the_gate() {
-    let spec = CredentialsSpec {
-        manifests_dir: Some("/my creds;id".to_owned()),
-        ..spec(false)
-    };
+    let spec = CredentialsSpec { manifests_dir: Some("/my creds;id".to_owned()), ..spec(false) };
     let open = files(&["storage"], &["openshift-storage/cloud"]);
     let answers = [
         ("read-credentials", vec![state("manual", false)]),

@@ -69,10 +69,7 @@ async fn roll_with(run: Run, settings: UpdateSettings) -> WorkflowResult<()> {
         safeguards,
         playbooks: &Playbooks::new(run, settings, &from, safeguards),
     };
-    let pools = [PoolState {
-        nodes: 2,
-        ..PoolState::unseen(&"worker".into(), true)
-    }];
+    let pools = [PoolState { nodes: 2, ..PoolState::unseen(&"worker".into(), true) }];
     let rollout = Box::pin(workers.roll_out(&pools, &[]));
     run.resting(Rest::AtAnyStep, rollout).await
 }

@@ -32,98 +32,23 @@ fn each_reason_of_the_daemon_has_its_cure_with_and_without_a_pending_update() {
     let missing = format!("machineconfig.machineconfiguration.openshift.io \"{OLD}\" not found");
     // The reason, words of its cure, whether the force file helps, and whether a revert does.
     for (reason, cure, forces, reverts) in [
-        (
-            own("content mismatch for file \"/etc/a\""),
-            "restore that file",
-            true,
-            false,
-        ),
-        (
-            drift("could not stat file \"/etc/a\""),
-            "restore that file",
-            true,
-            false,
-        ),
-        (
-            drift("unit \"a\" expected enabled=true"),
-            "or unit",
-            true,
-            false,
-        ),
-        (
-            drift("mode mismatch for file: \"/etc/a\""),
-            "the mode",
-            true,
-            false,
-        ),
-        (
-            drift("expected target osImageURL \"a\""),
-            "ostree-finalize",
-            true,
-            false,
-        ),
-        (
-            drift("missing expected kernel arguments: [a]"),
-            "kargs --append",
-            false,
-            false,
-        ),
+        (own("content mismatch for file \"/etc/a\""), "restore that file", true, false),
+        (drift("could not stat file \"/etc/a\""), "restore that file", true, false),
+        (drift("unit \"a\" expected enabled=true"), "or unit", true, false),
+        (drift("mode mismatch for file: \"/etc/a\""), "the mode", true, false),
+        (drift("expected target osImageURL \"a\""), "ostree-finalize", true, false),
+        (drift("missing expected kernel arguments: [a]"), "kargs --append", false, false),
         (missing, "create it again", false, false),
-        (
-            own("bootstrap generated MC a does not match"),
-            "installed with",
-            false,
-            false,
-        ),
-        (
-            own("can't reconcile config a with b: disks"),
-            "no retry helps",
-            false,
-            true,
-        ),
-        (
-            pull("manifest unknown"),
-            "its mirror has that image",
-            false,
-            true,
-        ),
+        (own("bootstrap generated MC a does not match"), "installed with", false, false),
+        (own("can't reconcile config a with b: disks"), "no retry helps", false, true),
+        (pull("manifest unknown"), "its mirror has that image", false, true),
         (pull("No space left on device"), "free space", false, false),
-        (
-            pull("error: Transaction in progress"),
-            "restart rpm-ostreed",
-            false,
-            false,
-        ),
-        (
-            pull("error: Could not depsolve transaction"),
-            "layered",
-            false,
-            true,
-        ),
-        (
-            own("open /usr/a: read-only file system"),
-            "correct its",
-            false,
-            true,
-        ),
-        (
-            own("could not apply update: restarting crio"),
-            "node-logs",
-            false,
-            true,
-        ),
-        (
-            own("failed to uncordon node: a after 10 minutes"),
-            "controller",
-            false,
-            false,
-        ),
-        (
-            own("reboot command failed"),
-            "reboot it by hand",
-            false,
-            false,
-        ),
+        (pull("error: Transaction in progress"), "restart rpm-ostreed", false, false),
+        (pull("error: Could not depsolve transaction"), "layered", false, true),
+        (own("open /usr/a: read-only file system"), "correct its", false, true),
+        (own("could not apply update: restarting crio"), "node-logs", false, true),
+        (own("failed to uncordon node: a after 10 minutes"), "controller", false, false),
+        (own("reboot command failed"), "reboot it by hand", false, false),
         (own("something new"), "its log has more", false, true),
     ] {
         for desired in [OLD, NEW] {
@@ -137,11 +62,7 @@ fn each_reason_of_the_daemon_has_its_cure_with_and_without_a_pending_update() {
             let advice = advice(&snapshot);
             let found = (advice.contains(FORCE), advice.contains(TAKE_BACK));
             assert!(advice.contains(cure), "{reason}: {advice}");
-            assert_eq!(
-                found,
-                (forces, reverts && desired == NEW),
-                "{reason}: {advice}"
-            );
+            assert_eq!(found, (forces, reverts && desired == NEW), "{reason}: {advice}");
         }
     }
 }
@@ -176,11 +97,7 @@ fn a_node_that_a_withdrawn_change_holds_is_sent_back() {
         (OLD, "content mismatch for file", True, OLD, false),
     ] {
         let mut snapshot = with(|it| {
-            let state = if reason.is_empty() {
-                "Done"
-            } else {
-                "Degraded"
-            };
+            let state = if reason.is_empty() { "Done" } else { "Degraded" };
             set(it, &[("currentConfig", current), ("desiredConfig", NEW)]);
             set(it, &[("state", state), ("reason", reason)]);
             it.status.conditions[0].status = ready;
@@ -202,10 +119,7 @@ fn a_node_that_a_withdrawn_change_holds_is_sent_back() {
 fn a_drain_request_that_was_left_on_a_node_is_the_only_cause() {
     for applied in ["drain-r0", "uncordon-r0"] {
         let mut snapshot = with(|it| {
-            set(
-                it,
-                &[("desiredDrain", "drain-r0"), ("lastAppliedDrain", applied)],
-            );
+            set(it, &[("desiredDrain", "drain-r0"), ("lastAppliedDrain", applied)]);
             it.spec.unschedulable = true;
         });
         snapshot.draining_since = std::sync::Arc::new([("worker-0".to_owned(), at(-30))].into());

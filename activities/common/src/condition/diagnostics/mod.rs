@@ -59,11 +59,8 @@ pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
         SubjectKind::Node.is_kind_of(&reason.subject)
             && (reasons.iter().any(graver) || diagnostics.iter().any(better))
     };
-    let mut merged_reasons: Vec<Reason> = reasons
-        .iter()
-        .filter(|reason| !outdone(reason))
-        .cloned()
-        .collect();
+    let mut merged_reasons: Vec<Reason> =
+        reasons.iter().filter(|reason| !outdone(reason)).cloned().collect();
     for aside in diagnostics {
         let is_cordon = |it: &Reason| it.subject == aside.subject && it.what.starts_with(CORDONED);
         let is_known = is_cordon(&aside) && merged_reasons.iter().any(is_cordon);
@@ -71,10 +68,7 @@ pub fn merged(reasons: &[Reason], diagnostics: Vec<Reason>) -> Vec<Reason> {
             merged_reasons.push(aside);
         }
     }
-    if merged_reasons
-        .iter()
-        .any(|reason| matches!(reason.concern, Concern::BlockedDrain(_)))
-    {
+    if merged_reasons.iter().any(|reason| matches!(reason.concern, Concern::BlockedDrain(_))) {
         merged_reasons.retain(|reason| {
             SubjectKind::Node.is_kind_of(&reason.subject) || !repeats_drains(reason)
         });
@@ -101,13 +95,7 @@ mod tests {
     fn healthy_cluster_has_no_diagnostics() {
         let mut diagnostics = Diagnostics::default();
         assert_eq!(diagnostics.look(&healthy()), []);
-        assert_eq!(
-            diagnostics.look(&Snapshot {
-                now: at(300),
-                ..healthy()
-            }),
-            []
-        );
+        assert_eq!(diagnostics.look(&Snapshot { now: at(300), ..healthy() }), []);
     }
 
     #[test]
@@ -120,20 +108,14 @@ mod tests {
                 dns.status.conditions[2] = degraded;
             });
             let found = Diagnostics::default().look(&snapshot);
-            assert_eq!(
-                found.iter().map(ToString::to_string).collect::<Vec<_>>(),
-                expect
-            );
+            assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
         };
         check(4, &[]);
         check(
             6,
             &["slow: operator dns is degraded: pods are missing (since 2026-03-01 11:54:00Z)"],
         );
-        check(
-            41,
-            &["!! operator dns is degraded: pods are missing (since 2026-03-01 11:19:00Z)"],
-        );
+        check(41, &["!! operator dns is degraded: pods are missing (since 2026-03-01 11:19:00Z)"]);
     }
 
     #[test]
@@ -151,10 +133,8 @@ mod tests {
             reason("node a", "does not come back", Concern::Broken),
             reason("pool worker", "has another target", Concern::Odd),
         ];
-        let lines: Vec<String> = merged(&verdict, diagnostics)
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let lines: Vec<String> =
+            merged(&verdict, diagnostics).iter().map(ToString::to_string).collect();
         assert_eq!(
             lines,
             [

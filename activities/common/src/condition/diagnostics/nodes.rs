@@ -58,30 +58,21 @@ impl NodeDiagnostics {
         }
         self.compare(snapshot);
         self.known.retain(|_, memory| {
-            memory
-                .gone_since
-                .is_none_or(|since| snapshot.now.since(since) < REMEMBERED)
+            memory.gone_since.is_none_or(|since| snapshot.now.since(since) < REMEMBERED)
         });
         let limit = self.limit();
         let often = (self.often.iter()).filter_map(|name| snapshot.nodes.get(name));
-        let often = often
-            .map(AsRef::as_ref)
-            .filter(|node: &&Node| node.is_at_rest());
+        let often = often.map(AsRef::as_ref).filter(|node: &&Node| node.is_at_rest());
         let mut restless: Vec<&Node> = snapshot.restless_nodes().chain(often).collect();
         restless.sort_by_key(|node| node.name());
         let mut found: Vec<Reason> = restless
             .into_iter()
             .flat_map(|node| self.problems(node, snapshot.now, limit))
             .collect();
-        let gone = self
-            .known
-            .iter()
-            .filter(|(_, memory)| memory.gone_since.is_some());
+        let gone = self.known.iter().filter(|(_, memory)| memory.gone_since.is_some());
         found.extend(gone.map(|(name, memory)| {
             let subject = SubjectKind::Node.named(name);
-            memory
-                .departure(subject, "has left the cluster")
-                .since(memory.gone_since)
+            memory.departure(subject, "has left the cluster").since(memory.gone_since)
         }));
         found
     }
@@ -113,18 +104,15 @@ impl NodeDiagnostics {
 
     /// The node's history, which begins with this state if it has none.
     fn remember(&mut self, node: &Node) -> &mut NodeHistory {
-        self.known
-            .entry(node.name().to_owned())
-            .or_insert_with(|| NodeHistory {
-                is_control_plane: node.is_control_plane(),
-                boot_id: node.status.node_info.boot_id.clone(),
-                ..NodeHistory::default()
-            })
+        self.known.entry(node.name().to_owned()).or_insert_with(|| NodeHistory {
+            is_control_plane: node.is_control_plane(),
+            boot_id: node.status.node_info.boot_id.clone(),
+            ..NodeHistory::default()
+        })
     }
 
     fn limit(&self) -> Duration {
-        self.slowest_boot
-            .map_or(UNKNOWN, |boot| (boot * WAIT_LIMIT).clamp(SHORTEST, LONGEST))
+        self.slowest_boot.map_or(UNKNOWN, |boot| (boot * WAIT_LIMIT).clamp(SHORTEST, LONGEST))
     }
 
     fn problems(&self, node: &Node, now: Timestamp, limit: Duration) -> Vec<Reason> {
@@ -153,17 +141,10 @@ impl NodeDiagnostics {
             .is_some()
             .then(|| memory.departure(subject(node), "is being deleted"));
         let broken = configuring(node).filter(|reason| reason.concern == Concern::Broken);
-        [
-            lost,
-            leaving,
-            broken,
-            odd_boots(node, memory),
-            cordoned(node),
-            uncordoned(node, memory),
-        ]
-        .into_iter()
-        .flatten()
-        .collect()
+        [lost, leaving, broken, odd_boots(node, memory), cordoned(node), uncordoned(node, memory)]
+            .into_iter()
+            .flatten()
+            .collect()
     }
 
     fn lost(&self, node: &Node) -> String {
@@ -173,10 +154,7 @@ impl NodeDiagnostics {
                 .to_owned();
         }
         let measure = match self.slowest_boot {
-            Some(boot) => format!(
-                "others were back within {} min",
-                boot.as_secs().div_ceil(60)
-            ),
+            Some(boot) => format!("others were back within {} min", boot.as_secs().div_ceil(60)),
             None => format!("{} min is long for a boot", UNKNOWN.as_secs() / 60),
         };
         format!(
@@ -213,15 +191,9 @@ impl NodeHistory {
         let ready = node.condition("Ready");
         if ready.is_some_and(|ready| ready.status == Status::True) {
             // A brief kubelet outage must not count as a boot time.
-            return self
-                .away_since
-                .take()
-                .filter(|_| booted)
-                .map(|since| now.since(since));
+            return self.away_since.take().filter(|_| booted).map(|since| now.since(since));
         }
-        let since = ready
-            .and_then(windlass_cluster::views::Condition::since)
-            .unwrap_or(now);
+        let since = ready.and_then(windlass_cluster::views::Condition::since).unwrap_or(now);
         self.away_since.get_or_insert(since);
         None
     }
@@ -237,18 +209,14 @@ fn odd_boots(node: &Node, memory: &NodeHistory) -> Option<Reason> {
 fn cordoned(node: &Node) -> Option<Reason> {
     has_foreign_cordon(node).then(|| {
         let what = format!("{CORDONED}: it counts as unavailable and may hold up others");
-        Reason::waiting(subject(node), what)
-            .since(node.cordoned_at())
-            .graded(Concern::Odd)
+        Reason::waiting(subject(node), what).since(node.cordoned_at()).graded(Concern::Odd)
     })
 }
 
 fn uncordoned(node: &Node, memory: &NodeHistory) -> Option<Reason> {
     let what =
         "was uncordoned during its drain; pods may come back until the operator cordons it again";
-    memory
-        .uncordoned
-        .then(|| Reason::waiting(subject(node), what).graded(Concern::Odd))
+    memory.uncordoned.then(|| Reason::waiting(subject(node), what).graded(Concern::Odd))
 }
 
 #[cfg(test)]
@@ -266,10 +234,7 @@ mod tests {
 
     fn annotate(node: &mut Node, key: &str, value: &str) {
         let annotations = node.metadata.annotations.get_or_insert_default();
-        annotations.insert(
-            format!("machineconfiguration.openshift.io/{key}"),
-            value.to_owned(),
-        );
+        annotations.insert(format!("machineconfiguration.openshift.io/{key}"), value.to_owned());
     }
 
     type Picture<'a> = (i64, &'a dyn Fn(&mut Snapshot));
@@ -307,23 +272,11 @@ mod tests {
         let away = on("worker-0", ready(10, Status::Unknown));
         let measured = "!! node worker-0 has not come back (others were back within 5 min); check \
              its console, then restart or replace it by hand (since 2026-03-01 12:10:00Z)";
-        assert_eq!(
-            problems(&[(0, &begins), (5, &back), (10, &away), (24, &|_| {})]),
-            [""; 0]
-        );
-        assert_eq!(
-            problems(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {})]),
-            [measured]
-        );
+        assert_eq!(problems(&[(0, &begins), (5, &back), (10, &away), (24, &|_| {})]), [""; 0]);
+        assert_eq!(problems(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {})]), [measured]);
         let returns = on("worker-0", ready(26, Status::True));
         assert_eq!(
-            problems(&[
-                (0, &begins),
-                (5, &back),
-                (10, &away),
-                (25, &|_| {}),
-                (26, &returns)
-            ]),
+            problems(&[(0, &begins), (5, &back), (10, &away), (25, &|_| {}), (26, &returns)]),
             [""; 0]
         );
     }
@@ -378,17 +331,11 @@ mod tests {
              the operator cordons it again";
         assert_eq!(problems(&[(0, &free)]), [""; 0]);
         assert_eq!(problems(&[(0, &free), (1, &cordoned), (2, &free)]), [note]);
-        assert_eq!(
-            problems(&[(0, &cordoned), (1, &free), (2, &cordoned)]),
-            [note]
-        );
+        assert_eq!(problems(&[(0, &cordoned), (1, &free), (2, &cordoned)]), [note]);
         let done = on("worker-0", |node| {
             annotate(node, "lastAppliedDrain", "drain-r1");
         });
-        assert_eq!(
-            problems(&[(0, &cordoned), (1, &free), (2, &cordoned), (3, &done)]),
-            [""; 0]
-        );
+        assert_eq!(problems(&[(0, &cordoned), (1, &free), (2, &cordoned), (3, &done)]), [""; 0]);
     }
 
     #[test]
@@ -398,14 +345,8 @@ mod tests {
         };
         let gone = "note: node worker-1 has left the cluster (since 2026-03-01 12:01:00Z)";
         assert_eq!(problems(&[(0, &|_| {}), (1, &leaves)]), [gone]);
-        assert_eq!(
-            problems(&[(0, &|_| {}), (1, &leaves), (30, &|_| {})]),
-            [gone]
-        );
-        assert_eq!(
-            problems(&[(0, &|_| {}), (1, &leaves), (31, &|_| {})]),
-            [""; 0]
-        );
+        assert_eq!(problems(&[(0, &|_| {}), (1, &leaves), (30, &|_| {})]), [gone]);
+        assert_eq!(problems(&[(0, &|_| {}), (1, &leaves), (31, &|_| {})]), [""; 0]);
         assert_eq!(problems(&[(0, &leaves)]), [""; 0]);
         let failing = on("worker-0", |node| {
             annotate(node, "state", "Degraded");
@@ -420,10 +361,7 @@ mod tests {
                 Some(serde_json::from_value(serde_json::json!("2026-03-01T12:00:00Z")).unwrap());
         });
         let problems = problems(&[(0, &deleted)]);
-        assert!(
-            problems[0].starts_with("!! node master-0 is being deleted;"),
-            "{problems:?}"
-        );
+        assert!(problems[0].starts_with("!! node master-0 is being deleted;"), "{problems:?}");
     }
 
     /// upstream: scale-down-taint

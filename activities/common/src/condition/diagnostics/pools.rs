@@ -26,21 +26,14 @@ impl PoolTarget {
         let configuration = &pool.spec.configuration;
         Self {
             name: configuration.name.clone(),
-            sources: configuration
-                .source
-                .iter()
-                .map(|source| source.name.clone())
-                .collect(),
+            sources: configuration.source.iter().map(|source| source.name.clone()).collect(),
         }
     }
 }
 
 impl PoolDiagnostics {
     pub(super) fn look(&mut self, snapshot: &Snapshot) -> Vec<Reason> {
-        for pool in snapshot
-            .pools
-            .values()
-            .filter(|pool| !pool.spec.configuration.name.is_empty())
+        for pool in snapshot.pools.values().filter(|pool| !pool.spec.configuration.name.is_empty())
         {
             let targets = self.targets.entry(pool.name().to_owned()).or_default();
             let name = &pool.spec.configuration.name;
@@ -50,11 +43,7 @@ impl PoolDiagnostics {
         }
         let troubles = snapshot.pools.values().flat_map(|pool| pool_troubles(pool));
         troubles
-            .chain(
-                self.targets
-                    .iter()
-                    .filter_map(|(name, targets)| moved(name, targets)),
-            )
+            .chain(self.targets.iter().filter_map(|(name, targets)| moved(name, targets)))
             .collect()
     }
 }
@@ -110,9 +99,7 @@ mod tests {
                 pool(&mut snapshot, "master", |master| {
                     let source = sources
                         .iter()
-                        .map(|&name| ConfigurationSource {
-                            name: name.to_owned(),
-                        })
+                        .map(|&name| ConfigurationSource { name: name.to_owned() })
                         .collect();
                     master.spec.configuration = windlass_cluster::views::ConfigurationName {
                         name: (*target).to_owned(),
@@ -123,10 +110,7 @@ mod tests {
                 last.extend(pools.look(&snapshot));
                 last.dedup();
             }
-            assert_eq!(
-                last.iter().map(ToString::to_string).collect::<Vec<_>>(),
-                expect
-            );
+            assert_eq!(last.iter().map(ToString::to_string).collect::<Vec<_>>(), expect);
         };
         let old: &[&str] = &["00-master"];
         let new: &[&str] = &["00-master", "99-chrony"];
@@ -160,17 +144,12 @@ mod tests {
                 "Node worker-1 is reporting: \"disk full\"",
             ));
         });
-        let lines: Vec<String> = PoolDiagnostics::default()
-            .look(&snapshot)
-            .iter()
-            .map(ToString::to_string)
-            .collect();
+        let lines: Vec<String> =
+            PoolDiagnostics::default().look(&snapshot).iter().map(ToString::to_string).collect();
         assert_eq!(
             lines,
-            [
-                "!! pool worker is degraded: Node worker-1 is reporting: \"disk full\" (since \
-                 2026-03-01 10:00:00Z)"
-            ]
+            ["!! pool worker is degraded: Node worker-1 is reporting: \"disk full\" (since \
+                 2026-03-01 10:00:00Z)"]
         );
     }
 }

@@ -21,9 +21,7 @@ pub(super) struct UpdateProgress {
 
 impl UpdateProgress {
     pub(super) fn look(&mut self, snapshot: &Snapshot) -> Option<Reason> {
-        let progressing = snapshot
-            .version()
-            .and_then(|version| version.holds("Progressing"));
+        let progressing = snapshot.version().and_then(|version| version.holds("Progressing"));
         let (Some(progressing), Some(version)) = (progressing, snapshot.version()) else {
             self.last = None;
             return None;
@@ -40,19 +38,14 @@ impl UpdateProgress {
             STANDSTILL.as_secs() / 60,
             progressing.explanation()
         );
-        still.then(|| {
-            Reason::waiting(UPDATE, what)
-                .since(Some(since))
-                .graded(Concern::Broken)
-        })
+        still.then(|| Reason::waiting(UPDATE, what).since(Some(since)).graded(Concern::Broken))
     }
 }
 
 /// The message alone can stay the same for an hour while control-plane nodes reboot in turn.
 fn fingerprint(version: &ClusterVersion, snapshot: &Snapshot) -> String {
-    let progressing = version
-        .condition("Progressing")
-        .map_or_default(|condition| condition.message.as_str());
+    let progressing =
+        version.condition("Progressing").map_or_default(|condition| condition.message.as_str());
     let mut parts = vec![version.status.desired.image.clone(), progressing.to_owned()];
     parts.extend(
         snapshot
@@ -60,10 +53,7 @@ fn fingerprint(version: &ClusterVersion, snapshot: &Snapshot) -> String {
             .values()
             .map(|operator| operator.rolled_out().unwrap_or_default().to_owned()),
     );
-    let masters = snapshot
-        .nodes
-        .values()
-        .filter(|node| node.is_control_plane());
+    let masters = snapshot.nodes.values().filter(|node| node.is_control_plane());
     parts.extend(masters.map(|node| {
         let info = &node.status.node_info;
         let ready = node.says("Ready");
@@ -88,14 +78,8 @@ mod tests {
     fn moving(message: &str) -> Snapshot {
         let mut snapshot = healthy();
         version(&mut snapshot, |version| {
-            version
-                .status
-                .conditions
-                .retain(|condition| condition.kind != "Progressing");
-            version
-                .status
-                .conditions
-                .push(condition("Progressing", Status::True, message));
+            version.status.conditions.retain(|condition| condition.kind != "Progressing");
+            version.status.conditions.push(condition("Progressing", Status::True, message));
         });
         snapshot
     }
@@ -111,11 +95,7 @@ mod tests {
             assert_eq!(progress.look(&snapshot), None);
             snapshot.now = at(41);
             assert_eq!(
-                progress
-                    .look(&snapshot)
-                    .iter()
-                    .map(ToString::to_string)
-                    .collect::<Vec<_>>(),
+                progress.look(&snapshot).iter().map(ToString::to_string).collect::<Vec<_>>(),
                 expect
             );
         };
@@ -124,10 +104,8 @@ mod tests {
         check(&|_| {}, &[still]);
         check(
             &|snapshot| {
-                *snapshot = Snapshot {
-                    now: at(30),
-                    ..moving("Working towards 4.17.9: 301 of 900 done")
-                }
+                *snapshot =
+                    Snapshot { now: at(30), ..moving("Working towards 4.17.9: 301 of 900 done") }
             },
             &[],
         );
@@ -155,14 +133,6 @@ mod tests {
             },
             &[still],
         );
-        check(
-            &|snapshot| {
-                *snapshot = Snapshot {
-                    now: at(30),
-                    ..healthy()
-                }
-            },
-            &[],
-        );
+        check(&|snapshot| *snapshot = Snapshot { now: at(30), ..healthy() }, &[]);
     }
 }

@@ -25,10 +25,7 @@ fn between_nights(edit: Edit<'_>) -> Snapshot {
 }
 
 fn rollout(slots: u32) -> NextStep {
-    NextStep::Pool {
-        pool: "worker".into(),
-        max_unavailable: Some(slots.to_string()),
-    }
+    NextStep::Pool { pool: "worker".into(), max_unavailable: Some(slots.to_string()) }
 }
 
 /// It "asks" if the step goes on once a person has accepted everything.
@@ -100,17 +97,11 @@ fn upset(snapshot: &mut Snapshot, name: &str, kind: &str) {
     let sound = snapshot.operators["dns"].clone();
     let operators = Arc::make_mut(&mut snapshot.operators);
     operators.entry(name.to_owned()).or_insert(sound);
-    let status = if kind == "Available" {
-        Status::False
-    } else {
-        Status::True
-    };
+    let status = if kind == "Available" { Status::False } else { Status::True };
     operator(snapshot, name, |it| {
         it.metadata.name = Some(name.to_owned());
         it.status.conditions.retain(|it| it.kind != kind);
-        it.status
-            .conditions
-            .push(condition(kind, status, "no pods"));
+        it.status.conditions.push(condition(kind, status, "no pods"));
     });
 }
 
@@ -209,9 +200,7 @@ fn an_acceptance_covers_one_symptom_of_one_object_and_the_echo_of_a_dead_node() 
         let accepted = [insights.clone(), dead_node_key(node)].into();
         let mut found = findings(&snapshot, &[], &NextStep::End, &accepted);
         found.retain(|it| it.bearing != Bearing::Passes);
-        let keys = found
-            .iter()
-            .map(|it| format!("{} {}", it.key.object, it.key.symptom));
+        let keys = found.iter().map(|it| format!("{} {}", it.key.object, it.key.symptom));
         keys.collect::<Vec<_>>().join(", ")
     };
     let others = "operator console degraded, operator insights unavailable";
@@ -293,11 +282,7 @@ fn a_degraded_operator_without_an_owner_counts_if_it_has_the_release() {
         it.metadata.owner_references = view(owner);
     });
     upset(&mut snapshot, "dns", "Degraded");
-    for (version, expect) in [
-        ("4.16.20", "asks"),
-        ("3f2a9c1", "passes"),
-        ("4.2.0", "passes"),
-    ] {
+    for (version, expect) in [("4.16.20", "asks"), ("3f2a9c1", "passes"), ("4.2.0", "passes")] {
         operator(&mut snapshot, "dns", |it| {
             it.status.versions[0].version = version.to_owned();
         });

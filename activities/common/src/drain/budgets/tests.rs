@@ -36,11 +36,7 @@ fn pdb_that_failed_to_sync_allows_no_eviction() {
             }],
         },
     });
-    check(
-        &failed,
-        &[],
-        Allowance::Failed("found no controllers for pod \"till\""),
-    );
+    check(&failed, &[], Allowance::Failed("found no controllers for pod \"till\""));
     let short = json!({
         "status": {
             "currentHealthy": 1,
@@ -70,11 +66,7 @@ fn vm_is_migrated_regardless_of_its_pdb() {
         "name": "till",
         "uid": "u",
     }]);
-    check(
-        &json!({"metadata": {"ownerReferences": owned}}),
-        &[],
-        Allowance::Allowed,
-    );
+    check(&json!({"metadata": {"ownerReferences": owned}}), &[], Allowance::Allowed);
 }
 
 /// upstream: database-operator-budget
@@ -92,28 +84,12 @@ fn the_primary_of_a_database_is_handed_over_if_another_instance_runs_elsewhere()
     };
     let primary = || pod(&labels, "worker-0", "True");
     let replica = |node: &str, ready: &str| {
-        pod(
-            &json!({"cnpg.io/cluster": "ledger", "cnpg.io/instanceRole": "replica"}),
-            node,
-            ready,
-        )
+        pod(&json!({"cnpg.io/cluster": "ledger", "cnpg.io/instanceRole": "replica"}), node, ready)
     };
-    check(
-        &of_primary,
-        &[primary(), replica("worker-1", "True")],
-        Allowance::Allowed,
-    );
+    check(&of_primary, &[primary(), replica("worker-1", "True")], Allowance::Allowed);
     check(&of_primary, &[primary()], Allowance::Never);
-    check(
-        &of_primary,
-        &[primary(), replica("worker-0", "True")],
-        Allowance::Never,
-    );
-    check(
-        &of_primary,
-        &[primary(), replica("worker-1", "False")],
-        Allowance::Never,
-    );
+    check(&of_primary, &[primary(), replica("worker-0", "True")], Allowance::Never);
+    check(&of_primary, &[primary(), replica("worker-1", "False")], Allowance::Never);
 }
 
 /// A ready pod without a controller that `budget` covers.
@@ -139,10 +115,8 @@ fn hold(patch: &Value, pods: &[Pod]) -> Option<(bool, String)> {
 #[test]
 fn a_pdb_that_expects_no_pods_holds_those_that_it_covers() {
     let status = json!({"expectedPods": 0, "desiredHealthy": 0});
-    for spec in [
-        json!({"minAvailable": null, "maxUnavailable": 1}),
-        json!({"minAvailable": null}),
-    ] {
+    for spec in [json!({"minAvailable": null, "maxUnavailable": 1}), json!({"minAvailable": null})]
+    {
         let patch = json!({"spec": spec, "status": status});
         check(&patch, &[pod(&json!({}))], Allowance::Uncounted);
         check(&patch, &[], Allowance::Allowed);
@@ -196,10 +170,7 @@ fn a_pdb_that_its_operator_lifts_does_not_block() {
     });
     let advice = "Rook manages the PDB for CephCluster main: it lifts the PDB once Ceph has \
          recovered, so wait, or repair Ceph";
-    assert_eq!(
-        hold(&rook, &[pod(&json!({}))]),
-        Some((false, advice.to_owned()))
-    );
+    assert_eq!(hold(&rook, &[pod(&json!({}))]), Some((false, advice.to_owned())));
 }
 
 #[test]
@@ -209,10 +180,7 @@ fn relaxing_is_never_advised_for_a_pdb_that_protects_data() {
     for ((patch, held), start) in [
         (selecting("cnpg.io/cluster", "ledger"), "CloudNativePG"),
         (selecting("strimzi.io/cluster", "events"), "Strimzi"),
-        (
-            selecting("elasticsearch.k8s.elastic.co/cluster-name", "logs"),
-            "Elastic's operator",
-        ),
+        (selecting("elasticsearch.k8s.elastic.co/cluster-name", "logs"), "Elastic's operator"),
         (selecting("app", "guard"), "the control plane's operator"),
         ((json!({}), pod(&claim)), "its pods hold data"),
     ] {

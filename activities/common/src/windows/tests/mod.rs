@@ -12,10 +12,7 @@ use windlass_engine::Timestamp;
 use super::{Calendar, CalendarError, Window};
 
 pub(super) fn at(text: &str) -> Timestamp {
-    DateTime::parse_from_rfc3339(&format!("{text}:00Z"))
-        .unwrap()
-        .to_utc()
-        .into()
+    DateTime::parse_from_rfc3339(&format!("{text}:00Z")).unwrap().to_utc().into()
 }
 
 pub(super) fn hours(hours: u64) -> Duration {
@@ -31,11 +28,7 @@ fn utc(window: Window) -> String {
 /// Checks the first windows of a flow-style YAML calendar.
 fn check(yaml: &str, from: &str, expect: &[&str]) {
     let calendar = Calendar::parse(&format!("{{{yaml}}}")).unwrap();
-    let found: Vec<String> = calendar
-        .windows_from(at(from))
-        .take(expect.len())
-        .map(utc)
-        .collect();
+    let found: Vec<String> = calendar.windows_from(at(from)).take(expect.len()).map(utc).collect();
     assert_eq!(found, expect, "{yaml}");
 }
 
@@ -48,10 +41,7 @@ fn overnight_window_keeps_local_times_across_dst() {
             expect,
         );
     };
-    let saturdays = [
-        "2026-11-21T21:00 2026-11-22T05:00",
-        "2026-11-28T21:00 2026-11-29T05:00",
-    ];
+    let saturdays = ["2026-11-21T21:00 2026-11-22T05:00", "2026-11-28T21:00 2026-11-29T05:00"];
     night("Europe/Berlin", "2026-11-21T12:00", &saturdays);
     // An open window counts until it ends, and no longer.
     night("Europe/Berlin", "2026-11-22T04:59", &saturdays);
@@ -59,39 +49,17 @@ fn overnight_window_keeps_local_times_across_dst() {
     night(
         "Europe/Berlin",
         "2026-03-27T12:00",
-        &[
-            "2026-03-28T21:00 2026-03-29T04:00",
-            "2026-04-04T20:00 2026-04-05T04:00",
-        ],
+        &["2026-03-28T21:00 2026-03-29T04:00", "2026-04-04T20:00 2026-04-05T04:00"],
     );
     night(
         "Europe/Berlin",
         "2026-10-23T12:00",
-        &[
-            "2026-10-24T20:00 2026-10-25T05:00",
-            "2026-10-31T21:00 2026-11-01T05:00",
-        ],
+        &["2026-10-24T20:00 2026-10-25T05:00", "2026-10-31T21:00 2026-11-01T05:00"],
     );
-    night(
-        "America/New_York",
-        "2026-03-06T12:00",
-        &["2026-03-08T03:00 2026-03-08T10:00"],
-    );
-    night(
-        "America/New_York",
-        "2026-10-30T12:00",
-        &["2026-11-01T02:00 2026-11-01T11:00"],
-    );
-    night(
-        "Australia/Lord_Howe",
-        "2026-10-01T12:00",
-        &["2026-10-03T11:30 2026-10-03T19:00"],
-    );
-    night(
-        "Australia/Lord_Howe",
-        "2026-04-01T12:00",
-        &["2026-04-04T11:00 2026-04-04T19:30"],
-    );
+    night("America/New_York", "2026-03-06T12:00", &["2026-03-08T03:00 2026-03-08T10:00"]);
+    night("America/New_York", "2026-10-30T12:00", &["2026-11-01T02:00 2026-11-01T11:00"]);
+    night("Australia/Lord_Howe", "2026-10-01T12:00", &["2026-10-03T11:30 2026-10-03T19:00"]);
+    night("Australia/Lord_Howe", "2026-04-01T12:00", &["2026-04-04T11:00 2026-04-04T19:30"]);
 }
 
 #[test]
@@ -106,14 +74,8 @@ fn a_blackout_holds_from_its_first_midnight_to_the_one_after_its_last_day() {
         assert_eq!(found.as_deref(), expect, "{when}");
     };
     holds("2026-12-23T22:59", None);
-    holds(
-        "2026-12-23T23:00",
-        Some("2026-12-24 to 2027-01-02 (year end)"),
-    );
-    holds(
-        "2027-01-02T22:59",
-        Some("2026-12-24 to 2027-01-02 (year end)"),
-    );
+    holds("2026-12-23T23:00", Some("2026-12-24 to 2027-01-02 (year end)"));
+    holds("2027-01-02T22:59", Some("2026-12-24 to 2027-01-02 (year end)"));
     holds("2027-01-02T23:00", None);
     holds("2026-11-27T12:00", Some("2026-11-27"));
 }
@@ -242,15 +204,8 @@ fn a_time_that_exists_twice_opens_the_second_time_and_closes_the_first() {
 fn adjacent_windows_are_merged() {
     let weekend = "{days: [fri], from: '22:00', until: '24:00'}, {days: [sat, sun], from: \
          '00:00', until: '24:00'}, {days: [mon], from: '00:00', until: '06:00'}";
-    let expect = [
-        "2026-11-20T21:00 2026-11-23T05:00",
-        "2026-11-27T21:00 2026-11-30T05:00",
-    ];
-    check(
-        &format!("zone: Europe/Berlin, slots: [{weekend}]"),
-        "2026-11-22T12:00",
-        &expect,
-    );
+    let expect = ["2026-11-20T21:00 2026-11-23T05:00", "2026-11-27T21:00 2026-11-30T05:00"];
+    check(&format!("zone: Europe/Berlin, slots: [{weekend}]"), "2026-11-22T12:00", &expect);
     // Midnight repeats there, which must not split the window.
     check(
         "zone: America/Havana, slots: [{days: [sat, sun], from: '00:00', until: '24:00'}]",
@@ -282,13 +237,7 @@ fn cron_opens_by_the_wall_clock() {
         );
     };
     // The first spans the DST change: it closes at six, after nine hours.
-    cron(
-        "0 22 * * 6",
-        &[
-            "2026-10-24T20:00 2026-10-25T05:00",
-            "2026-10-31T21:00 2026-11-01T05:00",
-        ],
-    );
+    cron("0 22 * * 6", &["2026-10-24T20:00 2026-10-25T05:00", "2026-10-31T21:00 2026-11-01T05:00"]);
     cron("0 22 * * SAT", &["2026-10-24T20:00 2026-10-25T05:00"]);
     // Classic: day of the month or day of the week.
     cron(
@@ -301,10 +250,7 @@ fn cron_opens_by_the_wall_clock() {
     );
     cron(
         "0 22 * * 6L",
-        &[
-            "2026-10-31T21:00 2026-11-01T05:00",
-            "2026-11-28T21:00 2026-11-29T05:00",
-        ],
+        &["2026-10-31T21:00 2026-11-01T05:00", "2026-11-28T21:00 2026-11-29T05:00"],
     );
     cron("0 0,4 24 12 *", &["2026-12-23T23:00 2026-12-24T11:00"]);
 }
@@ -319,26 +265,17 @@ fn blackouts_trim_overlapping_windows() {
             expect,
         );
     };
-    let nights = [
-        "2026-12-19T21:00 2026-12-20T05:00",
-        "2026-12-20T21:00 2026-12-21T05:00",
-    ];
+    let nights = ["2026-12-19T21:00 2026-12-20T05:00", "2026-12-20T21:00 2026-12-21T05:00"];
     cut("", &nights);
     cut("{day: 2026-12-18}", &nights);
     // The day takes the second half of one night and the first half of the next.
     cut(
         "{day: 2026-12-20, reason: fair}",
-        &[
-            "2026-12-19T21:00 2026-12-19T23:00",
-            "2026-12-20T23:00 2026-12-21T05:00",
-        ],
+        &["2026-12-19T21:00 2026-12-19T23:00", "2026-12-20T23:00 2026-12-21T05:00"],
     );
     cut(
         "{from: 2026-12-20, until: 2026-12-21}",
-        &[
-            "2026-12-19T21:00 2026-12-19T23:00",
-            "2026-12-26T21:00 2026-12-27T05:00",
-        ],
+        &["2026-12-19T21:00 2026-12-19T23:00", "2026-12-26T21:00 2026-12-27T05:00"],
     );
     cut(
         "{day: 2026-12-21}, {from: 2026-12-19, until: 2027-01-02}",
@@ -346,10 +283,7 @@ fn blackouts_trim_overlapping_windows() {
     );
     let week = "once: [{from: 2026-12-19T12:00, until: 2026-12-27T12:00}], blackouts: [{from: \
          2026-12-20, until: 2026-12-23}, {day: 2026-12-21}]";
-    let around = [
-        "2026-12-19T12:00 2026-12-20T00:00",
-        "2026-12-24T00:00 2026-12-27T12:00",
-    ];
+    let around = ["2026-12-19T12:00 2026-12-20T00:00", "2026-12-24T00:00 2026-12-27T12:00"];
     check(&format!("zone: UTC, {week}"), "2026-12-19T12:00", &around);
     let calendar = Calendar::parse(&format!(
         "{{zone: UTC, {slot}, blackouts: [{{day: 2026-12-20, reason: fair}}]}}"
@@ -358,12 +292,7 @@ fn blackouts_trim_overlapping_windows() {
     let agenda: Vec<(String, Option<&str>)> = calendar
         .agenda(at("2026-12-19T12:00"))
         .take(4)
-        .map(|entry| {
-            (
-                utc(entry.window),
-                entry.blackout.map(|blackout| blackout.reason.as_str()),
-            )
-        })
+        .map(|entry| (utc(entry.window), entry.blackout.map(|blackout| blackout.reason.as_str())))
         .collect();
     let expect = [
         ("2026-12-19T22:00 2026-12-20T00:00", None),
@@ -371,10 +300,7 @@ fn blackouts_trim_overlapping_windows() {
         ("2026-12-20T22:00 2026-12-21T00:00", Some("fair")),
         ("2026-12-21T00:00 2026-12-21T06:00", None),
     ];
-    assert_eq!(
-        agenda,
-        expect.map(|(window, reason)| (window.to_owned(), reason))
-    );
+    assert_eq!(agenda, expect.map(|(window, reason)| (window.to_owned(), reason)));
 }
 
 #[test]
@@ -391,48 +317,13 @@ fn a_step_goes_where_it_fits() {
             "{need} h from {from}"
         );
     };
-    check(
-        "2026-11-23T12:00",
-        1,
-        "2026-11-25T20:00",
-        "2026-11-25T21:00",
-    );
-    check(
-        "2026-11-25T20:30",
-        1,
-        "2026-11-25T20:30",
-        "2026-11-25T21:00",
-    );
-    check(
-        "2026-11-25T21:00",
-        1,
-        "2026-11-25T21:00",
-        "2026-11-25T21:00",
-    );
-    check(
-        "2026-11-25T21:01",
-        1,
-        "2026-11-28T22:00",
-        "2026-11-29T05:00",
-    );
-    check(
-        "2026-11-23T12:00",
-        3,
-        "2026-11-28T22:00",
-        "2026-11-29T03:00",
-    );
-    check(
-        "2026-11-29T01:00",
-        8,
-        "2026-12-05T22:00",
-        "2026-12-05T22:00",
-    );
-    check(
-        "2026-11-25T22:00",
-        0,
-        "2026-11-28T22:00",
-        "2026-11-29T06:00",
-    );
+    check("2026-11-23T12:00", 1, "2026-11-25T20:00", "2026-11-25T21:00");
+    check("2026-11-25T20:30", 1, "2026-11-25T20:30", "2026-11-25T21:00");
+    check("2026-11-25T21:00", 1, "2026-11-25T21:00", "2026-11-25T21:00");
+    check("2026-11-25T21:01", 1, "2026-11-28T22:00", "2026-11-29T05:00");
+    check("2026-11-23T12:00", 3, "2026-11-28T22:00", "2026-11-29T03:00");
+    check("2026-11-29T01:00", 8, "2026-12-05T22:00", "2026-12-05T22:00");
+    check("2026-11-25T22:00", 0, "2026-11-28T22:00", "2026-11-29T06:00");
     assert_eq!(calendar.longest(at("2026-11-23T12:00")), hours(8));
     let placed = calendar.place(at("2026-11-23T12:00"), hours(1)).unwrap();
     assert_eq!(placed.begin_at, at("2026-11-25T20:00"));
@@ -443,9 +334,7 @@ fn a_step_goes_where_it_fits() {
 fn a_step_that_fits_nowhere_is_refused_with_the_longest_window() {
     let refuse = |yaml: &str, need: u64, code: &str, expect: &str| {
         let calendar = Calendar::parse(&format!("{{zone: Europe/Berlin, {yaml}}}")).unwrap();
-        let error = calendar
-            .place(at("2026-11-21T12:00"), hours(need))
-            .unwrap_err();
+        let error = calendar.place(at("2026-11-21T12:00"), hours(need)).unwrap_err();
         assert_eq!((error.code(), error.to_string().as_str()), (code, expect));
     };
     let slot = "slots: [{days: [wed], from: '20:00', until: '22:30'}]";
@@ -473,16 +362,10 @@ fn a_step_that_fits_nowhere_is_refused_with_the_longest_window() {
         "no window opens in the two years from Sat 2026-11-21 13:00 Europe/Berlin: all upcoming \
          windows are blacked out (year end); add a window",
     );
-    let unknown = Calendar {
-        zone: "Europe/Berln".to_owned(),
-        ..Calendar::default()
-    };
+    let unknown = Calendar { zone: "Europe/Berln".to_owned(), ..Calendar::default() };
     let close = vec!["Europe/Berlin".to_owned()];
     assert_eq!(
         unknown.place(at("2026-11-21T12:00"), hours(1)),
-        Err(CalendarError::UnknownZone {
-            zone: "Europe/Berln".to_owned(),
-            close
-        })
+        Err(CalendarError::UnknownZone { zone: "Europe/Berln".to_owned(), close })
     );
 }

@@ -25,10 +25,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 fn day() -> impl Strategy<Value = NaiveDate> {
     let changes = [(3, 8), (3, 29), (4, 5), (10, 4), (10, 25), (11, 1)]
         .map(|(month, day)| NaiveDate::from_ymd_opt(2026, month, day));
-    let near = (
-        proptest::sample::select(changes.map(Option::unwrap).to_vec()),
-        0..8_u64,
-    );
+    let near = (proptest::sample::select(changes.map(Option::unwrap).to_vec()), 0..8_u64);
     let near = near.prop_map(|(change, before)| change - Days::new(before));
     prop_oneof![3 => near, 1 => (1..366_u32).prop_map(|day| NaiveDate::from_yo_opt(2026, day).unwrap_or_default())]
 }
@@ -85,9 +82,7 @@ fn calendar() -> impl Strategy<Value = Calendar> {
 
 fn moment() -> impl Strategy<Value = Timestamp> {
     (day(), 0..24 * 60_i64).prop_map(|(day, minute)| {
-        (day.and_time(chrono::NaiveTime::MIN) + TimeDelta::minutes(minute))
-            .and_utc()
-            .into()
+        (day.and_time(chrono::NaiveTime::MIN) + TimeDelta::minutes(minute)).and_utc().into()
     })
 }
 
@@ -98,20 +93,11 @@ fn allowed(calendar: &Calendar, local: NaiveDateTime) -> bool {
         .iter()
         .any(|blackout| (blackout.first..=blackout.last).contains(&local.date()));
     let inside = |from: NaiveDateTime, until: NaiveDateTime| from <= local && local < until;
-    let once = calendar
-        .once
-        .iter()
-        .any(|once| inside(once.from.0, once.until.0));
+    let once = calendar.once.iter().any(|once| inside(once.from.0, once.until.0));
     let slot = calendar.slots.iter().any(|slot| match slot {
-        RecurringWindow::Weekly {
-            days, from, until, ..
-        } => [0, 1].into_iter().any(|ago| {
+        RecurringWindow::Weekly { days, from, until, .. } => [0, 1].into_iter().any(|ago| {
             let day = local.date() - Days::new(ago);
-            let closes = if until <= from {
-                day + Days::new(1)
-            } else {
-                day
-            };
+            let closes = if until <= from { day + Days::new(1) } else { day };
             days.iter().any(|named| named.0 == day.weekday())
                 && inside(from.on(day), until.on(closes))
         }),
@@ -129,16 +115,11 @@ fn allowed(calendar: &Calendar, local: NaiveDateTime) -> bool {
 fn local(calendar: &Calendar, at: Timestamp) -> (NaiveDateTime, bool) {
     let zone = Zone::named(&calendar.zone).unwrap();
     let local = at.to_datetime().with_timezone(&zone).naive_local();
-    (
-        local,
-        matches!(zone.from_local_datetime(&local), LocalResult::Ambiguous(..)),
-    )
+    (local, matches!(zone.from_local_datetime(&local), LocalResult::Ambiguous(..)))
 }
 
 fn is_open(calendar: &Calendar, from: Timestamp, at: Timestamp) -> bool {
-    let mut windows = calendar
-        .windows_from(from)
-        .take_while(|window| window.begins <= at);
+    let mut windows = calendar.windows_from(from).take_while(|window| window.begins <= at);
     windows.any(|window| at < window.ends)
 }
 

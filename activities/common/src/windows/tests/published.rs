@@ -61,14 +61,8 @@ fn what_has_two_meanings_is_refused() {
         ("2027-01-09 - 2027-01-08 22:00-06:00", "swap them"),
         ("2027-01-08 - 2027-01-09 22:00-06:00", "one night or two"),
         ("daily 2027-01-19 22:00-04:00", "several days and one date"),
-        (
-            "daily from 2027-01-19 22:00 to 2027-01-25 04:00",
-            "do not match",
-        ),
-        (
-            "Tue 22:00-04:00; Sat 08:00-20:00 from 2027-01-19",
-            "in each",
-        ),
+        ("daily from 2027-01-19 22:00 to 2027-01-25 04:00", "do not match"),
+        ("Tue 22:00-04:00; Sat 08:00-20:00 from 2027-01-19", "in each"),
         ("always from 2027-01-19", "daily from DATE"),
         ("Sat 22:00:30-06:00", "leave the seconds out"),
     ] {
@@ -121,10 +115,7 @@ fn the_printed_form_of_several_windows_is_read_again() {
         ["Tue,Thu 22:00-04:00", "Sat 08:00-20:00 Europe/Berlin"],
         ["2027-01-19 22:00-04:00", "cron 0 22 * * 6 8h Europe/Berlin"],
         ["Sat 08:00-20:00", "cron 0 22 * * 6 8h UTC"],
-        [
-            "Tue from 2027-01-19 22:00-04:00",
-            "Fri 22:00 - Mon 06:00 from 2027-01-19 UTC",
-        ],
+        ["Tue from 2027-01-19 22:00-04:00", "Fri 22:00 - Mon 06:00 from 2027-01-19 UTC"],
     ] {
         let calendar = Calendar::from_flags(&windows.map(str::to_owned), &[], "UTC");
         let calendar = calendar.unwrap().unwrap();
@@ -137,26 +128,14 @@ fn the_printed_form_of_several_windows_is_read_again() {
 fn a_blackout_may_have_no_first_day_or_recur_each_month() {
     for (text, shown, expect) in [
         ("until 2027-01-31", "until 2027-01-31", "02-01 02-02 02-03"),
-        (
-            "today..2027-01-30 board",
-            "until 2027-01-30 (board)",
-            "01-31 02-01 02-02",
-        ),
-        (
-            "last day of month",
-            "last day of month",
-            "01-29 01-30 02-01",
-        ),
+        ("today..2027-01-30 board", "until 2027-01-30 (board)", "01-31 02-01 02-02"),
+        ("last day of month", "last day of month", "01-29 01-30 02-01"),
         (
             "the last 2 days of each month: close",
             "last 2 days of month (close)",
             "01-29 02-01 02-02",
         ),
-        (
-            "first day of the month",
-            "first day of month",
-            "01-29 01-30 01-31",
-        ),
+        ("first day of the month", "first day of month", "01-29 01-30 01-31"),
     ] {
         let calendar = flag("daily 10:00-12:00 UTC").unwrap();
         let calendar = calendar.with_blackouts(&[text.to_owned()]).expect(text);

@@ -32,16 +32,11 @@ blackouts:
         ],
     });
     assert_eq!(serde_json::to_value(&calendar).unwrap(), expect);
-    assert_eq!(
-        serde_json::from_value::<Calendar>(expect).unwrap(),
-        calendar
-    );
+    assert_eq!(serde_json::from_value::<Calendar>(expect).unwrap(), calendar);
 }
 
 fn refuse_calendar(yaml: &str, part: &str) {
-    let error = Calendar::parse(&format!("{{{yaml}}}"))
-        .unwrap_err()
-        .to_string();
+    let error = Calendar::parse(&format!("{{{yaml}}}")).unwrap_err().to_string();
     assert!(error.contains(part), "{error}");
     assert!(error.contains("; "), "no advice: {error}");
     assert!(!error.contains('\n'), "{error}");
@@ -55,10 +50,7 @@ fn invalid_calendar_file_is_rejected() {
     let once =
         |from: &str, until: &str| format!("zone: UTC, once: [{{from: {from}, until: {until}}}]");
     let closed = |blackout: &str| {
-        format!(
-            "{}, blackouts: [{{{blackout}}}]",
-            weekly("sat", "22:00", "06:00")
-        )
+        format!("{}, blackouts: [{{{blackout}}}]", weekly("sat", "22:00", "06:00"))
     };
 
     refuse_calendar("zone: UTC", "the calendar has no window");
@@ -80,34 +72,16 @@ fn invalid_calendar_file_is_rejected() {
         "zone: UTC, slots: [{days: [sat], from: '22:00', until: '06:00', on: 1}]",
         "there is no field `on` here; known are days, from, to, until",
     );
-    refuse_calendar(
-        &weekly("caturday", "22:00", "06:00"),
-        "there is no day caturday",
-    );
+    refuse_calendar(&weekly("caturday", "22:00", "06:00"), "there is no day caturday");
     refuse_calendar(&weekly("", "22:00", "06:00"), "no day is named");
     refuse_calendar(&weekly("sat", "25:00", "06:00"), "there is no time 25:00");
     refuse_calendar(&weekly("sat", "22:60", "06:00"), "there is no time 22:60");
     refuse_calendar(&weekly("sat", "24:00", "06:00"), "can't open at 24:00");
-    refuse_calendar(
-        &weekly("sat", "22:00", "22:00"),
-        "opens and closes at 22:00",
-    );
-    refuse_calendar(
-        &once("2026-12-06T06:00", "2026-12-05T22:00"),
-        "but opens at",
-    );
-    refuse_calendar(
-        &once("2026-12-06T06:00", "2026-12-06T06:00"),
-        "but opens at",
-    );
-    refuse_calendar(
-        &once("2026-02-30T06:00", "2026-12-06T06:00"),
-        "there is no day 2026-02-30",
-    );
-    refuse_calendar(
-        &closed("from: 2026-12-24, until: 2026-12-23"),
-        "is before its first",
-    );
+    refuse_calendar(&weekly("sat", "22:00", "22:00"), "opens and closes at 22:00");
+    refuse_calendar(&once("2026-12-06T06:00", "2026-12-05T22:00"), "but opens at");
+    refuse_calendar(&once("2026-12-06T06:00", "2026-12-06T06:00"), "but opens at");
+    refuse_calendar(&once("2026-02-30T06:00", "2026-12-06T06:00"), "there is no day 2026-02-30");
+    refuse_calendar(&closed("from: 2026-12-24, until: 2026-12-23"), "is before its first");
     refuse_calendar(
         &closed("day: 2026-12-24, until: 2026-12-25"),
         "a blackout has a day, or from and until",
@@ -118,14 +92,8 @@ fn invalid_calendar_file_is_rejected() {
 fn invalid_cron_slot_is_rejected() {
     let cron =
         |cron: &str, length: &str| format!("zone: UTC, slots: [{{cron: '{cron}', for: {length}}}]");
-    refuse_calendar(
-        &cron("* 22 * * 6", "8h"),
-        "the first field, the minute, must be one number",
-    );
-    refuse_calendar(
-        &cron("*/5 22 * * 6", "8h"),
-        "the first field, the minute, must be one number",
-    );
+    refuse_calendar(&cron("* 22 * * 6", "8h"), "the first field, the minute, must be one number");
+    refuse_calendar(&cron("*/5 22 * * 6", "8h"), "the first field, the minute, must be one number");
     refuse_calendar(&cron("0 22 * 6", "8h"), "cron 0 22 * 6");
     refuse_calendar(&cron("0 0 22 * * 6", "8h"), "cron 0 0 22 * * 6");
     refuse_calendar(&cron("0 25 * * 6", "8h"), "cron 0 25 * * 6");
@@ -141,10 +109,7 @@ fn invalid_cron_slot_is_rejected() {
 #[test]
 fn calendar_with_too_many_windows_is_rejected() {
     let many = "{days: [sat], from: '22:00', until: '06:00'},".repeat(31);
-    refuse_calendar(
-        &format!("zone: UTC, slots: [{many}]"),
-        "31 slots, at most 30 are allowed",
-    );
+    refuse_calendar(&format!("zone: UTC, slots: [{many}]"), "31 slots, at most 30 are allowed");
     let many = "{from: 2026-12-05T22:00, until: 2026-12-06T06:00},".repeat(1001);
     refuse_calendar(
         &format!("zone: UTC, once: [{many}]"),
@@ -182,14 +147,9 @@ fn file_accepts_common_spellings() {
 #[test]
 fn flags_and_file_are_equivalent() {
     let check = |windows: &[&str], blackouts: &[&str], yaml: &str| {
-        let calendar = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC")
-            .unwrap()
-            .unwrap();
-        assert_eq!(
-            calendar,
-            Calendar::parse(&format!("{{{yaml}}}")).unwrap(),
-            "{windows:?}"
-        );
+        let calendar =
+            Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap().unwrap();
+        assert_eq!(calendar, Calendar::parse(&format!("{{{yaml}}}")).unwrap(), "{windows:?}");
     };
     let weekly = "slots: [{days: [sat, sun], from: '22:00', until: '06:00'}]";
     let berlin = |rest: &str| format!("zone: Europe/Berlin, {rest}");
@@ -209,11 +169,7 @@ fn flags_and_file_are_equivalent() {
         "cron 0 22 * * 6 for 8h Europe/Berlin",
         "cron 0 22 * * 6 8 hours europe/berlin",
     ] {
-        check(
-            &[window],
-            &[],
-            &berlin("slots: [{cron: 0 22 * * 6, for: 8h}]"),
-        );
+        check(&[window], &[], &berlin("slots: [{cron: 0 22 * * 6, for: 8h}]"));
     }
     let once = "once: [{from: 2026-12-05T22:00, until: 2026-12-06T06:00}]";
     for window in [
@@ -227,10 +183,7 @@ fn flags_and_file_are_equivalent() {
     }
     // One zone is enough for all.
     check(
-        &[
-            "Sat,Sun 22:00-06:00",
-            "2026-12-05T22:00..2026-12-06T06:00 UTC",
-        ],
+        &["Sat,Sun 22:00-06:00", "2026-12-05T22:00..2026-12-06T06:00 UTC"],
         &[],
         &format!("zone: UTC, {weekly}, {once}"),
     );
@@ -240,19 +193,14 @@ fn flags_and_file_are_equivalent() {
 #[test]
 fn a_window_may_be_longer_than_a_day() {
     let check = |window: &str, slots: &str| {
-        let calendar = Calendar::from_flags(&texts(&[window]), &[], "UTC")
-            .unwrap()
-            .unwrap();
+        let calendar = Calendar::from_flags(&texts(&[window]), &[], "UTC").unwrap().unwrap();
         assert_eq!(
             calendar,
             Calendar::parse(&format!("{{zone: UTC, slots: [{slots}]}}")).unwrap(),
             "{window}"
         );
     };
-    check(
-        "Sat 22:00 - Sun 06:00 UTC",
-        "{days: sat, from: '22:00', until: '06:00'}",
-    );
+    check("Sat 22:00 - Sun 06:00 UTC", "{days: sat, from: '22:00', until: '06:00'}");
     let friday = "{days: fri, from: '22:00', until: '24:00'}, {days: [sat, sun], from: '00:00', \
          until: '24:00'}";
     check(
@@ -296,14 +244,8 @@ fn a_window_may_be_written_by_its_length_or_as_an_interval() {
     for (text, cause) in [
         ("none", "it can mean never, or no limit"),
         ("Sat 22:00 for ever UTC", "it does not say until when"),
-        (
-            "Sat,Sun 22:00 for 30h UTC",
-            "a window of a day or more opens on one day",
-        ),
-        (
-            "2026-12-05T22:00+01:00/PT8H",
-            "an interval needs one time zone",
-        ),
+        ("Sat,Sun 22:00 for 30h UTC", "a window of a day or more opens on one day"),
+        ("2026-12-05T22:00+01:00/PT8H", "an interval needs one time zone"),
     ] {
         refuse_flags(&[text], &[], &format!("window {text:?}: {cause}"));
     }
@@ -341,10 +283,7 @@ fn read_blackout(text: &str) -> Result<String, String> {
 }
 
 fn refuse_blackout(text: &str, expect: &str) {
-    assert_eq!(
-        read_blackout(text).unwrap_err(),
-        format!("blackout {text:?}: {expect}")
-    );
+    assert_eq!(read_blackout(text).unwrap_err(), format!("blackout {text:?}: {expect}"));
 }
 
 #[test]
@@ -380,10 +319,7 @@ fn blackout_is_parsed_exactly_or_rejected() {
         read_blackout("2026-11-27 (full day of sales)").as_deref(),
         Ok("2026-11-27 (full day of sales)")
     );
-    assert_eq!(
-        read_blackout("2026-11-27 2nd try").as_deref(),
-        Ok("2026-11-27 (2nd try)")
-    );
+    assert_eq!(read_blackout("2026-11-27 2nd try").as_deref(), Ok("2026-11-27 (2nd try)"));
     assert_eq!(
         read_blackout("2026-11-27 update to 4.18.30").as_deref(),
         Ok("2026-11-27 (update to 4.18.30)")
@@ -395,10 +331,7 @@ fn blackout_reason_that_looks_like_more_days_is_rejected() {
     let more = |text: &str, reason: &str| {
         let advice =
             "write the last day, as in 2026-12-24 - 2027-01-02, or put the reason in brackets";
-        refuse_blackout(
-            text,
-            &format!("its reason {reason:?} looks like more days; {advice}"),
-        );
+        refuse_blackout(text, &format!("its reason {reason:?} looks like more days; {advice}"));
     };
     more("2026-12-24 2027-01-02", "2027-01-02");
     more("2026-12-24, 2026-12-27", "2026-12-27");
@@ -413,27 +346,18 @@ fn blackout_reason_that_looks_like_more_days_is_rejected() {
     more("2026-12-24 Fri Sat", "Fri Sat");
     more("2026-12-24 and the week after", "and the week after");
     more("2026-12-24 2.1. year end", "2.1. year end");
-    more(
-        "2026-12-24 year end until 2 Jan 2027",
-        "year end until 2 Jan 2027",
-    );
+    more("2026-12-24 year end until 2 Jan 2027", "year end until 2 Jan 2027");
     more("2026-12-24 - 2026-12-27 - 2027-01-02", "2027-01-02");
 }
 
 #[test]
 fn blackout_with_times_or_invalid_dates_is_rejected() {
-    refuse_blackout(
-        "Fri 2026-12-24",
-        "2026-12-24 is a Thursday; correct the day or the date",
-    );
+    refuse_blackout("Fri 2026-12-24", "2026-12-24 is a Thursday; correct the day or the date");
     refuse_blackout(
         "2026-12-24 18:00 - 2026-12-26",
         "a blackout covers whole days; leave the times out",
     );
-    refuse_blackout(
-        "2026-12-24T18:00",
-        "a blackout covers whole days; leave the times out",
-    );
+    refuse_blackout("2026-12-24T18:00", "a blackout covers whole days; leave the times out");
     let last = |word: &str| {
         format!(
             "{word:?} is not a date; write the last day as in 2027-01-02, or the reason without a \
@@ -442,10 +366,7 @@ fn blackout_with_times_or_invalid_dates_is_rejected() {
     };
     refuse_blackout("2026-12-24 - fair", &last("fair"));
     refuse_blackout("2026-12-24 - 27", &last("27"));
-    refuse_blackout(
-        "2026-12-24 until Jan 2",
-        "Jan 2 has no year; write it as in 2026-12-24",
-    );
+    refuse_blackout("2026-12-24 until Jan 2", "Jan 2 has no year; write it as in 2026-12-24");
     refuse_blackout(
         "24.12.2026 - 02.01.2027",
         "24.12.2026 is not written year first; write 2026-12-24",
@@ -484,9 +405,8 @@ fn blackouts_alone_leave_all_other_days() {
 }
 
 fn refuse_flags(windows: &[&str], blackouts: &[&str], expect: &str) {
-    let error = Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC")
-        .unwrap_err()
-        .to_string();
+    let error =
+        Calendar::from_flags(&texts(windows), &texts(blackouts), "UTC").unwrap_err().to_string();
     assert!(error.starts_with(expect), "{error}");
     assert!(error.contains("; "), "no advice: {error}");
 }
@@ -520,22 +440,13 @@ fn malformed_window_is_rejected_and_quoted() {
     let window = |text: &str, expect: &str| {
         refuse_flags(&[text], &[], &format!("window {text:?}: {expect}"));
     };
-    window(
-        "Sat",
-        "it has no time; write \"Sat,Sun 22:00-06:00 Europe/Berlin\"",
-    );
+    window("Sat", "it has no time; write \"Sat,Sun 22:00-06:00 Europe/Berlin\"");
     window("tonight", "tonight is neither a day nor a time; write");
     window("Sat 22:00 UTC", "it does not say until when; write");
     window("Sat 22:00 06:00 UTC", "it does not say until when; write");
-    window(
-        "Sat 22-06 UTC",
-        "22-06 is not a time, as in 22:00 or 10pm; write",
-    );
+    window("Sat 22-06 UTC", "22-06 is not a time, as in 22:00 or 10pm; write");
     window("22:00-06:00 UTC", "it does not say on which days; write");
-    window(
-        "Sat 25:00-06:00 UTC",
-        "there is no time 25:00; times are 00:00 to 24:00",
-    );
+    window("Sat 25:00-06:00 UTC", "there is no time 25:00; times are 00:00 to 24:00");
     window(
         "Sat 22:00 - Sat 06:00 UTC",
         "it closes before it opens on sat; write 22:00-06:00 for a night",
@@ -548,10 +459,7 @@ fn malformed_window_is_rejected_and_quoted() {
         "Sat 10:00-6:00am UTC",
         "one of its times has am or pm and the other doesn't; write both as in 22:00-06:00",
     );
-    window(
-        "Sat 8:00-10:00pm UTC",
-        "one of its times has am or pm and the other doesn't",
-    );
+    window("Sat 8:00-10:00pm UTC", "one of its times has am or pm and the other doesn't");
     window(
         "Sat 22:00-06:00, Sun 20:00-04:00 UTC",
         "it has more than one window; write one --window for each",
@@ -560,9 +468,6 @@ fn malformed_window_is_rejected_and_quoted() {
         "12/05/2026 22:00-06:00 UTC",
         "12/05/2026 is not written year first; write 2026-05-12 or 2026-12-05",
     );
-    window(
-        "cron 0 22 * * 8h UTC",
-        "cron needs five fields and how long the window is open; write",
-    );
+    window("cron 0 22 * * 8h UTC", "cron needs five fields and how long the window is open; write");
     window("2026-12-06 06:00..2026-12-05 22:00 UTC", "it closes at");
 }

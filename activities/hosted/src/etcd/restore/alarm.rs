@@ -69,9 +69,7 @@ impl ClusterActivity for DisarmEtcdAlarm {
             namespace: &self.cluster.name.control_plane_namespace(),
             pod,
         };
-        container
-            .etcdctl(&["alarm", "disarm"], CommandEffect::Write, QUICK)
-            .await?;
+        container.etcdctl(&["alarm", "disarm"], CommandEffect::Write, QUICK).await?;
         Ok(format!("disarmed {}", status.alarms().join(", ")))
     }
 }

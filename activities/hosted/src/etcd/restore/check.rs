@@ -76,14 +76,10 @@ impl ClusterActivity for CheckEtcdRestore {
         let namespace = self.cluster.control_plane_namespace();
         let set: Option<RawStatefulSet> = management.get(Some(&namespace), STATEFUL_SET).await?;
         let set = set.unwrap_or_default();
-        let mut pods: Vec<RawPod> = management
-            .list(&cluster.in_control_plane(Some(POD_SELECTOR)))
-            .await?;
+        let mut pods: Vec<RawPod> =
+            management.list(&cluster.in_control_plane(Some(POD_SELECTOR))).await?;
         // A pod has the user and the SELinux label that admission chose; the template does not.
-        pods.push(RawPod {
-            spec: set.spec["template"]["spec"].clone(),
-            ..RawPod::default()
-        });
+        pods.push(RawPod { spec: set.spec["template"]["spec"].clone(), ..RawPod::default() });
         let template = pods.iter().find_map(|pod| VolumePodTemplate::of(pod, &set));
         let examined = match &self.from {
             Some(path) => Some(EtcdFile::examine_in_background(path.into()).await),
@@ -107,10 +103,7 @@ impl ClusterActivity for CheckEtcdRestore {
         let mut checks = vec![self.etcd_check(&status, obstacles), pause_check(&hosted)];
         checks.extend(self.outage_check(management).await?);
         checks.extend(examined.as_ref().map(content_check));
-        checks.extend(
-            file.as_ref()
-                .map(|_| origin_check(&hosted, origin.as_ref())),
-        );
+        checks.extend(file.as_ref().map(|_| origin_check(&hosted, origin.as_ref())));
         Ok(EtcdRestoreReport {
             findings: self.findings(checks, file.as_ref(), origin.as_ref()),
             volumes: EtcdVolumes {
@@ -162,10 +155,7 @@ impl CheckEtcdRestore {
             (None, None) => findings.fact("source", "the volume with the highest revision"),
         };
         let findings = findings.fact("old data", "kept in /var/lib/data.RUN on each volume");
-        findings.fact(
-            "outage",
-            "the hosted API is down during the restore; workloads keep running",
-        )
+        findings.fact("outage", "the hosted API is down during the restore; workloads keep running")
     }
 
     /// P42. `obstacles` each say how to fix them.
@@ -212,10 +202,7 @@ impl CheckEtcdRestore {
             findings.warn(status.members.iter().filter_map(lost_node));
             "the restore replaces the data of all members".to_owned()
         };
-        let lost = status
-            .members
-            .iter()
-            .filter(|member| !member.keeps_volume());
+        let lost = status.members.iter().filter(|member| !member.keeps_volume());
         findings.warn(lost.map(|member| {
             let claim = claim_name(&member.name);
             format!("volume claim {claim} is missing or being deleted, so the run makes a new one")
@@ -315,10 +302,7 @@ fn origin_check(hosted: &HostedCluster, origin: Option<&SnapshotOrigin>) -> Chec
             findings.fine(format!("the snapshot is from {}", origin.cluster));
         }
     }
-    checks::COPY.judge(
-        findings,
-        "use a snapshot of this cluster, with its current key",
-    )
+    checks::COPY.judge(findings, "use a snapshot of this cluster, with its current key")
 }
 
 pub fn describe_snapshot(file: &EtcdFile, origin: Option<&SnapshotOrigin>) -> String {

@@ -177,9 +177,7 @@ impl ClusterActivity for StageEtcdData {
         self.provide_snapshot(&pod, &directories).await?;
         let revision = container.revision_of(UPLOAD).await?;
         let tool = container.file_tool().await?;
-        let usage = container
-            .read(&[tool, "snapshot", "restore", "--help"])
-            .await?;
+        let usage = container.read(&[tool, "snapshot", "restore", "--help"]).await?;
         let bump = if usage.contains("--bump-revision") {
             REVISION_BUMP + self.old_revision.saturating_sub(revision)
         } else {
@@ -192,9 +190,7 @@ impl ClusterActivity for StageEtcdData {
             let flags = self.flags(&directories.partial, bump);
             let mut words = vec![tool, "snapshot", "restore", UPLOAD];
             words.extend(flags.iter().map(String::as_str));
-            container
-                .run(&words, CommandEffect::Write, TRANSFER_LIMIT)
-                .await?;
+            container.run(&words, CommandEffect::Write, TRANSFER_LIMIT).await?;
             container.write(&["sync"]).await?;
             let complete = rename(&directories.partial, &directories.staged);
             container.write(&complete).await?;
@@ -220,9 +216,7 @@ impl StageEtcdData {
             // A command outlives its connection, and ends only with the pod.
             pod.remove().await?;
             pod.open(&self.volumes.template).await?;
-            container
-                .write(&["rm", "-rf", &directories.partial])
-                .await?;
+            container.write(&["rm", "-rf", &directories.partial]).await?;
         }
         container.reserve_scratch(self.file.bytes).await?;
         upload(&self.file, container, UPLOAD).await
@@ -255,19 +249,13 @@ impl StageEtcdData {
             format!("--name={}", self.member),
             format!("--initial-cluster={}", peers.join(",")),
             "--initial-cluster-token=etcd-cluster".to_owned(),
-            format!(
-                "--initial-advertise-peer-urls={}",
-                peer_url(&namespace, &self.member)
-            ),
+            format!("--initial-advertise-peer-urls={}", peer_url(&namespace, &self.member)),
         ];
         if !self.file.has_checksum {
             flags.push("--skip-hash-check".to_owned());
         }
         if bump > 0 {
-            flags.extend([
-                format!("--bump-revision={bump}"),
-                "--mark-compacted".to_owned(),
-            ]);
+            flags.extend([format!("--bump-revision={bump}"), "--mark-compacted".to_owned()]);
         }
         flags
     }
@@ -286,19 +274,13 @@ impl ClusterActivity for SwapEtcdData {
     type Output = ();
 
     fn summary(&self) -> String {
-        format!(
-            "move the old data of {} aside, and the restored data in",
-            self.member
-        )
+        format!("move the old data of {} aside, and the restored data in", self.member)
     }
 
     fn requests(&self) -> Vec<String> {
-        [
-            format!("mv -T {DATA} {DATA}.RUN"),
-            format!("mv -T {VOLUME}/restored.RUN {DATA}"),
-        ]
-        .map(|command| self.volumes.exec_line(&self.member, &command))
-        .into()
+        [format!("mv -T {DATA} {DATA}.RUN"), format!("mv -T {VOLUME}/restored.RUN {DATA}")]
+            .map(|command| self.volumes.exec_line(&self.member, &command))
+            .into()
     }
 
     fn assumed(&self) -> Option<()> {
@@ -381,16 +363,8 @@ mod tests {
         let refused = "refused";
         let cases = [
             ("data staged", "mv data old; mv staged data", remove),
-            (
-                "old staged",
-                "mv staged data",
-                "mv old data; rm -rf partial staged",
-            ),
-            (
-                "data old",
-                "",
-                "mv data staged; mv old data; rm -rf partial staged",
-            ),
+            ("old staged", "mv staged data", "mv old data; rm -rf partial staged"),
+            ("data old", "", "mv data staged; mv old data; rm -rf partial staged"),
             ("staged", "mkdir old; mv staged data", remove),
             ("old", refused, "mv old data; rm -rf partial staged"),
             ("data", refused, remove),
@@ -407,10 +381,7 @@ mod tests {
                 old: "old".to_owned(),
                 partial: "partial".to_owned(),
                 staged: "staged".to_owned(),
-                existing: existing
-                    .split(' ')
-                    .map(|it| it.replace("data", DATA))
-                    .collect(),
+                existing: existing.split(' ').map(|it| it.replace("data", DATA)).collect(),
             };
             assert_eq!(text(found.swap()), swap, "{existing}");
             assert_eq!(text(found.revert()), revert, "{existing}");

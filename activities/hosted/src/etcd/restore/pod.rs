@@ -114,9 +114,7 @@ impl VolumePodTemplate {
 fn own_affinity(members: &Value) -> Option<Value> {
     let mut affinity = members.as_object()?.clone();
     affinity.remove("podAffinity");
-    let lists = affinity
-        .get_mut("podAntiAffinity")
-        .and_then(Value::as_object_mut);
+    let lists = affinity.get_mut("podAntiAffinity").and_then(Value::as_object_mut);
     let lists = lists.into_iter().flat_map(Map::values_mut);
     for term in lists.filter_map(Value::as_array_mut).flatten() {
         let term = match term.get("podAffinityTerm") {
@@ -157,11 +155,7 @@ impl<'a> VolumePod<'a> {
     }
 
     pub(super) fn container(&self) -> EtcdContainer<'_> {
-        EtcdContainer {
-            cluster: self.cx.world(),
-            namespace: &self.namespace,
-            pod: &self.name,
-        }
+        EtcdContainer { cluster: self.cx.world(), namespace: &self.namespace, pod: &self.name }
     }
 
     /// Creates the pod, unless this run has one that can still be used.
@@ -176,10 +170,7 @@ impl<'a> VolumePod<'a> {
             self.remove().await?;
         }
         let manifest = template.manifest(&self.namespace, self.member, &run);
-        let created = self
-            .cx
-            .world()
-            .create::<Pod>(Some(&self.namespace), &manifest);
+        let created = self.cx.world().create::<Pod>(Some(&self.namespace), &manifest);
         Ok(created.await.map(drop)?)
     }
 
@@ -191,10 +182,7 @@ impl<'a> VolumePod<'a> {
     /// Whether its volume exists, and so decides where the pod runs.
     pub(super) async fn has_volume(&self) -> Result<bool, ActivityError> {
         let claim = self.claim().await?;
-        Ok(
-            claim
-                .is_some_and(|it| it.bytes().is_some() && it.metadata.deletion_timestamp.is_none()),
-        )
+        Ok(claim.is_some_and(|it| it.bytes().is_some() && it.metadata.deletion_timestamp.is_none()))
     }
 
     /// Replaces a claim that was deleted. A StatefulSet without replicas does not.
@@ -207,8 +195,7 @@ impl<'a> VolumePod<'a> {
                 Some(claim) if claim.metadata.deletion_timestamp.is_some() => {
                     // Our own pod would keep a claim that is being deleted.
                     self.delete().await?;
-                    self.not_gone(format!("claim {name} is still being deleted"))
-                        .await
+                    self.not_gone(format!("claim {name} is still being deleted")).await
                 }
                 found => Ok(Look::Done(found)),
             }
@@ -243,10 +230,7 @@ impl<'a> VolumePod<'a> {
                 return Ok(Look::Done(()));
             }
             let down = why_down(&pod).unwrap_or_default();
-            let why = match stuck_pods(&self.cluster, self.cx.world(), &[pod])
-                .await?
-                .pop()
-            {
+            let why = match stuck_pods(&self.cluster, self.cx.world(), &[pod]).await?.pop() {
                 Some(stuck) => format!("{} {}", stuck.subject, stuck.what),
                 None => format!("pod {} is not running yet: {down}", self.name),
             };
@@ -262,8 +246,7 @@ impl<'a> VolumePod<'a> {
             if !existed {
                 return Ok(Look::Done(()));
             }
-            self.not_gone(format!("pod {} is still terminating", self.name))
-                .await
+            self.not_gone(format!("pod {} is still terminating", self.name)).await
         })
         .await
     }
@@ -303,10 +286,7 @@ impl<'a> VolumePod<'a> {
                         there.give_up_volume(cluster, claim, &self.name)
                     ),
                 ),
-                _ if has_pod => (
-                    format!("has pod {}", self.name),
-                    there.force_deletion(cluster),
-                ),
+                _ if has_pod => (format!("has pod {}", self.name), there.force_deletion(cluster)),
                 _ => continue,
             };
             let message = format!("{}, and {what}; {remedy}", there.silent);
@@ -331,22 +311,12 @@ impl<'a> VolumePod<'a> {
             self.name,
             claim_name(self.member)
         );
-        Look::NotYet {
-            why,
-            at_limit: Err(ActivityError::permanent("volume-pod-stuck", message)),
-        }
+        Look::NotYet { why, at_limit: Err(ActivityError::permanent("volume-pod-stuck", message)) }
     }
 
     async fn find(&self) -> Result<Option<Pod>, ActivityError> {
-        let found: Option<Pod> = self
-            .cx
-            .world()
-            .get(Some(&self.namespace), &self.name)
-            .await?;
-        if found
-            .as_ref()
-            .is_none_or(|pod| pod.label(OURS.0) == Some(OURS.1))
-        {
+        let found: Option<Pod> = self.cx.world().get(Some(&self.namespace), &self.name).await?;
+        if found.as_ref().is_none_or(|pod| pod.label(OURS.0) == Some(OURS.1)) {
             return Ok(found);
         }
         let message = format!(
@@ -377,10 +347,7 @@ mod tests {
         };
         let mut members = affinity(json!({"app": "etcd"}));
         members["podAffinity"] = json!({});
-        assert_eq!(
-            own_affinity(&members),
-            Some(affinity(json!({OURS.0: OURS.1})))
-        );
+        assert_eq!(own_affinity(&members), Some(affinity(json!({OURS.0: OURS.1}))));
         assert_eq!(own_affinity(&Value::Null), None);
     }
 }

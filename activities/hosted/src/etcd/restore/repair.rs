@@ -25,10 +25,7 @@ pub struct StopEtcdRepair {
 
 async fn delete<K: View>(management: &Cluster, object: &K) -> Result<(), ActivityError> {
     let namespace = Some(object.namespace_name());
-    match management
-        .delete::<K>(namespace, object.name(), object.uid_text())
-        .await
-    {
+    match management.delete::<K>(namespace, object.name(), object.uid_text()).await {
         Err(error) if error.is_not_found() || error.is_precondition() => Ok(()),
         outcome => Ok(outcome?),
     }
@@ -53,10 +50,7 @@ impl ClusterActivity for StopEtcdRepair {
     }
 
     fn permissions() -> Vec<Permission> {
-        let delete_job = Permission {
-            verb: "delete",
-            ..GET_JOB
-        };
+        let delete_job = Permission { verb: "delete", ..GET_JOB };
         [READ_ETCD, &[delete_job, DELETE_POD]].concat()
     }
 
@@ -81,9 +75,7 @@ impl ClusterActivity for StopEtcdRepair {
         }
         // A deleted Job leaves its pods behind.
         let of_job = format!("job-name={RECOVERY_JOB}");
-        let pods: Vec<Pod> = management
-            .list(&self.cluster.in_control_plane(Some(&of_job)))
-            .await?;
+        let pods: Vec<Pod> = management.list(&self.cluster.in_control_plane(Some(&of_job))).await?;
         for pod in &pods {
             delete(&management, pod).await?;
         }

@@ -62,11 +62,7 @@ impl ClusterActivity for ResumeEtcdWriter {
     }
 
     fn permissions() -> Vec<Permission> {
-        [
-            AwaitEtcdHealthy::permissions(),
-            ScalePlaneWorkload::permissions(),
-        ]
-        .concat()
+        [AwaitEtcdHealthy::permissions(), ScalePlaneWorkload::permissions()].concat()
     }
 
     fn limits(&self) -> ActivityOptions {
@@ -79,10 +75,7 @@ impl ClusterActivity for ResumeEtcdWriter {
         }
         let verdict = self.healthy.observe(cx.world(), Duration::ZERO).await?;
         if !verdict.is_met() {
-            return Err(ActivityError::transient(
-                "etcd-not-whole",
-                verdict.to_string(),
-            ));
+            return Err(ActivityError::transient("etcd-not-whole", verdict.to_string()));
         }
         self.scale.run(cx).await
     }
@@ -92,10 +85,7 @@ impl ClusterActivity for ResumeEtcdWriter {
         cx: ActivityContext<Cluster>,
     ) -> Result<OutcomeCheck<String>, ActivityError> {
         Ok(if self.is_started(cx).await? {
-            OutcomeCheck::Happened {
-                output: self.started(),
-                evidence: self.started(),
-            }
+            OutcomeCheck::Happened { output: self.started(), evidence: self.started() }
         } else {
             OutcomeCheck::DidNotHappen(format!("{} has 0 replicas", self.scale.workload))
         })

@@ -31,13 +31,7 @@ pub struct EtcdVolumes {
 impl EtcdVolumes {
     pub(super) fn permissions() -> Vec<Permission> {
         let pods = [CREATE_POD, DELETE_POD, GET_POD];
-        [
-            EXEC,
-            &pods,
-            &FIND_STRANDED,
-            &[CREATE_CLAIM, GET_CLAIM, LIST_EVENTS],
-        ]
-        .concat()
+        [EXEC, &pods, &FIND_STRANDED, &[CREATE_CLAIM, GET_CLAIM, LIST_EVENTS]].concat()
     }
 
     /// Our running pod on a member's volume. Fails if a member runs: both could mount the volume.
@@ -190,10 +184,7 @@ impl ClusterActivity for InspectEtcdVolumes {
             } else {
                 Err("its volume has no database".to_owned())
             };
-            found.push(MemberVolume {
-                member: member.clone(),
-                revision,
-            });
+            found.push(MemberVolume { member: member.clone(), revision });
         }
         Ok(found)
     }
@@ -236,11 +227,7 @@ impl ClusterActivity for CopyEtcdDatabase {
         let folder = cx.world().make_folder(&run).await?;
         let pod = self.volumes.open(&cx, &self.member).await?;
         cx.progress(format!("copying the database of {}", self.member));
-        let stem = format!(
-            "{}-{}",
-            self.volumes.cluster.control_plane_namespace(),
-            self.member
-        );
+        let stem = format!("{}-{}", self.volumes.cluster.control_plane_namespace(), self.member);
         download(pod.container(), DATABASE, &folder, &stem).await
     }
 }

@@ -98,20 +98,12 @@ fn each_blocking_check_stops_the_next_step() {
     }
 
     let blockers = vec!["one host".to_owned(), "another".to_owned()];
-    let logins = Logins {
-        hosts: 2,
-        blockers: blockers.clone(),
-    };
+    let logins = Logins { hosts: 2, blockers: blockers.clone() };
     let mut found = RecheckFindings::of_lacking("s", Some(&[on("create", "", "pods/exec")]));
     found.add_checks("s", &logins.findings().checks);
     found.add_checks("s", &TunnelsObservation { blockers }.findings().checks);
-    let outside = [
-        ("access", true),
-        (REBOOTS, false),
-        (REBOOTS, false),
-        (TUNNELS, false),
-        (TUNNELS, false),
-    ];
+    let outside =
+        [("access", true), (REBOOTS, false), (REBOOTS, false), (TUNNELS, false), (TUNNELS, false)];
     assert_eq!(stops(&found), outside);
     raised.extend(outside.map(|(id, _)| id));
     // Only the start has this check. In an open run, the rollouts wait for a window that fits them.
@@ -140,10 +132,7 @@ fn the_runs_own_changes_stop_nothing() {
         facts.egress = sdn(json!([]), json!([]), json!([]));
         facts.moved_egress = ovn(json!([]), moved, json!([]));
     };
-    let from_kuryr = CheckMigration {
-        from: NetworkPlugin::Kuryr,
-        ..offline()
-    };
+    let from_kuryr = CheckMigration { from: NetworkPlugin::Kuryr, ..offline() };
     let rows: [(CheckMigration, MigrationStage, Cause); 7] = [
         (offline(), Switch, move_egress_ips),
         (offline(), Rollouts, move_egress_ips),
@@ -195,11 +184,9 @@ async fn a_failed_optional_read_counts_as_unread() {
     let server = FakeApiServer::healthy();
     let cluster = server.cluster().await;
     server.fail_all(Some(Fault::ResetBefore));
-    for (asked, id) in [
-        (offline(), PROXY_CHECK),
-        (offline(), OUTAGE_WEBHOOKS),
-        (live(), DAEMON_SETS),
-    ] {
+    for (asked, id) in
+        [(offline(), PROXY_CHECK), (offline(), OUTAGE_WEBHOOKS), (live(), DAEMON_SETS)]
+    {
         let unread = on_sdn().read_what_blocks(&cluster, &asked).await;
         assert!(unread.contains(id), "{unread:?}");
     }

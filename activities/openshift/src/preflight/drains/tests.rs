@@ -65,10 +65,7 @@ fn facts(pods: Vec<Pod>, budgets: Vec<Budget>) -> Facts {
 }
 
 fn evictable_blocks_on(facts: &Facts, is_recheck: bool) -> Vec<BlockingFinding> {
-    let facts = Facts {
-        is_recheck,
-        ..facts.clone()
-    };
+    let facts = Facts { is_recheck, ..facts.clone() };
     evictable(&facts, &Preflight::new(Minor::new(4, 18), 0)).blocks_on
 }
 
@@ -76,10 +73,7 @@ fn evictable_blocks_on(facts: &Facts, is_recheck: bool) -> Vec<BlockingFinding> 
 fn check(facts: &Facts, expect: &[&str]) -> PredictedDrain {
     let drains = predict(facts);
     assert_eq!(
-        drains
-            .iter()
-            .map(|drain| drain.node.as_str())
-            .collect::<Vec<_>>(),
+        drains.iter().map(|drain| drain.node.as_str()).collect::<Vec<_>>(),
         ["worker-0", "worker-1"]
     );
     assert_eq!(
@@ -89,15 +83,9 @@ fn check(facts: &Facts, expect: &[&str]) -> PredictedDrain {
     );
     let first = drains.into_iter().next().unwrap();
     let line = |blocker: &Blocker| {
-        let budget = blocker
-            .budget
-            .as_ref()
-            .map_or_default(|budget| format!(" [{budget}]"));
+        let budget = blocker.budget.as_ref().map_or_default(|budget| format!(" [{budget}]"));
         let grade = if blocker.for_ever { "!! " } else { "" };
-        format!(
-            "{grade}{}/{}{budget} {}",
-            blocker.namespace, blocker.pod, blocker.cause
-        )
+        format!("{grade}{}/{}{budget} {}", blocker.namespace, blocker.pod, blocker.cause)
     };
     assert_eq!(first.blockers.iter().map(line).collect::<Vec<_>>(), expect);
     first
@@ -117,10 +105,7 @@ fn pdbs_block_evictions() {
         &["shop/cart-1 [cart] its PDB allows no eviction now"],
     );
     check(
-        &facts(
-            cart(),
-            vec![budget("a", 1, 2, 1, 2), budget("b", 1, 2, 1, 2)],
-        ),
+        &facts(cart(), vec![budget("a", 1, 2, 1, 2), budget("b", 1, 2, 1, 2)]),
         &["!! shop/cart-1 [a, b] is covered by several PDBs: every eviction fails"],
     );
     let mut structural = budget("cart", 0, 1, 3, 3);
@@ -203,10 +188,7 @@ fn prediction_ignores_pods_that_drains_skip() {
 #[test]
 fn reports_pods_that_would_be_lost_or_down() {
     check(
-        &facts(
-            vec![pod("job", &json!({"metadata": {"ownerReferences": null}}))],
-            vec![],
-        ),
+        &facts(vec![pod("job", &json!({"metadata": {"ownerReferences": null}}))], vec![]),
         &["shop/job has no controller to recreate it: it is lost"],
     );
     let here = json!({"spec": {"nodeSelector": {"kubernetes.io/hostname": "worker-0"}}});
@@ -239,63 +221,35 @@ fn reports_pods_that_would_be_lost_or_down() {
             "nodeAffinity": {"required": {"nodeSelectorTerms": affinity}},
         },
     });
-    tied.put::<PersistentVolume>(OptionalRead::Seen(vec![
-        serde_json::from_value(volume).unwrap(),
-    ]));
-    check(
-        &tied,
-        &["shop/cart-1 its volume is on this node: it is down until the node is back"],
-    );
-    let ending = |ends: &str| {
-        vec![pod(
-            "cart-1",
-            &json!({"metadata": {"deletionTimestamp": ends}}),
-        )]
-    };
+    tied.put::<PersistentVolume>(OptionalRead::Seen(vec![serde_json::from_value(volume).unwrap()]));
+    check(&tied, &["shop/cart-1 its volume is on this node: it is down until the node is back"]);
+    let ending =
+        |ends: &str| vec![pod("cart-1", &json!({"metadata": {"deletionTimestamp": ends}}))];
     check(&facts(ending("2026-03-01T11:58:00Z"), vec![]), &[]);
-    check(
-        &facts(ending("2026-03-01T11:50:00Z"), vec![]),
-        &["!! shop/cart-1 is stuck terminating"],
-    );
+    check(&facts(ending("2026-03-01T11:50:00Z"), vec![]), &["!! shop/cart-1 is stuck terminating"]);
 }
 
 #[test]
 fn capacity_is_computed_on_the_other_nodes() {
     let cart = |name: &str, patch: Value| pod(name, &patch);
-    let four = || {
-        (1..=4)
-            .map(|n| cart(&format!("cart-{n}"), json!({})))
-            .collect::<Vec<_>>()
-    };
+    let four = || (1..=4).map(|n| cart(&format!("cart-{n}"), json!({}))).collect::<Vec<_>>();
     check(&facts(four(), vec![]), &[]);
     let mut five = four();
     five.push(cart("cart-5", json!({"spec": {"nodeName": "worker-1"}})));
-    check(
-        &facts(five.clone(), vec![]),
-        &["shop/cart-4 no other node has room for it"],
-    );
+    check(&facts(five.clone(), vec![]), &["shop/cart-4 no other node has room for it"]);
     let mut cordoned = facts(four(), vec![]);
     cordoned.nodes[0].spec.unschedulable = true;
     assert_eq!(check_count(&cordoned), 4);
     let mut tainted = facts(vec![cart("cart-1", json!({}))], vec![]);
     tainted.nodes[0].spec.taints =
         serde_json::from_value(json!([{"key": "gpu", "effect": "NoSchedule"}])).unwrap();
-    check(
-        &tainted,
-        &["shop/cart-1 can run only on this node: it is down until the node is back"],
-    );
+    check(&tainted, &["shop/cart-1 can run only on this node: it is down until the node is back"]);
     // A PDB that allows one disruption never releases the second of two unschedulable pods.
     let here = |name: &str| {
-        cart(
-            name,
-            json!({"spec": {"nodeSelector": {"kubernetes.io/hostname": "worker-0"}}}),
-        )
+        cart(name, json!({"spec": {"nodeSelector": {"kubernetes.io/hostname": "worker-0"}}}))
     };
     check(
-        &facts(
-            vec![here("cart-1"), here("cart-2")],
-            vec![budget("cart", 1, 2, 1, 2)],
-        ),
+        &facts(vec![here("cart-1"), here("cart-2")], vec![budget("cart", 1, 2, 1, 2)]),
         &[
             "!! shop/cart-1 [cart] its PDB waits for replacement pods, and no other node can run \
              them",
@@ -331,10 +285,7 @@ fn a_virtual_machine_holds_its_node_only_if_it_must_be_moved_and_cannot() {
                 "conditions": [{"type": "LiveMigratable", "status": status}],
             },
         });
-        let mut facts = facts(
-            vec![pod("launcher", &launcher)],
-            vec![budget("vm", 0, 1, 1, 1)],
-        );
+        let mut facts = facts(vec![pod("launcher", &launcher)], vec![budget("vm", 0, 1, 1, 1)]);
         facts.put::<VirtualMachineInstance>(OptionalRead::Seen(vec![
             serde_json::from_value(machine).unwrap(),
         ]));
@@ -351,40 +302,23 @@ fn a_virtual_machine_holds_its_node_only_if_it_must_be_moved_and_cannot() {
 #[test]
 fn the_time_follows_the_rounds_of_a_budget_and_the_list_is_bounded() {
     let many = |count: usize| {
-        (0..count)
-            .map(|n| pod(&format!("cart-{n:02}"), &json!({})))
-            .collect::<Vec<_>>()
+        (0..count).map(|n| pod(&format!("cart-{n:02}"), &json!({}))).collect::<Vec<_>>()
     };
     assert_eq!(predict(&facts(many(3), vec![]))[0].seconds, 30);
-    assert_eq!(
-        predict(&facts(many(3), vec![budget("cart", 1, 3, 2, 3)]))[0].seconds,
-        180
-    );
-    assert_eq!(
-        predict(&facts(many(3), vec![budget("cart", 2, 3, 1, 3)]))[0].seconds,
-        120
-    );
+    assert_eq!(predict(&facts(many(3), vec![budget("cart", 1, 3, 2, 3)]))[0].seconds, 180);
+    assert_eq!(predict(&facts(many(3), vec![budget("cart", 2, 3, 1, 3)]))[0].seconds, 120);
     let crowd = predict(&facts(many(25), vec![budget("cart", 0, 25, 25, 25)]));
     assert_eq!(
-        (
-            crowd[0].blockers.len(),
-            crowd[0].more > 0,
-            crowd[0].never_ends()
-        ),
+        (crowd[0].blockers.len(), crowd[0].more > 0, crowd[0].never_ends()),
         (LISTED, true, true)
     );
 }
 
 #[test]
 fn predicts_six_thousand_pods_quickly() {
-    let nodes: Vec<Node> = (0..100)
-        .map(|n| node(&format!("worker-{n:02}"), "64"))
-        .collect();
+    let nodes: Vec<Node> = (0..100).map(|n| node(&format!("worker-{n:02}"), "64")).collect();
     let pods = (0..6000).map(|n| {
-        pod(
-            &format!("cart-{n}"),
-            &json!({"spec": {"nodeName": format!("worker-{:02}", n % 100)}}),
-        )
+        pod(&format!("cart-{n}"), &json!({"spec": {"nodeName": format!("worker-{:02}", n % 100)}}))
     });
     let facts = Facts {
         now: at(0),
@@ -396,20 +330,13 @@ fn predicts_six_thousand_pods_quickly() {
     let began = std::time::Instant::now();
     let drains = predict(&facts);
     assert_eq!((drains.len(), drains[7].pods), (100, 60));
-    assert!(
-        began.elapsed() < Duration::from_secs(60),
-        "{:?}",
-        began.elapsed()
-    );
+    assert!(began.elapsed() < Duration::from_secs(60), "{:?}", began.elapsed());
 }
 
 #[test]
 fn a_grace_period_is_a_limit_and_not_a_duration() {
     for (grace, seconds) in [(5, 5), (3600, 45)] {
-        let router = pod(
-            "router",
-            &json!({"spec": {"terminationGracePeriodSeconds": grace}}),
-        );
+        let router = pod("router", &json!({"spec": {"terminationGracePeriodSeconds": grace}}));
         assert_eq!(predict(&facts(vec![router], vec![]))[0].seconds, seconds);
     }
 }
@@ -421,10 +348,7 @@ fn the_pod_of_a_catalog_is_not_lost() {
         "apiVersion": "operators.coreos.com/v1alpha1", "kind": "CatalogSource",
         "name": "harbour", "uid": "u", "controller": false,
     });
-    let catalog = pod(
-        "harbour",
-        &json!({"metadata": {"ownerReferences": [owner]}}),
-    );
+    let catalog = pod("harbour", &json!({"metadata": {"ownerReferences": [owner]}}));
     check(&facts(vec![catalog], vec![]), &[]);
 }
 

@@ -82,10 +82,7 @@ async fn endpoints(
 ) -> Result<Vec<Service>, CallError> {
     let mut services = Vec::new();
     for namespace in namespaces {
-        let query = Query {
-            namespace: Some(namespace),
-            ..Query::default()
-        };
+        let query = Query { namespace: Some(namespace), ..Query::default() };
         services.extend(patiently!(cx, cluster.list::<Service>(&query))?);
         pods.extend(patiently!(cx, cluster.list::<Pod>(&query))?);
     }
@@ -100,9 +97,7 @@ async fn webhooks(
     let all = Query::default();
     let validating = patiently!(cx, cluster.list_if_served::<ValidatingWebhooks>(&all))?;
     let mutating = patiently!(cx, cluster.list_if_served::<MutatingWebhooks>(&all))?;
-    let validating = validating
-        .into_iter()
-        .map(|one| (one.metadata, one.webhooks));
+    let validating = validating.into_iter().map(|one| (one.metadata, one.webhooks));
     let mutating = mutating.into_iter().map(|one| (one.metadata, one.webhooks));
     let mut found = Vec::new();
     for (meta, hooks) in validating.chain(mutating) {

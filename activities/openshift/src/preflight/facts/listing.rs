@@ -125,11 +125,7 @@ impl Facts {
         listings.retain(|it| it.is_needed(self) && kinds.insert((it.view)()));
         for listing in listings {
             let outcome = patiently!(cx, (listing.read)(cluster));
-            let read = if listing.is_firm {
-                self.vital(outcome)?
-            } else {
-                self.optional(outcome)?
-            };
+            let read = if listing.is_firm { self.vital(outcome)? } else { self.optional(outcome)? };
             self.lists.insert((listing.view)(), read);
         }
         Ok(())

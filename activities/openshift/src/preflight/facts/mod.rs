@@ -161,18 +161,9 @@ pub struct OwnImage {
 
 /// Signers whose expiry breaks traffic between nodes and the API server.
 const SIGNERS: [(&str, &str); 3] = [
-    (
-        "openshift-kube-apiserver-operator",
-        "kube-apiserver-to-kubelet-signer",
-    ),
-    (
-        "openshift-kube-apiserver-operator",
-        "loadbalancer-serving-signer",
-    ),
-    (
-        "openshift-kube-controller-manager-operator",
-        "csr-signer-signer",
-    ),
+    ("openshift-kube-apiserver-operator", "kube-apiserver-to-kubelet-signer"),
+    ("openshift-kube-apiserver-operator", "loadbalancer-serving-signer"),
+    ("openshift-kube-controller-manager-operator", "csr-signer-signer"),
 ];
 
 impl Facts {
@@ -202,12 +193,8 @@ impl Facts {
         report_progress("pools and nodes");
         facts.pools = patiently!(cx, cluster.list_if_served(&all))?;
         facts.nodes = patiently!(cx, cluster.list(&all))?;
-        facts
-            .observe_surroundings(cx, plan, listings, report_progress)
-            .await?;
-        facts
-            .read_details(cx, plan, required, report_progress)
-            .await?;
+        facts.observe_surroundings(cx, plan, listings, report_progress).await?;
+        facts.read_details(cx, plan, required, report_progress).await?;
         (facts.now, facts.clock_skew) = (cluster.time(), cluster.clock_skew());
         Ok(facts)
     }

@@ -89,10 +89,8 @@ impl Facts {
         cluster: &Cluster,
     ) -> Result<(), ActivityError> {
         let originals = Query::original_csvs();
-        self.installed = self.optional(patiently!(
-            cx,
-            cluster.list_metadata::<InstalledOperator>(&originals)
-        ))?;
+        self.installed =
+            self.optional(patiently!(cx, cluster.list_metadata::<InstalledOperator>(&originals)))?;
         Ok(())
     }
 
@@ -149,26 +147,11 @@ async fn one<K: View>(
 
 /// Every rendered config that a node or pool references.
 fn named_configs(facts: &Facts) -> BTreeSet<String> {
-    let of_node = |node: &Node| {
-        [
-            node.current_config().to_owned(),
-            node.desired_config().to_owned(),
-        ]
-    };
-    let of_pools = facts
-        .pools
-        .iter()
-        .map(|pool| pool.spec.configuration.name.clone());
-    let all = facts
-        .nodes
-        .iter()
-        .flat_map(of_node)
-        .chain(of_pools)
-        .filter(|name| !name.is_empty());
-    all.collect::<BTreeSet<_>>()
-        .into_iter()
-        .take(RENDERED_LIMIT)
-        .collect()
+    let of_node =
+        |node: &Node| [node.current_config().to_owned(), node.desired_config().to_owned()];
+    let of_pools = facts.pools.iter().map(|pool| pool.spec.configuration.name.clone());
+    let all = facts.nodes.iter().flat_map(of_node).chain(of_pools).filter(|name| !name.is_empty());
+    all.collect::<BTreeSet<_>>().into_iter().take(RENDERED_LIMIT).collect()
 }
 
 async fn unrendered(
@@ -196,13 +179,7 @@ async fn copied_configs(
 ) -> Result<Vec<String>, CallError> {
     let mut names = BTreeSet::new();
     for pool in &facts.pools {
-        names.extend(
-            pool.spec
-                .configuration
-                .source
-                .iter()
-                .map(|it| it.name.clone()),
-        );
+        names.extend(pool.spec.configuration.source.iter().map(|it| it.name.clone()));
     }
     names.retain(|name| !is_generated_name(name));
     let mut found = Vec::new();
@@ -217,10 +194,7 @@ async fn copied_configs(
 
 /// Templates and registries are generated only for the built-in pools.
 fn is_generated_name(name: &str) -> bool {
-    let is_built_in = matches!(
-        name.split('-').nth(1),
-        Some("master" | "worker" | "arbiter")
-    );
+    let is_built_in = matches!(name.split('-').nth(1), Some("master" | "worker" | "arbiter"));
     if name.starts_with('0') || name.ends_with("-generated-registries") {
         is_built_in
     } else {
@@ -266,10 +240,7 @@ async fn replicas(
 ) -> Result<Vec<ComponentReplicas>, CallError> {
     let mut found = Vec::new();
     for (namespace, prefixes) in CRUCIAL {
-        let query = Query {
-            namespace: Some(namespace.to_owned()),
-            ..Query::default()
-        };
+        let query = Query { namespace: Some(namespace.to_owned()), ..Query::default() };
         let deployments = patiently!(cx, cluster.list_if_served::<Deployment>(&query))?;
         let sets = patiently!(cx, cluster.list_if_served::<StatefulSet>(&query))?;
         let counted = deployments
@@ -307,20 +278,11 @@ async fn alerts(
     let Some(prometheus) = prometheus else {
         return Ok(OptionalRead::Absent);
     };
-    let probes = HealthProbes {
-        prometheus: Some(prometheus.clone()),
-        ..HealthProbes::default()
-    };
+    let probes = HealthProbes { prometheus: Some(prometheus.clone()), ..HealthProbes::default() };
     if let Err(why) = probes.check_transport(cx.world().plain_http()) {
         return Ok(OptionalRead::Unreadable(why));
     }
-    match (ProbeHealth {
-        probes,
-        label: "preflight".to_owned(),
-    })
-    .run(cx.clone())
-    .await
-    {
+    match (ProbeHealth { probes, label: "preflight".to_owned() }).run(cx.clone()).await {
         Ok(well) => Ok(OptionalRead::Seen(Ok(well.evidence))),
         Err(error) if error.kind == FailureKind::Permanent => {
             Ok(OptionalRead::Seen(Err(error.message)))

@@ -37,9 +37,9 @@ impl<T> OptionalRead<T> {
             Ok(seen) => Ok(Self::Seen(seen)),
             Err(error) if error.is_not_found() => Ok(Self::Absent),
             Err(error) => match &error.failure {
-                CallFailure::Answered { .. } if error.is_permission_missing() => Ok(
-                    Self::Unreadable(format!("permission missing: {}", error.call.permission())),
-                ),
+                CallFailure::Answered { .. } if error.is_permission_missing() => {
+                    Ok(Self::Unreadable(format!("permission missing: {}", error.call.permission())))
+                }
                 CallFailure::Answered { status, .. }
                     if !matches!(status.code, 401 | 429 | 503 | 504) =>
                 {

@@ -58,6 +58,5 @@ pub(super) async fn pause(cx: &ActivityContext<Cluster>, error: &impl Retryable,
     let verdict = error.verdict();
     cx.progress(format!("retrying after: {}", verdict.message));
     let wished = Duration::from_secs(verdict.retry_after_seconds.unwrap_or(0));
-    cx.sleep(wished.clamp(Duration::from_secs(1), LONGEST_WISH) * tried)
-        .await;
+    cx.sleep(wished.clamp(Duration::from_secs(1), LONGEST_WISH) * tried).await;
 }

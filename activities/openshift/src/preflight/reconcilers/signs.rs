@@ -22,12 +22,7 @@ const CONTROLLERS: [&str; 7] = [
 const TOOLS: [&str; 5] = ["argocd", "governance-policy", "helm", "kapp", "rancher"];
 
 /// The field managers of commands that a person runs.
-const COMMANDS: [&str; 4] = [
-    "Terraform",
-    "kubectl",
-    "oc",
-    windlass_cluster::FIELD_MANAGER,
-];
+const COMMANDS: [&str; 4] = ["Terraform", "kubectl", "oc", windlass_cluster::FIELD_MANAGER];
 
 /// It applies what it has just read, so it owns fields that it does not restore.
 /// upstream: network-operator-applies-its-config
@@ -140,9 +135,8 @@ pub fn managed<K: View>(object: &K, kind: &str) -> Option<String> {
 
 /// The field managers, labels and annotations of GitOps tools.
 pub(super) fn marks(meta: &ObjectMeta) -> Option<String> {
-    let tracked = TRACKED
-        .into_iter()
-        .filter_map(|(key, _)| Some(format!("{key}={}", mark(meta, key)?)));
+    let tracked =
+        TRACKED.into_iter().filter_map(|(key, _)| Some(format!("{key}={}", mark(meta, key)?)));
     let entries = meta.managed_fields.iter().flatten();
     let writers = entries
         .filter_map(|entry| entry.manager.clone())

@@ -31,11 +31,7 @@ fn owning(manager: &str, operation: &str, fields: &Value) -> Value {
 }
 
 fn argo(spec_fields: &Value) -> Value {
-    owning(
-        "argocd-controller",
-        "Apply",
-        &json!({"f:spec": spec_fields}),
-    )
+    owning("argocd-controller", "Apply", &json!({"f:spec": spec_fields}))
 }
 
 fn applied(spec: &Value) -> Value {

@@ -12,38 +12,31 @@ use crate::verify::CheckHealth;
 fn passes(edit: fn(&mut Facts)) -> [bool; 3] {
     let mut facts = facts();
     edit(&mut facts);
-    let pool = NextStep::Pool {
-        pool: "worker".into(),
-        max_unavailable: None,
-    };
-    [
-        ("4.17.9", NextStep::Hop),
-        ("4.16.23", NextStep::PatchHop),
-        ("4.16.20", pool),
-    ]
-    .map(|(to, next)| {
-        let release = release(to);
-        let mut plan = Preflight::new(Minor::of(&release.version), 14);
-        plan.hops = vec![plan.target];
-        plan.releases = vec![release];
-        plan.accepted_checks
-            .extend(CHECKS.iter().map(|row| AcceptedCheck {
+    let pool = NextStep::Pool { pool: "worker".into(), max_unavailable: None };
+    [("4.17.9", NextStep::Hop), ("4.16.23", NextStep::PatchHop), ("4.16.20", pool)].map(
+        |(to, next)| {
+            let release = release(to);
+            let mut plan = Preflight::new(Minor::of(&release.version), 14);
+            plan.hops = vec![plan.target];
+            plan.releases = vec![release];
+            plan.accepted_checks.extend(CHECKS.iter().map(|row| AcceptedCheck {
                 check: row.id.to_owned(),
                 reason: "known".to_owned(),
                 by: "ana".to_owned(),
             }));
-        let report = judge(&facts, &plan);
-        let passes = report.refuse_blocked().is_ok();
-        let wait = CheckHealth {
-            before_hop: next == NextStep::Hop,
-            next: Some(next),
-            accepted: report.accepted_findings(),
-            ..CheckHealth::default()
-        };
-        let verdict = wait.judge(&facts.snapshot());
-        assert_eq!(verdict.is_met(), passes, "to {to}: {verdict}");
-        passes
-    })
+            let report = judge(&facts, &plan);
+            let passes = report.refuse_blocked().is_ok();
+            let wait = CheckHealth {
+                before_hop: next == NextStep::Hop,
+                next: Some(next),
+                accepted: report.accepted_findings(),
+                ..CheckHealth::default()
+            };
+            let verdict = wait.judge(&facts.snapshot());
+            assert_eq!(verdict.is_met(), passes, "to {to}: {verdict}");
+            passes
+        },
+    )
 }
 
 #[test]

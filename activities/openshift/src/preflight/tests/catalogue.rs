@@ -16,20 +16,10 @@ pub(super) fn seen<K: serde::de::DeserializeOwned>(object: serde_json::Value) ->
 #[test]
 fn the_catalogue_is_in_the_order_of_its_numbers_and_ids_are_unique() {
     let report = judge(&facts(), &Preflight::new("4.18".parse().unwrap(), 14));
-    let numbers: Vec<&str> = report
-        .checks
-        .iter()
-        .map(|check| check.number.as_str())
-        .collect();
-    assert!(
-        numbers.is_sorted() && numbers.iter().all(|number| number.len() == 3),
-        "{numbers:?}"
-    );
-    let ids: std::collections::BTreeSet<&str> = report
-        .checks
-        .iter()
-        .map(|check| check.id.as_str())
-        .collect();
+    let numbers: Vec<&str> = report.checks.iter().map(|check| check.number.as_str()).collect();
+    assert!(numbers.is_sorted() && numbers.iter().all(|number| number.len() == 3), "{numbers:?}");
+    let ids: std::collections::BTreeSet<&str> =
+        report.checks.iter().map(|check| check.id.as_str()).collect();
     assert_eq!(ids.len(), report.checks.len());
     // A plan adds P29.
     let mut own = (1..=33).filter(|n| *n != 29);
@@ -62,22 +52,18 @@ fn forbidden_read_is_not_checked_and_names_the_permission() {
     check("access", "the permissions of this login", |facts, why| {
         facts.denied = OptionalRead::Unreadable(why);
     });
-    check(
-        "rendered-configs",
-        "rendered configurations",
-        |facts, why| facts.unrendered = OptionalRead::Unreadable(why),
-    );
+    check("rendered-configs", "rendered configurations", |facts, why| {
+        facts.unrendered = OptionalRead::Unreadable(why)
+    });
     check("etcd", "the operator of etcd", |facts, why| {
         facts.etcd = OptionalRead::Unreadable(why);
     });
     check("etcd", "the members of etcd", |facts, why| {
         facts.etcd_endpoints = OptionalRead::Unreadable(why);
     });
-    check(
-        "installed-operators",
-        "installed operators",
-        |facts, why| facts.installed = OptionalRead::Unreadable(why),
-    );
+    check("installed-operators", "installed operators", |facts, why| {
+        facts.installed = OptionalRead::Unreadable(why)
+    });
     check("alerts", "alerts", |facts, why| {
         facts.alerts = OptionalRead::Unreadable(why);
     });
@@ -128,9 +114,7 @@ fn p01_update_path_must_fit_the_cluster() {
 
 #[test]
 fn p02_a_missing_permission_is_named() {
-    let lacking = PausePool::permissions()
-        .into_iter()
-        .find(|one| one.verb == "patch");
+    let lacking = PausePool::permissions().into_iter().find(|one| one.verb == "patch");
     look(
         "access",
         |facts, _| facts.denied = OptionalRead::Seen(lacking.into_iter().collect()),
@@ -145,11 +129,7 @@ fn p02_a_missing_permission_is_named() {
 
 #[test]
 fn p06_rendered_configurations() {
-    look(
-        "rendered-configs",
-        |_, _| (),
-        "pass: all that are in use exist",
-    );
+    look("rendered-configs", |_, _| (), "pass: all that are in use exist");
     look(
         "rendered-configs",
         |facts, _| facts.unrendered = seen(json!(["rendered-worker-r0"])),
@@ -166,16 +146,8 @@ fn p06_rendered_configurations() {
             })));
         }
     };
-    look(
-        "rendered-configs",
-        custom("r0", "00-worker"),
-        "pass: all that are in use exist",
-    );
-    look(
-        "rendered-configs",
-        custom("r1", "50-canary"),
-        "pass: all that are in use exist",
-    );
+    look("rendered-configs", custom("r0", "00-worker"), "pass: all that are in use exist");
+    look("rendered-configs", custom("r1", "50-canary"), "pass: all that are in use exist");
     look(
         "rendered-configs",
         custom("r1", "00-worker"),
@@ -347,16 +319,8 @@ fn p12_etcd() {
             (0..count).map(|n| (n.to_string(), String::new())).collect();
         seen(json!({"data": data}))
     };
-    look(
-        "etcd",
-        |facts, _| facts.etcd_endpoints = members(3),
-        "pass: etcd has 3 voting members",
-    );
-    look(
-        "etcd",
-        |_, _| (),
-        "not checked: the cluster lists no members of etcd",
-    );
+    look("etcd", |facts, _| facts.etcd_endpoints = members(3), "pass: etcd has 3 voting members");
+    look("etcd", |_, _| (), "not checked: the cluster lists no members of etcd");
     look(
         "backup",
         |_, _| (),
@@ -488,16 +452,8 @@ fn p17_credentials_made_by_hand_are_prepared() {
         });
         move |facts: &mut Facts, _: &mut Preflight| facts.credentials = seen(state)
     };
-    look(
-        "credentials",
-        |_, _| (),
-        "pass: the cluster has no credentials operator",
-    );
-    look(
-        "credentials",
-        state("mint", None, &[]),
-        "pass: credentials mode Mint",
-    );
+    look("credentials", |_, _| (), "pass: the cluster has no credentials operator");
+    look("credentials", state("mint", None, &[]), "pass: credentials mode Mint");
     look(
         "credentials",
         state("manual", Some("4.17.0"), &[]),
@@ -583,11 +539,7 @@ fn p18_p19_node_health_checks_and_alerts() {
         check("Remediating", &[]),
         "block: node health check workers is remediating a node",
     );
-    look(
-        "alerts",
-        |_, _| (),
-        "not checked: no Prometheus is configured",
-    );
+    look("alerts", |_, _| (), "not checked: no Prometheus is configured");
     look(
         "alerts",
         |facts, _| facts.alerts = OptionalRead::Seen(Ok(vec!["none fires".to_owned()])),

@@ -7,11 +7,7 @@ use super::*;
 
 #[test]
 fn p20_disk_space_and_signatures() {
-    look(
-        "images",
-        |_, _| (),
-        "pass: no node reports disk pressure or a small disk",
-    );
+    look("images", |_, _| (), "pass: no node reports disk pressure or a small disk");
     look(
         "images",
         |facts, _| facts.nodes[0].status.allocatable = of(json!({"ephemeral-storage": "9Gi"})),
@@ -20,14 +16,11 @@ fn p20_disk_space_and_signatures() {
     look(
         "images",
         |facts, _| {
-            facts.nodes[0]
-                .status
-                .conditions
-                .push(windlass_cluster::testing::fixtures::condition(
-                    "DiskPressure",
-                    Status::True,
-                    "full",
-                ));
+            facts.nodes[0].status.conditions.push(windlass_cluster::testing::fixtures::condition(
+                "DiskPressure",
+                Status::True,
+                "full",
+            ));
         },
         "block: node master-0 has disk pressure: full",
     );
@@ -35,11 +28,7 @@ fn p20_disk_space_and_signatures() {
 
 #[test]
 fn p20_p21_p22_releases_and_update_path() {
-    look(
-        "path",
-        |_, _| (),
-        "pass: channels that have the target: eus-4.18",
-    );
+    look("path", |_, _| (), "pass: channels that have the target: eus-4.18");
     look(
         "path",
         |facts, _| facts.version.status.desired.channels = vec!["stable-4.16".to_owned()],
@@ -80,10 +69,8 @@ fn p22_risks_are_accepted_by_name() {
             }],
             "conditions": [{"type": "Recommended", "status": state}],
         }]);
-        let available: Vec<serde_json::Value> = free
-            .iter()
-            .map(|version| json!({"version": version, "image": "j"}))
-            .collect();
+        let available: Vec<serde_json::Value> =
+            free.iter().map(|version| json!({"version": version, "image": "j"})).collect();
         let accepted: Vec<String> = accepted.iter().map(|&name| name.to_owned()).collect();
         move |facts: &mut Facts, plan: &mut Preflight| {
             facts.version.status.conditional_updates = of(conditional);
@@ -100,21 +87,9 @@ fn p22_risks_are_accepted_by_name() {
         "pass: 4.17: not offered yet; the plan takes its risks from the update graph; 4.18: not \
          offered yet; the plan takes its risks from the update graph",
     );
-    look(
-        "risks",
-        with("False", &[], &[]),
-        &risk("block", "applies", ""),
-    );
-    look(
-        "risks",
-        with("Unknown", &[], &[]),
-        &risk("block", "could not be evaluated", ""),
-    );
-    look(
-        "risks",
-        with("False", &["SlowDns"], &[]),
-        &risk("warn", "applies", " (accepted)"),
-    );
+    look("risks", with("False", &[], &[]), &risk("block", "applies", ""));
+    look("risks", with("Unknown", &[], &[]), &risk("block", "could not be evaluated", ""));
+    look("risks", with("False", &["SlowDns"], &[]), &risk("warn", "applies", " (accepted)"));
     look(
         "risks",
         with("False", &[], &["4.17.8"]),
@@ -170,11 +145,7 @@ fn p27_lease_of_another_worker() {
         });
         move |facts: &mut Facts, _: &mut Preflight| facts.lock = seen(object)
     };
-    look(
-        "lock",
-        |_, _| (),
-        "pass: no other runner holds the cluster's lease",
-    );
+    look("lock", |_, _| (), "pass: no other runner holds the cluster's lease");
     look(
         "lock",
         lease("2026-03-01T11:59:30Z"),
@@ -198,17 +169,9 @@ fn p27_lease_of_another_worker() {
         let home = "laptop-1.a".to_owned();
         let journal = "j1".to_owned();
         let start = "s2".to_owned();
-        facts.us = Some(windlass_cluster::lease::Holder {
-            home,
-            journal,
-            start,
-        });
+        facts.us = Some(windlass_cluster::lease::Holder { home, journal, start });
     };
-    look(
-        "lock",
-        ours,
-        "pass: no other runner holds the cluster's lease",
-    );
+    look("lock", ours, "pass: no other runner holds the cluster's lease");
 }
 
 #[test]
@@ -226,17 +189,10 @@ fn p25_p30_hosts_and_storage() {
             "spec": {"bmc": {"address": address}},
         })
     };
+    look("out-of-band", |_, _| (), "not checked: the platform is unknown");
     look(
         "out-of-band",
-        |_, _| (),
-        "not checked: the platform is unknown",
-    );
-    look(
-        "out-of-band",
-        metal(json!([
-            host("master-0", "ipmi://a"),
-            host("master-1", "ipmi://b")
-        ])),
+        metal(json!([host("master-0", "ipmi://a"), host("master-1", "ipmi://b")])),
         "pass: 2 nodes, each with a management address (BMC)",
     );
     look(
@@ -256,11 +212,7 @@ fn p25_p30_hosts_and_storage() {
         |_, _| (),
         "pass: no Ceph cluster and no local volume; other storage is not checked",
     );
-    look(
-        "storage",
-        ceph("HEALTH_OK"),
-        "pass: storage cluster openshift-storage/odf is healthy",
-    );
+    look("storage", ceph("HEALTH_OK"), "pass: storage cluster openshift-storage/odf is healthy");
     look(
         "storage",
         ceph("HEALTH_WARN"),
@@ -295,10 +247,8 @@ fn p28_p33_windows_and_the_time_since_the_last_change() {
     let planned = |window: u64, step: u64| {
         move |_: &mut Facts, plan: &mut Preflight| {
             plan.window_seconds = Some(window);
-            plan.longest_step = Some(LongestStep {
-                name: "pool worker".to_owned(),
-                p90_seconds: step,
-            });
+            plan.longest_step =
+                Some(LongestStep { name: "pool worker".to_owned(), p90_seconds: step });
         }
     };
     look(
@@ -322,11 +272,7 @@ fn p28_p33_windows_and_the_time_since_the_last_change() {
         planned(3600, 3601),
         "block: the step \"pool worker\" takes up to 1 h 1 min, but the longest window is 1 h",
     );
-    look(
-        "freeze",
-        |_, _| (),
-        "pass: no update since the installation of 4.16.20",
-    );
+    look("freeze", |_, _| (), "pass: no update since the installation of 4.16.20");
     look(
         "freeze",
         |facts, _| {
@@ -355,11 +301,7 @@ fn p32_single_replicas() {
             }]);
         }
     };
-    look(
-        "single-replicas",
-        router(2),
-        "pass: each of these workloads has several replicas: 1",
-    );
+    look("single-replicas", router(2), "pass: each of these workloads has several replicas: 1");
     look(
         "single-replicas",
         router(1),

@@ -23,10 +23,7 @@ fn cluster(side: Option<&str>) -> Facts {
         node.metadata.name = Some(format!("worker-{number}"));
         node.status.allocatable = of(json!({"cpu": "4"}));
         let labels = node.metadata.labels.get_or_insert_default();
-        labels.extend(
-            side.filter(|_| number < 2)
-                .map(|it| (it.into(), String::new())),
-        );
+        labels.extend(side.filter(|_| number < 2).map(|it| (it.into(), String::new())));
         facts.nodes.push(node);
     }
     facts.pools.extend(side.map(|label| {
@@ -98,11 +95,7 @@ fn a_side_pool_is_known_by_its_label_and_is_never_raised() {
 
 #[test]
 fn a_pool_may_go_whole_if_it_is_one_of_three_zones() {
-    for (zones, most) in [
-        ("aabbbbbccccc", 2),
-        ("aabbbbbbbbbb", 1),
-        ("aaabbbbccccc", 1),
-    ] {
+    for (zones, most) in [("aabbbbbccccc", 2), ("aabbbbbbbbbb", 1), ("aaabbbbccccc", 1)] {
         let mut facts = cluster(Some("node-role.kubernetes.io/zone-a"));
         let workers = facts.nodes.iter_mut().filter(|it| !it.is_control_plane());
         for (node, zone) in workers.zip(zones.chars()) {
@@ -147,11 +140,6 @@ fn a_pdb_sets_a_pace_and_replicas_without_one_are_counted() {
     facts.budgets.push(of(budget("shop", "web", 2)));
     let found = headroom(&facts).unwrap();
     let expected = (6, 1, 6 * 60, 1);
-    let found = (
-        found.nodes,
-        found.budgets,
-        found.budget_seconds,
-        found.unprotected,
-    );
+    let found = (found.nodes, found.budgets, found.budget_seconds, found.unprotected);
     assert_eq!(found, expected);
 }

@@ -39,10 +39,7 @@ fn the_manual_lists_every_numbered_check() {
         updates.join("\n"),
         hosted.join("\n"),
     );
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/reference/checks.md"
-    );
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/checks.md");
     if std::env::var("INSTA_UPDATE").is_ok_and(|it| it == "always") {
         std::fs::write(path, text).unwrap();
     } else {

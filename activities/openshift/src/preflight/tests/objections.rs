@@ -15,9 +15,7 @@ fn objection(reason: &str) -> Condition {
 /// Sets the blocker on the ClusterVersion and the named operators.
 fn objecting(sum: &str, operators: &[(&str, &str)]) -> impl Fn(&mut Facts) {
     let sum = objection(sum);
-    let operators = operators
-        .iter()
-        .map(|(name, reason)| ((*name).to_owned(), objection(reason)));
+    let operators = operators.iter().map(|(name, reason)| ((*name).to_owned(), objection(reason)));
     let operators: Vec<(String, Condition)> = operators.collect();
     move |facts| {
         facts.version.status.conditions.push(sum.clone());
@@ -31,9 +29,7 @@ fn objecting(sum: &str, operators: &[(&str, &str)]) -> impl Fn(&mut Facts) {
 }
 
 fn ask_for_acknowledgement(facts: &mut Facts) {
-    facts
-        .gates
-        .insert("ack-4.16-x".to_owned(), "Read this.".to_owned());
+    facts.gates.insert("ack-4.16-x".to_owned(), "Read this.".to_owned());
 }
 
 /// upstream: several-objections
@@ -56,24 +52,9 @@ fn each_objection_is_judged_on_its_own() {
     let asked = "acknowledgements missing: 1; the run asks for them before the update";
     let prepared =
         "operator cloud-credential is not upgradeable (MissingUpgradeableAnnotation): think first";
-    check(
-        "MultipleReasons",
-        &[credentials],
-        true,
-        &format!("warn: {prepared}; {asked}"),
-    );
-    check(
-        "MissingUpgradeableAnnotation",
-        &[credentials],
-        false,
-        &format!("warn: {prepared}"),
-    );
-    check(
-        "RiskNameNotCompatibleWithReasonProperty",
-        &[],
-        true,
-        &format!("warn: {asked}"),
-    );
+    check("MultipleReasons", &[credentials], true, &format!("warn: {prepared}; {asked}"));
+    check("MissingUpgradeableAnnotation", &[credentials], false, &format!("warn: {prepared}"));
+    check("RiskNameNotCompatibleWithReasonProperty", &[], true, &format!("warn: {asked}"));
     let refused = "operator olm is not upgradeable (IncompatibleOperatorsInstalled): think first";
     let olm = ("olm", "IncompatibleOperatorsInstalled");
     check(
@@ -82,19 +63,9 @@ fn each_objection_is_judged_on_its_own() {
         false,
         &format!("block: {refused}; {prepared}"),
     );
-    check(
-        "MultipleReasons",
-        &[olm],
-        true,
-        &format!("block: {refused}; {asked}"),
-    );
+    check("MultipleReasons", &[olm], true, &format!("block: {refused}; {asked}"));
     // Nothing on the cluster explains it.
-    check(
-        "MultipleReasons",
-        &[],
-        false,
-        "block: MultipleReasons: think first",
-    );
+    check("MultipleReasons", &[], false, "block: MultipleReasons: think first");
     check(
         "ClusterVersionOverridesSet",
         &[],
@@ -113,28 +84,16 @@ fn a_patch_release_is_not_judged_by_rules_for_minor_ones() {
         ask_for_acknowledgement(facts);
         plan.hops = vec!["4.16".parse().unwrap()];
     };
-    look(
-        "upgradeable",
-        patch,
-        "pass: IncompatibleOperatorsInstalled only affects minor releases",
-    );
+    look("upgradeable", patch, "pass: IncompatibleOperatorsInstalled only affects minor releases");
     look(
         "upgradeable",
         |facts, plan| {
             patch(facts, plan);
-            facts
-                .version
-                .status
-                .conditions
-                .retain(|condition| condition.kind != "Upgradeable");
+            facts.version.status.conditions.retain(|condition| condition.kind != "Upgradeable");
         },
         "pass: no operator objects",
     );
-    look(
-        "acknowledgements",
-        patch,
-        "pass: a patch release needs none",
-    );
+    look("acknowledgements", patch, "pass: a patch release needs none");
     look(
         "upgradeable",
         |facts, plan| {
@@ -176,11 +135,7 @@ fn a_patch_release_is_not_judged_by_rules_for_minor_ones() {
 /// upstream: upgradeable-during-update
 #[test]
 fn transient_objection_does_not_block() {
-    for reason in [
-        "UpdateInProgress",
-        "ClusterVersionUpdating",
-        "ResourceDeletesInProgress",
-    ] {
+    for reason in ["UpdateInProgress", "ClusterVersionUpdating", "ResourceDeletesInProgress"] {
         let object = objecting(reason, &[]);
         look(
             "upgradeable",

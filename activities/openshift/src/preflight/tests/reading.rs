@@ -22,22 +22,10 @@ async fn healthy_cluster_is_read_without_writes_within_request_budget() {
     // The server has no rendered configurations.
     assert_eq!(blocked, ["rendered-configs"], "{:?}", report.checks);
     let writes = server.writes();
+    assert!(writes.iter().all(|request| request.contains("/selfsubject")), "{writes:?}");
+    assert!((40..200).contains(&server.requests().len()), "{}", server.requests().len());
     assert!(
-        writes
-            .iter()
-            .all(|request| request.contains("/selfsubject")),
-        "{writes:?}"
-    );
-    assert!(
-        (40..200).contains(&server.requests().len()),
-        "{}",
-        server.requests().len()
-    );
-    assert!(
-        !server
-            .requests()
-            .iter()
-            .any(|request| request.ends_with("/machineconfigs")),
+        !server.requests().iter().any(|request| request.ends_with("/machineconfigs")),
         "rendered ones are never listed"
     );
 }
@@ -53,19 +41,10 @@ async fn transient_read_failure_is_retried_individually() {
     }
     server.fail_next(&Method::POST, Fault::ResetAfter);
     let start = tokio::time::Instant::now();
-    Preflight::new("4.18".parse().unwrap(), 14)
-        .run(cx.clone())
-        .await
-        .unwrap();
-    assert!(
-        start.elapsed() >= Duration::from_secs(4),
-        "the server's wish counts"
-    );
+    Preflight::new("4.18".parse().unwrap(), 14).run(cx.clone()).await.unwrap();
+    assert!(start.elapsed() >= Duration::from_secs(4), "the server's wish counts");
     let troubled = server.requests().len() - begun;
-    Preflight::new("4.18".parse().unwrap(), 14)
-        .run(cx)
-        .await
-        .unwrap();
+    Preflight::new("4.18".parse().unwrap(), 14).run(cx).await.unwrap();
     let calm = server.requests().len() - begun - troubled;
     assert!(troubled <= calm + 4, "{troubled} requests for {calm}");
 }
@@ -73,10 +52,7 @@ async fn transient_read_failure_is_retried_individually() {
 #[tokio::test(start_paused = true)]
 async fn each_kind_is_listed_once_and_a_recheck_skips_what_it_cannot_block_on() {
     let plan = Preflight::new(Minor::new(4, 18), 14);
-    let activities = RunActivities {
-        required: Vec::new(),
-        known: Vec::new(),
-    };
+    let activities = RunActivities { required: Vec::new(), known: Vec::new() };
     for (plural, in_recheck) in [
         ("/cephclusters", 1),
         ("/networks/cluster", 1),
@@ -145,15 +121,11 @@ fn a_check_fails_its_tests_if_it_uses_a_kind_that_its_row_does_not_list() {
 #[test]
 fn forbidden_reads_are_reported_by_the_affected_checks() {
     let mut facts = facts();
-    facts.unread.insert(
-        Fact::Budgets,
-        "permission missing: list poddisruptionbudgets.policy".to_owned(),
-    );
+    facts
+        .unread
+        .insert(Fact::Budgets, "permission missing: list poddisruptionbudgets.policy".to_owned());
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
-    let unread = report
-        .warnings()
-        .find(|check| check.id == "budgets")
-        .map(ToString::to_string);
+    let unread = report.warnings().find(|check| check.id == "budgets").map(ToString::to_string);
     assert_eq!(
         unread.as_deref(),
         Some(
@@ -165,9 +137,7 @@ fn forbidden_reads_are_reported_by_the_affected_checks() {
     facts.budgets = vec![budget("cart", 0, 1, 1, 1)];
     let report = judge(&facts, &Preflight::new("4.18".parse().unwrap(), 14));
     assert!(
-        report
-            .blockers()
-            .any(|check| check.id == "budgets" && check.evidence.len() == 2),
+        report.blockers().any(|check| check.id == "budgets" && check.evidence.len() == 2),
         "a block stays one"
     );
 }
@@ -178,29 +148,17 @@ async fn forbidden_core_read_is_fatal_and_an_outage_is_retried() {
     let cluster = server.cluster().await;
     let (cx, _) = attempt(&cluster);
     server.fail_all(Some(Fault::Code(403)));
-    let soon = Preflight::new("4.18".parse().unwrap(), 14)
-        .run(cx.clone())
-        .await
-        .unwrap_err();
+    let soon = Preflight::new("4.18".parse().unwrap(), 14).run(cx.clone()).await.unwrap_err();
     assert_eq!(
         soon.kind,
         FailureKind::Transient,
         "it was allowed a moment ago, and is asked for again"
     );
     tokio::time::sleep(Duration::from_secs(45)).await;
-    let refused = Preflight::new("4.18".parse().unwrap(), 14)
-        .run(cx.clone())
-        .await
-        .unwrap_err();
-    assert_eq!(
-        (refused.kind, refused.code.as_str()),
-        (FailureKind::Permanent, "forbidden")
-    );
+    let refused = Preflight::new("4.18".parse().unwrap(), 14).run(cx.clone()).await.unwrap_err();
+    assert_eq!((refused.kind, refused.code.as_str()), (FailureKind::Permanent, "forbidden"));
     server.fail_all(Some(Fault::ResetBefore));
-    let away = Preflight::new("4.18".parse().unwrap(), 14)
-        .run(cx)
-        .await
-        .unwrap_err();
+    let away = Preflight::new("4.18".parse().unwrap(), 14).run(cx).await.unwrap_err();
     assert_eq!(away.kind, FailureKind::Transient);
 }
 
@@ -208,17 +166,11 @@ async fn forbidden_core_read_is_fatal_and_an_outage_is_retried() {
 #[tokio::test(start_paused = true)]
 async fn a_copy_of_a_generated_config_is_named() {
     let server = FakeApiServer::healthy();
-    let names = [
-        "00-worker",
-        "98-edge-generated-kubelet",
-        "99-edge-generated-registries",
-    ];
+    let names = ["00-worker", "98-edge-generated-kubelet", "99-edge-generated-registries"];
     for name in names {
         let mark = "machineconfiguration.openshift.io/generated-by-controller-version";
         let config = json!({"metadata": {"name": name, "annotations": {mark: "1a2b"}}});
-        server.put(&super::catalogue::of::<
-            windlass_cluster::views::RenderedConfig,
-        >(config));
+        server.put(&super::catalogue::of::<windlass_cluster::views::RenderedConfig>(config));
     }
     server.edit(windlass_cluster::testing::POOLS, "worker", |pool| {
         pool["spec"]["configuration"]["source"] =

@@ -47,10 +47,7 @@ fn half_rolled(edit: Edit) -> Facts {
 
 fn recheck(mut facts: Facts, accepted: &AcceptedFindings) -> RecheckFindings {
     facts.is_recheck = true;
-    let pool = NextStep::Pool {
-        pool: "worker".into(),
-        max_unavailable: None,
-    };
+    let pool = NextStep::Pool { pool: "worker".into(), max_unavailable: None };
     let steps = [("hop".to_owned(), NextStep::Hop), ("pool".to_owned(), pool)];
     let done = usize::from(!plan().has_hop(&facts));
     plan().judge_steps(facts, &steps[done..], accepted)
@@ -176,10 +173,7 @@ fn each_blocking_check_stops_a_step_or_declares_an_exception() {
 /// The checks that stop a step which is neither a hop nor a pool: in an update, and in a workflow
 /// that shares the checks before reboots.
 fn stops_of_other_step(edit: Edit, drains: &[&str]) -> [BTreeSet<String>; 2] {
-    let facts = || Facts {
-        is_recheck: true,
-        ..edited(edit)
-    };
+    let facts = || Facts { is_recheck: true, ..edited(edit) };
     let nodes: Vec<NodeName> = drains.iter().map(|it| NodeName::new(*it)).collect();
     let steps = [("step".to_owned(), NextStep::Other)];
     let own = plan().judge_steps_draining(facts(), &steps, &nodes, &AcceptedFindings::new());
@@ -209,11 +203,7 @@ fn the_shared_checks_leave_an_echo_of_operators_to_the_clusters_health() {
     conditions.retain(|it| it.kind != "Failing");
     conditions.push(Condition {
         reason: "ClusterOperatorDegraded".to_owned(),
-        ..condition(
-            "Failing",
-            Status::True,
-            "Cluster operator insights is degraded",
-        )
+        ..condition("Failing", Status::True, "Cluster operator insights is degraded")
     });
     let found = shared::judge_drains(&facts, vec![("step", BTreeSet::new())]);
     assert_eq!(found.obstacles, []);
@@ -240,10 +230,7 @@ fn an_acceptance_ends_each_question_and_no_hold() {
     for (id, _, edit) in RAISED {
         let mut found = recheck(edited(*edit), &AcceptedFindings::new()).obstacles;
         let checks = judge(&edited(*edit), &plan()).checks.into_iter();
-        let accepted = checks
-            .flat_map(|it| it.blocks_on)
-            .map(|it| it.key)
-            .collect();
+        let accepted = checks.flat_map(|it| it.blocks_on).map(|it| it.key).collect();
         found.retain(|it| it.is_firm);
         let mut left = recheck(edited(*edit), &accepted).obstacles;
         left.retain(|it| it.is_firm || !it.key.is_accepted(&accepted));
@@ -276,14 +263,10 @@ fn own_changes_and_failed_reads_stop_nothing() {
         ("volumes", &["evictable"], |it| {
             it.put::<PersistentVolume>(OptionalRead::Unreadable("503".to_owned()));
         }),
-        (
-            "pods",
-            &["budgets", "evictable", "hosted-clusters", "webhooks"],
-            |it| {
-                webhook_on(it, &[]);
-                it.unread.insert(Fact::Pods, "503".to_owned());
-            },
-        ),
+        ("pods", &["budgets", "evictable", "hosted-clusters", "webhooks"], |it| {
+            webhook_on(it, &[]);
+            it.unread.insert(Fact::Pods, "503".to_owned());
+        }),
     ];
     for (name, unread, edit) in rows {
         let found = recheck(edited(*edit), &AcceptedFindings::new());
@@ -326,11 +309,7 @@ fn each_line_of_a_check_has_its_own_key_and_only_a_flag_covers_them_all() {
         panic!("{found:?}");
     };
     assert!(!second.key.is_accepted(&[first.key.clone()].into()));
-    assert!(
-        second
-            .key
-            .is_accepted(&[first.key.as_accepted_check()].into())
-    );
+    assert!(second.key.is_accepted(&[first.key.as_accepted_check()].into()));
 }
 
 /// Catches: an acceptance ends between two pools, and the run asks about the same PDB again.
@@ -354,25 +333,10 @@ fn a_remedy_fits_its_finding_and_names_the_option_for_it() {
         annotations.for_each(|(_, value)| *value = value.replace("-r0", "-r1"));
     };
     let rows: [(&str, Edit, &str, bool); 6] = [
-        (
-            "budgets",
-            |it| budget_on(it, "worker-0"),
-            "--delete-blocking-pods shop",
-            true,
-        ),
-        (
-            "budgets",
-            |it| budget_on(it, "master-0"),
-            "--delete-blocking-pods",
-            false,
-        ),
+        ("budgets", |it| budget_on(it, "worker-0"), "--delete-blocking-pods shop", true),
+        ("budgets", |it| budget_on(it, "master-0"), "--delete-blocking-pods", false),
         ("budgets", overlap, "keep only one PDB", true),
-        (
-            "cordons",
-            |it| it.nodes[BEHIND].spec.unschedulable = true,
-            "--max-unavailable",
-            true,
-        ),
+        ("cordons", |it| it.nodes[BEHIND].spec.unschedulable = true, "--max-unavailable", true),
         ("nodes", |it| full_disk(it, BEHIND), "free space", true),
         ("nodes", withdrawn, "desiredConfig=rendered-worker-r0", true),
     ];

@@ -35,10 +35,8 @@ fn loaded_kernel_modules_are_named() {
             let key = "kmm.node.kubernetes.io/gpu.driver.ready";
             labels.insert(key.to_owned(), String::new());
         },
-        &[
-            "warn kernel-modules: nodes load kernel modules that must be built for the new \
-             kernel: gpu.driver",
-        ],
+        &["warn kernel-modules: nodes load kernel modules that must be built for the new \
+             kernel: gpu.driver"],
     );
 }
 
@@ -64,10 +62,8 @@ fn package_based_nodes_block_the_release_that_drops_them() {
 fn several_control_plane_nodes_at_once_warn() {
     check(
         |facts| facts.pools[0].spec.max_unavailable = Some(IntOrString::Int(3)),
-        &[
-            "warn etcd: pool master updates 3 control-plane nodes at once; set its maxUnavailable \
-           to 1; the cluster lists no members of etcd",
-        ],
+        &["warn etcd: pool master updates 3 control-plane nodes at once; set its maxUnavailable \
+           to 1; the cluster lists no members of etcd"],
     );
 }
 
@@ -79,10 +75,7 @@ fn in_tree_vsphere_volumes_warn_until_they_are_migrated() {
             "4.12.40",
             "warn: in-tree vSphere volumes need vSphere 7.0u3L or 8.0u2 before this update: disk",
         ),
-        (
-            "4.16.20",
-            "pass: no Ceph cluster and no local volume; other storage is not checked",
-        ),
+        ("4.16.20", "pass: no Ceph cluster and no local volume; other storage is not checked"),
     ] {
         look(
             "storage",
@@ -123,10 +116,7 @@ fn what_the_node_controller_passes_over_in_silence_blocks() {
         "nodes",
         |facts, _| {
             let down = json!({"type": "NetworkUnavailable", "status": "True"});
-            facts.nodes[3]
-                .status
-                .conditions
-                .push(serde_json::from_value(down).unwrap());
+            facts.nodes[3].status.conditions.push(serde_json::from_value(down).unwrap());
             facts.nodes[4].metadata.labels = None;
         },
         "block: node worker-0 would not be updated: it reports NetworkUnavailable; node worker-1 \
@@ -186,8 +176,5 @@ fn a_removed_api_that_only_the_controller_manager_calls_is_not_in_use() {
     let status =
         json!({"removedInRelease": "1.30", "requestCount": 9, "last24h": [{"byNode": by_node}]});
     let api = serde_json::from_value(json!({"status": status})).unwrap();
-    check(
-        |facts| facts.put::<ApiRequestCount>(OptionalRead::Seen(vec![api])),
-        &[],
-    );
+    check(|facts| facts.put::<ApiRequestCount>(OptionalRead::Seen(vec![api])), &[]);
 }

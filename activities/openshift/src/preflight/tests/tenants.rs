@@ -21,9 +21,7 @@ pub(super) fn member(number: usize, node: &str) -> Pod {
 fn judged(status: &Value, edit: impl FnOnce(&mut Facts)) -> String {
     let mut facts = facts();
     let hosted = json!({"metadata": {"namespace": "clusters", "name": "shop"}, "status": status});
-    facts.put::<HostedCluster>(OptionalRead::Seen(vec![
-        serde_json::from_value(hosted).unwrap(),
-    ]));
+    facts.put::<HostedCluster>(OptionalRead::Seen(vec![serde_json::from_value(hosted).unwrap()]));
     let nodes = facts.nodes.iter().take(3).enumerate();
     facts.pods = nodes.map(|(n, node)| member(n, node.name())).collect();
     edit(&mut facts);
@@ -36,10 +34,7 @@ fn judged(status: &Value, edit: impl FnOnce(&mut Facts)) -> String {
 
 #[track_caller]
 fn expect(judged: &str, verdict: &str, words: &str) {
-    assert!(
-        judged.starts_with(verdict) && judged.contains(words),
-        "{judged}"
-    );
+    assert!(judged.starts_with(verdict) && judged.contains(words), "{judged}");
 }
 
 #[test]
@@ -48,16 +43,8 @@ fn an_etcd_that_cannot_spare_a_member_blocks() {
         expect(&judged(&Value::Null, edit), verdict, words);
     };
     check(|_| {}, "pass", "1 hosted cluster");
-    check(
-        |facts| facts.pods[1].status.conditions.clear(),
-        "block",
-        "2 of 3 etcd members",
-    );
-    check(
-        |facts| facts.pods.truncate(2),
-        "block",
-        "2 of 3 etcd members",
-    );
+    check(|facts| facts.pods[1].status.conditions.clear(), "block", "2 of 3 etcd members");
+    check(|facts| facts.pods.truncate(2), "block", "2 of 3 etcd members");
     // The stopped source of a move.
     check(|facts| facts.pods.clear(), "pass", "");
     let all_at_once = |facts: &mut Facts| {
@@ -85,11 +72,7 @@ fn only_a_recent_update_blocks() {
 fn unmovable_machines_and_an_old_engine_warn() {
     let pinned =
         json!({"type": "KubeVirtNodesLiveMigratable", "status": "False", "message": "GPU"});
-    expect(
-        &judged(&json!({"conditions": [pinned]}), |_| {}),
-        "warn",
-        "can't migrate: GPU",
-    );
+    expect(&judged(&json!({"conditions": [pinned]}), |_| {}), "warn", "can't migrate: GPU");
     let with_engine = |version: &str| {
         let engine = json!({"metadata": {"name": format!("multicluster-engine.v{version}")}});
         judged(&Value::Null, |facts| {
@@ -100,11 +83,7 @@ fn unmovable_machines_and_an_old_engine_warn() {
     expect(&with_engine("2.8.1"), "pass", "");
     expect(&with_engine("2.17.0"), "pass", "");
     for unknown in ["2.3.1", "5.7.0"] {
-        expect(
-            &with_engine(unknown),
-            "not checked",
-            "supports 4.18 is not known",
-        );
+        expect(&with_engine(unknown), "not checked", "supports 4.18 is not known");
     }
 }
 

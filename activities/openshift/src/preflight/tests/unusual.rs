@@ -15,12 +15,10 @@ fn the_installers_signer_is_judged_by_its_own_lifetime() {
     for (age_hours, expect) in [(2, Pass), (20, Pass), (23, Warn), (25, Block)] {
         let date = |hours: i64| at((hours - age_hours) * 60).to_datetime().to_rfc3339();
         let mut facts = facts();
-        facts.signers.push(of(
-            json!({"metadata": {"name": "csr-signer-signer", "annotations": {
-                "auth.openshift.io/certificate-not-before": date(0),
-                "auth.openshift.io/certificate-not-after": date(24),
-            }}}),
-        ));
+        facts.signers.push(of(json!({"metadata": {"name": "csr-signer-signer", "annotations": {
+            "auth.openshift.io/certificate-not-before": date(0),
+            "auth.openshift.io/certificate-not-after": date(24),
+        }}})));
         assert_eq!(judged(&facts, "certificates", "4.18").verdict, expect);
     }
 }
@@ -58,14 +56,8 @@ fn a_hosted_cluster_is_not_blamed_for_its_lack_of_pools() {
 #[test]
 fn workers_beside_one_control_plane_node_are_not_drained() {
     for (id, expect) in [
-        (
-            "capacity",
-            "pass: no node is drained: its pods are down while it reboots",
-        ),
-        (
-            "single-replicas",
-            "pass: one control-plane node: no node is drained",
-        ),
+        ("capacity", "pass: no node is drained: its pods are down while it reboots"),
+        ("single-replicas", "pass: one control-plane node: no node is drained"),
     ] {
         let platform = json!({"status": {"controlPlaneTopology": "SingleReplica"}});
         look(id, |facts, _| facts.platform = seen(platform), expect);
@@ -80,10 +72,7 @@ fn an_arbiter_must_be_a_member_of_etcd() {
     assert_eq!(judged(&facts, "etcd", "4.18").verdict, CheckVerdict::Block);
     facts.nodes.remove(2);
     let evidence = judged(&facts, "etcd", "4.18").evidence;
-    assert_eq!(
-        evidence,
-        ["etcd has 2 voting members: one alone has no majority"]
-    );
+    assert_eq!(evidence, ["etcd has 2 voting members: one alone has no majority"]);
 }
 
 #[test]
@@ -126,10 +115,7 @@ fn the_only_worker_of_a_volumes_zone_is_no_lack_of_room() {
         "metadata": {"namespace": "shop", "name": "db"},
         "spec": {"nodeName": "worker-1", "volumes": [{"persistentVolumeClaim": {"claimName": "data"}}]},
     }]));
-    assert_eq!(
-        judged(&facts, "capacity", "4.18").verdict,
-        CheckVerdict::Pass
-    );
+    assert_eq!(judged(&facts, "capacity", "4.18").verdict, CheckVerdict::Pass);
     let evidence = judged(&facts, "evictable", "4.18").evidence.concat();
     assert!(evidence.contains("can run only on this node"), "{evidence}");
 }

@@ -78,10 +78,8 @@ fn a_webhook_that_is_down_blocks_only_if_a_drain_needs_it() {
     }
     assert_eq!(
         judged(&cluster(&json!({}), &[])).evidence,
-        [
-            "webhook pods.example.com of agent blocks requests while service \
-             openshift-operators/agent is down, and it has no ready pod"
-        ]
+        ["webhook pods.example.com of agent blocks requests while service \
+             openshift-operators/agent is down, and it has no ready pod"]
     );
 }
 

@@ -22,10 +22,7 @@ fn cluster_of(nodes: &str, slots: i32) -> Snapshot {
         let name = word.trim_end_matches('*');
         node.metadata.name = Some(name.to_owned());
         let labels = node.metadata.labels.get_or_insert_default();
-        labels.insert(
-            "topology.kubernetes.io/zone".to_owned(),
-            name[..1].to_owned(),
-        );
+        labels.insert("topology.kubernetes.io/zone".to_owned(), name[..1].to_owned());
         if name != word {
             annotate(&mut node, &[("desiredConfig", "new"), ("state", "Working")]);
         }
@@ -40,11 +37,7 @@ fn pod(word: &str) -> Value {
     let (workload, place) = word.split_once('@').unwrap();
     let (node, down) = place.split_once(':').unwrap_or((place, ""));
     let since = at(-down.parse().unwrap_or(600)).to_datetime();
-    let kind = if workload == "agent" {
-        "DaemonSet"
-    } else {
-        "StatefulSet"
-    };
+    let kind = if workload == "agent" { "DaemonSet" } else { "StatefulSet" };
     let owner = json!({"apiVersion": "apps/v1", "kind": kind, "name": workload, "uid": "1"});
     let ready = if down.is_empty() { "True" } else { "False" };
     json!({
@@ -66,19 +59,12 @@ async fn choices(nodes: &str, slots: i32, pods: &str, idle_minutes: i64) -> Stri
     }
     let budget =
         json!({"metadata": {"name": "web"}, "spec": {"selector": {"matchLabels": {"app": "web"}}}});
-    server.put_all(
-        "/apis/policy/v1/namespaces/shop/poddisruptionbudgets",
-        &[budget],
-    );
+    server.put_all("/apis/policy/v1/namespaces/shop/poddisruptionbudgets", &[budget]);
     let cluster = server.cluster().await;
     let snapshot = cluster_of(nodes, slots);
     let round = Round::of(&snapshot, &snapshot.pools["worker"]);
     let bad = WorkloadName::of(&serde_json::from_value(pod("bad@x")).unwrap());
-    let bad: BTreeSet<u32> = pods
-        .contains("bad")
-        .then_some(bad.unwrap().id)
-        .into_iter()
-        .collect();
+    let bad: BTreeSet<u32> = pods.contains("bad").then_some(bad.unwrap().id).into_iter().collect();
     let mut chooser = Chooser::new(&round, at(0), at(-idle_minutes), bad.clone());
     let mut words = Vec::new();
     let end = loop {
@@ -123,10 +109,6 @@ async fn a_round_takes_no_workloads_last_ready_pod_while_it_can_avoid_that() {
         ("and none while a workload is harmed", "a1 a2", 2, "unreadable bad", 0, "ask"),
     ];
     for (rule, nodes, slots, pods, idle_minutes, expected) in rows {
-        assert_eq!(
-            choices(nodes, slots, pods, idle_minutes).await,
-            expected,
-            "{rule}"
-        );
+        assert_eq!(choices(nodes, slots, pods, idle_minutes).await, expected, "{rule}");
     }
 }

@@ -66,15 +66,8 @@ async fn round(server: &FakeApiServer, image: PoolImage) -> String {
         let now = read(name);
         if now.has_other_target() && !before.has_other_target() {
             assert_eq!(now.desired_config(), NEW);
-            assert!(
-                outcome
-                    .as_ref()
-                    .is_ok_and(|it| it.under_way.contains_key(&name.into()))
-            );
-            words.push(format!(
-                "{name}={}",
-                now.desired_image().unwrap_or("release")
-            ));
+            assert!(outcome.as_ref().is_ok_and(|it| it.under_way.contains_key(&name.into())));
+            words.push(format!("{name}={}", now.desired_image().unwrap_or("release")));
         }
         words.extend(now.has_waiting_taint().then(|| format!("{name}:taint")));
     }

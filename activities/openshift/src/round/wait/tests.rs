@@ -8,17 +8,12 @@ use super::*;
 
 #[test]
 fn a_daemon_that_ignores_its_round_calls_a_person_after_ten_minutes() {
-    for (state, minutes, is_broken) in [
-        ("Done", 9, false),
-        ("Done", 10, true),
-        ("Working", 10, false),
-    ] {
+    for (state, minutes, is_broken) in
+        [("Done", 9, false), ("Done", 10, true), ("Working", 10, false)]
+    {
         let mut snapshot = healthy();
         node(&mut snapshot, "worker-0", |it| {
-            annotate(
-                it,
-                &[("desiredConfig", "rendered-worker-new"), ("state", state)],
-            );
+            annotate(it, &[("desiredConfig", "rendered-worker-new"), ("state", state)]);
         });
         let mut seen = PoolProgress::unseen(&PoolName::new("worker"));
         seen.under_way.insert("worker-0".into(), at(-minutes));
@@ -79,9 +74,7 @@ fn the_echo_of_its_own_slow_node_passes_within_limits() {
         };
         let round = wait.seen.round(&snapshot, &PoolImage::Release).unwrap();
         let found = wait.troubles(&round, &snapshot);
-        let is_named = found
-            .iter()
-            .any(|it| it.subject == "operator machine-config");
+        let is_named = found.iter().any(|it| it.subject == "operator machine-config");
         assert_eq!(is_named, holds, "{minutes_down} {minutes_left}: {found:?}");
     }
 }
@@ -89,12 +82,9 @@ fn the_echo_of_its_own_slow_node_passes_within_limits() {
 /// The pools `worker` and `master` stand for two lanes. A node of `worker` is down.
 #[test]
 fn a_node_of_the_other_lane_and_its_echo_hold_no_round() {
-    for (has_beside, minutes_down, minutes_left, holds) in [
-        (true, 15, 90, false),
-        (true, 15, 30, false),
-        (true, 30, 90, true),
-        (false, 15, 90, true),
-    ] {
+    for (has_beside, minutes_down, minutes_left, holds) in
+        [(true, 15, 90, false), (true, 15, 30, false), (true, 30, 90, true), (false, 15, 90, true)]
+    {
         let mut snapshot = healthy();
         operator(&mut snapshot, "machine-config", |it| {
             it.status.conditions[2].status = Status::True;

@@ -64,9 +64,7 @@ fn a_crash_loop_is_dated_by_its_own_restarts() {
 fn a_young_failure_is_read_as_soon_as_it_has_lasted() {
     let mut scene = Scene::before(&json!({}), &cart(1, 1));
     assert_eq!(scene.see(STARTED + 19, &cart(1, 1)), Nothing);
-    let due = scene
-        .tracker
-        .workloads_due(&scene.comparison, at(STARTED + 20));
+    let due = scene.tracker.workloads_due(&scene.comparison, at(STARTED + 20));
     assert_eq!(due.len(), 1);
 }
 
@@ -143,23 +141,11 @@ fn check_cart(case: &str, objects: &[Value], expected: [Verdict; 2]) {
 fn a_pod_that_admission_refuses_is_down() {
     let (denied, quota) = ("denied the request", "exceeded quota: compute");
     for (case, wanted, left, failure, expected) in [
-        (
-            "all are gone",
-            3,
-            0,
-            Some((5, denied)),
-            [KeepsWayBack, Asks],
-        ),
+        ("all are gone", 3, 0, Some((5, denied)), [KeepsWayBack, Asks]),
         ("two are gone", 3, 1, Some((5, denied)), [Named, Asks]),
         ("a short outage", 3, 1, Some((35, denied)), [Nothing, Waits]),
         ("a scale-up", 6, 3, Some((5, denied)), [Nothing; 2]),
-        (
-            "a scale-up into a quota",
-            6,
-            3,
-            Some((5, quota)),
-            [Nothing; 2],
-        ),
+        ("a scale-up into a quota", 6, 3, Some((5, quota)), [Nothing; 2]),
         ("scaled to zero", 0, 0, None, [Nothing; 2]),
     ] {
         let mut objects = cart(0, left as usize);
@@ -192,10 +178,7 @@ fn a_stateful_set_lacks_a_pod_unless_it_waits_for_another() {
         "status": {"replicas": 1, "updateRevision": "db-1"},
     });
     let probe = json!({"startupProbe": {"periodSeconds": 60, "failureThreshold": 90}});
-    let slow = with(
-        unready("shop/db", 0),
-        &json!({"spec": {"containers": [probe]}}),
-    );
+    let slow = with(unready("shop/db", 0), &json!({"spec": {"containers": [probe]}}));
     let before = vec![member(ready("shop/db", OLD)); 2];
     for (other, expected) in [(ready("shop/db", OLD), Named), (slow, Nothing)] {
         let mut scene = Scene::before(&json!({}), &before);
@@ -217,54 +200,28 @@ fn refused(node: usize, minute: i64) -> Value {
 /// upstream: kubelet-refuses-pods
 #[test]
 fn a_pod_that_its_kubelet_keeps_refusing_is_down() {
-    let until = |end: i64| {
-        (STARTED..=end)
-            .step_by(2)
-            .map(|it| refused(0, it))
-            .collect()
-    };
+    let until = |end: i64| (STARTED..=end).step_by(2).map(|it| refused(0, it)).collect();
     let mut next = ready("shop/cart", 0);
     next["metadata"]["creationTimestamp"] = time(LATER);
     next["status"] = json!({"phase": "Pending"});
     let set = || vec![replica_set(3, 3, None)];
     for (case, parts, expected) in [
-        (
-            "two of three",
-            [until(LATER), cart(0, 1), set()],
-            [Named, Asks],
-        ),
-        (
-            "no owner",
-            [until(LATER), cart(0, 1), vec![next]],
-            [Named, Asks],
-        ),
-        (
-            "it runs elsewhere",
-            [until(LATER), cart(0, 3), set()],
-            [Nothing; 2],
-        ),
+        ("two of three", [until(LATER), cart(0, 1), set()], [Named, Asks]),
+        ("no owner", [until(LATER), cart(0, 1), vec![next]], [Named, Asks]),
+        ("it runs elsewhere", [until(LATER), cart(0, 3), set()], [Nothing; 2]),
         ("leftovers", [until(30), cart(0, 1), vec![]], [Nothing; 2]),
-        (
-            "only one",
-            [vec![refused(0, LATER)], cart(0, 1), set()],
-            [Nothing; 2],
-        ),
+        ("only one", [vec![refused(0, LATER)], cart(0, 1), set()], [Nothing; 2]),
     ] {
         check_cart(case, &parts.concat(), expected);
     }
 
     let replaced = |minute| {
         let pods = (0..3).map(|node| refused(node, minute)).chain(cart(0, 1));
-        pods.map(|it| owned_by(it, "DaemonSet", "agent"))
-            .collect::<Vec<_>>()
+        pods.map(|it| owned_by(it, "DaemonSet", "agent")).collect::<Vec<_>>()
     };
     let mut scene = Scene::before(&json!({}), &replaced(0));
     assert_eq!(scene.see(15, &replaced(14)), Waits);
-    assert_eq!(
-        scene.see(35, &replaced(34)),
-        Asks,
-        "a new pod is no new failure"
-    );
+    assert_eq!(scene.see(35, &replaced(34)), Asks, "a new pod is no new failure");
 }
 
 /// upstream: io-error-pauses-vms
@@ -296,23 +253,9 @@ fn a_daemon_set_that_fails_on_three_updated_nodes_and_no_old_one_stops_a_run() {
     let (crash, pull) = ("CrashLoopBackOff", "ImagePullBackOff");
     for (case, settings, failing, reason, minute, expected) in [
         ("three", &default, &[0, 1, 2][..], crash, LATER, Asks),
-        (
-            "that has just begun",
-            &default,
-            &[0, 1, 2],
-            crash,
-            15,
-            Waits,
-        ),
+        ("that has just begun", &default, &[0, 1, 2], crash, 15, Waits),
         ("two", &default, &[0, 1], crash, LATER, Named),
-        (
-            "an old one too",
-            &default,
-            &[0, 1, 2, OLD],
-            crash,
-            LATER,
-            Named,
-        ),
+        ("an old one too", &default, &[0, 1, 2, OLD], crash, LATER, Named),
         ("a rate limit", &default, &[0, 1, 2], pull, LATER, Named),
         ("--workloads warn", &warn, &[0, 1, 2], crash, LATER, Named),
     ] {

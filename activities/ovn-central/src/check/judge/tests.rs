@@ -11,11 +11,8 @@ use crate::raft::PodReport;
 use crate::recheck::CentralChecks;
 use crate::{CentralNode, CentralPod, OvnNamespace};
 
-const HEALTHY: [MemberFixture; 3] = [
-    MemberFixture::Leading,
-    MemberFixture::Following,
-    MemberFixture::Following,
-];
+const HEALTHY: [MemberFixture; 3] =
+    [MemberFixture::Leading, MemberFixture::Following, MemberFixture::Following];
 
 /// Three members and the non-member `node-4`, with both databases in the same state.
 fn observation(states: &[MemberFixture]) -> CentralObservation {
@@ -75,9 +72,7 @@ fn observation_with(
         central,
         namespace,
         deployment,
-        nodes: (1..=members + 1)
-            .map(|member| node(member, member <= members))
-            .collect(),
+        nodes: (1..=members + 1).map(|member| node(member, member <= members)).collect(),
     }
 }
 
@@ -86,11 +81,7 @@ fn judge(check: &CheckCentral, look: &CentralObservation) -> CentralReport {
 }
 
 fn node(member: u8, labelled: bool) -> Node {
-    let labels = if labelled {
-        json!({"kube-ovn/role": "master"})
-    } else {
-        json!({})
-    };
+    let labels = if labelled { json!({"kube-ovn/role": "master"}) } else { json!({}) };
     serde_json::from_value(json!({
         "metadata": {"name": format!("node-{member}"), "labels": labels},
         "status": {
@@ -102,27 +93,15 @@ fn node(member: u8, labelled: bool) -> Node {
 }
 
 fn remove(node: &str) -> CheckCentral {
-    CheckCentral {
-        remove: Some(node.into()),
-        add: None,
-        add_first: false,
-    }
+    CheckCentral { remove: Some(node.into()), add: None, add_first: false }
 }
 
 fn replace(node: &str, with: &str) -> CheckCentral {
-    CheckCentral {
-        remove: Some(node.into()),
-        add: Some(with.into()),
-        add_first: false,
-    }
+    CheckCentral { remove: Some(node.into()), add: Some(with.into()), add_first: false }
 }
 
 fn add(node: &str) -> CheckCentral {
-    CheckCentral {
-        remove: None,
-        add: Some(node.into()),
-        add_first: false,
-    }
+    CheckCentral { remove: None, add: Some(node.into()), add_first: false }
 }
 
 fn lines(lines: &[String], parts: &[&str]) {
@@ -142,21 +121,14 @@ fn healthy_cluster_may_be_changed() {
              nothing can"
         )
     };
-    lines(
-        &report.warnings,
-        &[&outage("northbound"), &outage("southbound")],
-    );
+    lines(&report.warnings, &[&outage("northbound"), &outage("southbound")]);
     let leaving = report.leaving.unwrap();
     assert_eq!(
         (leaving.address, leaving.pod.map(|pod| pod.name)),
         (address(3), Some("ovn-central-3".to_owned()))
     );
     assert_eq!(
-        leaving
-            .servers
-            .iter()
-            .map(|server| (server.database, server.leads))
-            .collect::<Vec<_>>(),
+        leaving.servers.iter().map(|server| (server.database, server.leads)).collect::<Vec<_>>(),
         [(Database::Northbound, false), (Database::Southbound, false)]
     );
 
@@ -164,18 +136,10 @@ fn healthy_cluster_may_be_changed() {
     lines(&report.blockers, &[]);
     assert_eq!(report.joining, Some(address(4)));
     let first = "172.18.0.3 is the first in NODE_IPS";
-    assert!(
-        report.warnings.iter().any(|line| line.starts_with(first)),
-        "{:?}",
-        report.warnings
-    );
+    assert!(report.warnings.iter().any(|line| line.starts_with(first)), "{:?}", report.warnings);
     let leads = "172.18.0.3 leads the southbound database: once it is removed, nothing can be \
          written until a new leader is elected, up to 10000 ms";
-    assert!(
-        report.warnings.iter().any(|line| line == leads),
-        "{:?}",
-        report.warnings
-    );
+    assert!(report.warnings.iter().any(|line| line == leads), "{:?}", report.warnings);
 
     let report = judge(&replace("node-3", "node-3"), &observation(&HEALTHY));
     lines(&report.blockers, &[]);
@@ -186,23 +150,14 @@ fn healthy_cluster_may_be_changed() {
 fn adding_a_member_is_allowed_with_warnings() {
     let report = judge(&add("node-4"), &observation(&HEALTHY));
     lines(&report.blockers, &[]);
-    lines(
-        &report.warnings,
-        &["4 members, an even number, survive no more failures than 3"],
-    );
+    lines(&report.warnings, &["4 members, an even number, survive no more failures than 3"]);
     let report = judge(
-        &CheckCentral {
-            add_first: true,
-            ..replace("node-3", "node-4")
-        },
+        &CheckCentral { add_first: true, ..replace("node-3", "node-4") },
         &observation(&HEALTHY),
     );
     lines(&report.blockers, &[]);
     assert!(
-        report
-            .warnings
-            .iter()
-            .any(|line| line.contains("not the order that the vendor documents")),
+        report.warnings.iter().any(|line| line.contains("not the order that the vendor documents")),
         "{:?}",
         report.warnings
     );
@@ -214,12 +169,9 @@ fn assert_blockers(check: &CheckCentral, observed: &CentralObservation, parts: &
 
 #[test]
 fn dead_member_may_be_removed_if_the_others_are_healthy() {
-    for dead in [
-        MemberFixture::Silent,
-        MemberFixture::Cut,
-        MemberFixture::Seeking,
-        MemberFixture::Foreign,
-    ] {
+    for dead in
+        [MemberFixture::Silent, MemberFixture::Cut, MemberFixture::Seeking, MemberFixture::Foreign]
+    {
         let report = judge(
             &replace("node-3", "node-4"),
             &observation(&[MemberFixture::Leading, MemberFixture::Following, dead]),
@@ -229,19 +181,11 @@ fn dead_member_may_be_removed_if_the_others_are_healthy() {
     }
     let report = judge(
         &remove("node-3"),
-        &observation(&[
-            MemberFixture::Leading,
-            MemberFixture::Following,
-            MemberFixture::Silent,
-        ]),
+        &observation(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]),
     );
     let by = "172.18.0.5 (3333) in the northbound database does not answer: pod ovn-central-3: no \
          answer within 10 s; it is removed by its raft address tcp:[172.18.0.5]:6643";
-    assert!(
-        report.warnings.iter().any(|line| line == by),
-        "{:?}",
-        report.warnings
-    );
+    assert!(report.warnings.iter().any(|line| line == by), "{:?}", report.warnings);
     assert_eq!(report.leaving.unwrap().servers[0].id, None);
 }
 
@@ -259,16 +203,10 @@ fn everything_that_forbids_a_change_is_named() {
     assert_blockers(
         &remove("node-4"),
         &healthy,
-        &[
-            "node-4 (172.18.0.6) is not a member of the northbound and southbound databases:\n  \
-             NODE_IPS",
-        ],
+        &["node-4 (172.18.0.6) is not a member of the northbound and southbound databases:\n  \
+             NODE_IPS"],
     );
-    assert_blockers(
-        &remove("node-9"),
-        &healthy,
-        &["node node-9 does not exist:\n  NODE_IPS"],
-    );
+    assert_blockers(&remove("node-9"), &healthy, &["node node-9 does not exist:\n  NODE_IPS"]);
     assert_blockers(
         &remove("172.18.0.5"),
         &healthy,
@@ -338,10 +276,7 @@ fn mismatched_members_or_unsafe_version_forbid_a_change() {
     let nameless = edited(&|look| look.central.version = None);
     assert_blockers(&remove_3, &nameless, &[]);
     assert_blockers(
-        &CheckCentral {
-            add_first: true,
-            ..replace("node-3", "node-4")
-        },
+        &CheckCentral { add_first: true, ..replace("node-3", "node-4") },
         &nameless,
         &["only allowed with a known version"],
     );
@@ -362,26 +297,16 @@ fn risk_to_quorum_forbids_a_change() {
         assert_blockers(&remove_3, &short(state), &parts);
         assert_blockers(&replace("node-3", "node-4"), &short(state), &parts);
     }
-    let only = [
-        "it is the only member",
-        "it is the only member",
-        "--node node-1 --with NODE --add-first",
-    ];
-    assert_blockers(
-        &remove("node-1"),
-        &observation(&[MemberFixture::Leading]),
-        &only,
-    );
+    let only =
+        ["it is the only member", "it is the only member", "--node node-1 --with NODE --add-first"];
+    assert_blockers(&remove("node-1"), &observation(&[MemberFixture::Leading]), &only);
     let restart = [
         "not safe to restart the members one after the other (northbound",
         "one after the other (southbound",
     ];
     assert_blockers(&add_4, &short(MemberFixture::Silent), &restart);
     assert_blockers(
-        &CheckCentral {
-            add_first: true,
-            ..replace("node-2", "node-4")
-        },
+        &CheckCentral { add_first: true, ..replace("node-2", "node-4") },
         &short(MemberFixture::Silent),
         &restart,
     );
@@ -397,10 +322,7 @@ fn risk_to_quorum_forbids_a_change() {
     assert_blockers(
         &remove("node-4"),
         &observation(&five),
-        &[
-            "not safe to remove 172.18.0.6",
-            "not safe to remove 172.18.0.6",
-        ],
+        &["not safe to remove 172.18.0.6", "not safe to remove 172.18.0.6"],
     );
 }
 
@@ -409,10 +331,7 @@ fn joining_node_must_be_eligible_and_new() {
     let check = |edit: &dyn Fn(&mut Node), part: &str| {
         let mut look = observation(&HEALTHY);
         edit(look.nodes.last_mut().unwrap());
-        lines(
-            &judge(&replace("node-3", "node-4"), &look).blockers,
-            &[part],
-        );
+        lines(&judge(&replace("node-3", "node-4"), &look).blockers, &[part]);
     };
     check(
         &|node| node.status.conditions[0].status = Status::False,
@@ -426,10 +345,7 @@ fn joining_node_must_be_eligible_and_new() {
         &|node| node.status.conditions.clear(),
         "node node-4, which should join, is not ready: its kubelet reports nothing",
     );
-    check(
-        &|node| node.status.addresses.clear(),
-        "node node-4, which should join, has no address",
-    );
+    check(&|node| node.status.addresses.clear(), "node node-4, which should join, has no address");
     check(
         &|node| node.status.addresses[0].address = "fd00::4".to_owned(),
         "has fd00::4, which is not of the same IP family as 172.18.0.3",
@@ -437,10 +353,7 @@ fn joining_node_must_be_eligible_and_new() {
     let labels = |node: &mut Node| {
         node.metadata.labels = Some([("kube-ovn/role".to_owned(), "master".to_owned())].into());
     };
-    check(
-        &labels,
-        "node-4, which should join, already has the label kube-ovn/role=master",
-    );
+    check(&labels, "node-4, which should join, already has the label kube-ovn/role=master");
     lines(
         &judge(&add("node-9"), &observation(&HEALTHY)).blockers,
         &["node node-9, which should join, does not exist"],
@@ -470,10 +383,7 @@ fn warns_about_write_outages() {
              be written to it"
         )
     };
-    lines(
-        &report.warnings,
-        &[&outage("northbound"), &outage("southbound")],
-    );
+    lines(&report.warnings, &[&outage("northbound"), &outage("southbound")]);
     let report = judge(&remove("node-2"), &observation(&two));
     lines(&report.blockers, &[]);
     assert!(
@@ -486,15 +396,10 @@ fn warns_about_write_outages() {
 /// A member without a node is identified by address, and mismatches about it are ignored.
 #[test]
 fn member_without_a_node_is_removed_by_address() {
-    let mut look = observation(&[
-        MemberFixture::Leading,
-        MemberFixture::Following,
-        MemberFixture::Silent,
-    ]);
+    let mut look =
+        observation(&[MemberFixture::Leading, MemberFixture::Following, MemberFixture::Silent]);
     look.nodes.retain(|node| node.name() != "node-3");
-    look.central
-        .nodes
-        .retain(|node| node.name.as_str() != "node-3");
+    look.central.nodes.retain(|node| node.name.as_str() != "node-3");
     let help = "172.18.0.5 has no node any more; `windlass start ovn-central-remove --node \
          172.18.0.5` removes it";
     let report = super::judge(&remove("node-3"), &look, &DatabaseDirectory::default());
@@ -507,10 +412,7 @@ fn member_without_a_node_is_removed_by_address() {
         lines(&report.blockers, &[]);
         let leaving = report.leaving.unwrap();
         assert!(leaving.gone && leaving.address == address(3), "{leaving:?}");
-        assert_eq!(
-            leaving.pod.map(|pod| pod.name),
-            Some("ovn-central-3".to_owned())
-        );
+        assert_eq!(leaving.pod.map(|pod| pod.name), Some("ovn-central-3".to_owned()));
         assert_eq!(leaving.servers.len(), 2);
         assert!(
             report
@@ -545,15 +447,10 @@ fn a_full_disk_blocks_unless_its_member_leaves() {
     let mut look = observation(&HEALTHY);
     for node in &mut look.nodes[1..] {
         let full = json!({"type": "DiskPressure", "status": "True"});
-        node.status
-            .conditions
-            .push(serde_json::from_value(full).unwrap());
+        node.status.conditions.push(serde_json::from_value(full).unwrap());
     }
     let report = judge(&replace("node-3", "node-4"), &look);
-    lines(
-        &report.blockers,
-        &["node-2 has disk pressure", "node-4 has disk pressure"],
-    );
+    lines(&report.blockers, &["node-2 has disk pressure", "node-4 has disk pressure"]);
     assert!(!report.is_firmly_blocked());
     assert!(!report.warnings.concat().contains("disk pressure"));
 }
@@ -570,15 +467,11 @@ fn a_server_that_keeps_leaving_is_restarted_only_if_it_can_be_spared() {
 
 #[test]
 fn a_member_that_joins_first_counts_at_the_kick() {
-    for (members, left) in [
-        (1, &["only one member"; 2][..]),
-        (2, &["2 members"; 2][..]),
-        (3, &[][..]),
-    ] {
-        let check = CheckCentral {
-            add_first: true,
-            ..replace("node-1", &format!("node-{}", members + 1))
-        };
+    for (members, left) in
+        [(1, &["only one member"; 2][..]), (2, &["2 members"; 2][..]), (3, &[][..])]
+    {
+        let check =
+            CheckCentral { add_first: true, ..replace("node-1", &format!("node-{}", members + 1)) };
         let mut report = judge(&check, &observation(&HEALTHY[..members]));
         lines(&report.blockers, &[]);
         report.warnings.retain(|line| line.contains("will be left"));
@@ -625,21 +518,14 @@ fn with_full_disk(index: usize) -> CentralObservation {
 fn each_blocking_check_stops_the_first_change() {
     use MemberFixture::{Following, Leading, Silent};
     let change = replace("node-3", "node-4");
-    let add_first = CheckCentral {
-        add_first: true,
-        ..change.clone()
-    };
+    let add_first = CheckCentral { add_first: true, ..change.clone() };
     let dead = observation(&[Leading, Silent, Following]);
     let mut untagged = observation(&HEALTHY);
     untagged.central.version = None;
     let denied = RecheckFindings::of_lacking("s", Some(&[crate::rbac::DELETE_POD]));
     let mut rows = vec![
         ("ovn-central", true, rechecked(&change, &dead)),
-        (
-            "disk-pressure",
-            false,
-            rechecked(&change, &with_full_disk(3)),
-        ),
+        ("disk-pressure", false, rechecked(&change, &with_full_disk(3))),
         ("unknown-version", false, rechecked(&add_first, &untagged)),
         ("access", true, denied),
     ];
@@ -651,15 +537,10 @@ fn each_blocking_check_stops_the_first_change() {
         rows.push((row.id, false, found));
     }
     for (id, is_firm, found) in &rows {
-        let stops: Vec<_> = (found.obstacles.iter())
-            .map(|it| (it.key.clone(), it.is_firm))
-            .collect();
+        let stops: Vec<_> =
+            (found.obstacles.iter()).map(|it| (it.key.clone(), it.is_firm)).collect();
         // A silent member is a finding for each database.
-        assert_eq!(
-            stops.len(),
-            1 + usize::from(*id == "ovn-central"),
-            "{found:?}"
-        );
+        assert_eq!(stops.len(), 1 + usize::from(*id == "ovn-central"), "{found:?}");
         for (key, firm) in &stops {
             assert_eq!((key.check.as_str(), firm), (*id, is_firm));
         }

@@ -76,16 +76,9 @@ async fn restart(
 ) -> Result<OvsPodRestarted, ActivityError> {
     let name = format!("ovs-{node}-old");
     let uid = format!("{node}-old");
-    RestartOvsPod {
-        client: set(),
-        pod: OvsPod {
-            name,
-            uid,
-            node: node.into(),
-        },
-    }
-    .run_unless(&cx, no_outage)
-    .await
+    RestartOvsPod { client: set(), pod: OvsPod { name, uid, node: node.into() } }
+        .run_unless(&cx, no_outage)
+        .await
 }
 
 fn down(server: &FakeApiServer, node: &str) {
@@ -100,26 +93,15 @@ fn down(server: &FakeApiServer, node: &str) {
 
 async fn stale(server: &FakeApiServer) -> Vec<String> {
     let cluster = server.cluster().await;
-    let list = ListStalePods {
-        client: set(),
-        addresses: ips("1,2,3"),
-    };
-    list.run(attempt(&cluster).0)
-        .await
-        .unwrap()
-        .into_iter()
-        .map(|pod| pod.uid)
-        .collect()
+    let list = ListStalePods { client: set(), addresses: ips("1,2,3") };
+    list.run(attempt(&cluster).0).await.unwrap().into_iter().map(|pod| pod.uid).collect()
 }
 
 /// Catches: pods are listed although the DaemonSet replaces them; pods on a dead node are listed.
 #[tokio::test(start_paused = true)]
 async fn pods_with_other_addresses_are_listed_by_node() {
     let server = server("OnDelete");
-    assert_eq!(
-        stale(&server).await,
-        ["master-0-old", "master-1-old", "worker-0-old"]
-    );
+    assert_eq!(stale(&server).await, ["master-0-old", "master-1-old", "worker-0-old"]);
     server.put(&pod("master-1", "master-1-old", "1,2,3", true));
     assert_eq!(stale(&server).await, ["master-0-old", "worker-0-old"]);
     let strategy = |kind: &str| {
@@ -153,12 +135,7 @@ async fn start_again(server: &FakeApiServer, node: &str) {
 /// Catches: a retry deletes the replacement pod; completion is not awaited.
 #[tokio::test(start_paused = true)]
 async fn a_pod_is_restarted_once_whatever_reply_is_lost() {
-    for fault in [
-        None,
-        Some(Fault::ResetAfter),
-        Some(Fault::ResetBefore),
-        Some(Fault::Code(504)),
-    ] {
+    for fault in [None, Some(Fault::ResetAfter), Some(Fault::ResetBefore), Some(Fault::Code(504))] {
         let server = server("OnDelete");
         let cluster = server.cluster().await;
         if let Some(fault) = fault {
@@ -177,12 +154,7 @@ async fn a_pod_is_restarted_once_whatever_reply_is_lost() {
             );
         };
         tokio::join!(restarted, start_again(&server, "worker-0"));
-        assert!(
-            restart("worker-0", attempt(&cluster).0)
-                .await
-                .unwrap()
-                .already
-        );
+        assert!(restart("worker-0", attempt(&cluster).0).await.unwrap().already);
         assert_eq!(server.writes().len(), 1, "{fault:?}: {:?}", server.writes());
     }
 }
@@ -196,10 +168,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
         let cluster = server.cluster().await;
         let (cx, progress) = attempt(&cluster);
         let error = restart("worker-0", cx).await.unwrap_err();
-        assert_eq!(
-            (error.kind, error.code.as_str()),
-            (FailureKind::Transient, "restart-limit")
-        );
+        assert_eq!((error.kind, error.code.as_str()), (FailureKind::Transient, "restart-limit"));
         assert_eq!(progress.lock().unwrap().as_slice(), [expect]);
         assert!(server.writes().is_empty());
     };
@@ -214,11 +183,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
             |pod: &mut Value| pod["metadata"]["deletionTimestamp"] = json!("2026-03-01T12:00:00Z");
         server.edit(PODS, "ovs-master-0-old", ends);
     };
-    waits(
-        &ending,
-        &format!("{alone} pod ovs-master-0-old is terminating"),
-    )
-    .await;
+    waits(&ending, &format!("{alone} pod ovs-master-0-old is terminating")).await;
     let missing = |server: &FakeApiServer| {
         server.edit(SETS, "ovs-ovn", |set| {
             set["status"]["desiredNumberScheduled"] = json!(4);
@@ -231,10 +196,8 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
     down(&server, "master-1");
     server.put(&terminating(pod("master-1", "master-1-old", "1,2", false)));
     let cluster = server.cluster().await;
-    let (done, ()) = tokio::join!(
-        restart("worker-0", attempt(&cluster).0),
-        start_again(&server, "worker-0")
-    );
+    let (done, ()) =
+        tokio::join!(restart("worker-0", attempt(&cluster).0), start_again(&server, "worker-0"));
     assert!(!done.unwrap().already);
 }
 
@@ -242,12 +205,7 @@ async fn a_pod_is_left_alone_while_another_is_missing_or_not_ready() {
 async fn a_set_that_replaces_its_pods_itself_is_left_alone() {
     let server = server("RollingUpdate");
     let cluster = server.cluster().await;
-    assert!(
-        restart("worker-0", attempt(&cluster).0)
-            .await
-            .unwrap()
-            .already
-    );
+    assert!(restart("worker-0", attempt(&cluster).0).await.unwrap().already);
     assert!(server.writes().is_empty());
 }
 
@@ -255,10 +213,7 @@ async fn a_set_that_replaces_its_pods_itself_is_left_alone() {
 async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() {
     let server = server("RollingUpdate");
     let cluster = server.cluster().await;
-    let wait = || AwaitClient {
-        client: set(),
-        addresses: ips("1,2,3"),
-    };
+    let wait = || AwaitClient { client: set(), addresses: ips("1,2,3") };
     let (cx, progress) = attempt(&cluster);
     let rolled = async {
         for (updated, node) in (1..).zip(["master-0", "master-1", "worker-0"]) {
@@ -271,10 +226,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
         }
     };
     let (done, ()) = tokio::join!(wait().run(cx), rolled);
-    assert_eq!(
-        done.unwrap().evidence,
-        "ovs-ovn: 3 pods with the new addresses are ready"
-    );
+    assert_eq!(done.unwrap().evidence, "ovs-ovn: 3 pods with the new addresses are ready");
     assert_eq!(
         *progress.lock().unwrap(),
         [
@@ -299,10 +251,7 @@ async fn a_client_is_rolled_out_when_every_pod_within_reach_has_the_addresses() 
         set["metadata"]["generation"] = json!(2);
     });
     let error = stuck(&cluster, wait()).await;
-    assert!(
-        error.starts_with("ovs-ovn: its change is not observed yet"),
-        "{error}"
-    );
+    assert!(error.starts_with("ovs-ovn: its change is not observed yet"), "{error}");
     put(&server, ClientKind::DaemonSet, workload("ovs-ovn", "1,2"));
     let error = wait().run(attempt(&cluster).0).await.unwrap_err();
     assert_eq!(error.code, "changed-by-other");
@@ -317,10 +266,7 @@ async fn restarts_pods_of_a_daemon_set_stalled_by_a_dead_node() {
     down(&server, "worker-0");
     server.put(&pod("worker-0", "worker-0-old", "1,2", false));
     server.put(&pod("master-0", "master-0-old", "1,2,3", false));
-    let wait = AwaitClient {
-        client: set(),
-        addresses: ips("1,2,3"),
-    };
+    let wait = AwaitClient { client: set(), addresses: ips("1,2,3") };
     let begun = tokio::time::Instant::now();
     let comes_up = async {
         tokio::time::sleep(Duration::from_secs(100)).await;
@@ -330,22 +276,14 @@ async fn restarts_pods_of_a_daemon_set_stalled_by_a_dead_node() {
     let done = done.unwrap();
     assert!(
         done.held_up
-            && done
-                .evidence
-                .ends_with("; did not wait for pods on worker-0, which is not ready"),
+            && done.evidence.ends_with("; did not wait for pods on worker-0, which is not ready"),
         "{}",
         done.evidence
     );
-    assert!(
-        (160..170).contains(&begun.elapsed().as_secs()),
-        "{:?}",
-        begun.elapsed()
-    );
+    assert!((160..170).contains(&begun.elapsed().as_secs()), "{:?}", begun.elapsed());
     assert_eq!(stale(&server).await, ["master-1-old"]);
-    let (done, ()) = tokio::join!(
-        restart("master-1", attempt(&cluster).0),
-        start_again(&server, "master-1")
-    );
+    let (done, ()) =
+        tokio::join!(restart("master-1", attempt(&cluster).0), start_again(&server, "master-1"));
     assert!(!done.unwrap().already);
 }
 
@@ -375,10 +313,7 @@ async fn a_pod_that_finds_no_node_is_named_and_not_awaited() {
 
 async fn stuck(cluster: &Arc<Cluster>, wait: AwaitClient) -> String {
     let error = wait.run(attempt(cluster).0).await.unwrap_err();
-    assert_eq!(
-        (error.kind, error.code.as_str()),
-        (FailureKind::Transient, "rollout-limit")
-    );
+    assert_eq!((error.kind, error.code.as_str()), (FailureKind::Transient, "rollout-limit"));
     error.message
 }
 
@@ -386,13 +321,10 @@ async fn stuck(cluster: &Arc<Cluster>, wait: AwaitClient) -> String {
 async fn on_delete_daemon_set_only_needs_its_template_updated() {
     let server = server("OnDelete");
     let cluster = server.cluster().await;
-    let done = AwaitClient {
-        client: set(),
-        addresses: ips("1,2,3"),
-    }
-    .run(attempt(&cluster).0)
-    .await
-    .unwrap();
+    let done = AwaitClient { client: set(), addresses: ips("1,2,3") }
+        .run(attempt(&cluster).0)
+        .await
+        .unwrap();
     assert_eq!(
         done.evidence,
         "ovs-ovn: it is updated; its pods pick that up once they are deleted"
@@ -405,10 +337,7 @@ async fn the_pod_of_a_silent_node_is_left_and_named() {
     down(&server, "worker-0");
     let cx = attempt(&server.cluster().await).0;
     let restart = RestartOvsPod {
-        client: OvnClient {
-            on_delete: true,
-            ..set()
-        },
+        client: OvnClient { on_delete: true, ..set() },
         pod: OvsPod {
             name: "ovs-worker-0-old".to_owned(),
             uid: "worker-0-old".to_owned(),
@@ -432,15 +361,9 @@ async fn a_node_that_falls_silent_in_its_restart_is_left_only_after_a_person_has
     };
     let (outcome, ()) = tokio::join!(restart("worker-0", attempt(&cluster).0), falls_silent);
     let error = outcome.unwrap_err();
-    assert_eq!(
-        (error.kind, error.code.as_str()),
-        (FailureKind::Permanent, SilentNode::CODE)
-    );
+    assert_eq!((error.kind, error.code.as_str()), (FailureKind::Permanent, SilentNode::CODE));
     // A second attempt follows a crash, and no person has looked yet.
-    let second = Attempt {
-        number: 2,
-        ..attempt(&cluster).0.attempt()
-    };
+    let second = Attempt { number: 2, ..attempt(&cluster).0.attempt() };
     let clock = Arc::new(TokioClock::starting_at(attempt(&cluster).0.now()));
     let cx = ActivityContext::new(cluster.clone(), second, clock, Arc::new(drop::<String>));
     let error = restart("worker-0", cx).await.unwrap_err();

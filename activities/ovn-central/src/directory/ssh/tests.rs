@@ -11,11 +11,7 @@ const RUN: &str = "case $last in *hostname*) echo '172.18.0.5 fd00::5';; *) exit
 
 async fn opened(body: &str, address: &str, user: &str) -> Result<(), ActivityError> {
     let folder = tempfile::tempdir().unwrap();
-    let program = script(
-        folder.path(),
-        "ssh",
-        &format!("for last; do :; done\n{body}"),
-    );
+    let program = script(folder.path(), "ssh", &format!("for last; do :; done\n{body}"));
     let cluster = FakeApiServer::healthy().cluster_by_ssh(program).await;
     let node = NodeName::new("node-b");
     let address = address.parse().unwrap();
@@ -31,22 +27,13 @@ async fn wrong_host_is_refused() {
          172.18.255.255';; esac";
     opened(bare, "172.18.0.5", "root").await.unwrap();
     let error = opened(RUN, "172.18.0.6", "root").await.unwrap_err();
-    assert_eq!(
-        (error.kind, error.code.as_str()),
-        (FailureKind::Permanent, "wrong-host")
-    );
+    assert_eq!((error.kind, error.code.as_str()), (FailureKind::Permanent, "wrong-host"));
     assert_eq!(
         error.message,
         "node node-b is not the host at 172.18.0.6: over ssh it reports these addresses: \
          172.18.0.5, fd00::5; nothing was changed; plan again"
     );
-    assert_eq!(
-        opened(RUN, "172.18.0.5", "-oProxyCommand=x y")
-            .await
-            .unwrap_err()
-            .code,
-        "bad-user"
-    );
+    assert_eq!(opened(RUN, "172.18.0.5", "-oProxyCommand=x y").await.unwrap_err().code, "bad-user");
 }
 
 #[tokio::test]
@@ -59,9 +46,7 @@ async fn a_host_that_tells_no_address_is_unknown_and_not_wrong() {
 
 #[test]
 fn a_plan_shows_what_is_done_over_ssh() {
-    let access = HostAccess::Ssh {
-        user: "root".to_owned(),
-    };
+    let access = HostAccess::Ssh { user: "root".to_owned() };
     let namespace = &OvnNamespace::default();
     let directory = &DatabaseDirectory::default();
     let place = DiskLocation {

@@ -38,10 +38,7 @@ fn sample(edit: Edit) -> NodeSample {
             },
         },
     });
-    let mut pods = vec![
-        pod("driver", "True", [9, 1]),
-        pod("broken", "False", [0, 0]),
-    ];
+    let mut pods = vec![pod("driver", "True", [9, 1]), pod("broken", "False", [0, 0])];
     edit(&mut node, &mut pods);
     let pods = serde_json::from_value(pods.into()).unwrap();
     NodeSample::new(serde_json::from_value(node).unwrap(), pods, at(0))
@@ -64,11 +61,7 @@ fn said(reasons: &[Reason]) -> String {
 fn only_what_worked_before_and_is_still_wanted_can_be_lost() {
     let table: &[(&str, Edit, &str)] = &[
         ("calm", |_, _| {}, ""),
-        (
-            "restarts of the reboot",
-            |_, pods| pods[0] = pod("driver", "True", [14, 6]),
-            "",
-        ),
+        ("restarts of the reboot", |_, pods| pods[0] = pod("driver", "True", [14, 6]), ""),
         ("deleted", |_, pods| drop(pods.remove(0)), ""),
         (
             "being deleted",
@@ -78,21 +71,9 @@ fn only_what_worked_before_and_is_still_wanted_can_be_lost() {
             },
             "",
         ),
-        (
-            "renamed",
-            |_, pods| pods[0] = pod("driver-2", "True", [0, 0]),
-            "",
-        ),
-        (
-            "a surge",
-            |_, pods| pods.push(pod("driver", "False", [0, 0])),
-            "",
-        ),
-        (
-            "a new set",
-            |_, pods| pods.push(pod("other", "False", [0, 0])),
-            "",
-        ),
+        ("renamed", |_, pods| pods[0] = pod("driver-2", "True", [0, 0]), ""),
+        ("a surge", |_, pods| pods.push(pod("driver", "False", [0, 0])), ""),
+        ("a new set", |_, pods| pods.push(pod("other", "False", [0, 0])), ""),
         (
             "hugepages and cores",
             |node, _| node["status"]["allocatable"] = json!({"nvidia.com/gpu": "4"}),
@@ -137,16 +118,8 @@ fn only_what_worked_before_and_is_still_wanted_can_be_lost() {
 fn trouble_in_the_soak_counts_though_it_is_over() {
     let table: &[(&str, Edit, &str)] = &[
         ("calm", |_, _| {}, ""),
-        (
-            "two restarts each",
-            |_, pods| pods[0] = pod("driver", "True", [11, 3]),
-            "",
-        ),
-        (
-            "it never worked",
-            |_, pods| pods[1] = pod("broken", "False", [7, 7]),
-            "",
-        ),
+        ("two restarts each", |_, pods| pods[0] = pod("driver", "True", [11, 3]), ""),
+        ("it never worked", |_, pods| pods[1] = pod("broken", "False", [7, 7]), ""),
         (
             "another change",
             |node, _| {
@@ -165,11 +138,7 @@ fn trouble_in_the_soak_counts_though_it_is_over() {
             |node, _| node["status"]["conditions"][0]["lastTransitionTime"] = time(9),
             "node w has not stayed ready (since 2026-03-01 12:09:00Z)",
         ),
-        (
-            "a pod stays ready",
-            |_, pods| set_ready_since(&mut pods[0], -2),
-            "",
-        ),
+        ("a pod stays ready", |_, pods| set_ready_since(&mut pods[0], -2), ""),
         (
             "a pod flaps",
             |_, pods| set_ready_since(&mut pods[0], 9),

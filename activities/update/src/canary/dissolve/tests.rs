@@ -24,16 +24,9 @@ fn relabel(snapshot: &mut Snapshot, node: &str, inside: bool) {
 fn check_state(edit: impl Fn(&mut Snapshot), expect: &str) {
     let mut snapshot = picture(true);
     edit(&mut snapshot);
-    let pools: Vec<MachineConfigPool> = snapshot
-        .pools
-        .values()
-        .map(|pool| pool.as_ref().clone())
-        .collect();
-    let nodes: Vec<Node> = snapshot
-        .nodes
-        .values()
-        .map(|node| node.as_ref().clone())
-        .collect();
+    let pools: Vec<MachineConfigPool> =
+        snapshot.pools.values().map(|pool| pool.as_ref().clone()).collect();
+    let nodes: Vec<Node> = snapshot.nodes.values().map(|node| node.as_ref().clone()).collect();
     let shown = match judge(&pools, &nodes, &wave(), "windlass/1") {
         WaveState::Gone => "gone".to_owned(),
         WaveState::Movable { uid, wave } => {
@@ -42,16 +35,11 @@ fn check_state(edit: impl Fn(&mut Snapshot), expect: &str) {
                 .iter()
                 .map(|node| format!("{} in {}", node.name, node.boot_id))
                 .collect();
-            format!(
-                "movable ({}): {}",
-                uid.unwrap_or_default(),
-                nodes.join(", ")
-            )
+            format!("movable ({}): {}", uid.unwrap_or_default(), nodes.join(", "))
         }
-        WaveState::Owed { why } => format!(
-            "owed: {}",
-            why.split("; once pools").next().unwrap_or_default()
-        ),
+        WaveState::Owed { why } => {
+            format!("owed: {}", why.split("; once pools").next().unwrap_or_default())
+        }
     };
     assert_eq!(shown, expect);
 }
@@ -71,10 +59,7 @@ fn nodes_move_back_only_if_none_reboots_or_breaks() {
         },
         "movable (uid-1): worker-0 in b7",
     );
-    check_state(
-        |snapshot| relabel(snapshot, "worker-0", false),
-        "movable (uid-1): ",
-    );
+    check_state(|snapshot| relabel(snapshot, "worker-0", false), "movable (uid-1): ");
     check_state(
         |snapshot| drop(Arc::make_mut(&mut snapshot.pools).remove("workerpool-canary")),
         "movable (): worker-0 in b0",
@@ -110,12 +95,7 @@ fn nodes_move_back_only_if_none_reboots_or_breaks() {
     );
     check_state(
         |snapshot| {
-            configure(
-                snapshot,
-                "rendered-worker-r0",
-                "rendered-workerpool-canary-r0",
-                "Working",
-            );
+            configure(snapshot, "rendered-worker-r0", "rendered-workerpool-canary-r0", "Working");
         },
         "owed: node worker-0 is moving to rendered-workerpool-canary-r0 (working)",
     );
@@ -173,12 +153,7 @@ fn nodes_are_back_when_they_took_the_sources_configuration() {
     let check = |edit: &dyn Fn(&mut Snapshot), expect: &str| {
         let mut snapshot = picture(true);
         relabel(&mut snapshot, "worker-0", false);
-        configure(
-            &mut snapshot,
-            "rendered-worker-r0",
-            "rendered-worker-r0",
-            "Done",
-        );
+        configure(&mut snapshot, "rendered-worker-r0", "rendered-worker-r0", "Done");
         change_pool(&mut snapshot, "workerpool-canary", |pool| {
             pool.status.machine_count = 0;
         });
@@ -226,25 +201,13 @@ fn pool_is_deleted_only_when_no_node_uses_it() {
     let check = |edit: &dyn Fn(&mut Snapshot), expect: Option<&str>| {
         let mut snapshot = picture(true);
         relabel(&mut snapshot, "worker-0", false);
-        configure(
-            &mut snapshot,
-            "rendered-worker-r0",
-            "rendered-worker-r0",
-            "Done",
-        );
+        configure(&mut snapshot, "rendered-worker-r0", "rendered-worker-r0", "Done");
         change_pool(&mut snapshot, "workerpool-canary", |pool| {
             pool.status.machine_count = 0;
         });
         edit(&mut snapshot);
-        let nodes: Vec<Node> = snapshot
-            .nodes
-            .values()
-            .map(|node| node.as_ref().clone())
-            .collect();
-        assert_eq!(
-            in_use(&snapshot.pools["workerpool-canary"], &nodes).as_deref(),
-            expect
-        );
+        let nodes: Vec<Node> = snapshot.nodes.values().map(|node| node.as_ref().clone()).collect();
+        assert_eq!(in_use(&snapshot.pools["workerpool-canary"], &nodes).as_deref(), expect);
     };
     let used = Some(
         "pool workerpool-canary is still used by node worker-0; move it back first, then retry",
@@ -252,23 +215,13 @@ fn pool_is_deleted_only_when_no_node_uses_it() {
     check(&|_| {}, None);
     check(
         &|snapshot| {
-            configure(
-                snapshot,
-                "rendered-workerpool-canary-r0",
-                "rendered-worker-r0",
-                "Done",
-            );
+            configure(snapshot, "rendered-workerpool-canary-r0", "rendered-worker-r0", "Done");
         },
         used,
     );
     check(
         &|snapshot| {
-            configure(
-                snapshot,
-                "rendered-worker-r0",
-                "rendered-workerpool-canary-r0",
-                "Done",
-            );
+            configure(snapshot, "rendered-worker-r0", "rendered-workerpool-canary-r0", "Done");
         },
         used,
     );
@@ -291,28 +244,16 @@ fn a_node_that_a_third_pool_selects_is_neither_moved_nor_waited_for() {
         third.metadata.name = Some("gpu".to_owned());
         Arc::make_mut(&mut snapshot.pools).insert("gpu".into(), Arc::new(third));
     };
-    check_state(
-        add_pool,
-        "owed: node worker-0 has got the label of pool gpu",
-    );
+    check_state(add_pool, "owed: node worker-0 has got the label of pool gpu");
     let mut snapshot = picture(true);
     add_pool(&mut snapshot);
-    assert!(matches!(
-        dissolved(&snapshot, &wave()),
-        Verdict::Failed {
-            code: "other-pool",
-            ..
-        }
-    ));
+    assert!(matches!(dissolved(&snapshot, &wave()), Verdict::Failed { code: "other-pool", .. }));
 }
 
 #[test]
 fn a_return_that_the_guard_refuses_is_not_waited_for() {
-    for (target, is_held, expect) in [
-        ("r0", true, false),
-        ("r1", false, false),
-        ("r1", true, true),
-    ] {
+    for (target, is_held, expect) in [("r0", true, false), ("r1", false, false), ("r1", true, true)]
+    {
         let mut snapshot = windlass_cluster::testing::fixtures::healthy();
         change_pool(&mut snapshot, "worker", |pool| {
             pool.spec.configuration.name = format!("rendered-worker-{target}");

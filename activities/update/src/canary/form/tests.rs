@@ -15,10 +15,7 @@ pub(in crate::canary) fn picture(moved: bool) -> Snapshot {
     Arc::make_mut(&mut snapshot.pools).insert("workerpool-canary".to_owned(), Arc::new(pool));
     if moved {
         change(&mut snapshot, "worker-0", |node| {
-            node.metadata
-                .labels
-                .get_or_insert_default()
-                .insert(LABEL.to_owned(), String::new());
+            node.metadata.labels.get_or_insert_default().insert(LABEL.to_owned(), String::new());
         });
         configure(
             &mut snapshot,
@@ -38,15 +35,11 @@ pub(in crate::canary) fn configure(
 ) {
     change(snapshot, "worker-0", |node| {
         let annotations = node.metadata.annotations.get_or_insert_default();
-        for (key, value) in [
-            ("currentConfig", current),
-            ("desiredConfig", desired),
-            ("state", state),
-        ] {
-            annotations.insert(
-                format!("machineconfiguration.openshift.io/{key}"),
-                value.to_owned(),
-            );
+        for (key, value) in
+            [("currentConfig", current), ("desiredConfig", desired), ("state", state)]
+        {
+            annotations
+                .insert(format!("machineconfiguration.openshift.io/{key}"), value.to_owned());
         }
     });
 }
@@ -65,21 +58,9 @@ fn rendered_config_is_identified_by_its_suffix() {
     let check =
         |rendered: &str, pool: &str, expect: &str| assert_eq!(suffix(rendered, pool), expect);
     check("rendered-worker-4cec", "worker", "4cec");
-    check(
-        "rendered-workerpool-canary-4cec",
-        "workerpool-canary",
-        "4cec",
-    );
-    check(
-        "rendered-workerpool-canary-4cec",
-        "workerpool",
-        "canary-4cec",
-    );
-    check(
-        "rendered-workerpool-canary-4cec",
-        "worker",
-        "rendered-workerpool-canary-4cec",
-    );
+    check("rendered-workerpool-canary-4cec", "workerpool-canary", "4cec");
+    check("rendered-workerpool-canary-4cec", "workerpool", "canary-4cec");
+    check("rendered-workerpool-canary-4cec", "worker", "rendered-workerpool-canary-4cec");
 }
 
 #[test]
@@ -98,10 +79,7 @@ fn a_pool_that_renders_something_else_is_found_before_a_node_moves() {
         &|_| {},
         "met: rendered-workerpool-canary-r0 has the same contents as rendered-worker-r0",
     );
-    check(
-        &|snapshot| set(snapshot, ""),
-        "not yet: pool workerpool-canary has not rendered yet",
-    );
+    check(&|snapshot| set(snapshot, ""), "not yet: pool workerpool-canary has not rendered yet");
     check(
         &|snapshot| {
             change_pool(snapshot, "workerpool-canary", |pool| {
@@ -130,10 +108,7 @@ fn a_wave_is_formed_when_its_nodes_took_its_configuration_without_a_reboot() {
         edit(&mut snapshot);
         assert_eq!(shown(&formed(&snapshot, &wave())), expect);
     };
-    check(
-        &|_| {},
-        "met: wave canary: 1 node in pool workerpool-canary, without a reboot",
-    );
+    check(&|_| {}, "met: wave canary: 1 node in pool workerpool-canary, without a reboot");
     let from = "rendered-worker-r0";
     let to = "rendered-workerpool-canary-r0";
     check(&|snapshot| configure(snapshot, from, to, "Working"), &{

@@ -16,12 +16,7 @@ fn cluster(workers: usize) -> Snapshot {
         labels.insert(ZONE.to_owned(), ["a", "b", "c"][index % 3].to_owned());
         labels.insert(
             MACHINE_TYPE.to_owned(),
-            if index + 1 == workers {
-                "large"
-            } else {
-                "small"
-            }
-            .to_owned(),
+            if index + 1 == workers { "large" } else { "small" }.to_owned(),
         );
         std::sync::Arc::make_mut(&mut snapshot.nodes).insert(name, std::sync::Arc::new(node));
     }
@@ -29,27 +24,17 @@ fn cluster(workers: usize) -> Snapshot {
 }
 
 fn outcome(snapshot: &Snapshot, flag: &str) -> Result<Waves, String> {
-    let pools: Vec<MachineConfigPool> = snapshot
-        .pools
-        .values()
-        .map(|pool| pool.as_ref().clone())
-        .collect();
-    let nodes: Vec<Node> = snapshot
-        .nodes
-        .values()
-        .map(|node| node.as_ref().clone())
-        .collect();
+    let pools: Vec<MachineConfigPool> =
+        snapshot.pools.values().map(|pool| pool.as_ref().clone()).collect();
+    let nodes: Vec<Node> = snapshot.nodes.values().map(|node| node.as_ref().clone()).collect();
     choose(&CanarySpec::from_flag(flag).unwrap(), false, &pools, &nodes)
         .map_err(|problems| problems.join("; "))
 }
 
 fn shown(waves: &Waves) -> String {
     let of = |wave: &Wave| {
-        let names: Vec<String> = wave
-            .nodes
-            .iter()
-            .map(|node| node.name.as_str().replace("worker-", ""))
-            .collect();
+        let names: Vec<String> =
+            wave.nodes.iter().map(|node| node.name.as_str().replace("worker-", "")).collect();
         format!("{}: {}", wave.name, names.join(" "))
     };
     waves.waves.iter().map(of).collect::<Vec<_>>().join("; ")
@@ -66,16 +51,8 @@ fn percentages_round_up_and_spread_over_zones_and_machine_types() {
     check(3, "canary=10%", "canary: 0");
     check(9, "canary=30%", "canary: 0 1 8");
     check(9, "canary=30%,second=30%", "canary: 0 1 8; second: 2 3 4");
-    check(
-        9,
-        "canary=10%,named=worker-0+worker-4",
-        "canary: 1; named: 0 4",
-    );
-    check(
-        9,
-        "canary=20%,b=topology.kubernetes.io/zone=b",
-        "canary: 0 8; b: 1 4 7",
-    );
+    check(9, "canary=10%,named=worker-0+worker-4", "canary: 1; named: 0 4");
+    check(9, "canary=20%,b=topology.kubernetes.io/zone=b", "canary: 0 8; b: 1 4 7");
     check(3, "all=100%", "all: 0 1 2");
 }
 
@@ -86,29 +63,16 @@ fn the_same_cluster_gives_the_same_waves() {
     let wave = &waves.waves[0];
     assert_eq!(
         (wave.pool.as_str(), wave.label.as_str()),
-        (
-            "workerpool-canary",
-            "node-role.kubernetes.io/workerpool-canary"
-        )
+        ("workerpool-canary", "node-role.kubernetes.io/workerpool-canary")
     );
     let node = &wave.nodes[0];
     assert_eq!(
-        (
-            node.name.as_str(),
-            node.boot_id.as_str(),
-            node.rendered.as_str()
-        ),
+        (node.name.as_str(), node.boot_id.as_str(), node.rendered.as_str()),
         ("worker-0", "b0", "rendered-worker-r0")
     );
-    assert_eq!(
-        waves.evidence,
-        ["wave canary: 3 of 9 nodes: worker-0, worker-1, worker-8"]
-    );
+    assert_eq!(waves.evidence, ["wave canary: 3 of 9 nodes: worker-0, worker-1, worker-8"]);
     let small = outcome(&cluster(9), "canary=1%").unwrap();
-    assert_eq!(
-        small.evidence[1],
-        "no machine of type large is in the first wave, canary"
-    );
+    assert_eq!(small.evidence[1], "no machine of type large is in the first wave, canary");
 }
 
 #[test]
@@ -122,10 +86,7 @@ fn unfit_nodes_are_skipped_or_rejected() {
         assert_eq!(outcome.as_deref().map_err(String::as_str), expect, "{flag}");
     };
     check("canary=20%", Ok("canary: 1 5"));
-    check(
-        "canary=worker-0",
-        Err("wave canary: node worker-0 is cordoned"),
-    );
+    check("canary=worker-0", Err("wave canary: node worker-0 is cordoned"));
     check("canary=WORKER-1+worker-3.example.com", Ok("canary: 1 3"));
     check("canary=worker-1+Worker-1", Ok("canary: 1"));
     check(
@@ -136,15 +97,9 @@ fn unfit_nodes_are_skipped_or_rejected() {
         "canary=wroker-1",
         Err("wave canary: node wroker-1 does not exist; did you mean worker-1?"),
     );
-    check(
-        "canary=master-0",
-        Err("wave canary: node master-0 is part of the control plane"),
-    );
+    check("canary=master-0", Err("wave canary: node master-0 is part of the control plane"));
     check("canary=topology.kubernetes.io/zone=a", Ok("canary: 3"));
-    check(
-        "canary=gpu=yes",
-        Err("wave canary: gpu=yes selects no usable node of pool worker"),
-    );
+    check("canary=gpu=yes", Err("wave canary: gpu=yes selects no usable node of pool worker"));
     check(
         "a=worker-1,b=topology.kubernetes.io/zone=b",
         Err("node worker-1 is in both wave a and wave b"),
@@ -182,10 +137,7 @@ fn source_pool_must_be_idle() {
         &|snapshot| {
             change(snapshot, "worker-2", |node| {
                 let label = "node-role.kubernetes.io/workerpool-canary".to_owned();
-                node.metadata
-                    .labels
-                    .get_or_insert_default()
-                    .insert(label, String::new());
+                node.metadata.labels.get_or_insert_default().insert(label, String::new());
             });
         },
         "node worker-2 has the label node-role.kubernetes.io/workerpool-canary already; remove it \
@@ -198,19 +150,13 @@ fn nodes_of_another_custom_pool_and_taken_names_are_refused() {
     let mut snapshot = cluster(3);
     let mut infra = snapshot.pools["worker"].as_ref().clone();
     infra.metadata.name = Some("workerpool-canary".to_owned());
-    infra
-        .spec
-        .node_selector
-        .get_or_insert_default()
-        .match_labels = [("infra".to_owned(), String::new())].into();
+    infra.spec.node_selector.get_or_insert_default().match_labels =
+        [("infra".to_owned(), String::new())].into();
     std::sync::Arc::make_mut(&mut snapshot.pools)
         .insert("workerpool-canary".to_owned(), std::sync::Arc::new(infra));
     change(&mut snapshot, "worker-1", |node| {
         drop(
-            node.metadata
-                .labels
-                .get_or_insert_default()
-                .insert("infra".to_owned(), String::new()),
+            node.metadata.labels.get_or_insert_default().insert("infra".to_owned(), String::new()),
         );
     });
     assert_eq!(
@@ -218,8 +164,5 @@ fn nodes_of_another_custom_pool_and_taken_names_are_refused() {
         "pool workerpool-canary exists already; give wave canary another name, or delete the pool \
          once it has no nodes; wave canary: node worker-1 is in pool workerpool-canary already"
     );
-    assert_eq!(
-        shown(&outcome(&snapshot, "first=60%").unwrap()),
-        "first: 0 2"
-    );
+    assert_eq!(shown(&outcome(&snapshot, "first=60%").unwrap()), "first: 0 2");
 }

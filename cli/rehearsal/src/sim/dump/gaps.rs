@@ -80,42 +80,28 @@ impl DumpGaps {
             by_check.insert(row.id, CheckGaps::of(row, dump));
         }
         for &(id, what) in LIVE_CHECKS {
-            let gaps = CheckGaps {
-                missing: vec![what.to_owned()],
-                voids_findings: true,
-            };
+            let gaps = CheckGaps { missing: vec![what.to_owned()], voids_findings: true };
             by_check.insert(id, gaps);
         }
         let mut lacks = |id: &'static str, what: &str| {
-            by_check
-                .entry(id)
-                .or_default()
-                .missing
-                .push(what.to_owned());
+            by_check.entry(id).or_default().missing.push(what.to_owned());
         };
         if matches!(&input, WorkflowInput::Eus(eus) if eus.settings.graphs.is_empty()) {
             for id in OF_RELEASES {
                 lacks(id, "the update graph (--graph FILE)");
             }
         }
-        if dump
-            .of(&NODES)
-            .any(|it| it["status"]["allocatable"].is_null())
-        {
+        if dump.of(&NODES).any(|it| it["status"]["allocatable"].is_null()) {
             lacks("capacity", "the size of each node");
             lacks("images", "the size of each node");
         }
         let settings = input.extras_mut().alerts.take().unwrap_or_default();
         let alerts = dump.alerts().map(|it| check_saved(it, &settings));
-        let mut rules = dump
-            .of(&IMAGECONTENTSOURCEPOLICIES)
-            .chain(dump.of(&IMAGEDIGESTMIRRORSETS));
+        let mut rules = dump.of(&IMAGECONTENTSOURCEPOLICIES).chain(dump.of(&IMAGEDIGESTMIRRORSETS));
         let updates_from_mirror =
             matches!(input, WorkflowInput::Eus(_) | WorkflowInput::Cluster(_))
                 && rules.next().is_some();
-        let has_workloads = [&NODES, &PODS, &PDBS]
-            .iter()
-            .all(|it| dump.covers(it, "", ""));
+        let has_workloads = [&NODES, &PODS, &PDBS].iter().all(|it| dump.covers(it, "", ""));
         Self {
             by_check,
             has_workloads,
@@ -164,10 +150,7 @@ impl DumpGaps {
     fn review_check(&self, check: &mut Check) {
         let Some(gaps) = self.by_check.get(check.id.as_str()) else {
             if check.verdict == CheckVerdict::Pass {
-                mark_unchecked(
-                    check,
-                    "nothing was found, but a dump does not show all of it",
-                );
+                mark_unchecked(check, "nothing was found, but a dump does not show all of it");
             }
             return;
         };

@@ -47,10 +47,7 @@ pub async fn planner(
     for skipped in dump.skipped() {
         messages.info(&format!("note: {skipped}"));
     }
-    if !dump
-        .of(&CLUSTERVERSIONS)
-        .any(|it| it["status"]["history"].is_array())
-    {
+    if !dump.of(&CLUSTERVERSIONS).any(|it| it["status"]["history"].is_array()) {
         let message = format!("{} has no ClusterVersion with a history", path.display());
         return Err(Failure::usage(message, ESSENTIALS));
     }
@@ -85,9 +82,6 @@ fn why_no_plan(dump: &FrozenCluster, workflow: &str) -> Option<Failure> {
     }
     let mut needed = [&MACHINECONFIGPOOLS, &NODES].into_iter();
     let missing = needed.find(|resource| !dump.covers(resource, "", ""))?;
-    let message = format!(
-        "a plan needs all {}, and the dump lacks some",
-        missing.plural
-    );
+    let message = format!("a plan needs all {}, and the dump lacks some", missing.plural);
     Some(Failure::usage(message, ESSENTIALS))
 }

@@ -66,10 +66,9 @@ pub(super) fn parts_of(fact: Fact) -> Vec<DumpPart> {
             All(&r::INFRASTRUCTURES),
             Within(&r::SECRETS, "kube-system"),
         ],
-        Fact::Etcd => vec![
-            All(&r::ETCDS),
-            Named(&r::CONFIGMAPS, "openshift-etcd", "etcd-endpoints"),
-        ],
+        Fact::Etcd => {
+            vec![All(&r::ETCDS), Named(&r::CONFIGMAPS, "openshift-etcd", "etcd-endpoints")]
+        }
         Fact::FailedSettings => vec![All(&r::KUBELETCONFIGS), All(&r::CONTAINERRUNTIMECONFIGS)],
         Fact::FieldOwners => vec![FieldOwners],
         Fact::HealthChecks => vec![Within(&r::MACHINEHEALTHCHECKS, MACHINE_API)],
@@ -100,17 +99,9 @@ pub(super) fn parts_of(fact: Fact) -> Vec<DumpPart> {
         ],
         Fact::Signatures => vec![Within(&r::CONFIGMAPS, MANAGED)],
         Fact::Signers => vec![
-            Named(
-                &r::SECRETS,
-                API_OPERATOR,
-                "kube-apiserver-to-kubelet-signer",
-            ),
+            Named(&r::SECRETS, API_OPERATOR, "kube-apiserver-to-kubelet-signer"),
             Named(&r::SECRETS, API_OPERATOR, "loadbalancer-serving-signer"),
-            Named(
-                &r::SECRETS,
-                "openshift-kube-controller-manager-operator",
-                "csr-signer-signer",
-            ),
+            Named(&r::SECRETS, "openshift-kube-controller-manager-operator", "csr-signer-signer"),
         ],
         Fact::Webhooks => vec![All(&r::WEBHOOKS), All(&r::MUTATINGWEBHOOKS)],
     }

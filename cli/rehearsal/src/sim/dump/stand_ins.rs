@@ -21,10 +21,7 @@ pub(super) fn add(dump: &mut FrozenCluster) {
     // People remove the id before they share a dump.
     let mut versions: Vec<Value> = dump.of(&CLUSTERVERSIONS).cloned().collect();
     for version in &mut versions {
-        if version["spec"]["clusterID"]
-            .as_str()
-            .is_none_or(str::is_empty)
-        {
+        if version["spec"]["clusterID"].as_str().is_none_or(str::is_empty) {
             version["spec"]["clusterID"] = json!("unknown");
         }
     }
@@ -55,11 +52,7 @@ pub(super) fn add(dump: &mut FrozenCluster) {
 fn assumed_configs(dump: &FrozenCluster) -> Vec<Value> {
     let mut names = BTreeSet::new();
     for user in dump.of(&MACHINECONFIGPOOLS).chain(dump.of(&NODES)) {
-        names.extend(
-            CONFIG_NAMES
-                .iter()
-                .filter_map(|at| user.pointer(at)?.as_str()),
-        );
+        names.extend(CONFIG_NAMES.iter().filter_map(|at| user.pointer(at)?.as_str()));
     }
     let mut configs: Vec<Value> = dump.of(&MACHINECONFIGS).cloned().collect();
     for name in names {

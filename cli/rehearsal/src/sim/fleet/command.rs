@@ -30,14 +30,7 @@ const CLUSTERS: usize = 20;
 const SAMPLES: usize = 8;
 
 /// The options that decide when a run works. The others are about the real clusters.
-const TIMING: [&str; 6] = [
-    "window",
-    "windows",
-    "blackout",
-    "expect-hop",
-    "expect-node",
-    "hooks",
-];
+const TIMING: [&str; 6] = ["window", "windows", "blackout", "expect-hop", "expect-node", "hooks"];
 
 /// For a rehearsal without a file.
 const USUAL_FLEET: &str = "\
@@ -97,19 +90,14 @@ pub async fn rehearse(
         windowed: file.procedure.parse(&windows, defaults)?,
     };
     let input = invented(messages, &file, args.clusters);
-    let simulated = args
-        .clusters
-        .min(if args.full { usize::MAX } else { SAMPLES });
+    let simulated = args.clusters.min(if args.full { usize::MAX } else { SAMPLES });
     let count = format::count(simulated, "cluster");
     messages.info(&format!("simulating {} on {count}", input.workflow));
     let samples = setup.simulate(simulated)?;
     let rule = FleetRule::of(&setup, &file, &samples, defaults)?;
     let runs = with_failures(&input, &samples, failing, shape.seed());
     crate::sim::pause_time().await;
-    let clock = SimulatedTime(SimClock::new(
-        start(messages, &samples[0]).to_datetime(),
-        1.0,
-    ));
+    let clock = SimulatedTime(SimClock::new(start(messages, &samples[0]).to_datetime(), 1.0));
     let records = roll_out(&input, runs, Arc::new(clock), args.go_on).await?;
     RehearsedFleet::of(&records, simulated, rule).ok_or_else(|| {
         let next = "this is a bug in windlass, please report it";
@@ -128,9 +116,7 @@ fn start(messages: &dyn Messages, sample: &SampleRun) -> Timestamp {
     }
     let start = sample.began.plus(Duration::from_secs(weeks * WEEK));
     let day = local_time::day(start);
-    messages.info(&format!(
-        "note: times count from {day}, in the week before the first window"
-    ));
+    messages.info(&format!("note: times count from {day}, in the week before the first window"));
     start
 }
 
@@ -169,19 +155,14 @@ fn invented(messages: &dyn Messages, file: &FleetFile, count: usize) -> FleetInp
     let candidates: Vec<_> = names.iter().map(candidate).collect();
     let mut rules = Vec::new();
     for (_, rule) in &file.waves {
-        let mut invented = WaveRule {
-            selection: ClusterSelection::default(),
-            ..rule.clone()
-        };
+        let mut invented = WaveRule { selection: ClusterSelection::default(), ..rule.clone() };
         let ClusterSelection { names, selector } = &rule.selection;
         if selector.is_some() || names.iter().any(|name| name.0.contains('*')) {
             let waves = u32::try_from(file.waves.len()).unwrap_or(u32::MAX);
             let equal = if rule.canary { 1 } else { (100 / waves).max(1) };
             let share = *invented.percentage.get_or_insert(equal);
             let name = &rule.name;
-            messages.info(&format!(
-                "note: wave {name} gets {share}% of the clusters here"
-            ));
+            messages.info(&format!("note: wave {name} gets {share}% of the clusters here"));
         } else if !names.is_empty() {
             invented.at_most.get_or_insert(names.len());
         }

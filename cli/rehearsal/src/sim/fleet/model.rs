@@ -71,11 +71,8 @@ pub(super) async fn roll_out(
     clock: Arc<dyn Clock>,
     go_on: bool,
 ) -> Result<Vec<Record>, Failure> {
-    let port: Arc<dyn FleetPort> = Arc::new(ModelledFleet {
-        clock: clock.clone(),
-        clusters,
-        ends: Mutex::default(),
-    });
+    let port: Arc<dyn FleetPort> =
+        Arc::new(ModelledFleet { clock: clock.clone(), clusters, ends: Mutex::default() });
     let run = RunId::new(clock.now(), [0; 10]);
     let mut journal = MemoryJournal::new();
     let mut what = Action::Start {
@@ -96,10 +93,8 @@ pub(super) async fn roll_out(
         };
         record_offline(&mut journal, &request, clock.now())??;
         let registry = fleet::register(Registry::new(), port.clone());
-        let options = WorkerOptions {
-            scrutiny: DeterminismCheck::Once,
-            ..WorkerOptions::default()
-        };
+        let options =
+            WorkerOptions { scrutiny: DeterminismCheck::Once, ..WorkerOptions::default() };
         let worker = Worker::new(Box::new(journal.clone()), registry, clock.clone(), options);
         worker.run().await.map_err(broken)?;
         journal = journal.reopen();
@@ -109,12 +104,7 @@ pub(super) async fn roll_out(
         let Some(gate) = gate.filter(|gate| go_on || !is_failure_gate(gate)) else {
             return Ok(records);
         };
-        what = Action::Approve {
-            gate,
-            in_advance: false,
-            seen: None,
-            plan: None,
-        };
+        what = Action::Approve { gate, in_advance: false, seen: None, plan: None };
     }
 }
 

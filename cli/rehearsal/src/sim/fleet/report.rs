@@ -116,33 +116,16 @@ impl RehearsedFleet {
         for line in &self.strategy {
             text.line(format!("  {line}"));
         }
-        let titles = [
-            "WAVE",
-            "CLUSTERS",
-            "DONE",
-            "FAILED",
-            "NOT STARTED",
-            "AT ONCE",
-            "FROM",
-            "TO",
-        ];
+        let titles = ["WAVE", "CLUSTERS", "DONE", "FAILED", "NOT STARTED", "AT ONCE", "FROM", "TO"];
         let rows = self.waves.iter().map(RehearsedWave::row);
-        let rows: Vec<_> = std::iter::once(titles.map(str::to_owned))
-            .chain(rows)
-            .collect();
+        let rows: Vec<_> = std::iter::once(titles.map(str::to_owned)).chain(rows).collect();
         text.extend(["\n", &columns(&rows, None), "\n"]);
         for failure in self.failures.iter().take(LISTED) {
             let at = time(failure.at.unwrap_or_default());
-            text.line(format!(
-                "after {at}, {}: {}",
-                failure.cluster, failure.cause
-            ));
+            text.line(format!("after {at}, {}: {}", failure.cluster, failure.cause));
         }
         if self.failures.len() > LISTED {
-            text.line(format!(
-                "and {} more failures",
-                self.failures.len() - LISTED
-            ));
+            text.line(format!("and {} more failures", self.failures.len() - LISTED));
         }
         for at in self.stops.iter().take(LISTED) {
             text.line(format!("after {} the fleet stopped and asked", time(*at)));
@@ -191,11 +174,7 @@ impl RehearsedWave {
             not_started: count(&|one| one.state == MemberState::Pending),
             most_at_once: starts().map(under_way).max().unwrap_or_default(),
             begins: starts().min().map(since),
-            ends: own
-                .iter()
-                .filter_map(|one| one.finished_at)
-                .max()
-                .map(since),
+            ends: own.iter().filter_map(|one| one.finished_at).max().map(since),
         }
     }
 

@@ -57,23 +57,16 @@ impl FleetRule {
         let mut unclean = None;
         for (number, sample) in (1..).zip(&self.samples) {
             if !(sample.violations.is_empty() && sample.rule.is_clean()) {
-                text.line(format!(
-                    "\ncluster-{number}, without windows: {}",
-                    sample.state
-                ));
+                text.line(format!("\ncluster-{number}, without windows: {}", sample.state));
                 text.push_str(&lines(sample));
                 unclean = Some(&sample.rule);
             }
         }
         let JudgedRun { state, rule, .. } = &self.judged;
         match &self.options_left_out {
-            None => text.line(format!(
-                "\none cluster with all options and windows: {state}"
-            )),
+            None => text.line(format!("\none cluster with all options and windows: {state}")),
             Some(why) => {
-                text.line(format!(
-                    "\none cluster with only the windows and hooks: {state}"
-                ));
+                text.line(format!("\none cluster with only the windows and hooks: {state}"));
                 text.line(format!("the other options don't fit the simulator: {why}"));
             }
         }

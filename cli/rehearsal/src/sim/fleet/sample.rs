@@ -120,9 +120,7 @@ impl SampleSetup {
     }
 
     async fn run(&self, index: u64, purpose: SampleUse) -> Result<SampleRun, Failure> {
-        let mut planned = self
-            .shape
-            .plan(|shape| workflows::adapt(&self.procedure, shape))?;
+        let mut planned = self.shape.plan(|shape| workflows::adapt(&self.procedure, shape))?;
         let seed = self.shape.seed().wrapping_add(index);
         planned.shape.seed = seed;
         let [procedure, windowed] = [&self.procedure, &self.windowed].map(|procedure| {
@@ -151,10 +149,8 @@ impl SampleSetup {
             placed.refuse_blocked()?;
             WorkProfile::of(&placed.plan)
         };
-        let options = StartOptions {
-            approvals: prepared.approvals(true, &[])?,
-            ..StartOptions::default()
-        };
+        let options =
+            StartOptions { approvals: prepared.approvals(true, &[])?, ..StartOptions::default() };
         let began = clock.now();
         let calendar = windowed.input()?.calendar_mut().take();
         let first = calendar.and_then(|it| it.windows_from(began).next());
@@ -196,11 +192,7 @@ impl SampleSetup {
                 Some(outage) => Some(format!("left an outage in the simulator: {outage}")),
                 None => (!is_good).then(|| format!("{status} in the simulator; see `{again}`")),
             },
-            judged: JudgedRun {
-                state: status,
-                violations,
-                rule,
-            },
+            judged: JudgedRun { state: status, violations, rule },
         })
     }
 }

@@ -41,10 +41,7 @@ pub(in crate::sim) fn add_faults(
             left.push(found);
             continue;
         }
-        let own = Scenario {
-            world: Vec::from_iter(fault(found, shape)),
-            ..Scenario::default()
-        };
+        let own = Scenario { world: Vec::from_iter(fault(found, shape)), ..Scenario::default() };
         match own.fitted(shape).world.pop() {
             Some(fault) if !is_consequence(found, &carried) => {
                 if added.insert((&found.subject, found.update, discriminant(&fault))) {
@@ -57,11 +54,7 @@ pub(in crate::sim) fn add_faults(
         }
     }
     left.retain(|found| !carried.iter().any(|cause| repeats(found, cause)));
-    [
-        notes("carried over", &carried),
-        notes("not carried over", &left),
-    ]
-    .concat()
+    [notes("carried over", &carried), notes("not carried over", &left)].concat()
 }
 
 fn notes(label: &str, all: &[&Unexpected]) -> Vec<String> {
@@ -117,39 +110,18 @@ fn node_fault(found: &Unexpected, node: String, shape: &ClusterShape) -> Option<
     let what = found.what.as_str();
     let obstacle = DrainObstacle::read(what);
     if obstacle == Some(DrainObstacle::Budget) {
-        Some(WorldFault::DrainBlocked {
-            when,
-            node,
-            minutes,
-        })
+        Some(WorldFault::DrainBlocked { when, node, minutes })
     } else if obstacle == Some(DrainObstacle::TerminatingPod) {
-        Some(WorldFault::PodStuck {
-            when,
-            node,
-            minutes,
-        })
+        Some(WorldFault::PodStuck { when, node, minutes })
     } else if Symptom::NotBack.is_in(what) {
         // These minutes count from the reboot.
         let minutes = lasted(found);
-        Some(WorldFault::NodeStuck {
-            when,
-            node,
-            minutes,
-        })
+        Some(WorldFault::NodeStuck { when, node, minutes })
     } else if Symptom::Cordoned.is_in(what) {
-        Some(WorldFault::NodeCordoned {
-            when,
-            node,
-            minutes,
-        })
+        Some(WorldFault::NodeCordoned { when, node, minutes })
     } else {
         let reason = Symptom::ConfigFailed.cause_in(what)?.to_owned();
-        Some(WorldFault::PoolDegraded {
-            when,
-            pool,
-            reason,
-            minutes,
-        })
+        Some(WorldFault::PoolDegraded { when, pool, reason, minutes })
     }
 }
 
@@ -177,9 +149,8 @@ fn refusal(found: &Unexpected) -> Option<WorldFault> {
         ("VerifyPayloadVersion", PayloadFailure::VerifyPayloadVersion),
         ("LoadPayload", PayloadFailure::LoadPayload),
     ];
-    let (_, reason) = reasons
-        .into_iter()
-        .find(|(name, _)| found.what.contains(&refusal_reason(name)))?;
+    let (_, reason) =
+        reasons.into_iter().find(|(name, _)| found.what.contains(&refusal_reason(name)))?;
     Some(WorldFault::UpdateRefused {
         when: with_update(found),
         reason,
@@ -191,10 +162,7 @@ fn refusal(found: &Unexpected) -> Option<WorldFault> {
 /// When a fault starts, and for how many minutes.
 fn timing(found: &Unexpected, may_be_in_rollout: bool) -> (When, Option<f64>) {
     let (when, lead) = if may_be_in_rollout && found.nodes_started > 0 {
-        let when = When {
-            rollout: true,
-            ..When::default()
-        };
+        let when = When { rollout: true, ..When::default() };
         (when, NODE_MINUTES * f64::from(found.nodes_started))
     } else {
         (with_update(found), HOP_MINUTES)
@@ -203,10 +171,7 @@ fn timing(found: &Unexpected, may_be_in_rollout: bool) -> (When, Option<f64>) {
 }
 
 fn with_update(found: &Unexpected) -> When {
-    When {
-        update: (found.update > 0).then_some(found.update),
-        ..When::default()
-    }
+    When { update: (found.update > 0).then_some(found.update), ..When::default() }
 }
 
 /// `None` if the run never saw its end.

@@ -26,37 +26,26 @@ pub(in crate::sim) fn cluster_at_start(
     let records = report.records()?;
     let Some(layout) = &report.layout else {
         return Ok(match from_history(report, &records) {
-            None => (
-                None,
-                "the report has no layout; this is the default cluster",
-            ),
-            some => (
-                some,
-                "the report has no layout; the nodes and pools are those of its history",
-            ),
+            None => (None, "the report has no layout; this is the default cluster"),
+            some => {
+                (some, "the report has no layout; the nodes and pools are those of its history")
+            }
         });
     };
     let mut snapshot: SnapshotFile =
         serde_json::from_value(layout.clone()).map_err(|error| unusable(&error.to_string()))?;
     snapshot.check().map_err(|problem| unusable(&problem))?;
     let has_changed = report.versions.cluster.len() > 1
-        || records
-            .iter()
-            .any(|it| matches!(it.event, Event::ChangeHeld { .. }));
+        || records.iter().any(|it| matches!(it.event, Event::ChangeHeld { .. }));
     if !has_changed {
         return Ok((Some(snapshot), "the cluster is as the report found it"));
     }
-    snapshot
-        .objects
-        .retain(|it| !has_blocked_a_drain(it, report));
+    snapshot.objects.retain(|it| !has_blocked_a_drain(it, report));
     for object in &mut snapshot.objects {
         rewind(object, report.versions.cluster.first());
     }
     snapshot.check().map_err(|problem| unusable(&problem))?;
-    Ok((
-        Some(snapshot),
-        "the report's cluster is taken back to the start of its run",
-    ))
+    Ok((Some(snapshot), "the report's cluster is taken back to the start of its run"))
 }
 
 fn unusable(problem: &str) -> Failure {
@@ -73,10 +62,7 @@ fn has_blocked_a_drain(object: &Value, report: &BugReport) -> bool {
     }
     let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default();
     let name = format!("{}/{}", text("namespace"), text("name"));
-    let mut words = report
-        .unexpected
-        .iter()
-        .flat_map(|it| it.what.split([' ', ',']));
+    let mut words = report.unexpected.iter().flat_map(|it| it.what.split([' ', ',']));
     words.any(|word| word == name)
 }
 
@@ -142,16 +128,9 @@ fn ready() -> Value {
 fn from_history(report: &BugReport, records: &[Record]) -> Option<SnapshotFile> {
     let release = report.versions.cluster.first()?;
     let minor = windlass_activities::parse::minor(release).ok()?;
-    let seen = records
-        .iter()
-        .filter_map(changes_in)
-        .flat_map(|it| it.nodes);
+    let seen = records.iter().filter_map(changes_in).flat_map(|it| it.nodes);
     let nodes: BTreeMap<String, String> = seen.filter_map(|it| Some((it.name, it.pool?))).collect();
-    let pools: BTreeSet<&str> = nodes
-        .values()
-        .map(String::as_str)
-        .chain(["worker"])
-        .collect();
+    let pools: BTreeSet<&str> = nodes.values().map(String::as_str).chain(["worker"]).collect();
     let taken = records.first()?.at.to_datetime();
     let mut snapshot = SnapshotFile::new(env!("CARGO_PKG_VERSION"), taken);
     snapshot.objects.push(json!({
@@ -170,11 +149,7 @@ fn from_history(report: &BugReport, records: &[Record]) -> Option<SnapshotFile> 
         }));
     }
     for (name, pool) in &nodes {
-        let general = if pool == "master" {
-            "control-plane"
-        } else {
-            "worker"
-        };
+        let general = if pool == "master" { "control-plane" } else { "worker" };
         let labels = json!({
             "kubernetes.io/hostname": name,
             "kubernetes.io/os": "linux",

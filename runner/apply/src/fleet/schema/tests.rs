@@ -14,9 +14,7 @@ fn is_valid(root: &Value, schema: &Value, value: &Value) -> bool {
         !value.is_object() || keys.all(|key| value.get(key.as_str().unwrap()).is_some())
     };
     schema.as_object().unwrap().iter().all(|(keyword, rule)| {
-        let list = rule
-            .as_array()
-            .map_or(std::slice::from_ref(rule), Vec::as_slice);
+        let list = rule.as_array().map_or(std::slice::from_ref(rule), Vec::as_slice);
         let passed = || list.iter().filter(|one| holds(one, value)).count();
         let number = value.as_f64().zip(rule.as_f64());
         match keyword.as_str() {
@@ -63,10 +61,7 @@ fn is_a(name: &str, value: &Value) -> bool {
 }
 
 fn committed() -> Value {
-    serde_json::from_str(include_str!(
-        "../../../../../packaging/windlass.schema.json"
-    ))
-    .unwrap()
+    serde_json::from_str(include_str!("../../../../../packaging/windlass.schema.json")).unwrap()
 }
 
 /// Editors read YAML 1.2, where `off` is text.

@@ -31,9 +31,6 @@ impl HostedArgs for HostedMoveArgs {
                 "add --to-context CONTEXT; `oc config get-contexts` lists them",
             )
         })?;
-        HostedOptions::of(&HostedMove {
-            settings,
-            to_context,
-        })
+        HostedOptions::of(&HostedMove { settings, to_context })
     }
 }

@@ -144,9 +144,7 @@ impl PlainArgs for ReleaseMirrorArgs {
                 "windlass rehearse release-mirror",
             ));
         }
-        let mut settings = self
-            .settings
-            .settings(|name| MIRROR_CHECKS.acceptable(name))?;
+        let mut settings = self.settings.settings(|name| MIRROR_CHECKS.acceptable(name))?;
         settings.without_cluster = self.to_disk.is_some();
         let input = ReleaseMirror {
             settings,

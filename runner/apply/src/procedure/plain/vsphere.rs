@@ -31,9 +31,7 @@ impl PlainArgs for VsphereHardwareArgs {
         })?;
         let input = VsphereHardware {
             goal: self.vcenters.goal(version)?,
-            settings: self
-                .settings
-                .settings(|name| VSPHERE_CHECKS.acceptable(name))?,
+            settings: self.settings.settings(|name| VSPHERE_CHECKS.acceptable(name))?,
         };
         workflow_input(VSPHERE_HARDWARE, &input)
     }

@@ -11,10 +11,7 @@ use crate::run::recorded::{EndCause, START_HOLD};
 const WANTED: [Suggestion<'static>; 7] = [
     Suggestion::Pause,
     Suggestion::Cancel,
-    Suggestion::Approve {
-        gate: "go",
-        digest: None,
-    },
+    Suggestion::Approve { gate: "go", digest: None },
     Suggestion::Unpause,
     Suggestion::Resume,
     Suggestion::ResumeNow,
@@ -38,11 +35,7 @@ fn paused(by: &str, reason: &str) -> RunModel {
 
 fn of_other(is_live: bool) -> RunStanding {
     RunStanding {
-        owner: RunOwner::Other {
-            journal: None,
-            who: "ben".to_owned(),
-            is_live,
-        },
+        owner: RunOwner::Other { journal: None, who: "ben".to_owned(), is_live },
         copy: CopyState::Absent,
         replica: ReplicaPlace::At("cluster".to_owned()),
         ..RunStanding::unknown(idle(&[]).view.state.run)
@@ -64,9 +57,9 @@ fn copy(mut run: RunModel, standing: RunStanding) -> RunModel {
 fn answers(run: &RunModel) -> String {
     let answer = |wanted| match Adviser::of(run).fit(wanted) {
         Some(fitted) if fitted == wanted => "=".to_owned(),
-        Some(Suggestion::Adopt {
-            needs_new_journal, ..
-        }) => if needs_new_journal { "New" } else { "Adopt" }.to_owned(),
+        Some(Suggestion::Adopt { needs_new_journal, .. }) => {
+            if needs_new_journal { "New" } else { "Adopt" }.to_owned()
+        }
         Some(fitted) => format!("{fitted:?}"),
         None => "-".to_owned(),
     };
@@ -92,31 +85,15 @@ fn a_run_of_this_journal_gets_the_commands_that_its_state_allows() {
             cancelled_elsewhere,
             "- - Resume Resume = Resume =",
         ),
-        (
-            "cancelling",
-            idle(&[json!({"CancelRequested": {"by": "ana"}})]),
-            "- - = Resume = = =",
-        ),
-        (
-            "its plan waits for approvers",
-            paused("windlass start", START_HOLD),
-            "- = = - - - =",
-        ),
+        ("cancelling", idle(&[json!({"CancelRequested": {"by": "ana"}})]), "- - = Resume = = ="),
+        ("its plan waits for approvers", paused("windlass start", START_HOLD), "- = = - - - ="),
         (
             "restored",
             paused(RESTORE_CHECK, "restored"),
             "- Recover Recover Recover Recover Recover =",
         ),
-        (
-            "overtaken",
-            paused(OVERTAKEN_CHECK, "it is done"),
-            "- = = = = - =",
-        ),
-        (
-            "ended",
-            idle(&[json!({"RunFailed": {"error": "no"}})]),
-            "- - - - - - -",
-        ),
+        ("overtaken", paused(OVERTAKEN_CHECK, "it is done"), "- = = = = - ="),
+        ("ended", idle(&[json!({"RunFailed": {"error": "no"}})]), "- - - - - - -"),
     ] {
         assert_eq!(answers(&run), expected, "{name}");
     }
@@ -140,49 +117,25 @@ fn a_run_of_another_journal_can_be_stopped_and_else_must_come_here() {
         ("its runner lives", at_terminal(of_other(true)), "-"),
         ("a third runner lives", driven(at_terminal(other())), "-"),
         ("beside a server", beside_server, "New"),
-        (
-            "under a policy",
-            at_terminal(with(&|it| it.has_policy = true)),
-            "Adopt",
-        ),
-        (
-            "forked",
-            at_terminal(with(&|it| it.copy = CopyState::Forked(1))),
-            "New",
-        ),
-        (
-            "without a replica",
-            copy(idle(&[]), with(&|it| it.replica = ReplicaPlace::Missing)),
-            "-",
-        ),
-        (
-            "with a runbook",
-            at_terminal(with(&|it| it.owner = RunOwner::Runbook)),
-            "-",
-        ),
+        ("under a policy", at_terminal(with(&|it| it.has_policy = true)), "Adopt"),
+        ("forked", at_terminal(with(&|it| it.copy = CopyState::Forked(1))), "New"),
+        ("without a replica", copy(idle(&[]), with(&|it| it.replica = ReplicaPlace::Missing)), "-"),
+        ("with a runbook", at_terminal(with(&|it| it.owner = RunOwner::Runbook)), "-"),
         ("from a backup", at_terminal(behind), "CatchUp"),
     ] {
         let expected = format!("= = {}", [way_back; 5].join(" "));
         assert_eq!(answers(&run), expected, "{name}");
     }
     let ended = with(&|it| it.end = Some(EndCause::Completed));
-    assert_eq!(
-        answers(&copy(paused("ana", "lunch"), ended)),
-        ["CloseCopy"; 7].join(" ")
-    );
+    assert_eq!(answers(&copy(paused("ana", "lunch"), ended)), ["CloseCopy"; 7].join(" "));
 }
 
 #[test]
 fn a_run_is_abandoned_only_if_its_cluster_may_be_gone() {
-    let here = RunStanding {
-        owner: RunOwner::Here,
-        ..RunStanding::unknown(idle(&[]).view.state.run)
-    };
+    let here =
+        RunStanding { owner: RunOwner::Here, ..RunStanding::unknown(idle(&[]).view.state.run) };
     let abandon = |run: &RunModel| Adviser::of(run).command(Suggestion::Abandon);
-    assert_eq!(
-        abandon(&idle(&[])).unwrap(),
-        "windlass cancel 01010101 --abandon --reason '…'"
-    );
+    assert_eq!(abandon(&idle(&[])).unwrap(), "windlass cancel 01010101 --abandon --reason '…'");
     assert_eq!(abandon(&copy(idle(&[]), here)), None);
 }
 
@@ -220,25 +173,15 @@ fn a_list_suggests_resume_only_where_it_works() {
     assert_eq!(notes(idle(&[])), "-, true");
     let theirs = copy(idle(&[]), of_other(true));
     assert_eq!(notes(theirs), "next: windlass explain 01010101, false");
-    let ended = RunStanding {
-        end: Some(EndCause::Completed),
-        ..of_other(false)
-    };
+    let ended = RunStanding { end: Some(EndCause::Completed), ..of_other(false) };
     let closes = notes(copy(idle(&[]), ended));
-    assert_eq!(
-        closes,
-        "to close this copy: windlass resume 01010101, false"
-    );
+    assert_eq!(closes, "to close this copy: windlass resume 01010101, false");
 }
 
 #[test]
 fn the_lift_under_needs_you_can_be_pasted() {
     let mut run = driven(idle(&[]));
-    run.stops.push(Stop {
-        id: "year end".to_owned(),
-        kind: StopKind::Freeze,
-        ..Stop::default()
-    });
+    run.stops.push(Stop { id: "year end".to_owned(), kind: StopKind::Freeze, ..Stop::default() });
     let needed = next_needed(&run, run.view.state.last_at).unwrap();
     assert!(needed.ends_with("freeze --lift 'year end'"), "{needed}");
 }

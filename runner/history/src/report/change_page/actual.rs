@@ -50,12 +50,7 @@ impl<'a> FoldedRun<'a> {
                 return None;
             };
             let counts = row.is_rounds || is_work(name, *class) && not_started(step).is_none();
-            counts.then_some(DoneWork {
-                row,
-                step,
-                activity: name,
-                class: *class,
-            })
+            counts.then_some(DoneWork { row, step, activity: name, class: *class })
         };
         let rows = rows(view, records, view.state.last_at).into_iter();
         Self {
@@ -87,12 +82,7 @@ impl<'a> FoldedRun<'a> {
         for stretch in nights.iter_mut().filter_map(|it| it.actual.as_mut()) {
             stretch.work = self.work_in(stretch);
         }
-        nights.sort_by_key(|it| {
-            it.actual
-                .as_ref()
-                .or(it.planned.as_ref())
-                .map(|it| it.begins)
-        });
+        nights.sort_by_key(|it| it.actual.as_ref().or(it.planned.as_ref()).map(|it| it.begins));
     }
 
     /// `None` for work between the nights that disrupts nothing, such as a backup.
@@ -105,22 +95,14 @@ impl<'a> FoldedRun<'a> {
         }
         let window = self.window_from(at).filter(is_open);
         let goes_on = |night: &PageNight| night.actual.as_ref().is_some_and(|it| it.has(at));
-        if let Some(place) = nights
-            .iter()
-            .rposition(goes_on)
-            .filter(|_| window.is_none())
-        {
+        if let Some(place) = nights.iter().rposition(goes_on).filter(|_| window.is_none()) {
             return Some(place);
         }
         let begins_night = is_final(work.activity, work.class)
             || has_role(work.activity, StepRole::Unstoppable)
             || window.is_some() && is_key_change(work.activity, work.class);
         begins_night.then(|| {
-            nights.push(PageNight {
-                window,
-                planned: None,
-                actual: None,
-            });
+            nights.push(PageNight { window, planned: None, actual: None });
             nights.len() - 1
         })
     }
@@ -167,11 +149,8 @@ impl<'a> FoldedRun<'a> {
         }));
         for (pool, nodes) in pools {
             let distinct: BTreeSet<&String> = nodes.iter().map(|it| &it.node).collect();
-            let verb = if nodes.iter().all(|it| it.has_rebooted) {
-                "rebooted"
-            } else {
-                "worked on"
-            };
+            let verb =
+                if nodes.iter().all(|it| it.has_rebooted) { "rebooted" } else { "worked on" };
             let nodes = count(distinct.len(), "node");
             work.push(match pool {
                 "" => format!("{nodes} {verb}"),

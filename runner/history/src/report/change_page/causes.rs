@@ -130,10 +130,8 @@ fn setbacks(run: &FoldedRun<'_>) -> Vec<(Timestamp, String)> {
     let mut all: Vec<_> = all.iter().map(|it| (it.at, words(it))).collect();
     let mut logbook = Logbook::plain();
     for record in run.records {
-        let is_halt = matches!(
-            record.event,
-            Event::RunParked { .. } | Event::ActivityFailed { .. }
-        );
+        let is_halt =
+            matches!(record.event, Event::RunParked { .. } | Event::ActivityFailed { .. });
         let line = logbook.line(record).filter(|_| is_halt);
         let is_failure = |line: &HistoryLine<'_>| LogFilter::Failures.keeps(line);
         all.extend(line.filter(is_failure).map(|line| (record.at, line.text)));
@@ -146,11 +144,7 @@ fn words(one: &Setback) -> String {
     // A wait may name its length already, as the time that it has cost of a window.
     let took = one.took.map(rough).filter(|it| !one.what.ends_with(it));
     let took = took.map_or_default(|it| format!(" ({it})"));
-    let width = if one.kind == "operator" {
-        OPERATOR_MESSAGE
-    } else {
-        usize::MAX
-    };
+    let width = if one.kind == "operator" { OPERATOR_MESSAGE } else { usize::MAX };
     let lines: Vec<String> = one.what.lines().map(|it| one_line(it, width)).collect();
     let what = lines.join("; ");
     match one.kind {

@@ -11,30 +11,18 @@ use crate::report::rows::key_steps::{group_summary, grouped, without_digest};
 
 /// What is down during the steps of each activity. A step with a pool says so itself.
 const DOWN_DURING: [(&str, &str); 12] = [
-    (
-        "await-control-plane",
-        "The control plane updates, and its nodes reboot one at a time",
-    ),
+    ("await-control-plane", "The control plane updates, and its nodes reboot one at a time"),
     ("await-pool", "Nodes drain and reboot"),
     ("await-round", "Nodes drain and reboot"),
-    (
-        "await-live-phase",
-        "The network changes over, and every node drains and reboots twice",
-    ),
+    ("await-live-phase", "The network changes over, and every node drains and reboots twice"),
     ("await-reboots", "The nodes reboot without a drain"),
     ("await-playbook", "RHEL nodes drain and reboot"),
     ("await-olm", "Operators update, and restart their pods"),
     ("await-hosted-control-plane", HOSTED_PODS),
     ("await-hosted-config", HOSTED_PODS),
     ("await-hosted-restart", HOSTED_PODS),
-    (
-        "await-node-pool",
-        "The nodes of the node pools drain, and reboot or are replaced",
-    ),
-    (
-        "upgrade-vm",
-        "The VMs of the nodes are switched off, each after a drain",
-    ),
+    ("await-node-pool", "The nodes of the node pools drain, and reboot or are replaced"),
+    ("upgrade-vm", "The VMs of the nodes are switched off, each after a drain"),
 ];
 
 const HOSTED_PODS: &str = "The pods of the hosted control plane restart";
@@ -57,11 +45,8 @@ fn down_throughout(workflow: &str) -> Option<&'static str> {
 /// Rows of what is down, its usual time in all, and its time on a slow day.
 pub(super) fn downtimes(plan: &Plan) -> Vec<Vec<String>> {
     let throughout = down_throughout(&plan.workflow);
-    let effect = if plan.waiting_changes().is_empty() {
-        "drain and reboot"
-    } else {
-        "may drain and reboot"
-    };
+    let effect =
+        if plan.waiting_changes().is_empty() { "drain and reboot" } else { "may drain and reboot" };
     let what = |step: &PlannedStep| {
         if let Some(text) = throughout {
             return is_work(&step.activity, step.class).then(|| text.to_owned());
@@ -85,8 +70,7 @@ pub(super) fn downtimes(plan: &Plan) -> Vec<Vec<String>> {
         }
     }
     let rows = sums.into_iter();
-    rows.map(|(what, p50, p90)| vec![what, rounded(p50), rounded(p90)])
-        .collect()
+    rows.map(|(what, p50, p90)| vec![what, rounded(p50), rounded(p90)]).collect()
 }
 
 /// Rows of a time and a step.
@@ -114,11 +98,7 @@ pub(super) fn gates(plan: &Plan, approved: &[String], clock: PageClock<'_>) -> V
         };
         let mut later = first.into_iter().chain(steps);
         let held = later.find(|step| is_key_change(&step.activity, step.class));
-        vec![
-            gate,
-            when,
-            held.map_or_default(|it| without_digest(&it.summary)),
-        ]
+        vec![gate, when, held.map_or_default(|it| without_digest(&it.summary))]
     };
     plan.gates().into_iter().map(row).collect()
 }
@@ -204,10 +184,7 @@ mod tests {
         let mut names: Vec<&str> = workflows::CATALOGUE.iter().map(|it| it.name).collect();
         names.retain(|name| ![workflows::FLEET, workflows::WATCH].contains(name));
         for name in names {
-            let plan = Plan {
-                workflow: name.to_owned(),
-                ..Plan::default()
-            };
+            let plan = Plan { workflow: name.to_owned(), ..Plan::default() };
             assert!(on_failure(&plan).is_some(), "{name}");
         }
     }

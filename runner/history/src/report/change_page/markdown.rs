@@ -20,10 +20,7 @@ pub(super) struct PageWriter<'a> {
 
 impl<'a> PageWriter<'a> {
     pub(super) const fn new(clock: PageClock<'a>) -> Self {
-        Self {
-            clock,
-            text: String::new(),
-        }
+        Self { clock, text: String::new() }
     }
 
     pub(super) fn finish(self) -> String {
@@ -158,10 +155,7 @@ mod tests {
             ("CHG-1, at 22:00 (pool a/b).", "CHG-1, at 22:00 (pool a/b)."),
             ("ask @all: #12 (ana@pc)", "ask `@all`: `#12` (`ana@pc`)"),
             ("run `oc get x`, or (`y`)", "run `oc get x`, or (`y`)"),
-            (
-                "<b>x</b> **y** &amp; :ok:",
-                "`<b>x</b>` `**y**` `&amp`; `:ok`:",
-            ),
+            ("<b>x</b> **y** &amp; :ok:", "`<b>x</b>` `**y**` `&amp`; `:ok`:"),
             ("![a](http://b) WWW.c.de", "`![a](http://b`) `WWW.c.de`"),
             ("a ` @b", "a ' `@b`"),
             ("`a`@b ``` ` \\", "`a` `@b` `\\`"),

@@ -36,10 +36,7 @@ pub(super) fn result(view: &RunView, clock: PageClock<'_>) -> String {
         Some(RunEnd::Cancelled(why)) => ("cancelled", cause(why)),
         None => return format!("none yet; the run is open, and its last event was on {at}"),
     };
-    format!(
-        "{word} on {at}{}",
-        detail.map_or_default(|it| format!(": {it}"))
-    )
+    format!("{word} on {at}{}", detail.map_or_default(|it| format!(": {it}")))
 }
 
 pub(super) fn write_decisions(page: &mut PageWriter<'_>, records: &[Record]) {
@@ -67,10 +64,7 @@ pub(super) fn write_decisions(page: &mut PageWriter<'_>, records: &[Record]) {
 pub(super) fn write_remains(page: &mut PageWriter<'_>, records: &[Record], view: &RunView) {
     let state = &view.state;
     let run = state.run;
-    page.section(
-        "Worse than before",
-        &worse::lines(&WorseLog::of(records).now, true),
-    );
+    page.section("Worse than before", &worse::lines(&WorseLog::of(records).now, true));
     page.heading("What stays on the cluster");
     let requests = requests_in(records);
     let remains = LastingWrites::of(&requests);

@@ -85,15 +85,8 @@ impl RecordedPlan {
 
     /// The long form of `windlass plan`.
     pub fn text(&self, layout: Layout) -> String {
-        let RecordedOutline {
-            title,
-            summary,
-            facts,
-        } = &self.outline;
-        let outline = Outline {
-            facts: facts.clone(),
-            ..Outline::default()
-        };
+        let RecordedOutline { title, summary, facts } = &self.outline;
+        let outline = Outline { facts: facts.clone(), ..Outline::default() };
         plan_text::text_under(title, summary, &self.plan, &outline, layout)
     }
 }

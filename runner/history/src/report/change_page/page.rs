@@ -30,15 +30,8 @@ const FAILURE_FACT: &str = "on failure";
 const WARNING_FACTS: [&str; 3] = ["risk", "not upgradeable", "support"];
 
 /// The labels of the facts that are for the plan's author: its sources, and other ways to plan it.
-const AUTHOR_FACTS: [&str; 7] = [
-    "update graph",
-    "dry run",
-    SAFETY_FACT,
-    "faster",
-    "live",
-    "offline",
-    "recommended",
-];
+const AUTHOR_FACTS: [&str; 7] =
+    ["update graph", "dry run", SAFETY_FACT, "faster", "live", "offline", "recommended"];
 
 /// A night's cell counts the work beyond these parts.
 const NAMED: usize = 6;
@@ -83,22 +76,13 @@ impl<'a> ChangePage<'a> {
         self.write_head(&mut page, run.map(|run| run.view));
         page.section("Blocked: it can't start", &plan.blockers);
         page.section("Read first", self.cautions);
-        let placed = [
-            &DOWN_FACTS[..],
-            &AUTHOR_FACTS,
-            &WARNING_FACTS,
-            &[FAILURE_FACT],
-        ]
-        .concat();
+        let placed = [&DOWN_FACTS[..], &AUTHOR_FACTS, &WARNING_FACTS, &[FAILURE_FACT]].concat();
         page.section("Scope", &self.facts(|label| !placed.contains(&label)));
         self.write_nights(&mut page, run);
 
         page.heading("What goes down");
         let downtimes = impact::downtimes(plan);
-        page.table(
-            &["What", "Usual time, in all", "Allowed for, if slow"],
-            &downtimes,
-        );
+        page.table(&["What", "Usual time, in all", "Allowed for, if slow"], &downtimes);
         let mut facts = self.facts(|label| DOWN_FACTS.contains(&label));
         if downtimes.is_empty() && facts.is_empty() {
             facts.push("The plan has no step that takes anything down.".to_owned());
@@ -112,10 +96,8 @@ impl<'a> ChangePage<'a> {
         }
 
         let own = impact::on_failure(plan).into_iter();
-        let mut failure: Vec<String> = own
-            .chain(impact::ON_ANY_FAILURE)
-            .map(String::from)
-            .collect();
+        let mut failure: Vec<String> =
+            own.chain(impact::ON_ANY_FAILURE).map(String::from).collect();
         failure.extend(self.facts(|label| label == FAILURE_FACT));
         page.section("If it fails", &failure);
 
@@ -147,24 +129,13 @@ impl<'a> ChangePage<'a> {
         let made_at = plan.steps.first().and_then(|step| step.expected_at);
         let dated = |at: Option<Timestamp>| at.map_or_default(|at| clock.dated(at));
         page.fields(&[
-            (
-                "Ticket",
-                self.reason
-                    .unwrap_or("none was given with --reason")
-                    .to_owned(),
-            ),
+            ("Ticket", self.reason.unwrap_or("none was given with --reason").to_owned()),
             ("Cluster id", cluster.unwrap_or_default()),
             ("Work", work.to_owned()),
             ("Windows", calendar.collect::<Vec<_>>().join("; ")),
             ("Planned end", dated(plan.ends())),
-            (
-                "Result",
-                run.map_or_default(|view| outcome::result(view, clock)),
-            ),
-            (
-                "Run",
-                run.map_or_default(|view| code(&view.state.run.to_string())),
-            ),
+            ("Result", run.map_or_default(|view| outcome::result(view, clock))),
+            ("Run", run.map_or_default(|view| code(&view.state.run.to_string()))),
             ("Digest", code(self.digest)),
             ("Planned on", dated(made_at)),
             ("The plan file expires", dated(self.expires_at)),
@@ -204,10 +175,7 @@ impl<'a> ChangePage<'a> {
         };
         let rows: Vec<_> = (1..).zip(&nights).map(row).collect();
         page.heading("Nights");
-        page.table(
-            &["Night", "Window", "Planned", "Actual"][..rows[0].len()],
-            &rows,
-        );
+        page.table(&["Night", "Window", "Planned", "Actual"][..rows[0].len()], &rows);
         let Some(run) = run else {
             return page.paragraph(
                 "The times are medians, for a run that starts now and never waits for an approval. \
@@ -266,15 +234,9 @@ pub fn fleet_page(records: &[Record], notes: Option<&[Note]>) -> Option<String> 
     let kind = notes.map_or("plan", |_| "record");
     page.title(&format!("Change {kind}: fleet {}", input.name));
     page.fields(&[
-        (
-            "Ticket",
-            labels::reason(&view.state).unwrap_or_default().to_owned(),
-        ),
+        ("Ticket", labels::reason(&view.state).unwrap_or_default().to_owned()),
         ("Strategy", strategy(&input).join("; ")),
-        (
-            "Result",
-            notes.map_or_default(|_| outcome::result(&view, clock)),
-        ),
+        ("Result", notes.map_or_default(|_| outcome::result(&view, clock))),
         ("Digest", code(&input.digest)),
         ("Time zone", clock.zone(view.state.started_at)),
     ]);

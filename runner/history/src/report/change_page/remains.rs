@@ -123,10 +123,7 @@ impl ObjectWrites {
         for operation in operations.iter().filter(|it| it["op"] != "test") {
             let path = operation["path"].as_str().unwrap_or_default();
             let path = path.trim_start_matches('/').replace('/', ".");
-            self.set(
-                &path.replace("~1", "/").replace("~0", "~"),
-                &operation["value"],
-            );
+            self.set(&path.replace("~1", "/").replace("~0", "~"), &operation["value"]);
         }
     }
 
@@ -168,9 +165,7 @@ impl ObjectWrites {
             if value.is_null() {
                 return format!("{name} removed");
             }
-            let value = value
-                .as_str()
-                .map_or_else(|| value.to_string(), str::to_owned);
+            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             format!("{name} is {}", code(&one_line(&value, LONGEST_VALUE)))
         };
         let text = match (self.is_created, self.is_deleted, kind) {
@@ -226,9 +221,5 @@ fn api_path(target: &str) -> Option<ApiPath<'_>> {
     if !server.is_empty() {
         kind.extend([" at ", server]);
     }
-    Some(ApiPath {
-        kind,
-        namespace,
-        rest: rest.to_vec(),
-    })
+    Some(ApiPath { kind, namespace, rest: rest.to_vec() })
 }

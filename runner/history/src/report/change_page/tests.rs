@@ -29,16 +29,8 @@ fn remains(requests: &[(&str, &str, Value)], answer: &str) -> LastingWrites {
 fn only_what_the_run_has_not_taken_back_stays() {
     let create = ("POST", MAPS, json!({"metadata": {"name": "b"}}));
     let delete = ("DELETE", MAP, Value::Null);
-    let mark = (
-        "PATCH",
-        POOL,
-        json!({"metadata": {"annotations": {"x/y": "1"}}}),
-    );
-    let unmark = (
-        "PATCH",
-        POOL,
-        json!([{"op": "remove", "path": "/metadata/annotations/x~1y"}]),
-    );
+    let mark = ("PATCH", POOL, json!({"metadata": {"annotations": {"x/y": "1"}}}));
+    let unmark = ("PATCH", POOL, json!([{"op": "remove", "path": "/metadata/annotations/x~1y"}]));
     let spec = |target, spec: Value| ("PATCH", target, json!({"spec": spec}));
     let scale = |replicas: u32| spec(API, json!({"replicas": replicas}));
     let evict = "/api/v1/namespaces/a/pods/b/eviction";
@@ -46,33 +38,15 @@ fn only_what_the_run_has_not_taken_back_stays() {
         (vec![create.clone()], "configmaps: a/b | created"),
         (vec![delete.clone()], "configmaps: a/b | deleted"),
         (vec![create.clone(), delete], ""),
-        (
-            vec![mark.clone()],
-            "machineconfigpools: worker | annotation `x/y` is `1`",
-        ),
+        (vec![mark.clone()], "machineconfigpools: worker | annotation `x/y` is `1`"),
         (vec![mark, unmark.clone()], ""),
         (vec![unmark], ""),
         (vec![spec(POOL, json!({"paused": false}))], ""),
-        (
-            vec![spec(API, json!({"a": null}))],
-            "deployments: a/api | `spec.a` removed",
-        ),
-        (
-            vec![
-                spec(API, json!({"a": {"b": 1}})),
-                spec(API, json!({"a": null})),
-            ],
-            "",
-        ),
-        (
-            vec![scale(2), scale(3)],
-            "deployments: a/api | `spec.replicas` is `3`",
-        ),
+        (vec![spec(API, json!({"a": null}))], "deployments: a/api | `spec.a` removed"),
+        (vec![spec(API, json!({"a": {"b": 1}})), spec(API, json!({"a": null}))], ""),
+        (vec![scale(2), scale(3)], "deployments: a/api | `spec.replicas` is `3`"),
         (vec![scale(0), scale(3)], ""),
-        (
-            vec![("POST", evict, json!({"metadata": {"name": "b"}}))],
-            "",
-        ),
+        (vec![("POST", evict, json!({"metadata": {"name": "b"}}))], ""),
     ] {
         let rows = remains(&requests, "ok").rows();
         assert_eq!(rows.concat().join(" | "), expected, "{requests:?}");

@@ -76,15 +76,11 @@ impl HistoryFold {
         let observation = Observation::of(&record.event);
         if let Some(changes) = observation.and_then(|one| one.read(ClusterChanges::KIND)) {
             self.changed(changes);
-        } else if let Event::ActivityScheduled {
-            command, activity, ..
-        } = &record.event
+        } else if let Event::ActivityScheduled { command, activity, .. } = &record.event
             && activity == AwaitControlPlane::NAME.as_str()
         {
             self.awaited_hop = Some(*command);
-        } else if let Event::ActivityCompleted {
-            command, output, ..
-        } = &record.event
+        } else if let Event::ActivityCompleted { command, output, .. } = &record.event
             && self.awaited_hop == Some(*command)
             && let Ok(updated) = output.to::<ControlPlaneUpdated>()
         {
@@ -98,10 +94,7 @@ impl HistoryFold {
     }
 
     fn changed(&mut self, changes: ClusterChanges) {
-        let seen = Moment {
-            at: changes.at,
-            is_seen: true,
-        };
+        let seen = Moment { at: changes.at, is_seen: true };
         if let Some(hop) = changes.hop {
             self.hop(hop);
         }
@@ -122,11 +115,7 @@ impl HistoryFold {
         let Some(started_at) = state.started_at else {
             return;
         };
-        match self
-            .hops
-            .iter_mut()
-            .rfind(|hop| hop.started_at == started_at)
-        {
+        match self.hops.iter_mut().rfind(|hop| hop.started_at == started_at) {
             Some(hop) => {
                 hop.version = state.version;
                 hop.completed_at = state.completed_at;
@@ -143,11 +132,7 @@ impl HistoryFold {
 
     fn operator(&mut self, state: &OperatorState, seen: Moment) {
         let moment = state.since.map_or(seen, exact);
-        let outdated = stale_holds(
-            &self.holds,
-            &SubjectKind::Operator.named(&state.name),
-            moment,
-        );
+        let outdated = stale_holds(&self.holds, &SubjectKind::Operator.named(&state.name), moment);
         let Some(operator) = self.operator_named(&state.name) else {
             return;
         };
@@ -163,20 +148,14 @@ impl HistoryFold {
     fn operator_named(&mut self, name: &str) -> Option<&mut OperatorUpdate> {
         let operators = &mut self.hops.last_mut()?.operators;
         if !operators.iter().any(|known| known.operator == name) {
-            operators.push(OperatorUpdate {
-                operator: name.to_owned(),
-                ..OperatorUpdate::default()
-            });
+            operators
+                .push(OperatorUpdate { operator: name.to_owned(), ..OperatorUpdate::default() });
         }
         operators.iter_mut().find(|known| known.operator == name)
     }
 
     fn node(&mut self, state: NodeState, seen: Moment) {
-        let first = || NodeTrack {
-            before: state.clone(),
-            update: None,
-            was_disrupted: false,
-        };
+        let first = || NodeTrack { before: state.clone(), update: None, was_disrupted: false };
         let track = self.nodes.entry(state.name.clone()).or_insert_with(first);
         track.was_disrupted |= !matches!(state.stage, NodeStage::Settled | NodeStage::Working);
         let before = &track.before;
@@ -188,10 +167,7 @@ impl HistoryFold {
         update.has_rebooted |= state.boot != before.boot;
         let was_back = update.back.is_some();
         advance(update, before, &state, seen);
-        if let Some(back) = update
-            .back
-            .filter(|_| !was_back && !update.holds.is_empty())
-        {
+        if let Some(back) = update.back.filter(|_| !was_back && !update.holds.is_empty()) {
             let outdated = stale_holds(&self.holds, &SubjectKind::Node.named(&state.name), back);
             update.holds.retain(|hold| !outdated.contains(hold));
         }
@@ -212,21 +188,15 @@ impl HistoryFold {
     }
 
     fn hold(&mut self, Hold { subject, what }: Hold) {
-        let is_in_hop = self
-            .hops
-            .last()
-            .is_some_and(|hop| hop.completed_at.is_none());
+        let is_in_hop = self.hops.last().is_some_and(|hop| hop.completed_at.is_none());
         let holds = match SubjectKind::read(&subject) {
             Some((SubjectKind::Node, name)) => {
-                let update = self
-                    .nodes
-                    .get_mut(name)
-                    .and_then(|track| track.update.as_mut());
+                let update = self.nodes.get_mut(name).and_then(|track| track.update.as_mut());
                 update.map(|update| &mut update.holds)
             }
-            Some((SubjectKind::Operator, name)) if is_in_hop => self
-                .operator_named(name)
-                .map(|operator| &mut operator.holds),
+            Some((SubjectKind::Operator, name)) if is_in_hop => {
+                self.operator_named(name).map(|operator| &mut operator.holds)
+            }
             Some(_) | None => None,
         };
         if let Some(holds) = holds.filter(|holds| !holds.contains(&what)) {
@@ -256,20 +226,13 @@ impl HistoryFold {
             // Other nodes may have finished before the watch began.
             pool.is_start_known &= Some(pool.started_at) > watch.joined_at;
         }
-        ClusterHistory {
-            hops,
-            nodes,
-            pools,
-            watch,
-        }
+        ClusterHistory { hops, nodes, pools, watch }
     }
 }
 
 /// A worker that wakes up first sees the state from before its sleep, and finds it overdue.
 fn stale_holds(holds: &[(Hold, Timestamp)], subject: &str, end: Moment) -> Vec<String> {
-    let stale = holds
-        .iter()
-        .filter(|(hold, at)| hold.subject == subject && *at > end.at);
+    let stale = holds.iter().filter(|(hold, at)| hold.subject == subject && *at > end.at);
     stale.map(|(hold, _)| hold.what.clone()).collect()
 }
 
@@ -284,9 +247,7 @@ const fn exact(at: Timestamp) -> Moment {
 
 /// Adds what a new state says to a node's update.
 fn advance(update: &mut NodeUpdate, before: &NodeState, state: &NodeState, seen: Moment) {
-    update
-        .config
-        .clone_from(state.target.as_ref().unwrap_or(&state.config));
+    update.config.clone_from(state.target.as_ref().unwrap_or(&state.config));
     update.keeps_config = content(&update.config) == content(&before.config);
     let has_rebooted = state.boot != before.boot;
     if let Some(at) = state.cordoned_at
@@ -337,8 +298,7 @@ fn order_operators(hop: &mut Hop) {
             *ended = Moment { at, is_seen: true };
         }
     }
-    hop.operators
-        .sort_by_key(|operator| (operator.started.or(operator.ended), operator.ended));
+    hop.operators.sort_by_key(|operator| (operator.started.or(operator.ended), operator.ended));
 }
 
 fn pools(nodes: &[NodeUpdate], completions: &[PoolCompletion]) -> Vec<PoolUpdate> {
@@ -348,10 +308,7 @@ fn pools(nodes: &[NodeUpdate], completions: &[PoolCompletion]) -> Vec<PoolUpdate
             continue;
         };
         let rollout = (pool, &node.config);
-        if !pools
-            .iter()
-            .any(|known| (&known.pool, &known.config) == rollout)
-        {
+        if !pools.iter().any(|known| (&known.pool, &known.config) == rollout) {
             let completion = completions
                 .iter()
                 .find(|done| (&done.pool, &done.config) == rollout && done.at >= first.at);
@@ -387,23 +344,12 @@ mod tests {
             cordoned_at: (stage != NodeStage::Settled).then_some(at(1)),
             ready_changed_at: Some(at(ready_minute)),
         };
-        ClusterChanges {
-            at: at(minute),
-            nodes: vec![node],
-            ..ClusterChanges::default()
-        }
+        ClusterChanges { at: at(minute), nodes: vec![node], ..ClusterChanges::default() }
     }
 
     fn hold(minute: i64, what: &str) -> ClusterChanges {
-        let hold = Hold {
-            subject: "node a".to_owned(),
-            what: what.to_owned(),
-        };
-        ClusterChanges {
-            at: at(minute),
-            holds: vec![hold],
-            ..ClusterChanges::default()
-        }
+        let hold = Hold { subject: "node a".to_owned(), what: what.to_owned() };
+        ClusterChanges { at: at(minute), holds: vec![hold], ..ClusterChanges::default() }
     }
 
     #[test]

@@ -163,13 +163,7 @@ impl OperatorUpdate {
 impl NodeUpdate {
     /// Its known times, in order.
     pub fn moments(&self) -> impl Iterator<Item = Moment> {
-        let all = [
-            self.started,
-            self.drained,
-            self.down,
-            self.back,
-            self.uncordoned,
-        ];
+        let all = [self.started, self.drained, self.down, self.back, self.uncordoned];
         all.into_iter().flatten()
     }
 

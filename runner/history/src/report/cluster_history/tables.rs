@@ -196,14 +196,8 @@ fn span(from: Timestamp, until: Option<Timestamp>) -> String {
 /// If a row is wider than the terminal, each node gets a line of its own above its times.
 fn node_table(nodes: &[&NodeUpdate], width: usize) -> String {
     let has_steps = nodes.iter().any(|it| it.step.is_some());
-    let [step, by] = if has_steps {
-        ["STEP", "APPROVER"]
-    } else {
-        [""; 2]
-    };
-    let header = [
-        "NODE", "DAY", "CORDONED", "DOWN", "BACK", "DRAIN", "REBOOT", "TOTAL", step, by,
-    ];
+    let [step, by] = if has_steps { ["STEP", "APPROVER"] } else { [""; 2] };
+    let header = ["NODE", "DAY", "CORDONED", "DOWN", "BACK", "DRAIN", "REBOOT", "TOTAL", step, by];
     let row = |update: &NodeUpdate| {
         let first = update.moments().next().map(|first| first.at);
         let first = first.unwrap_or_default();

@@ -25,10 +25,9 @@ pub struct ExpectedReboots {
 impl ExpectedReboots {
     pub fn summary(&self) -> String {
         match &self.nodes {
-            Some((pool, nodes)) if self.is_spared => format!(
-                "the change reaches {} of pool {pool}",
-                count(*nodes, "node")
-            ),
+            Some((pool, nodes)) if self.is_spared => {
+                format!("the change reaches {} of pool {pool}", count(*nodes, "node"))
+            }
             Some((pool, 1)) => format!("1 node of pool {pool} drains and reboots"),
             Some((pool, nodes)) => format!("{nodes} nodes of pool {pool} drain and reboot"),
             None => "the control plane updates, and its nodes reboot".to_owned(),
@@ -80,14 +79,11 @@ impl Forecast<'_> {
         }
         all.retain(|it| it.nodes.as_ref().is_none_or(|(_, nodes)| *nodes > 0));
         let update = state.input.to::<ClusterUpdate>().ok();
-        let changes = update
-            .and_then(|it| it.planned?.changes)
-            .unwrap_or_default();
+        let changes = update.and_then(|it| it.planned?.changes).unwrap_or_default();
         for one in &mut all {
             let pool = one.nodes.as_ref().map(|(pool, _)| pool.as_str());
-            one.is_spared = changes
-                .iter()
-                .any(|it| Some(it.pool.as_str()) == pool && it.reboots < it.waiting);
+            one.is_spared =
+                changes.iter().any(|it| Some(it.pool.as_str()) == pool && it.reboots < it.waiting);
         }
         all
     }
@@ -131,9 +127,7 @@ impl Forecast<'_> {
             (calendar.first_from(first.at).ok()?, Vec::new())
         } else {
             let window = self.next_placement()?.1.window;
-            let inside = self
-                .next_placements()
-                .take_while(|(_, it)| it.begin_at < window.ends);
+            let inside = self.next_placements().take_while(|(_, it)| it.begin_at < window.ends);
             let mut steps: Vec<&str> = inside.map(|(step, _)| step).collect();
             steps.dedup();
             let more = steps.split_off(steps.len().min(2)).len();

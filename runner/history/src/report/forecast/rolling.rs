@@ -59,15 +59,11 @@ impl RollingPool {
         }
         let opening = released_summary(last);
         let first = pool_before(
-            steps
-                .iter()
-                .find(|step| opens(step) && released_summary(step) == opening)?,
+            steps.iter().find(|step| opens(step) && released_summary(step) == opening)?,
         )?;
         let recent = steps.iter().rev().filter_map(pool_after);
-        let recent: Vec<PoolProgress> = recent
-            .filter(|seen| seen.pool == pool)
-            .take(RECENT_STEPS)
-            .collect();
+        let recent: Vec<PoolProgress> =
+            recent.filter(|seen| seen.pool == pool).take(RECENT_STEPS).collect();
         let latest = recent.first().unwrap_or(&first).clone();
         if latest.waiting == 0 && latest.under_way.is_empty() {
             return None;
@@ -92,19 +88,9 @@ impl RollingPool {
     /// The rounds to come, and when the nodes under way have made room for them.
     pub(super) fn rest(&self, planned: PoolRounds, earliest: Timestamp) -> (PoolRounds, Timestamp) {
         let node = self.pace.unwrap_or(planned.node);
-        let count = planned
-            .count
-            .saturating_mul(self.latest.waiting)
-            .div_ceil(self.total);
+        let count = planned.count.saturating_mul(self.latest.waiting).div_ceil(self.total);
         let back = self.latest.under_way.values().map(|since| since.plus(node));
-        (
-            PoolRounds {
-                count,
-                node,
-                ..planned
-            },
-            back.fold(earliest, Timestamp::max),
-        )
+        (PoolRounds { count, node, ..planned }, back.fold(earliest, Timestamp::max))
     }
 
     /// False after `resume --now`, which lets its rounds start outside a window.

@@ -61,11 +61,7 @@ pub fn critical_alerts(run: &RunModel) -> Option<(String, Timestamp)> {
 
 fn reads_alerts(input: &Json) -> bool {
     let input = input.to_value();
-    let places = [
-        "/terms/extras/alerts",
-        "/migration/extras/alerts",
-        "/extras/alerts",
-    ];
+    let places = ["/terms/extras/alerts", "/migration/extras/alerts", "/extras/alerts"];
     let found = places.into_iter().find_map(|place| input.pointer(place));
     let settings = found.and_then(|it| serde_json::from_value::<AlertSettings>(it.clone()).ok());
     settings.is_some_and(|settings| settings.reads())
@@ -134,11 +130,9 @@ fn of_reading(seen: &AlertsSeen, first: Option<&[String]>) -> Vec<GateFact> {
         let text = format!("firing: {}", listed(&critical));
         facts.push(GateFact::new(TOPIC, text).warning(true));
     }
-    for (title, mut names) in [
-        ("critical, but resolved", resolved),
-        ("new in this run", new),
-        ("others firing", others),
-    ] {
+    for (title, mut names) in
+        [("critical, but resolved", resolved), ("new in this run", new), ("others firing", others)]
+    {
         names.dedup();
         if !names.is_empty() {
             parts.push(format!("{title}: {}", listed(&names)));

@@ -45,6 +45,5 @@ pub(super) fn of_fleet(run: &RunModel) -> Vec<GateFact> {
     let members = run.fleet.iter().flat_map(|it| &it.progress.members);
     let all = members.filter_map(|it| Some(format!("{}: {}", it.name, it.worse.as_ref()?)));
     let all = entries(&all.collect::<Vec<_>>(), SHOWN).into_iter();
-    all.map(|line| GateFact::new("worse", line).warning(true))
-        .collect()
+    all.map(|line| GateFact::new("worse", line).warning(true)).collect()
 }

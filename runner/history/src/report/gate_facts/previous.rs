@@ -36,11 +36,7 @@ pub(super) fn fact(run: &RunModel, now: Timestamp) -> Option<GateFact> {
     // A sum leaves out the days between two windows.
     let took: Duration = steps.iter().map(|step| time_of(step, now)).sum();
     let is_finished = is_finished(last);
-    let verb = if is_finished {
-        "took"
-    } else {
-        "is not finished after"
-    };
+    let verb = if is_finished { "took" } else { "is not finished after" };
     let nodes = nodes(&steps).map_or_default(|it| format!(" ({it})"));
     let (planned, is_late) = match planned(run, &steps, now) {
         Some((median, longest)) => (format!(", planned {}", rough(median)), took > longest),
@@ -98,16 +94,13 @@ fn is_finished(last: &StepView) -> bool {
 
 fn nodes(steps: &[&StepView]) -> Option<String> {
     let count = |nodes: u32| format::count(nodes as usize, "node");
-    steps
-        .iter()
-        .rev()
-        .find_map(|step| match rounds_after(step) {
-            Some(pool) if pool.waiting > 0 => {
-                Some(format!("{}, {} to go", count(pool.nodes), pool.waiting))
-            }
-            Some(pool) => Some(count(pool.nodes)),
-            None => Some(count(rolled_out(step)?.pool.nodes)),
-        })
+    steps.iter().rev().find_map(|step| match rounds_after(step) {
+        Some(pool) if pool.waiting > 0 => {
+            Some(format!("{}, {} to go", count(pool.nodes), pool.waiting))
+        }
+        Some(pool) => Some(count(pool.nodes)),
+        None => Some(count(rolled_out(step)?.pool.nodes)),
+    })
 }
 
 /// The median and the P90. One step of the plan stands for all rounds.

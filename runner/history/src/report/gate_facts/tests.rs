@@ -63,11 +63,7 @@ fn silence_is_never_shown_as_no_alerts() {
     let mut run = watching(&[]);
     check(&run, 10, "not read yet");
     run.alerts_in_plan = Some("etcd is slow".to_owned());
-    check(
-        &run,
-        10,
-        "! the plan warned: etcd is slow (as of 10 min ago)",
-    );
+    check(&run, 10, "! the plan warned: etcd is slow (as of 10 min ago)");
     for settings in [json!({}), json!({"extras": {"alerts": {"mode": "off"}}})] {
         check(&at_gate(&settings, &[]), 10, "this run does not read them");
     }
@@ -117,10 +113,7 @@ fn with_windows(steps: &[(&str, u64)], events: &[Value]) -> RunModel {
     let calendar = Calendar::from_flags(&window, &[], "UTC").unwrap().unwrap();
     let mut run = model("w", &json!({"windows": calendar}), events);
     let placement = calendar.place(minute(0), Duration::from_hours(3));
-    run.placements = vec![PlacedStep {
-        step: "hop".to_owned(),
-        placement: placement.unwrap(),
-    }];
+    run.placements = vec![PlacedStep { step: "hop".to_owned(), placement: placement.unwrap() }];
     run.planned = steps.iter().map(|(it, time)| planned(it, *time)).collect();
     run
 }
@@ -140,18 +133,10 @@ fn the_work_begins_in_the_first_window_that_has_room() {
     check(&run, 670, &format!("opens {}", shown(24 * 60 + 600)));
     run.is_driven = false;
     check(&run, 60, "not until the run is resumed");
-    run.on_stops(vec![Stop {
-        kind: StopKind::Freeze,
-        by: "bo".to_owned(),
-        ..Stop::default()
-    }]);
+    run.on_stops(vec![Stop { kind: StopKind::Freeze, by: "bo".to_owned(), ..Stop::default() }]);
     check(&run, 60, "not until the freeze of bo is lifted");
     let unplanned = with_windows(&steps[1..], &[gate("retry")]);
-    check(
-        &unplanned,
-        60,
-        "at once, unless the next step needs a window",
-    );
+    check(&unplanned, 60, "at once, unless the next step needs a window");
 }
 
 #[test]
@@ -187,10 +172,7 @@ fn a_gate_marks_what_the_work_has_broken() {
     let found = json!({"workloads": [workload(1, "api", true)], "nodes": [lost]});
     let worse = json!({"found": found, "suspects": [workload(2, "web", false)]});
     let undone = json!({"key": "pool", "what": "pool infra was unpaused"});
-    let run = watching(&[
-        signal("worse-than-before", worse),
-        signal("change-undone", undone),
-    ]);
+    let run = watching(&[signal("worse-than-before", worse), signal("change-undone", undone)]);
     for expect in [
         "worse     ! node b: went down after its update (as of 20 min ago)",
         "! Deployment pay/api: 3 of 4 pods ready since a was updated (Error) (as of",
@@ -209,9 +191,5 @@ fn the_next_approver_reads_who_has_withdrawn_and_why() {
     let payload = json!({"gate": "go", "seq": 1, "reason": "not tonight"});
     let signal = windlass_engine::control::WITHDRAWAL_SIGNAL;
     let withdrawal = json!({"SignalReceived": {"signal": signal, "payload": payload, "by": "ben"}});
-    check(
-        &watching(&[withdrawal]),
-        220,
-        "withdrawn ! by ben: not tonight",
-    );
+    check(&watching(&[withdrawal]), 220, "withdrawn ! by ben: not tonight");
 }

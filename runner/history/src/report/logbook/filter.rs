@@ -47,9 +47,7 @@ pub fn step_of(event: &Event) -> Option<CommandId> {
         | Event::StepSkipped { command, .. }
         | Event::StepMarkedDone { command, .. }
         | Event::TimeoutChanged { command, .. }
-        | Event::CommandCancelled {
-            target: command, ..
-        } => Some(*command),
+        | Event::CommandCancelled { target: command, .. } => Some(*command),
         Event::RunParked { why } => why.command(),
         _ => None,
     }
@@ -62,9 +60,7 @@ pub(crate) fn ended_step(event: &Event) -> Option<CommandId> {
     | Event::StepSkipped { command, .. }
     | Event::StepMarkedDone { command, .. }
     | Event::TimerFired { command }
-    | Event::CommandCancelled {
-        target: command, ..
-    }) = event
+    | Event::CommandCancelled { target: command, .. }) = event
     else {
         return None;
     };

@@ -13,9 +13,7 @@ impl Logbook {
         }
         match observation::of_watch(seen, &mut self.warnings) {
             Some(line) => Some((Tone::Bad, line)),
-            None => self
-                .detailed
-                .then(|| (Tone::Dim, observation::describe(seen))),
+            None => self.detailed.then(|| (Tone::Dim, observation::describe(seen))),
         }
     }
 }

@@ -13,11 +13,7 @@ impl Logbook {
     /// Takes note of every record. `None` unless it submits or approves the plan.
     pub(super) fn about_plan(&mut self, record: &Record) -> Option<String> {
         let approves = self.consent.apply(record);
-        let verb = if starts_held(record.run) {
-            "submitted"
-        } else {
-            "approved"
-        };
+        let verb = if starts_held(record.run) { "submitted" } else { "approved" };
         let subject = self.consent.subject();
         let event = &record.event;
         if let Event::RunStarted { by, .. } = event {

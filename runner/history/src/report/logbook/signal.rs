@@ -45,10 +45,7 @@ pub(super) fn signal_line(
     } else if signal == BLOCKED_SIGNAL
         && let Ok(OverduePod { pod, .. }) = payload.to()
     {
-        (
-            Tone::Bad,
-            format!("{pod}, has blocked the drain for too long"),
-        )
+        (Tone::Bad, format!("{pod}, has blocked the drain for too long"))
     } else if signal == NEW_POOL_SIGNAL
         && let Some(pool) = payload.to_value()["name"].as_str()
     {
@@ -56,10 +53,7 @@ pub(super) fn signal_line(
     } else if signal == TARGET_SIGNAL
         && let Ok(target) = payload.to::<String>()
     {
-        (
-            Tone::Bad,
-            format!("the pool has another configuration now, {target}"),
-        )
+        (Tone::Bad, format!("the pool has another configuration now, {target}"))
     } else {
         (Tone::Person, signal_sent(record, signal, payload, by))
     }
@@ -94,10 +88,7 @@ fn signal_sent(record: &Record, signal: &str, payload: &Json, by: &str) -> Strin
         return format!("{by} began the watch, which writes nothing to the cluster");
     }
     if signal == REASON_SIGNAL {
-        return format!(
-            "{by} gave the reason{}",
-            because(reason_in(payload).as_ref())
-        );
+        return format!("{by} gave the reason{}", because(reason_in(payload).as_ref()));
     }
     format!("{by} sent signal {signal}: {payload}")
 }

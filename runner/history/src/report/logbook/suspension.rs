@@ -9,38 +9,23 @@ pub fn suspension_reason(run: &OpenRun) -> Option<String> {
     if let Some(why) = crate::report::parked::hold(run) {
         return Some(format!("held: {why}"));
     }
-    let paused = run
-        .paused
-        .as_ref()
-        .map(|pause| format!("paused by {}: {}", pause.by, pause.reason));
-    let reasons: Vec<String> = paused
-        .into_iter()
-        .chain(run.parked.as_ref().map(park_reason))
-        .collect();
+    let paused =
+        run.paused.as_ref().map(|pause| format!("paused by {}: {}", pause.by, pause.reason));
+    let reasons: Vec<String> =
+        paused.into_iter().chain(run.parked.as_ref().map(park_reason)).collect();
     (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 
 /// Why a run is parked, in one line.
 pub fn park_reason(why: &ParkReason) -> String {
     match why {
-        ParkReason::RetriesExhausted {
-            summary,
-            attempts,
-            error,
-            ..
-        } => {
+        ParkReason::RetriesExhausted { summary, attempts, error, .. } => {
             format!(
                 "step \"{summary}\" failed {}: {error}",
-                if *attempts == 1 {
-                    "once".to_owned()
-                } else {
-                    format!("{attempts} times")
-                }
+                if *attempts == 1 { "once".to_owned() } else { format!("{attempts} times") }
             )
         }
-        ParkReason::InDoubt {
-            summary, evidence, ..
-        } => {
+        ParkReason::InDoubt { summary, evidence, .. } => {
             format!("unknown whether this took effect: {summary} ({evidence})")
         }
         ParkReason::Nondeterminism { message } | ParkReason::Unsupported { message } => {

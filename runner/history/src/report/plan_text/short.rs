@@ -26,10 +26,7 @@ pub(super) fn draw(text: &mut String, plan: &Plan, outline: &Outline, width: usi
     if outline.windows == 0
         && let Some(ends) = outline.ends
     {
-        text.line(format!(
-            "{}, if it starts now and no gate waits",
-            ends_about(ends)
-        ));
+        text.line(format!("{}, if it starts now and no gate waits", ends_about(ends)));
     }
     text.push('\n');
     draw_facts(text, plan, &with_fewer_facts(outline), width);
@@ -62,9 +59,7 @@ pub(super) fn draw(text: &mut String, plan: &Plan, outline: &Outline, width: usi
 
 fn folded_note(counts: &[(usize, &str)]) -> String {
     let counts = counts.iter().filter(|(count, _)| *count > 0);
-    let mut parts: Vec<String> = counts
-        .map(|(count, what)| format::count(*count, what))
-        .collect();
+    let mut parts: Vec<String> = counts.map(|(count, what)| format::count(*count, what)).collect();
     parts.push("the plan's sources".to_owned());
     format!("Not shown: {}; -v shows all.", parts.join(", "))
 }
@@ -82,10 +77,7 @@ fn with_fewer_facts(outline: &Outline) -> Outline {
             Some(_) | None => facts.push((label.clone(), fact.clone())),
         }
     }
-    Outline {
-        facts,
-        ..outline.clone()
-    }
+    Outline { facts, ..outline.clone() }
 }
 
 /// Whether the forecast knows of an update, a restart or a dead end.
@@ -122,10 +114,7 @@ impl ShortSteps<'_> {
                 groups.extend(grouped(std::mem::take(&mut stretch)));
             }
             if self.is_shown(index) {
-                stretch.push((
-                    likeness(self.activity(index), step.released_summary()),
-                    index,
-                ));
+                stretch.push((likeness(self.activity(index), step.released_summary()), index));
             }
         }
         groups.extend(grouped(stretch));
@@ -160,11 +149,7 @@ impl ShortSteps<'_> {
         } else {
             ""
         };
-        vec![StepRow {
-            when,
-            summary,
-            mark: mark.to_owned(),
-        }]
+        vec![StepRow { when, summary, mark: mark.to_owned() }]
     }
 
     /// The time of a step and of the folded ones after it.

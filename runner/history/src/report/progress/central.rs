@@ -20,15 +20,8 @@ pub(super) fn parts(run: &RunModel) -> Vec<PartProgress> {
         return Vec::new();
     };
     let member = |part: Part, state: PartState, address: IpAddr| {
-        let state = if is_completed(run) {
-            PartState::Updated
-        } else {
-            state
-        };
-        PartProgress {
-            value: Some(address.to_string()),
-            ..PartProgress::new(part, state)
-        }
+        let state = if is_completed(run) { PartState::Updated } else { state };
+        PartProgress { value: Some(address.to_string()), ..PartProgress::new(part, state) }
     };
     let mut parts = Vec::new();
     for &address in &before.central.node_ips {
@@ -78,9 +71,5 @@ fn joining(view: &RunView, address: IpAddr) -> PartState {
         let mut waits = waits.filter_map(steps::input::<AwaitMembers>);
         waits.any(|it| it.database == database && it.members.contains(&address))
     };
-    if Database::BOTH.into_iter().all(has_it) {
-        PartState::Updated
-    } else {
-        PartState::Updating
-    }
+    if Database::BOTH.into_iter().all(has_it) { PartState::Updated } else { PartState::Updating }
 }

@@ -64,10 +64,7 @@ impl ClusterProgress {
         };
         let is_live = run.is_driven && run.view.current().any(sees);
         let is_dated = !parts.is_empty() && !is_live && !is_completed(run);
-        Self {
-            as_of: is_dated.then(|| recorded_at(run)),
-            parts,
-        }
+        Self { as_of: is_dated.then(|| recorded_at(run)), parts }
     }
 
     pub fn pool(&self, name: &str) -> Option<&PartProgress> {

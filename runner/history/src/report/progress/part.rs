@@ -119,11 +119,7 @@ impl PartProgress {
 
     /// `2 of 4 nodes`, or `4.18.5`.
     pub fn tally(&self) -> String {
-        let thing = if self.part == Part::ControlPlane {
-            "operator"
-        } else {
-            "node"
-        };
+        let thing = if self.part == Part::ControlPlane { "operator" } else { "node" };
         match &self.value {
             Some(release)
                 if matches!(self.part, Part::ControlPlane | Part::Pool(_))
@@ -145,11 +141,7 @@ impl PartProgress {
 
     /// The nodes under way, and its note.
     pub fn remark(&self) -> String {
-        let when = if self.is_past {
-            " when the run ended"
-        } else {
-            ""
-        };
+        let when = if self.is_past { " when the run ended" } else { "" };
         match (self.under_way, self.note.as_str()) {
             (0, note) => note.to_owned(),
             (nodes, "") => format!("{nodes} under way{when}"),

@@ -37,10 +37,8 @@ fn node(name: &str, stage: &str, config: &str, target: Option<&str>) -> Value {
 
 /// An update whose control plane has reached its target, and then `more`.
 fn after_hop(more: &[Value]) -> RunModel {
-    let pool = |name: &str, nodes| PoolState {
-        nodes,
-        ..PoolState::unseen(&PoolName::new(name), false)
-    };
+    let pool =
+        |name: &str, nodes| PoolState { nodes, ..PoolState::unseen(&PoolName::new(name), false) };
     let labels = json!({LABELS_FIELD: {"version": "4.16.21", "target": "4.16.25"}});
     let events = [
         json!({"SignalReceived": {"signal": "labels", "by": "ana", "payload": labels}}),
@@ -72,10 +70,7 @@ fn a_pool_in_rounds_is_counted_from_the_history() {
         step(3, "open-round", &round(200, &json!({}))),
         done(3, &round(198, &json!({"a": 0, "b": 0}))),
     ];
-    let rested = [
-        step(4, "open-round", &round(198, &json!({}))),
-        done(4, &round(198, &json!({}))),
-    ];
+    let rested = [step(4, "open-round", &round(198, &json!({}))), done(4, &round(198, &json!({})))];
     let cancelled = [json!({"RunCancelled": {"error": "stopped"}})];
     for (events, expected) in [
         (
@@ -87,10 +82,7 @@ fn a_pool_in_rounds_is_counted_from_the_history() {
         ([opened, rested].concat(), "paused 302 of 500 nodes"),
     ] {
         let pool = format!("pool worker {expected}");
-        assert_eq!(
-            rows(&after_hop(&events)),
-            ["control plane updated 4.16.25", pool.as_str()]
-        );
+        assert_eq!(rows(&after_hop(&events)), ["control plane updated 4.16.25", pool.as_str()]);
     }
 }
 
@@ -102,10 +94,7 @@ fn a_node_counts_as_updated_before_its_step_ends() {
         node("a", "settled", seen["target"].as_str().unwrap(), None),
         node("b", "settled", "old", None),
     ]);
-    assert_eq!(
-        rows(&run)[1],
-        "pool worker updating 301 of 500 nodes 1 under way"
-    );
+    assert_eq!(rows(&run)[1], "pool worker updating 301 of 500 nodes 1 under way");
 }
 
 #[test]
@@ -131,10 +120,7 @@ fn the_nodes_that_are_left_are_spread_over_the_windows() {
     let mut run = after_hop(&[]);
     // On unknown hardware, these are 28 rounds of 18 minutes, with 18 nodes each.
     let rounds = "follow the nodes of pool worker, round by round";
-    run.planned = vec![scene::planned(
-        "wait until the control plane is at 4.16.25",
-        0,
-    )];
+    run.planned = vec![scene::planned("wait until the control plane is at 4.16.25", 0)];
     run.view.steps[1].summary = run.planned[0].summary.clone();
     run.planned.push(scene::planned(rounds, 100 * 5));
     let progress = ClusterProgress::of(&run, minute(600));
@@ -230,32 +216,18 @@ fn a_pool_that_rolls_as_a_whole_is_counted_from_its_recorded_nodes() {
         node("a", "settled", "new", None),
         node("b", "draining", "old", Some("new")),
     ]);
-    assert_eq!(
-        rows(&run)[1],
-        "pool worker updating 1 of 500 nodes 1 under way"
-    );
+    assert_eq!(rows(&run)[1], "pool worker updating 1 of 500 nodes 1 under way");
 }
 
 #[test]
 fn a_paused_pool_without_a_change_waits_for_nothing() {
-    let pool = |name: &str| PoolState {
-        nodes: 2,
-        ..PoolState::unseen(&PoolName::new(name), true)
-    };
-    let events = [
-        step(0, "list-pools", &json!({})),
-        done(0, &json!([pool("infra"), pool("worker")])),
-    ];
+    let pool = |name: &str| PoolState { nodes: 2, ..PoolState::unseen(&PoolName::new(name), true) };
+    let events =
+        [step(0, "list-pools", &json!({})), done(0, &json!([pool("infra"), pool("worker")]))];
     let mut run = scene::model("cluster-update", &json!({}), &events);
     let rounds = "follow the nodes of pool infra, round by round";
     run.planned = vec![scene::planned(rounds, 10)];
-    assert_eq!(
-        rows(&run),
-        [
-            "pool infra pending 0 of 2 nodes",
-            "pool worker updated 2 of 2 nodes"
-        ]
-    );
+    assert_eq!(rows(&run), ["pool infra pending 0 of 2 nodes", "pool worker updated 2 of 2 nodes"]);
 }
 
 #[test]
@@ -278,11 +250,7 @@ fn a_hosted_update_has_the_release_of_each_part() {
         (RequestHostedRelease::NAME, change(Value::Null), json!("")),
         (AwaitHostedControlPlane::NAME, hop, json!("")),
         (RequestPoolRelease::NAME, change(json!("a")), json!("")),
-        (
-            WithdrawHostedRelease::NAME,
-            change(json!("a")),
-            json!("withdrawn"),
-        ),
+        (WithdrawHostedRelease::NAME, change(json!("a")), json!("withdrawn")),
         (AwaitNodePool::NAME, rollout, json!("")),
     ];
     let mut events = Vec::new();
@@ -302,10 +270,7 @@ fn a_hosted_update_has_the_release_of_each_part() {
         (12, after, after),
     ] {
         let run = scene::model("hosted-update", &json!({}), &events[..count]);
-        let expected = [
-            format!("control plane {control_plane}"),
-            format!("pool a {pool}"),
-        ];
+        let expected = [format!("control plane {control_plane}"), format!("pool a {pool}")];
         assert_eq!(rows(&run), expected, "after {count} events");
     }
 }
@@ -320,14 +285,8 @@ fn a_note_of_windlass_leaves_that_of_a_person_in_view() {
 #[test]
 fn a_note_does_not_make_the_table_younger() {
     let run = after_hop(&[json!({"NoteAdded": {"by": "ben", "text": "hello"}})]);
-    assert_eq!(
-        ClusterProgress::of(&run, minute(600)).as_of,
-        Some(minute(60))
-    );
-    assert_eq!(
-        release_reached(&run.view),
-        Some(("4.16.25".to_owned(), minute(60)))
-    );
+    assert_eq!(ClusterProgress::of(&run, minute(600)).as_of, Some(minute(60)));
+    assert_eq!(release_reached(&run.view), Some(("4.16.25".to_owned(), minute(60))));
 }
 
 #[test]
@@ -338,11 +297,7 @@ fn a_migration_has_its_phase_and_counts_the_nodes_that_have_rebooted() {
         node("b", "settled", "old", None),
         step(0, "switch-network-plugin", &json!({})),
         done(0, &Value::Null),
-        step(
-            1,
-            "await-reboots",
-            &json!({"boots": boots, "outage_minutes": 60}),
-        ),
+        step(1, "await-reboots", &json!({"boots": boots, "outage_minutes": 60})),
         node("a", "settled", "new", None),
     ];
     let after = |workflow, count| rows(&scene::model(workflow, &json!({}), &events[..count]));

@@ -21,9 +21,7 @@ use crate::run::unfinished::steps;
 /// cluster.
 pub fn release_reached(view: &RunView) -> Option<(String, Timestamp)> {
     let (last, release) = hops(view, ReleaseStage::Awaited).rfind(|(it, _)| steps::is_done(it))?;
-    hosted_cluster(&view.state.input)
-        .is_none()
-        .then_some((release.title(), last.ended_at?))
+    hosted_cluster(&view.state.input).is_none().then_some((release.title(), last.ended_at?))
 }
 
 /// Whether the run has taken back its request for a release since this step of the hop.
@@ -211,13 +209,8 @@ fn back_since_last_look(run: &RunModel, pool: &str) -> usize {
     let Some(seen) = rounds.find(|it| it.pool.as_str() == pool) else {
         return 0;
     };
-    let nodes = seen
-        .under_way
-        .keys()
-        .filter_map(|it| run.nodes.get(it.as_str()));
-    nodes
-        .filter(|it| it.is_settled() && it.state.config == seen.target.as_str())
-        .count()
+    let nodes = seen.under_way.keys().filter_map(|it| run.nodes.get(it.as_str()));
+    nodes.filter(|it| it.is_settled() && it.state.config == seen.target.as_str()).count()
 }
 
 fn of_pool(pool: &PoolCourse, run: &RunModel, now: Timestamp) -> PartProgress {

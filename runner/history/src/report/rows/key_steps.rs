@@ -100,12 +100,7 @@ mod tests {
             ("list-pools", Effect::Observe, "list the pools", false),
             ("arm-reboot", Effect::Guarded, "reboot worker-0", true),
             ("yet-unknown", Effect::Declare, "do something new", true),
-            (
-                "observe-hook",
-                Effect::Observe,
-                "hook smoke after hop",
-                true,
-            ),
+            ("observe-hook", Effect::Observe, "hook smoke after hop", true),
         ] {
             assert_eq!(is_key_change(activity, class), expect, "{summary}");
         }
@@ -116,20 +111,14 @@ mod tests {
         let check = |activity: &str, summaries: &[&str], expect: &[&str]| {
             let items = summaries.iter().map(|it| (likeness(activity, it), *it));
             let groups = grouped(items.collect());
-            let lines: Vec<String> = groups
-                .iter()
-                .map(|it| group_summary(it[0], it.len()))
-                .collect();
+            let lines: Vec<String> =
+                groups.iter().map(|it| group_summary(it[0], it.len())).collect();
             assert_eq!(lines, expect);
         };
         check("drain-node", &["a", "b"], &["a", "b"]);
         check("drain-node", &["a", "b", "c"], &["a (+2 similar)"]);
         check("request-update", &["a", "b", "c"], &["a", "b", "c"]);
         let hooks = ["hook x 1", "hook y 1", "hook x 2", "hook x 3"];
-        check(
-            "observe-hook",
-            &hooks,
-            &["hook x 1 (+2 similar)", "hook y 1"],
-        );
+        check("observe-hook", &hooks, &["hook x 1 (+2 similar)", "hook y 1"]);
     }
 }

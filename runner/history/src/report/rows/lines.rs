@@ -114,11 +114,7 @@ fn joined<'a>(start: &HistoryLine<'a>, end: HistoryLine<'a>, summary: &str) -> H
         Some(outcome) => format!("{summary}{outcome}"),
         None => end.text,
     };
-    HistoryLine {
-        tone: end.tone,
-        text,
-        ..*start
-    }
+    HistoryLine { tone: end.tone, text, ..*start }
 }
 
 fn started_step(event: &Event) -> Option<CommandId> {

@@ -93,11 +93,7 @@ fn add_nodes(row: &mut Row, history: &ClusterHistory) {
     row.delays.extend(nodes.iter().filter_map(|one| {
         let took = one.took().map(|took| format!(" ({})", rough(took)));
         let took = took.unwrap_or_default();
-        Some(format!(
-            "held up: node {}{took} {}",
-            one.node,
-            one.holds.last()?
-        ))
+        Some(format!("held up: node {}{took} {}", one.node, one.holds.last()?))
     }));
     let last = nodes.iter().flat_map(|one| one.moments()).max();
     if let Some(last) = last.filter(|last| is_late(last.at, row.ended_at))

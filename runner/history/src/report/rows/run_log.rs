@@ -149,10 +149,7 @@ mod tests {
             (vec![gate(1, "go")], false),
             (vec![round(0, "a")], false),
             (vec![read("await-round"), done(1, &none)], true),
-            (
-                vec![round(0, "a"), read("await-round"), round(2, "a")],
-                true,
-            ),
+            (vec![round(0, "a"), read("await-round"), round(2, "a")], true),
             (vec![round(0, "a"), night, round(2, "a")], false),
             (vec![round(0, "a"), round(1, "b")], false),
         ] {

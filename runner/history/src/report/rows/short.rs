@@ -51,13 +51,7 @@ fn short_retries(view: &RunView, records: &[Record]) -> BTreeSet<u64> {
     let mut failures: BTreeMap<CommandId, Vec<(&Record, &ActivityError, Timestamp)>> =
         BTreeMap::new();
     for record in records {
-        if let Event::ActivityRetryScheduled {
-            command,
-            error,
-            due_at,
-            ..
-        } = &record.event
-        {
+        if let Event::ActivityRetryScheduled { command, error, due_at, .. } = &record.event {
             let of_step = failures.entry(*command).or_default();
             of_step.push((record, error, *due_at));
         }
@@ -131,10 +125,7 @@ impl<'h> LineFilter<'h> {
         } else if is_wait(line) {
             self.history.waits.at(line.record).is_some()
         } else {
-            !matches!(
-                event,
-                Event::ChangeGivenBack { .. } | Event::ActivityStarted { .. }
-            )
+            !matches!(event, Event::ChangeGivenBack { .. } | Event::ActivityStarted { .. })
         }
     }
 
@@ -145,9 +136,7 @@ impl<'h> LineFilter<'h> {
             return last_of(group);
         }
         let step = self.history.view.step(first.record.event.asked()?)?;
-        let waits = group
-            .iter()
-            .filter_map(|it| self.history.waits.at(it.record));
+        let waits = group.iter().filter_map(|it| self.history.waits.at(it.record));
         let waited = rough(waits.sum());
         Some(HistoryLine {
             until: group.last()?.until,
@@ -167,11 +156,7 @@ impl<'h> LineFilter<'h> {
         let Some(step) = key.filter(|step| step.steps.len() > 1 || remarks.is_empty()) else {
             return !remarks.is_empty();
         };
-        let class = if step.is_irreversible {
-            " [irreversible]"
-        } else {
-            ""
-        };
+        let class = if step.is_irreversible { " [irreversible]" } else { "" };
         line.text = format!("{command} {}{class}{remarks}", step.describe());
         true
     }
@@ -180,10 +165,7 @@ impl<'h> LineFilter<'h> {
 /// A timer, or a wait for a signal, that has ended.
 fn is_wait(line: &HistoryLine<'_>) -> bool {
     line.until.is_some()
-        && matches!(
-            line.record.event,
-            Event::TimerStarted { .. } | Event::SignalAwaited { .. }
-        )
+        && matches!(line.record.event, Event::TimerStarted { .. } | Event::SignalAwaited { .. })
 }
 
 /// The same failure of one step, a renewed timer, or another gate of one approval in advance.
@@ -197,25 +179,11 @@ fn is_repeat(one: &HistoryLine<'_>, next: &HistoryLine<'_>) -> bool {
         }
         (
             Event::ActivityRetryScheduled { command, error, .. },
-            Event::ActivityRetryScheduled {
-                command: next_command,
-                error: next_error,
-                ..
-            },
+            Event::ActivityRetryScheduled { command: next_command, error: next_error, .. },
         ) => command == next_command && error.message == next_error.message,
         (
-            Event::GateApproved {
-                in_advance: true,
-                by,
-                reason,
-                ..
-            },
-            Event::GateApproved {
-                in_advance: true,
-                by: next_by,
-                reason: next_reason,
-                ..
-            },
+            Event::GateApproved { in_advance: true, by, reason, .. },
+            Event::GateApproved { in_advance: true, by: next_by, reason: next_reason, .. },
         ) => by == next_by && reason == next_reason && next.at.since(one.at).as_secs() == 0,
         _ => false,
     }
@@ -263,19 +231,13 @@ mod tests {
         let records = scene::records("w", &json!({}), &events);
         let (lines, folded) = short_history(&mut Logbook::plain(), &records);
         let lines = lines.into_iter().skip(1).map(|line| line.text);
-        lines
-            .chain([folded.unwrap()])
-            .collect::<Vec<_>>()
-            .join("\n")
+        lines.chain([folded.unwrap()]).collect::<Vec<_>>().join("\n")
     }
 
     #[test]
     fn each_long_gap_has_a_line_with_its_cause() {
         let fired = |command: u32| json!({"TimerFired": {"command": command}});
-        let plan = Plan {
-            steps: vec![planned("gate go", 0)],
-            ..Plan::default()
-        };
+        let plan = Plan { steps: vec![planned("gate go", 0)], ..Plan::default() };
         let freeze = "the freeze by ben (sale) to be lifted";
         let text = short(&[
             json!({"SignalReceived": {"signal": "plan", "by": "ana", "payload": plan}}),
@@ -333,9 +295,6 @@ mod tests {
     #[test]
     fn a_note_of_windlass_is_never_folded() {
         let text = short(&[json!({"NoteAdded": {"by": "windlass", "text": "paused a pool"}})]);
-        assert!(
-            text.starts_with("windlass noted: paused a pool\n30 lines"),
-            "{text}"
-        );
+        assert!(text.starts_with("windlass noted: paused a pool\n30 lines"), "{text}");
     }
 }

@@ -60,10 +60,7 @@ impl Waits {
 
 /// What holds the run up, unless it is at work. Timers also run beside a gate, or an inner wait.
 fn awaited(view: &RunView) -> Option<&StepView> {
-    let open = || {
-        view.current()
-            .filter(|it| is_shown(it) && !is_watch(it) && !is_poll(it))
-    };
+    let open = || view.current().filter(|it| is_shown(it) && !is_watch(it) && !is_poll(it));
     if open().any(|step| matches!(step.kind, StepKind::Activity { .. })) {
         return None;
     }

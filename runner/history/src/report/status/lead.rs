@@ -27,11 +27,7 @@ impl RunDetails<'_> {
         if let Some(at) = progress.as_of {
             let moment = local_time::moment(at);
             let age = rough(self.now.since(at));
-            for line in wrap(
-                &format!("  last recorded at {moment} ({age} ago)"),
-                width,
-                2,
-            ) {
+            for line in wrap(&format!("  last recorded at {moment} ({age} ago)"), width, 2) {
                 text.line(line);
             }
         }
@@ -77,14 +73,7 @@ impl RunDetails<'_> {
             text.push_str(", if it goes on in time");
         }
         let is_open = window.begins <= self.now;
-        Some((
-            if is_open {
-                "this window"
-            } else {
-                "next window"
-            },
-            text,
-        ))
+        Some((if is_open { "this window" } else { "next window" }, text))
     }
 
     /// The first reboots after a freeze with an end, for a run that has no window to name.
@@ -93,16 +82,10 @@ impl RunDetails<'_> {
         let forecast = Forecast::of(self.situation());
         let first = forecast.reboots(self.run, progress).into_iter().next()?;
         let goes_on = !self.state().stands_still() && self.run.blockers().is_empty();
-        let caveat = if goes_on {
-            ""
-        } else {
-            ", if it goes on in time"
-        };
+        let caveat = if goes_on { "" } else { ", if it goes on in time" };
         let at = local_time::moment(first.at);
         let text = format!("about {at}: {}{caveat}", first.summary());
-        forecast
-            .holds_until(first.at)
-            .then_some(("after freeze", text))
+        forecast.holds_until(first.at).then_some(("after freeze", text))
     }
 
     fn end(&self) -> Option<String> {

@@ -129,12 +129,9 @@ impl RunDetails<'_> {
             })
         };
         Object {
-            row: ListedRun::of(&view.state).with_view(Some(view)).ended_as(
-                self.run
-                    .standing
-                    .as_ref()
-                    .and_then(RunStanding::ended_elsewhere),
-            ),
+            row: ListedRun::of(&view.state)
+                .with_view(Some(view))
+                .ended_as(self.run.standing.as_ref().and_then(RunStanding::ended_elsewhere)),
             ended_at: view.ended_at.map(format::rfc3339),
             repeat: repeat::options(&view.state),
             steps_done: view.steps_done(),
@@ -142,14 +139,11 @@ impl RunDetails<'_> {
             frozen: self.situation().freeze().map(stop::object),
             note: (self.run.note.as_ref())
                 .map(|it| json!({"text": it.text, "by": it.by, "at": format::rfc3339(it.at)})),
-            worker: self
-                .worker
-                .filter(|_| !view.status().is_end())
-                .map(|owner| LockOwnerObject {
-                    pid: owner.pid,
-                    host: owner.host.clone(),
-                    since: format::rfc3339(owner.since),
-                }),
+            worker: self.worker.filter(|_| !view.status().is_end()).map(|owner| LockOwnerObject {
+                pid: owner.pid,
+                host: owner.host.clone(),
+                since: format::rfc3339(owner.since),
+            }),
             obstacle: self.run.obstacle().map(str::to_owned),
             elsewhere: (self.elsewhere).map(|it| json!({"host": it.host, "driver": it.driver})),
             stops: self.run.stops_at(self.now).map(stop::object).collect(),
@@ -157,21 +151,12 @@ impl RunDetails<'_> {
             recheck: self.run.last_recheck().map(recheck::object),
             accepted: recheck::acceptance_objects(self.run),
             waiting_on: view.current().map(|step| self.wait_object(step)).collect(),
-            gates: view
-                .gates
-                .iter()
-                .map(|gate| gate_object(self, gate))
-                .collect(),
+            gates: view.gates.iter().map(|gate| gate_object(self, gate)).collect(),
             first_approvals: self.run.first_approvals.clone(),
             windows: schedule.window_objects(self.now),
             deadlines: schedule.deadline_objects(self.now),
             held: view.state.held.iter().map(held).collect(),
-            interference: self
-                .run
-                .interference
-                .iter()
-                .map(interference_object)
-                .collect(),
+            interference: self.run.interference.iter().map(interference_object).collect(),
             worse_than_before: worse::objects(&self.run.worse.now),
             alerts: self.run.alerts.iter().map(|note| note.0.clone()).collect(),
             mirror: self.replica.map(replica::object),

@@ -41,9 +41,7 @@ impl RunDetails<'_> {
         rows.push(("alerts", self.alerts().next_back().into_iter().collect()));
         rows.push(("backups", backups::lines(view, self.is_missing)));
         let is_blocked = !self.run.blockers().is_empty();
-        finish(rows, |name| {
-            WARNINGS.contains(&name) || name == "preflight" && is_blocked
-        })
+        finish(rows, |name| WARNINGS.contains(&name) || name == "preflight" && is_blocked)
     }
 
     /// Which run it is, who has started it, and who drives it.
@@ -62,10 +60,6 @@ fn finish(
     is_warning: impl Fn(&str) -> bool,
 ) -> Vec<StatusRow> {
     let filled = rows.into_iter().filter(|(_, lines)| !lines.is_empty());
-    let row = |(name, lines)| StatusRow {
-        name,
-        lines,
-        is_warning: is_warning(name),
-    };
+    let row = |(name, lines)| StatusRow { name, lines, is_warning: is_warning(name) };
     filled.map(row).collect()
 }

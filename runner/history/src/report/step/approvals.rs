@@ -34,22 +34,11 @@ pub(super) struct StepApproval {
 impl StepApproval {
     /// `2026-12-22 23:06 CET  ana approved gate go, which is step #45: CHG-7`
     pub(super) fn describe(&self) -> String {
-        let Decision {
-            approved,
-            by,
-            reason,
-            at,
-            seen,
-            plan,
-        } = &self.decision;
+        let Decision { approved, by, reason, at, seen, plan } = &self.decision;
         let verb = if *approved { "approved" } else { "rejected" };
         let subject = match (&self.gate, plan) {
             (Some((step, name)), _) => {
-                let early = if self.is_in_advance {
-                    " in advance"
-                } else {
-                    ""
-                };
+                let early = if self.is_in_advance { " in advance" } else { "" };
                 let bound = bound_to(seen.as_deref(), plan.as_deref());
                 format!("gate {name}{early}, which is step {step}{bound}")
             }
@@ -81,10 +70,7 @@ impl StepApproval {
 
 /// For the step that starts with `records[start]`: a gate's answers, or what covered a write.
 pub(super) fn approvals_of(records: &[Record], start: usize) -> Vec<StepApproval> {
-    let Event::ActivityScheduled {
-        class, approval, ..
-    } = &records[start].event
-    else {
+    let Event::ActivityScheduled { class, approval, .. } = &records[start].event else {
         return answers(records, start, Relation::Gate);
     };
     if *class == Effect::Observe {
@@ -105,17 +91,12 @@ pub(super) fn approvals_of(records: &[Record], start: usize) -> Vec<StepApproval
         .map(|opened| answers(earlier, opened, relation))
         .find(|answers| answers.last().is_some_and(|last| last.decision.approved))
         .unwrap_or_default();
-    let PlanConsent {
-        digest, approvals, ..
-    } = PlanConsent::of(earlier);
+    let PlanConsent { digest, approvals, .. } = PlanConsent::of(earlier);
     all.extend(approvals.into_iter().map(|decision| StepApproval {
         relation: Relation::Plan,
         gate: None,
         is_in_advance: false,
-        decision: Decision {
-            plan: digest.clone(),
-            ..decision
-        },
+        decision: Decision { plan: digest.clone(), ..decision },
     }));
     all
 }
@@ -124,11 +105,7 @@ pub(super) fn approvals_of(records: &[Record], start: usize) -> Vec<StepApproval
 pub(super) fn approvers_of(records: &[Record], start: usize) -> Vec<String> {
     let mut all = approvals_of(records, start);
     let has_gate = all.iter().any(|it| it.relation == Relation::Gate);
-    let wanted = if has_gate {
-        Relation::Gate
-    } else {
-        Relation::Plan
-    };
+    let wanted = if has_gate { Relation::Gate } else { Relation::Plan };
     all.retain(|it| it.relation == wanted);
     all.into_iter().map(|it| it.decision.by).collect()
 }
@@ -146,10 +123,7 @@ fn answers(records: &[Record], opened: usize, relation: Relation) -> Vec<StepApp
     let subject = if is_in_advance {
         ApprovalSubject::Ahead { name: gate.clone() }
     } else {
-        ApprovalSubject::Gate {
-            name: gate.clone(),
-            step: *command,
-        }
+        ApprovalSubject::Gate { name: gate.clone(), step: *command }
     };
     let is_fresh = |record: &&Record| {
         let withdrawn = WithdrawnApproval::in_event(&record.event);
@@ -195,10 +169,8 @@ fn answer_to(records: &[Record], opened: usize, command: CommandId, gate: &str) 
 }
 
 fn decision_in(record: &Record, name: &str) -> Option<Decision> {
-    let (Event::GateApproved {
-        gate, by, reason, ..
-    }
-    | Event::GateRejected { gate, by, reason }) = &record.event
+    let (Event::GateApproved { gate, by, reason, .. } | Event::GateRejected { gate, by, reason }) =
+        &record.event
     else {
         return None;
     };

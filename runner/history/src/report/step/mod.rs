@@ -48,11 +48,8 @@ impl<'a> StepDetail<'a> {
         else {
             return None;
         };
-        let question = if let Event::GateOpened { text, .. } = first {
-            Some(text.as_str())
-        } else {
-            None
-        };
+        let question =
+            if let Event::GateOpened { text, .. } = first { Some(text.as_str()) } else { None };
         let mut requests = requests_in(records);
         requests.retain(|request| request.step == Some(command));
         let mut nodes = traced_history(records).nodes;

@@ -33,24 +33,12 @@ pub fn traced_history(records: &[Record]) -> ClusterHistory {
     // Hundreds of rounds share one answer, and it takes a pass over the history to find it.
     let mut known = BTreeMap::new();
     for (index, record) in records.iter().enumerate() {
-        if let Event::ActivityScheduled {
-            command, approval, ..
-        } = &record.event
-        {
-            for node in history
-                .nodes
-                .iter_mut()
-                .filter(|it| it.step == Some(*command))
-            {
-                let names = known
-                    .entry(approval)
-                    .or_insert_with(|| approvers_of(records, index));
+        if let Event::ActivityScheduled { command, approval, .. } = &record.event {
+            for node in history.nodes.iter_mut().filter(|it| it.step == Some(*command)) {
+                let names = known.entry(approval).or_insert_with(|| approvers_of(records, index));
                 node.approved_by.clone_from(names);
             }
-        } else if matches!(
-            record.event,
-            Event::GateOpened { .. } | Event::GateApproved { .. }
-        ) {
+        } else if matches!(record.event, Event::GateOpened { .. } | Event::GateApproved { .. }) {
             known.clear();
         }
     }
@@ -115,9 +103,7 @@ impl<'a> WriteStep<'a> {
             }
             "request-update" => {
                 matches!(pool, "master" | "arbiter")
-                    && hops
-                        .iter()
-                        .any(|it| is_during(it.started_at, it.completed_at))
+                    && hops.iter().any(|it| is_during(it.started_at, it.completed_at))
             }
             "release-pool" => input["pool"] == pool && is_during(self.step.started_at, None),
             "add-mirror-rules"
@@ -162,16 +148,10 @@ mod tests {
         let nodes = cases.map(|(name, at, _)| NodeUpdate {
             node: name.to_owned(),
             pool: Some("worker".to_owned()),
-            started: Some(Moment {
-                at: minute(at),
-                is_seen: false,
-            }),
+            started: Some(Moment { at: minute(at), is_seen: false }),
             ..NodeUpdate::default()
         });
-        let mut history = ClusterHistory {
-            nodes: nodes.into(),
-            ..ClusterHistory::default()
-        };
+        let mut history = ClusterHistory { nodes: nodes.into(), ..ClusterHistory::default() };
         let view = RunView::fold(&records("w", &json!({}), &events)).unwrap();
         add_steps(&mut history, &view);
         for (node, (name, _, expected)) in history.nodes.iter().zip(cases) {
@@ -197,10 +177,7 @@ mod tests {
             let view = RunView::fold(&records).unwrap();
             let node = NodeUpdate {
                 pool: Some("worker".to_owned()),
-                back: Some(Moment {
-                    at: records.last().unwrap().at,
-                    is_seen: true,
-                }),
+                back: Some(Moment { at: records.last().unwrap().at, is_seen: true }),
                 keeps_config,
                 ..NodeUpdate::default()
             };

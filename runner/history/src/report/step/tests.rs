@@ -25,10 +25,7 @@ fn request(step: u32, target: &str) -> Value {
 
 fn text(events: &[Value], command: u32, verbose: bool) -> String {
     let records = records("w", &json!({}), events);
-    let style = TextStyle {
-        verbose,
-        ..TextStyle::default()
-    };
+    let style = TextStyle { verbose, ..TextStyle::default() };
     let detail = StepDetail::find(&records, CommandId(command)).unwrap();
     detail.text(style)
 }
@@ -98,18 +95,13 @@ fn a_step_has_the_answer_to_the_opening_that_it_followed() {
         (2, json!([["last_gate", "ana", true]])),
         (4, json!([["gate", "eve", false]])),
         (5, json!([["gate", "dee", false], ["gate", "ben", false]])),
-        (
-            6,
-            json!([["last_gate", "dee", false], ["last_gate", "ben", false]]),
-        ),
+        (6, json!([["last_gate", "dee", false], ["last_gate", "ben", false]])),
         (7, json!([])),
         (8, json!([])),
     ] {
         let detail = StepDetail::find(&records, CommandId(command)).unwrap();
         let all = detail.approvals.iter().map(super::StepApproval::object);
-        let found: Value = all
-            .map(|it| json!([it["of"], it["by"], it["in_advance"]]))
-            .collect();
+        let found: Value = all.map(|it| json!([it["of"], it["by"], it["in_advance"]])).collect();
         assert_eq!(found, expected, "#{command}");
     }
     for missing in [9, 10] {

@@ -38,16 +38,8 @@ impl StepDetail<'_> {
 
     pub fn rows(&self) -> Vec<StepRow> {
         let step = &self.step;
-        let prose = |label, items| StepRow {
-            label,
-            items,
-            is_verbatim: false,
-        };
-        let verbatim = |label, items| StepRow {
-            label,
-            items,
-            is_verbatim: true,
-        };
+        let prose = |label, items| StepRow { label, items, is_verbatim: false };
+        let verbatim = |label, items| StepRow { label, items, is_verbatim: true };
         let approvals = |relation| -> Vec<String> {
             let all = self.approvals.iter().filter(|it| it.relation == relation);
             all.map(super::StepApproval::describe).collect()
@@ -56,11 +48,7 @@ impl StepDetail<'_> {
         let mut input = None;
         let mut due = None;
         match &step.kind {
-            StepKind::Activity {
-                name,
-                class,
-                input: given,
-            } => {
+            StepKind::Activity { name, class, input: given } => {
                 activity = Some(format!("{name} [{}]", format::effect(*class)));
                 input = Some(given);
             }
@@ -97,9 +85,7 @@ impl StepDetail<'_> {
 
     /// For a terminal.
     pub fn text(&self, style: TextStyle) -> String {
-        let room = style
-            .width
-            .map_or(usize::MAX, |width| width.saturating_sub(HEAD).max(30));
+        let room = style.width.map_or(usize::MAX, |width| width.saturating_sub(HEAD).max(30));
         let mut text = String::new();
         text.line(self.title());
         for row in self.rows() {
@@ -162,28 +148,21 @@ fn outcome(record: &Record, attempt: u32) -> Option<String> {
         Event::ActivityRetryScheduled { error, .. } | Event::ActivityFailed { error, .. } => {
             failed(error)
         }
-        Event::RunParked {
-            why: ParkReason::RetriesExhausted { error, .. },
-        } => format!("{}\nthe run was parked", failed(error)),
+        Event::RunParked { why: ParkReason::RetriesExhausted { error, .. } } => {
+            format!("{}\nthe run was parked", failed(error))
+        }
         Event::RunParked { why } => format!("parked: {}", park_reason(why)),
         Event::ActivityInDoubt { reason, .. } => {
             format!("attempt {attempt} has an unknown outcome: {reason}")
         }
-        Event::ActivityProbed {
-            verdict, evidence, ..
-        } => match verdict {
+        Event::ActivityProbed { verdict, evidence, .. } => match verdict {
             OutcomeVerdict::DidNotHappen => format!("it did not take effect: {evidence}"),
             OutcomeVerdict::CannotTell => format!("its outcome is still unknown: {evidence}"),
         },
         Event::RetryRequested { by, reason, .. } => format!("{by} retried it: {reason}"),
         Event::StepSkipped { by, reason, .. } => format!("{by} skipped it: {reason}"),
         Event::StepMarkedDone { by, reason, .. } => format!("{by} marked it as done: {reason}"),
-        Event::TimeoutChanged {
-            seconds,
-            by,
-            reason,
-            ..
-        } => {
+        Event::TimeoutChanged { seconds, by, reason, .. } => {
             let limit = format::duration(Duration::from_secs(*seconds));
             format!("{by} set its timeout to {limit}: {reason}")
         }

@@ -18,9 +18,7 @@ pub fn unseen(log: &WatchLog) -> Vec<String> {
     for gap in &log.gaps {
         let from = local_time::minute(gap.from);
         let to = local_time::moment(gap.to);
-        let to = to
-            .trim_start_matches(&local_time::day(gap.from))
-            .trim_start();
+        let to = to.trim_start_matches(&local_time::day(gap.from)).trim_start();
         let length = rough(gap.to.since(gap.from));
         lines.push(format!("{from} to {to} ({length}): {}", gap.cause));
     }

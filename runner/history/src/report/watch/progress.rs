@@ -22,18 +22,10 @@ pub(super) fn parts(stage: &Stage, report: &WatchReport, is_stuck: bool) -> Vec<
     let Some(hop) = accepted_hop(stage, overview) else {
         return Vec::new();
     };
-    let mut pools: Vec<_> = overview
-        .pools
-        .iter()
-        .filter(|pool| pool.total > 0)
-        .collect();
+    let mut pools: Vec<_> = overview.pools.iter().filter(|pool| pool.total > 0).collect();
     pools.sort_by_key(|pool| pool.pool.as_str() != "master");
     let mut parts = vec![control_plane(overview, hop)];
-    parts.extend(
-        pools
-            .into_iter()
-            .map(|pool| of_pool(pool, hop, report, is_stuck)),
-    );
+    parts.extend(pools.into_iter().map(|pool| of_pool(pool, hop, report, is_stuck)));
     parts
 }
 
@@ -55,9 +47,7 @@ pub(super) fn describe_hop(
     let took = rough(elapsed);
     if let Some(end) = hop.completed_at {
         let end = local_time::moment(end);
-        return Some(format!(
-            "{versions}: the control plane took {took}, until {end}"
-        ));
+        return Some(format!("{versions}: the control plane took {took}, until {end}"));
     }
     let usual = Duration::from_secs(report.overview.usual_hop_seconds);
     let left = match hop_left(report, hop, usual) {
@@ -110,11 +100,7 @@ fn control_plane(overview: &Overview, hop: &HopState) -> PartProgress {
     };
     PartProgress {
         part: Part::ControlPlane,
-        state: if hop.completed_at.is_some() {
-            PartState::Updated
-        } else {
-            PartState::Updating
-        },
+        state: if hop.completed_at.is_some() { PartState::Updated } else { PartState::Updating },
         updated: overview.operators_updated,
         under_way: 0,
         total: overview.operators,
@@ -157,10 +143,7 @@ fn of_pool(
         left = time_for(pool.total - updated, pool, report);
     }
     notes.extend(left.map(|left| format!("about {} left", rough(left))));
-    notes.extend(
-        pool.deadline
-            .map(|at| format!("unpause before {}", local_time::day(at))),
-    );
+    notes.extend(pool.deadline.map(|at| format!("unpause before {}", local_time::day(at))));
     notes.extend(releases.and_then(count_releases));
     PartProgress {
         part: Part::Pool(pool.pool.to_string()),
@@ -181,8 +164,6 @@ fn count_releases(releases: &PoolReleases) -> Option<String> {
     for release in releases.nodes.values() {
         *counts.entry(release.as_str()).or_default() += 1;
     }
-    let each = counts
-        .iter()
-        .map(|(release, nodes)| format!("{nodes} at {release}"));
+    let each = counts.iter().map(|(release, nodes)| format!("{nodes} at {release}"));
     (!counts.is_empty()).then(|| each.collect::<Vec<_>>().join(", "))
 }

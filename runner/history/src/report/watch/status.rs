@@ -128,11 +128,9 @@ impl WatchStatus<'_> {
             None => return Vec::new(),
         };
         let lines = alerts.into_iter().map(|alert| match alert.since {
-            Some(since) => format!(
-                "for {}: {}",
-                rough(self.situation.now.since(since)),
-                alert.text
-            ),
+            Some(since) => {
+                format!("for {}: {}", rough(self.situation.now.since(since)), alert.text)
+            }
             None => alert.text,
         });
         lines.collect()
@@ -148,12 +146,7 @@ impl WatchStatus<'_> {
 
     /// The versions and times of the latest hop.
     pub fn hop(&self) -> Option<String> {
-        describe_hop(
-            self.stage,
-            &self.report()?,
-            self.is_stuck(),
-            self.situation.now,
-        )
+        describe_hop(self.stage, &self.report()?, self.is_stuck(), self.situation.now)
     }
 
     pub fn parts(&self) -> Vec<PartProgress> {
@@ -237,8 +230,7 @@ impl WatchStatus<'_> {
     /// No one can tell how long a stuck update will take.
     fn is_stuck(&self) -> bool {
         let mut warnings = self.log.warnings.iter();
-        self.cause()
-            .is_some_and(|it| it.severity == Severity::Problem)
+        self.cause().is_some_and(|it| it.severity == Severity::Problem)
             || warnings.any(|it| it.kind == WarningKind::HeldByPolicy)
     }
 

@@ -48,10 +48,8 @@ fn records(observations: &[(&str, Value)]) -> Vec<Record> {
             "input": {"last": last}, "summary": "watch", "site": "a.rs:1"}}),
     ];
     for (kind, what) in observations {
-        events.push(
-            json!({"SignalReceived": {"signal": OBSERVED_SIGNAL, "by": "",
-            "payload": {"kind": kind, "what": what}}}),
-        );
+        events.push(json!({"SignalReceived": {"signal": OBSERVED_SIGNAL, "by": "",
+            "payload": {"kind": kind, "what": what}}}));
     }
     let record = |(seq, event): (u64, Value)| Record {
         global: seq,
@@ -85,11 +83,7 @@ fn check(problem: Option<&str>, shown: &[&str], absent: &[&str]) {
             details: Some(Json::of(&report).unwrap()),
         });
     }
-    let owner = LockOwner {
-        pid: 1,
-        host: "bastion".to_owned(),
-        since: at(20),
-    };
+    let owner = LockOwner { pid: 1, host: "bastion".to_owned(), since: at(20) };
     run.is_driven = problem.is_some();
     let registry = Registry::default();
     let details = RunDetails {
@@ -120,14 +114,7 @@ fn a_stuck_update_shows_cause_and_progress_but_no_override() {
         "the update began before the watch",
         "oc patch mcp worker",
     ];
-    let absent = [
-        "retry",
-        "skip",
-        "set-timeout",
-        "mark-done",
-        "revert",
-        "resume",
-    ];
+    let absent = ["retry", "skip", "set-timeout", "mark-done", "revert", "resume"];
     check(Some("operator etcd is degraded"), &shown, &absent);
 }
 
@@ -138,11 +125,7 @@ fn without_a_view_nothing_is_shown_as_present() {
         "(25 min ago): the control plane is updating to 4.17.11",
         "as of 25 min ago: pool worker is not paused",
     ];
-    for problem in [
-        None,
-        Some("the API server does not answer"),
-        Some("the login has expired"),
-    ] {
+    for problem in [None, Some("the API server does not answer"), Some("the login has expired")] {
         check(problem, &shown, &["Stuck", "33 operators", "oc patch"]);
     }
     check(None, &["windlass resume 01010101"], &[]);
@@ -171,10 +154,7 @@ fn a_hop_that_ended_in_a_gap_is_in_the_history() {
     let narrow = history.node_tables(Some(66));
     assert!(narrow.lines().all(|line| line.len() <= 66), "{narrow}");
     for update in &history.nodes {
-        assert!(
-            narrow.contains(&format!("\n  {}\n", update.node)),
-            "{narrow}"
-        );
+        assert!(narrow.contains(&format!("\n  {}\n", update.node)), "{narrow}");
     }
     assert!(text.contains("(3 h): windlass was not watching"), "{text}");
 }
@@ -183,10 +163,8 @@ fn a_hop_that_ended_in_a_gap_is_in_the_history() {
 fn the_history_does_not_repeat_a_warning_when_another_is_fixed() {
     let [infra, worker] = ["infra", "worker"]
         .map(|pool| json!({"kind": "not_paused", "pool": pool, "text": pool, "remedy": ""}));
-    let records = records(&[
-        (Warning::KIND, json!([infra, worker])),
-        (Warning::KIND, json!([worker])),
-    ]);
+    let records =
+        records(&[(Warning::KIND, json!([infra, worker])), (Warning::KIND, json!([worker]))]);
     let mut logbook = Logbook::plain();
     let text: String = records.iter().map(|it| logbook.lines(it)).collect();
     assert_eq!(text.matches("warning: worker").count(), 1, "{text}");
@@ -194,15 +172,8 @@ fn the_history_does_not_repeat_a_warning_when_another_is_fixed() {
 
 #[test]
 fn a_long_cause_is_cut_in_the_headline_and_whole_below_it() {
-    let cause = format!(
-        "operator etcd is degraded: {}the end",
-        "no quorum\n".repeat(400)
-    );
-    check(
-        Some(&cause),
-        &["… !! operator etcd is degraded", "the end"],
-        &[],
-    );
+    let cause = format!("operator etcd is degraded: {}the end", "no quorum\n".repeat(400));
+    check(Some(&cause), &["… !! operator etcd is degraded", "the end"], &[]);
     for width in [40, 80, 100] {
         assert_eq!(wrap(&two_lines(&cause, Some(width)), width, 2).len(), 2);
     }
@@ -210,9 +181,7 @@ fn a_long_cause_is_cut_in_the_headline_and_whole_below_it() {
 
 #[test]
 fn the_time_left_follows_the_masters_once_they_update() {
-    let stage = Stage::ControlPlane {
-        version: "4.17.11".to_owned(),
-    };
+    let stage = Stage::ControlPlane { version: "4.17.11".to_owned() };
     for (target, minute, is_stuck, expect) in [
         ("4.16.21", 20, false, "10 min so far, about 57 min left;"),
         ("4.16.21", 65, false, "55 min so far, about 57 min left;"),

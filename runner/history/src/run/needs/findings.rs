@@ -26,15 +26,8 @@ use crate::run::recorded::gate_title;
 use crate::run::state::RunState;
 
 /// The checks whose findings a hop or a round can cause.
-const HEALTH_CHECKS: [&str; 7] = [
-    "operators",
-    "nodes",
-    "pools",
-    "version",
-    "storage",
-    "etcd",
-    "hosted-health",
-];
+const HEALTH_CHECKS: [&str; 7] =
+    ["operators", "nodes", "pools", "version", "storage", "etcd", "hosted-health"];
 
 /// The symptom of a pool whose nodes are out of service. A dead one has a finding of its own too.
 const NO_SLOT: &str = "no-slot";
@@ -71,9 +64,8 @@ pub(super) fn add_findings(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) {
     }
     // One fault shows as many findings, so only the first of them interrupts. So does each stop.
     found.sort_by_key(|(need, _)| need.since);
-    let echoes = found
-        .iter_mut()
-        .filter(|(need, is_stop)| !is_stop && need.manner.skips_intervals());
+    let echoes =
+        found.iter_mut().filter(|(need, is_stop)| !is_stop && need.manner.skips_intervals());
     for (later, _) in echoes.skip(1) {
         later.manner = NeedManner::Standing;
     }
@@ -180,10 +172,7 @@ pub(super) fn gate_need(timing: &NeedTiming<'_>, gate: &GateView, key: String) -
         kind: Some(Need::Gate),
         gate: Some(gate.name.clone()),
         headline: gate_headline(timing),
-        next: Adviser::of(timing.run).next(Suggestion::Approve {
-            gate: &gate.name,
-            digest: None,
-        }),
+        next: Adviser::of(timing.run).next(Suggestion::Approve { gate: &gate.name, digest: None }),
         ..RunNeed::new(key, NotifyEvent::Gate, text, opened)
     }
 }
@@ -198,12 +187,7 @@ fn gate_headline(timing: &NeedTiming<'_>) -> Option<String> {
     let lasted = lasted(gates().filter_map(|gate| gate.opened_at).min(), timing.now);
     blocked_headline(timing)
         .filter(|_| recheck::only_asks_about_findings(timing.run))
-        .or_else(|| {
-            Some(format!(
-                "Waiting for approval{lasted}: {}",
-                names.join(", ")
-            ))
-        })
+        .or_else(|| Some(format!("Waiting for approval{lasted}: {}", names.join(", "))))
 }
 
 fn blocked_headline(timing: &NeedTiming<'_>) -> Option<String> {
@@ -232,10 +216,7 @@ fn finding(
     let class = if is_harm { HARM } else { FINDING };
     // A person who has accepted it believes that the run goes on, so its return is a new need.
     let approvals = run.rechecks.approvals_of(&key);
-    let key = format!(
-        "{class}{}/{}/{}/{approvals}",
-        key.check, key.object, key.symptom
-    );
+    let key = format!("{class}{}/{}/{}/{approvals}", key.check, key.object, key.symptom);
     let mut need = match gate {
         Some(gate) => gate_need(timing, gate, key),
         None => RunNeed {

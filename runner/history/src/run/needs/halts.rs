@@ -15,9 +15,7 @@ use crate::run::state::RunState;
 
 /// What the run has left half done. An open run calls under the need that has stopped it.
 pub(super) fn unfinished(timing: &NeedTiming<'_>) -> Option<RunNeed> {
-    let NeedTiming {
-        run, now, state, ..
-    } = *timing;
+    let NeedTiming { run, now, state, .. } = *timing;
     if !state.stands_still() || run.is_old_copy() {
         return None;
     }
@@ -44,12 +42,7 @@ pub(super) fn damage(timing: &NeedTiming<'_>) -> Option<RunNeed> {
         kind: Some(Need::Damage),
         headline: Some(format!("Damaged: {}", split_advice(&text).0)),
         is_silent: true,
-        ..RunNeed::new(
-            "damage".to_owned(),
-            NotifyEvent::Blocked,
-            text,
-            obstacle.since,
-        )
+        ..RunNeed::new("damage".to_owned(), NotifyEvent::Blocked, text, obstacle.since)
     })
 }
 
@@ -106,10 +99,7 @@ pub(super) fn pause(timing: &NeedTiming<'_>) -> Option<RunNeed> {
         need.headline = Some(headline);
     }
     // An old copy of a run calls only about a restore or a plan.
-    let is_question = matches!(
-        cause,
-        PauseCause::Restored { .. } | PauseCause::PlanUnapproved
-    );
+    let is_question = matches!(cause, PauseCause::Restored { .. } | PauseCause::PlanUnapproved);
     need.is_silent = need.kind.is_none() || run.is_old_copy() && !is_question;
     Some(need)
 }
@@ -123,10 +113,7 @@ pub(super) fn parked(timing: &NeedTiming<'_>) -> Option<RunNeed> {
     let key = format!("parked/{}", at.as_micros());
     Some(RunNeed {
         kind: Some(Need::Parked),
-        headline: Some(format!(
-            "Parked{}: {first_line}",
-            lasted(run.view.parked_at, timing.now)
-        )),
+        headline: Some(format!("Parked{}: {first_line}", lasted(run.view.parked_at, timing.now))),
         manner: NeedManner::Interrupting,
         ..RunNeed::new(key, NotifyEvent::Parked, format!("parked: {why}"), at)
     })

@@ -140,12 +140,7 @@ fn add_gates(timing: &NeedTiming<'_>, needs: &mut Vec<RunNeed>) {
         if gate.name.starts_with(DESPITE_GATE) {
             continue;
         }
-        let key = format!(
-            "gate/{}/{}/{}",
-            gate.name,
-            answers(view, gate),
-            gate.digest()
-        );
+        let key = format!("gate/{}/{}/{}", gate.name, answers(view, gate), gate.digest());
         let mut need = gate_need(timing, gate, key);
         need.manner = NeedManner::Interrupting;
         if gate.name.starts_with(DEADLINE_GATE) {
@@ -230,12 +225,7 @@ fn stuck(timing: &NeedTiming<'_>) -> Option<RunNeed> {
             StepTrouble::Stuck { .. } => Need::Stuck,
             StepTrouble::Overdue { .. } => Need::Overdue,
         }),
-        ..RunNeed::new(
-            format!("stuck/{subject}"),
-            NotifyEvent::Stuck,
-            why,
-            step.started_at,
-        )
+        ..RunNeed::new(format!("stuck/{subject}"), NotifyEvent::Stuck, why, step.started_at)
     };
     need.reading = match situation.progress_of(step) {
         None => NeedReading::Missing,
@@ -258,11 +248,7 @@ fn stuck(timing: &NeedTiming<'_>) -> Option<RunNeed> {
     };
     // A gap is on record a moment before the report changes.
     let reported_at = situation.progress_of(step)?.at;
-    let is_over = run
-        .watch
-        .gaps
-        .last()
-        .is_some_and(|gap| gap.to > reported_at);
+    let is_over = run.watch.gaps.last().is_some_and(|gap| gap.to > reported_at);
     if run.obstacle.is_some() || is_over {
         return None;
     }

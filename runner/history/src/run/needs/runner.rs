@@ -52,10 +52,7 @@ pub(super) fn obstacle(timing: &NeedTiming<'_>) -> Option<RunNeed> {
     let parts: Vec<String> = open_pool.into_iter().chain([text]).collect();
     // After an outage, steps follow each other before its end is known. A watch gets no further,
     // but records a gap.
-    let moved_at = view
-        .steps
-        .last()
-        .map(|step| step.ended_at.unwrap_or(step.started_at));
+    let moved_at = view.steps.last().map(|step| step.ended_at.unwrap_or(step.started_at));
     let moved_at = moved_at.max(run.watch.gaps.last().map(|gap| gap.to));
     let still_since = obstacle.since.max(moved_at.unwrap_or_default());
     let reached = view.steps.len() + run.watch.gaps.len();

@@ -18,11 +18,7 @@ fn run_with(facts: &str) -> RunModel {
     let mut run = model(workflow, &json!({}), &events);
     run.is_driven = !has("no runner");
     run.standing = has("old copy").then(|| RunStanding {
-        owner: RunOwner::Other {
-            journal: None,
-            who: "ben".to_owned(),
-            is_live: true,
-        },
+        owner: RunOwner::Other { journal: None, who: "ben".to_owned(), is_live: true },
         copy: CopyState::Behind,
         ..RunStanding::unknown(run.view.state.run)
     });

@@ -79,11 +79,7 @@ impl<'a> NeedTiming<'a> {
         if is_open && self.schedule.calendar()?.has_only_blackouts() {
             return None;
         }
-        let by = if is_open {
-            placement.latest_start
-        } else {
-            placement.begin_at
-        };
+        let by = if is_open { placement.latest_start } else { placement.begin_at };
         Some(format!("before {}", local_time::weekday_moment(by)))
     }
 
@@ -122,10 +118,7 @@ impl<'a> NeedTiming<'a> {
             |step: &&StepView| matches!(&step.kind, StepKind::Gate { name } if *name == gate.name);
         // A pool's gate reopens between two of its windows.
         let has_reopened = view.steps.iter().filter(is_it).count() > 1;
-        has_reopened
-            || Forecast::of(self.run.at(self.now))
-                .next_window_need()
-                .is_some()
+        has_reopened || Forecast::of(self.run.at(self.now)).next_window_need().is_some()
     }
 
     /// Any long step counts, unless it is known to be a mere check.

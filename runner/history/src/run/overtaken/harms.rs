@@ -56,9 +56,7 @@ pub fn lasting_harms(run: &RunModel, found: Option<&FieldValue>) -> Vec<Harm> {
 fn is_switched(view: &RunView, found: Option<&FieldValue>) -> bool {
     let migration = view.state.held.get(MIGRATION);
     let from = migration.and_then(|it| it.prior.to::<NetworkPlugin>().ok());
-    found
-        .zip(from)
-        .is_some_and(|(it, from)| *it != FieldValue::named(from.name()))
+    found.zip(from).is_some_and(|(it, from)| *it != FieldValue::named(from.name()))
 }
 
 /// What the last step says that tells of it. `None` if no step does.

@@ -59,8 +59,7 @@ impl Premises {
     pub(super) fn on_scheduled(&mut self, command: CommandId, step: &OpenStep) {
         if !self.known.is_empty() {
             let parts = step.meaning.parts_ended(&step.input);
-            self.known
-                .retain(|(_, it)| !it.ends_before(&step.activity, &parts));
+            self.known.retain(|(_, it)| !it.ends_before(&step.activity, &parts));
         }
         for premise in step.meaning.premises_during(&step.input) {
             self.add(PremiseSource::Open(command), premise);
@@ -86,16 +85,14 @@ impl Premises {
 
     /// For a step that is over, whatever its outcome.
     pub(super) fn on_closed(&mut self, command: CommandId) {
-        self.known
-            .retain(|(source, _)| *source != PremiseSource::Open(command));
+        self.known.retain(|(source, _)| *source != PremiseSource::Open(command));
     }
 
     /// At these gates people run the playbook, which cordons the nodes.
     pub(super) fn on_gate(&mut self, gate: &str) {
         if gate.starts_with("playbook-pool-") {
             let cordons = cordons();
-            self.known
-                .retain(|(_, premise)| !premise.concerns(&cordons));
+            self.known.retain(|(_, premise)| !premise.concerns(&cordons));
         }
     }
 

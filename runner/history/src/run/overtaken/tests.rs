@@ -36,9 +36,7 @@ fn is_held(history: &[Record], found: &str, is_well: bool) -> bool {
     let lasting = lasting_harms(&run, found.as_ref());
     let over = if is_well { lasting.as_slice() } else { &[] };
     let expected = Expectation::of(history);
-    expected
-        .judge(found.as_ref(), &[], over, &lasting)
-        .is_some()
+    expected.judge(found.as_ref(), &[], over, &lasting).is_some()
 }
 
 #[test]
@@ -98,14 +96,8 @@ fn only_the_unpause_of_a_hold_overrules_it_and_only_what_it_has_named() {
     ] {
         let mut expected = Expectation::of(&dying_in(EUS, "await-control-plane"));
         let reason = "its release is now 4.17.12, which this run has not asked for".to_owned();
-        expected.apply(&Event::RunPaused {
-            by: author.to_owned(),
-            reason: reason.clone(),
-        });
-        expected.apply(&Event::RunUnpaused {
-            by: "ana".to_owned(),
-            reason: Some(reason),
-        });
+        expected.apply(&Event::RunPaused { by: author.to_owned(), reason: reason.clone() });
+        expected.apply(&Event::RunUnpaused { by: "ana".to_owned(), reason: Some(reason) });
         let seen = expected.judge(Some(&FieldValue::named(found)), &[], &[], &[]);
         assert_eq!(seen.is_some(), expect, "{author}, {found}");
     }

@@ -19,20 +19,12 @@ use super::texts::{FILE_CHANGED, is_hand_over};
 const STOP: &str = " (stop ";
 
 /// How the reasons begin with which a fleet passes on a person's no.
-const PASSED_ON: [&str; 3] = [
-    "its fleet was cancelled",
-    "its fleet was rejected",
-    "its cluster was skipped",
-];
+const PASSED_ON: [&str; 3] =
+    ["its fleet was cancelled", "its fleet was rejected", "its cluster was skipped"];
 
 /// How the gates begin after which a cluster's run goes on, whatever the answer.
-const OPTIONAL_GATES: [&str; 5] = [
-    "deadline-",
-    DESPITE_GATE,
-    "overrun-",
-    "reboot-again",
-    "unpause-",
-];
+const OPTIONAL_GATES: [&str; 5] =
+    ["deadline-", DESPITE_GATE, "overrun-", "reboot-again", "unpause-"];
 
 pub fn rejection_ends_run(gate: &str) -> bool {
     !OPTIONAL_GATES.iter().any(|start| gate.starts_with(start)) && !is_change_gate(gate)
@@ -106,20 +98,14 @@ impl Decision {
                 cancel
             }
             Event::GateRejected { gate, by, reason } => {
-                let kind = DecisionKind::Reject {
-                    gate: gate.clone(),
-                    ends_run: rejection_ends_run(gate),
-                };
+                let kind =
+                    DecisionKind::Reject { gate: gate.clone(), ends_run: rejection_ends_run(gate) };
                 Self::new(kind, by, reason.clone())
             }
             Event::StepSkipped { by, reason, .. } | Event::StepMarkedDone { by, reason, .. } => {
                 Self::new(DecisionKind::OverrideStep, by, Some(reason.clone()))
             }
-            Event::SignalReceived {
-                signal,
-                payload,
-                by,
-            } => Self::of_signal(signal, payload, by)?,
+            Event::SignalReceived { signal, payload, by } => Self::of_signal(signal, payload, by)?,
             _ => return None,
         })
     }
@@ -140,12 +126,7 @@ impl Decision {
         } else {
             Origin::Person
         };
-        Self {
-            kind,
-            origin,
-            by: by.to_owned(),
-            reason,
-        }
+        Self { kind, origin, by: by.to_owned(), reason }
     }
 
     fn of_pause(by: &str, reason: &str) -> Self {

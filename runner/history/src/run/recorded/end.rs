@@ -64,9 +64,7 @@ impl EndCause {
 }
 
 pub fn abandoned_event(by: &str, reason: &str) -> Event {
-    Event::RunCancelled {
-        error: abandoned_error(by, reason),
-    }
+    Event::RunCancelled { error: abandoned_error(by, reason) }
 }
 
 pub fn abandoned_error(by: &str, reason: &str) -> String {
@@ -80,17 +78,13 @@ pub fn is_imposed_end(event: &Event) -> bool {
 }
 
 pub fn moved_event(journal: JournalId, place: &str, by: &str) -> Event {
-    Event::RunCancelled {
-        error: format!("{MOVED}{journal} at {place} by {by}"),
-    }
+    Event::RunCancelled { error: format!("{MOVED}{journal} at {place} by {by}") }
 }
 
 /// Closes the copy of a run that has ended in another journal. Earlier releases read it as a move.
 pub fn ended_elsewhere_event(journal: &str, end: EndCause, owner: &str) -> Event {
     let outcome = end.outcome().unwrap_or("ended");
-    Event::RunCancelled {
-        error: format!("{MOVED}{journal} ({outcome} there) by {owner}"),
-    }
+    Event::RunCancelled { error: format!("{MOVED}{journal} ({outcome} there) by {owner}") }
 }
 
 /// The outcome in such an end.
@@ -147,20 +141,13 @@ mod tests {
                 ended_elsewhere_event(journal, EndCause::Completed, forger),
                 Some(EndCause::Completed),
             ),
-            (
-                ended_elsewhere_event(journal, EndCause::Moved, forger),
-                None,
-            ),
+            (ended_elsewhere_event(journal, EndCause::Moved, forger), None),
             (moved_event(journal.parse().unwrap(), "/a", forger), None),
         ] {
             let error = serde_json::to_value(&event).unwrap()["RunCancelled"]["error"].clone();
             let error = error.as_str().unwrap();
             assert_eq!(journal_in(error), journal.parse().ok());
-            assert_eq!(
-                outcome_there(&RunEnd::Cancelled(error.to_owned())),
-                outcome,
-                "{error}"
-            );
+            assert_eq!(outcome_there(&RunEnd::Cancelled(error.to_owned())), outcome, "{error}");
         }
     }
 }

@@ -15,8 +15,7 @@ pub fn split_advice(text: &str) -> (&str, Option<&str>) {
 
 /// The fault alone, for a text that may give several pieces of advice.
 pub fn before_all_advice(text: &str) -> &str {
-    text.split_once(BEFORE_ADVICE)
-        .map_or(text, |(fault, _)| fault)
+    text.split_once(BEFORE_ADVICE).map_or(text, |(fault, _)| fault)
 }
 
 /// Whether a replica's error says that the login's role does not allow it.
@@ -52,9 +51,7 @@ mod tests {
         assert_eq!(split_advice("a; b; retry"), ("a; b", Some("retry")));
         assert_eq!(split_advice("a;b"), ("a;b", None));
         assert_eq!(before_all_advice("a; b; retry"), "a");
-        assert!(is_permission_missing(
-            "permission missing: list secrets; ask for it"
-        ));
+        assert!(is_permission_missing("permission missing: list secrets; ask for it"));
         assert!(!is_permission_missing("it does not answer"));
     }
 }

@@ -15,9 +15,7 @@ pub(crate) fn alert_name(subject: &str) -> &str {
 /// The subjects in `new during hop-1: A (warning), resolved; B, firing at its end`.
 pub(crate) fn resolved_alerts(note: &str) -> impl Iterator<Item = &str> {
     let listed = note.split_once(": ").map_or("", |(_, listed)| listed);
-    listed
-        .split("; ")
-        .filter_map(|entry| entry.strip_suffix(", resolved"))
+    listed.split("; ").filter_map(|entry| entry.strip_suffix(", resolved"))
 }
 
 /// Whether a finding dates from the start of the hop, whatever it says that the hop waits on.

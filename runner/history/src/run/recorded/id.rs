@@ -39,9 +39,6 @@ mod tests {
         let child = id("01900000-0000-8000-d123-000000000001");
         assert_eq!(marked_held(plain), held);
         assert_eq!([plain, held, child].map(starts_held), [false, true, false]);
-        assert_eq!(
-            [plain, held, child].map(is_fleet_child),
-            [false, false, true]
-        );
+        assert_eq!([plain, held, child].map(is_fleet_child), [false, false, true]);
     }
 }

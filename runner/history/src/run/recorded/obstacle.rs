@@ -49,14 +49,8 @@ mod tests {
                 "event 3 is unreadable; `windlass journal set-aside 01010101` exports it",
                 ObstacleKind::Damage,
             ),
-            (
-                "the runner with pid 7 does not answer",
-                ObstacleKind::SilentRunner,
-            ),
-            (
-                "the journal at etcd://a/b does not answer",
-                ObstacleKind::JournalOutage,
-            ),
+            ("the runner with pid 7 does not answer", ObstacleKind::SilentRunner),
+            ("the journal at etcd://a/b does not answer", ObstacleKind::JournalOutage),
             ("can't reach the API server", ObstacleKind::Cluster),
         ] {
             assert_eq!(ObstacleKind::of(text), kind, "{text}");

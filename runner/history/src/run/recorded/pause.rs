@@ -57,9 +57,7 @@ impl PauseCause {
     pub fn of(by: &str, reason: &str) -> Self {
         let is_adopted = is_adoption_pause(reason);
         if is_restore_check(by) {
-            Self::Restored {
-                only_ends: RestoreHold::of(reason).only_ends,
-            }
+            Self::Restored { only_ends: RestoreHold::of(reason).only_ends }
         } else if by == OVERTAKEN_CHECK {
             Self::Overtaken
         } else if (is_start_hold(by) || is_adopted) && reason.contains(START_HOLD) {

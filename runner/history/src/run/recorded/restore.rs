@@ -90,10 +90,7 @@ mod tests {
         let whole = "the journal was restored from a backup; no step of this run is known to be \
                      lost\njournal: a\nnoticed: b";
         for (reason, is_behind) in [(behind, true), (whole, false)] {
-            let hold = RestoreHold {
-                only_ends: is_behind,
-                was_stopped: is_behind,
-            };
+            let hold = RestoreHold { only_ends: is_behind, was_stopped: is_behind };
             assert_eq!(RestoreHold::of(reason), hold);
             assert_eq!(hold.reason(&[journal_line("a")], "b"), reason);
         }

@@ -68,9 +68,6 @@ mod tests {
 
     #[test]
     fn the_reason_for_replacing_a_run_stays_as_released() {
-        assert_eq!(
-            FILE_CHANGED,
-            "replaced by apply, since its file has changed"
-        );
+        assert_eq!(FILE_CHANGED, "replaced by apply, since its file has changed");
     }
 }

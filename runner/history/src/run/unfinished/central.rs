@@ -87,11 +87,7 @@ impl<'a> CentralChange<'a> {
         let before = &self.before;
         let stays = |address: &&IpAddr| before.all_leaving().all(|it| it.address != **address);
         let staying = before.central.node_ips.iter().filter(stays).count();
-        if before.leaving.is_some() && before.joining.is_some() {
-            staying + 1
-        } else {
-            staying
-        }
+        if before.leaving.is_some() && before.joining.is_some() { staying + 1 } else { staying }
     }
 
     /// Labels other than Kube-OVN's may be on any node.
@@ -164,9 +160,7 @@ impl<'a> CentralChange<'a> {
         let mut clients = steps::first_output::<ListClients>(self.view)?;
         for told in steps::done::<SetDatabaseAddresses>(self.view) {
             if told.addresses == members {
-                let OvnClient {
-                    name, container, ..
-                } = &told.client;
+                let OvnClient { name, container, .. } = &told.client;
                 clients.retain(|it| it.name != *name || it.container != *container);
             }
         }

@@ -34,11 +34,7 @@ impl Desk {
     fn new(time: &str) -> Self {
         let mut stage = RunStage::new(Some(daily("22:00-02:00 UTC")), at(time));
         stage.find_window(minutes(180));
-        Self {
-            stage,
-            policy: CallPolicy::default(),
-            logs: CallLogs::default(),
-        }
+        Self { stage, policy: CallPolicy::default(), logs: CallLogs::default() }
     }
 
     fn calls(&mut self, needs: &RunNeeds) -> Vec<Call> {
@@ -74,8 +70,7 @@ fn a_gate_is_urgent_only_if_its_own_step_still_fits_tonight() {
 fn a_step_that_may_start_outside_its_window_has_no_time() {
     let mut desk = Desk::new("02T03:00");
     desk.stage.await_signal(WINDOW_SIGNAL);
-    desk.stage
-        .report(&[finding("budgets", "web", true, at("02T02:00"))], &[]);
+    desk.stage.report(&[finding("budgets", "web", true, at("02T02:00"))], &[]);
     assert_eq!(desk.deadline(), NeedDeadline::At(at("02T22:00")));
     let signal = json!({"signal": WINDOW_SIGNAL, "by": "ana", "payload": {}});
     desk.stage.record(&json!({"SignalReceived": signal}));
@@ -85,12 +80,10 @@ fn a_step_that_may_start_outside_its_window_has_no_time() {
 #[test]
 fn a_dead_node_that_holds_a_step_calls_within_ten_minutes_despite_an_earlier_call() {
     let mut desk = Desk::new("02T22:00");
-    desk.stage
-        .interfere("pool/worker/paused", "it was unpaused");
+    desk.stage.interfere("pool/worker/paused", "it was unpaused");
     assert_eq!(desk.events("02T22:01"), [NotifyEvent::Interference]);
     desk.stage.now = at("02T22:09");
-    desk.stage
-        .report(&[finding("nodes", "node a", true, at("02T22:01"))], &[]);
+    desk.stage.report(&[finding("nodes", "node a", true, at("02T22:01"))], &[]);
     assert_eq!(desk.events("02T22:09"), [NotifyEvent::Blocked]);
 }
 
@@ -192,25 +185,15 @@ fn a_gate_is_new_again_only_after_an_answer_or_with_another_question() {
 fn a_runner_that_exits_sends_what_waits_for_the_morning() {
     let mut desk = Desk::new("02T03:00");
     desk.stage.interfere(UNASKED_SIGNAL, "a node drained");
-    desk.stage
-        .report(&[finding("budgets", "web", false, at("02T03:00"))], &[]);
+    desk.stage.report(&[finding("budgets", "web", false, at("02T03:00"))], &[]);
     assert_eq!(desk.events("02T03:01"), []);
     let calls = desk.calls(&RunNeeds::without_runner(&desk.stage.run, at("02T03:02")));
     let events: Vec<_> = calls.iter().map(|call| call.event).collect();
     assert_eq!(events, [NotifyEvent::Gate, NotifyEvent::Interference]);
     let notice = Notice::of_call(&desk.stage.run, &calls[0]);
-    assert!(
-        notice.text.contains("web; fix or accept it before "),
-        "{notice:?}"
-    );
-    assert!(
-        notice.text.contains(" | also: interference: a node"),
-        "{notice:?}"
-    );
-    assert!(
-        !notice.urgent && notice.gate.starts_with("despite-"),
-        "{notice:?}"
-    );
+    assert!(notice.text.contains("web; fix or accept it before "), "{notice:?}");
+    assert!(notice.text.contains(" | also: interference: a node"), "{notice:?}");
+    assert!(!notice.urgent && notice.gate.starts_with("despite-"), "{notice:?}");
     assert!(notice.needed_by.unwrap().starts_with("2026-03-02T22:00:00"));
 }
 
@@ -255,10 +238,7 @@ fn the_message_of_a_gate_names_a_critical_alert() {
     desk.stage.end(step, &seen);
     desk.stage.open_gate("go");
     let call = desk.poll("02T10:00").remove(0);
-    assert!(
-        call.needs[0].text.ends_with(": etcdNoLeader): Go?"),
-        "{call:?}"
-    );
+    assert!(call.needs[0].text.ends_with(": etcdNoLeader): Go?"), "{call:?}");
 }
 
 #[test]
@@ -274,24 +254,17 @@ fn a_lost_node_wakes_a_person_and_a_named_workload_waits_for_the_morning() {
             "pods": {}, "since": now, "reason": "Error", "has_lasted": true,
             "origin": "updated_nodes", "found_at": now, "read_at": now})
     });
-    desk.stage
-        .interfere("pool/worker/paused", "it was unpaused");
+    desk.stage.interfere("pool/worker/paused", "it was unpaused");
     assert_eq!(desk.events("02T23:00"), [NotifyEvent::Interference]);
     let node = json!({"node": "a", "since": now, "fate": "down"});
     worse(&mut desk, json!({"found": {"nodes": [node]}}));
     let calls = desk.poll("02T23:01");
-    assert!(
-        calls[0].is_urgent && calls[0].needs[0].key == "lost/a",
-        "{calls:?}"
-    );
+    assert!(calls[0].is_urgent && calls[0].needs[0].key == "lost/a", "{calls:?}");
     worse(&mut desk, json!({"found": {"workloads": workloads}}));
     assert_eq!(desk.events("03T07:59"), []);
     worse(&mut desk, json!({"healed": [1]}));
     let calls = desk.poll("03T08:00");
-    assert!(
-        !calls[0].is_urgent && calls[0].needs.len() == 1,
-        "{calls:?}"
-    );
+    assert!(!calls[0].is_urgent && calls[0].needs.len() == 1, "{calls:?}");
     assert!(calls[0].needs[0].text.contains("shop/w2"), "{calls:?}");
 }
 
@@ -325,8 +298,7 @@ fn an_accepted_finding_that_returns_calls_again() {
 #[test]
 fn a_rejected_finding_calls_only_when_it_turns_urgent() {
     let mut desk = Desk::new("02T09:00");
-    desk.stage
-        .report(&[finding("budgets", "web", false, at("02T08:00"))], &[]);
+    desk.stage.report(&[finding("budgets", "web", false, at("02T08:00"))], &[]);
     assert_eq!(desk.events("02T09:00"), [NotifyEvent::Gate]);
     desk.stage.answer_despite("GateRejected");
     assert_eq!(desk.events("02T20:59"), []);
@@ -337,10 +309,8 @@ fn a_rejected_finding_calls_only_when_it_turns_urgent() {
 #[test]
 fn no_interval_delays_a_finding_in_the_last_hour_before_the_latest_start() {
     let mut desk = Desk::new("02T22:05");
-    desk.stage
-        .report(&[finding("budgets", "web", true, at("02T22:05"))], &[]);
-    desk.stage
-        .interfere("pool/worker/paused", "it was unpaused");
+    desk.stage.report(&[finding("budgets", "web", true, at("02T22:05"))], &[]);
+    desk.stage.interfere("pool/worker/paused", "it was unpaused");
     assert_eq!(desk.events("02T22:24"), [NotifyEvent::Interference]);
     assert_eq!(desk.events("02T22:25"), [NotifyEvent::Blocked]);
 }
@@ -357,10 +327,7 @@ fn a_protected_workload_that_dies_in_a_hop_calls_before_any_recheck() {
     let signal = json!({"signal": WORSE_SIGNAL, "by": "windlass", "payload": changes});
     desk.stage.record(&json!({"SignalReceived": signal}));
     let calls = desk.poll("02T22:30");
-    assert!(
-        calls[0].is_urgent && calls[0].needs[0].text.contains("shop/cart"),
-        "{calls:?}"
-    );
+    assert!(calls[0].is_urgent && calls[0].needs[0].text.contains("shop/cart"), "{calls:?}");
 }
 
 #[test]
@@ -401,11 +368,7 @@ fn an_overdue_step_calls_only_once_its_runner_has_read_the_cluster() {
     // and the minute of the call. The step is overdue after an hour.
     for (awake, reports, expected) in [
         ([0..30, 30..99], &[(0, MOVING)][..], 60),
-        (
-            [0..30, 80..99],
-            &[(0, MOVING), (80, READING), (85, MOVING)],
-            85,
-        ),
+        ([0..30, 80..99], &[(0, MOVING), (80, READING), (85, MOVING)], 85),
         ([0..30, 80..99], &[(0, MOVING)], 90),
         ([0..0, 80..99], &[], 82),
         ([0..0, 80..99], &[(80, MOVING)], 80),
@@ -501,8 +464,7 @@ fn a_run_at_rest_wakes_a_person_only_for_an_outage_on_updated_nodes() {
             let key = desk.stage.run.worse.now.workloads[0].way_back_key();
             let mut found = finding(&key.check, &key.object, false, since);
             found["symptom"] = json!(key.symptom);
-            desk.stage
-                .report(holds_step.then_some(found).as_slice(), &[]);
+            desk.stage.report(holds_step.then_some(found).as_slice(), &[]);
         }
         let calls = ["03T00:15", "03T08:00"].map(|time| desk.poll(time).len());
         assert_eq!(calls, expected, "{origin}");

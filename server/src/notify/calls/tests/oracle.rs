@@ -81,11 +81,7 @@ pub(super) fn judge(story: &CallStory, calls: &[(u64, Call)]) -> Vec<(CallRule, 
             }
             continue;
         }
-        let due: Vec<_> = story
-            .causes
-            .iter()
-            .map(|it| oracle.due(it, minute))
-            .collect();
+        let due: Vec<_> = story.causes.iter().map(|it| oracle.due(it, minute)).collect();
         oracle.observe(minute, &due);
         for (_, call) in calls.iter().filter(|(at, _)| *at == minute) {
             oracle.hear(minute, call, &due);
@@ -99,16 +95,9 @@ impl<'a> CallOracle<'a> {
     fn new(story: &'a CallStory) -> Self {
         let start = story.start.to_datetime();
         let mut windows = Vec::new();
-        for window in story
-            .calendar
-            .iter()
-            .flat_map(|it| it.windows_from(story.start).take(8))
-        {
+        for window in story.calendar.iter().flat_map(|it| it.windows_from(story.start).take(8)) {
             let ends = [window.begins, window.ends];
-            windows.push(
-                ends.map(|it| (it.to_datetime() - start).num_minutes())
-                    .into(),
-            );
+            windows.push(ends.map(|it| (it.to_datetime() - start).num_minutes()).into());
         }
         let is_quiet = |minute| {
             let at = start + chrono::TimeDelta::minutes(minute);
@@ -118,9 +107,7 @@ impl<'a> CallOracle<'a> {
         Self {
             story,
             windows,
-            is_quiet: (-MARGIN..LENGTH.cast_signed() + MARGIN)
-                .map(is_quiet)
-                .collect(),
+            is_quiet: (-MARGIN..LENGTH.cast_signed() + MARGIN).map(is_quiet).collect(),
             episodes: vec![Episode::default(); story.causes.len()],
             ids: BTreeSet::new(),
             last_call: None,
@@ -163,10 +150,7 @@ impl<'a> CallOracle<'a> {
         }
         let now = minute.cast_signed();
         let step = self.story.step_minutes.cast_signed();
-        let fitting = self
-            .windows
-            .iter()
-            .find(|(opens, closes)| now.max(*opens) <= closes - step);
+        let fitting = self.windows.iter().find(|(opens, closes)| now.max(*opens) <= closes - step);
         let is_finding = matches!(cause.kind, CauseKind::Finding | CauseKind::FirmFinding);
         let is_close = is_finding && fitting.is_some_and(|(_, closes)| closes - step - now <= 60);
         if is_finding {
@@ -184,11 +168,9 @@ impl<'a> CallOracle<'a> {
         let can_wait = !matches!(cause.kind, CauseKind::Harm | CauseKind::OtherGate);
         let mut openings = self.windows.iter().map(|(opens, _)| *opens);
         Some(match fitting.filter(|_| can_wait) {
-            Some(_) if cause.kind == CauseKind::UnaskedDrain => DueCause {
-                urgent_since: None,
-                window: None,
-                is_close,
-            },
+            Some(_) if cause.kind == CauseKind::UnaskedDrain => {
+                DueCause { urgent_since: None, window: None, is_close }
+            }
             Some((opens, _)) => DueCause {
                 urgent_since: Some(self.urgent_from(*opens)).filter(|it| *it <= now),
                 window: Some(*opens),
@@ -229,10 +211,7 @@ impl<'a> CallOracle<'a> {
             }
             episode.absent += 1;
             if episode.absent > 60 {
-                *episode = Episode {
-                    absent: episode.absent,
-                    ..Episode::default()
-                };
+                *episode = Episode { absent: episode.absent, ..Episode::default() };
             }
         }
     }
@@ -245,11 +224,7 @@ impl<'a> CallOracle<'a> {
             let incident = self.incident.take();
             let is_right = incident.is_some() && self.is_over(due);
             self.require(is_right, CallRule::OneResolved, minute);
-            self.require(
-                !is_quiet || incident != Some(false),
-                CallRule::QuietHours,
-                minute,
-            );
+            self.require(!is_quiet || incident != Some(false), CallRule::QuietHours, minute);
             return;
         }
         let causes = &self.story.causes;
@@ -259,9 +234,7 @@ impl<'a> CallOracle<'a> {
             let index = index.expect("each need has a cause");
             let kind = causes[index].kind;
             self.require(due[index].is_some(), CallRule::NothingPending, minute);
-            let is_urgent_now = due[index]
-                .as_ref()
-                .is_some_and(|it| it.urgent_since.is_some());
+            let is_urgent_now = due[index].as_ref().is_some_and(|it| it.urgent_since.is_some());
             is_urgent |= is_urgent_now;
             let episode = &mut self.episodes[index];
             let is_close = due[index].as_ref().is_some_and(|it| it.is_close);
@@ -342,16 +315,11 @@ impl<'a> CallOracle<'a> {
             let is_unwanted = story.unwanted == Some(cause.kind.event());
             cause.kind == CauseKind::UnaskedDrain || is_unwanted || episode.absent > 60
         });
-        let is_owed = self
-            .incident
-            .is_some_and(|was_urgent| was_urgent || !is_quiet);
+        let is_owed = self.incident.is_some_and(|was_urgent| was_urgent || !is_quiet);
         self.require(!(has_gone && is_owed), CallRule::OneResolved, minute);
     }
 }
 
 fn interrupts(kind: CauseKind) -> bool {
-    matches!(
-        kind,
-        CauseKind::PlannedGate | CauseKind::OtherGate | CauseKind::Harm
-    )
+    matches!(kind, CauseKind::PlannedGate | CauseKind::OtherGate | CauseKind::Harm)
 }

@@ -67,10 +67,7 @@ fn play(story: &CallStory, all: &[RunNeeds], flaw: Option<SenderFlaw>) -> Vec<(u
             let mut repeated = ids(&decide(policy, wants, &saved, run).0);
             repeated.retain(|id| !ids(&calls).contains(id));
             // A new runner has not seen anything absent, so it may owe less, but nothing else.
-            assert!(
-                repeated.is_empty(),
-                "a crash at minute {minute} changes an id"
-            );
+            assert!(repeated.is_empty(), "a crash at minute {minute} changes an id");
         }
         log = after;
         for mut call in calls {
@@ -106,11 +103,7 @@ fn distort(run: &RunNeeds, flaw: SenderFlaw) -> RunNeeds {
         }
     }
     let is_blind = flaw == SenderFlaw::KnowsNoNextWindow;
-    RunNeeds {
-        needs,
-        next_window: if is_blind { None } else { run.next_window },
-        ..*run
-    }
+    RunNeeds { needs, next_window: if is_blind { None } else { run.next_window }, ..*run }
 }
 
 /// Plays a story, and fails if the sender breaks a rule.
@@ -120,10 +113,7 @@ fn check(story: &CallStory, name: &str) -> Vec<RunNeeds> {
     let broken = judge(story, &calls);
     let shown = calls.iter().map(|(minute, call)| {
         let keys = call.needs.iter().map(|it| &it.key).collect::<Vec<_>>();
-        format!(
-            "{minute} {:?} urgent={} {keys:?}",
-            call.event, call.is_urgent
-        )
+        format!("{minute} {:?} urgent={} {keys:?}", call.event, call.is_urgent)
     });
     assert!(
         broken.is_empty(),
@@ -135,11 +125,7 @@ fn check(story: &CallStory, name: &str) -> Vec<RunNeeds> {
 
 #[test]
 fn every_story_keeps_the_rules() {
-    let number = |name| {
-        std::env::var(name)
-            .ok()
-            .map(|it| it.parse::<u64>().unwrap())
-    };
+    let number = |name| std::env::var(name).ok().map(|it| it.parse::<u64>().unwrap());
     let first = number("WINDLASS_FIRST").unwrap_or(0);
     let seeds = match number("WINDLASS_SEED") {
         Some(seed) => seed..seed + 1,

@@ -103,18 +103,9 @@ fn findings(causes: &[RoutineCause<'_>], minute: u64, is_night: bool) -> Vec<Val
             _ => continue,
         };
         if cause.span.contains(&minute) && minute >= since + if is_night { 0 } else { 20 } {
-            let kind = if cause.check == "nodes" {
-                "node"
-            } else {
-                "thing"
-            };
+            let kind = if cause.check == "nodes" { "node" } else { "thing" };
             let object = format!("{kind} {index}");
-            found.push(finding(
-                cause.check,
-                &object,
-                cause.kind == "firm",
-                at(since),
-            ));
+            found.push(finding(cause.check, &object, cause.kind == "firm", at(since)));
         }
     }
     found
@@ -157,11 +148,7 @@ fn calls(script: &str) -> Vec<(u64, NotifyEvent)> {
                 (doing, stage.begin("await-round", &json!({})))
             }
         });
-        let lasts = |kind| {
-            causes
-                .iter()
-                .any(|it| it.kind == kind && it.span.contains(&minute))
-        };
+        let lasts = |kind| causes.iter().any(|it| it.kind == kind && it.span.contains(&minute));
         let alert =
             lasts("alert").then(|| json!({"subject": "etcd", "text": "etcd has no leader"}));
         stage.report(&found, alert.as_slice());
@@ -206,19 +193,10 @@ fn check(table: &str) -> Vec<(Vec<&str>, Vec<u64>)> {
     for line in table.trim().lines() {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let made = calls(cells[1]);
-        let seen = made
-            .iter()
-            .map(|(minute, event)| (*minute, event.as_str()))
-            .collect::<Vec<_>>();
+        let seen = made.iter().map(|(minute, event)| (*minute, event.as_str())).collect::<Vec<_>>();
         let expected = cells[2].split(", ").filter_map(|it| it.split_once(' '));
-        if seen
-            != expected
-                .map(|(time, event)| (minute_of(time), event))
-                .collect::<Vec<_>>()
-        {
-            let shown = seen
-                .iter()
-                .map(|(minute, event)| format!("{} {event}", at(*minute)));
+        if seen != expected.map(|(time, event)| (minute_of(time), event)).collect::<Vec<_>>() {
+            let shown = seen.iter().map(|(minute, event)| format!("{} {event}", at(*minute)));
             wrong.push((cells[0], shown.collect::<Vec<_>>()));
         }
         rows.push((cells, seen.into_iter().map(|(minute, _)| minute).collect()));
@@ -231,9 +209,7 @@ fn check(table: &str) -> Vec<(Vec<&str>, Vec<u64>)> {
 fn twenty_harmless_events_send_few_calls_and_one_at_night() {
     let rows = check(HARMLESS);
     let calls: Vec<u64> = rows.iter().flat_map(|(_, calls)| calls.clone()).collect();
-    let at_night = calls
-        .iter()
-        .filter(|it| !(7..22).contains(&(*it % DAY / 60)));
+    let at_night = calls.iter().filter(|it| !(7..22).contains(&(*it % DAY / 60)));
     assert_eq!((rows.len(), calls.len(), at_night.count()), (20, 7, 1));
 }
 

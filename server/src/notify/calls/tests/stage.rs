@@ -100,10 +100,9 @@ impl RunStage {
 
     /// Opens a gate before a step that needs this much of a window.
     pub(super) fn open_planned_gate(&mut self, name: &str, need: Duration) -> u32 {
-        self.run.planned.push(PlannedStep {
-            gate: Some(name.to_owned()),
-            ..PlannedStep::from_summary("ask")
-        });
+        self.run
+            .planned
+            .push(PlannedStep { gate: Some(name.to_owned()), ..PlannedStep::from_summary("ask") });
         if let Some(calendar) = &self.calendar {
             self.run.planned.push(PlannedStep {
                 window_to: Some(name.to_owned()),

@@ -111,17 +111,11 @@ impl CallStory {
         let calendar = daily(&format!("{} {zone}", dice.pick(&hours)));
         let mut causes = Vec::new();
         let kinds = [C::Finding, C::Finding, C::FirmFinding, C::PlannedGate];
-        for kind in kinds
-            .into_iter()
-            .chain([C::OtherGate, C::Harm, C::UnaskedDrain])
-        {
+        for kind in kinds.into_iter().chain([C::OtherGate, C::Harm, C::UnaskedDrain]) {
             let spans = match kind {
                 C::Finding | C::FirmFinding => dice.spans(),
                 C::PlannedGate | C::OtherGate | C::Harm => vec![dice.span()],
-                C::UnaskedDrain => vec![Range {
-                    end: LENGTH,
-                    ..dice.span()
-                }],
+                C::UnaskedDrain => vec![Range { end: LENGTH, ..dice.span() }],
             };
             if dice.below(3) > 0 {
                 let name = format!("cause-{}", causes.len());
@@ -136,12 +130,7 @@ impl CallStory {
             start: start.into(),
             calendar: (seed % 8 != 7).then_some(calendar),
             step_minutes: dice.pick(&[15, 170]),
-            unwanted: dice.pick(&[
-                None,
-                None,
-                Some(NotifyEvent::Gate),
-                Some(NotifyEvent::Blocked),
-            ]),
+            unwanted: dice.pick(&[None, None, Some(NotifyEvent::Gate), Some(NotifyEvent::Blocked)]),
             causes,
             crashes: (0..dice.below(6)).map(|_| crash(&mut dice)).collect(),
             takeover: (dice.below(2) == 0).then(|| dice.below(LENGTH)),

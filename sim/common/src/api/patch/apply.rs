@@ -19,11 +19,7 @@ pub(in super::super) struct Manager {
 impl Manager {
     /// The request's field manager.
     pub(in super::super) fn of(request: &ApiRequest, time: String) -> Self {
-        Self {
-            name: request.manager(),
-            subresource: request.target.subresource.clone(),
-            time,
-        }
+        Self { name: request.manager(), subresource: request.target.subresource.clone(), time }
     }
 }
 
@@ -83,18 +79,11 @@ pub(in super::super) fn apply(
         return Err(refusal(r, &conflicts));
     }
     let mut object = current.clone();
-    let before = entries
-        .iter()
-        .position(|e| e.is(manager, "Apply"))
-        .map(|at| entries.remove(at));
+    let before = entries.iter().position(|e| e.is(manager, "Apply")).map(|at| entries.remove(at));
     let kept = |path: &fields::Path| {
         wanted.contains(path) || entries.iter().any(|e| e.fields.contains(path))
     };
-    for path in before
-        .iter()
-        .flat_map(|e| &e.fields)
-        .filter(|path| !kept(path))
-    {
+    for path in before.iter().flat_map(|e| &e.fields).filter(|path| !kept(path)) {
         fields::remove(&mut object, path);
     }
     merge(r, &mut object, &config, &mut Vec::new());
@@ -166,15 +155,9 @@ pub(in super::super) fn note_update(
         new["metadata"]["managedFields"][0]["time"] = json!(manager.time);
         return;
     }
-    let mut entries = if is_new {
-        Vec::new()
-    } else {
-        read_entries(r, old, manager)
-    };
+    let mut entries = if is_new { Vec::new() } else { read_entries(r, old, manager) };
     for entry in &mut entries {
-        entry
-            .fields
-            .retain(|p| !changed.contains(p) && !gone.contains(p));
+        entry.fields.retain(|p| !changed.contains(p) && !gone.contains(p));
     }
     match entries.iter_mut().find(|e| e.is(manager, "Update")) {
         Some(own) => {
@@ -192,9 +175,7 @@ pub(in super::super) fn note_update(
 /// Whether an entry is that of this manager's updates, and has all these fields.
 fn owns_already(entry: &Value, manager: &Manager, fields: &Fields) -> bool {
     let is_owned = |path: &fields::Path| {
-        let node = path
-            .iter()
-            .fold(&entry["fieldsV1"], |node, step| &node[step]);
+        let node = path.iter().fold(&entry["fieldsV1"], |node, step| &node[step]);
         node.as_object().is_some_and(Map::is_empty)
     };
     entry["manager"] == manager.name
@@ -255,10 +236,7 @@ fn refusal(r: &ResourceType, conflicts: &[(String, fields::Path)]) -> ApiError {
     let list: Vec<String> = conflicts
         .iter()
         .map(|(owner, path)| {
-            format!(
-                "conflict with {owner} using {version}: {}",
-                fields::show(path)
-            )
+            format!("conflict with {owner} using {version}: {}", fields::show(path))
         })
         .collect();
     // The details name neither the kind nor the object.
@@ -293,10 +271,7 @@ fn merge<'a>(r: &ResourceType, live: &mut Value, config: &'a Value, names: &mut 
             };
             for item in items {
                 let step = fields::step(kind, item);
-                match list
-                    .iter_mut()
-                    .find(|have| fields::step(kind, have) == step)
-                {
+                match list.iter_mut().find(|have| fields::step(kind, have) == step) {
                     Some(have) => merge(r, have, item, names),
                     None => list.push(item.clone()),
                 }
@@ -319,10 +294,7 @@ fn read_entries(r: &ResourceType, object: &Value, manager: &Manager) -> Vec<Mana
             subresource,
             time: manager.time.clone(),
         };
-        return vec![ManagedFieldsEntry {
-            fields,
-            ..ManagedFieldsEntry::new(&earlier, "Update")
-        }];
+        return vec![ManagedFieldsEntry { fields, ..ManagedFieldsEntry::new(&earlier, "Update") }];
     };
     let text = |entry: &Value, key: &str| entry[key].as_str().unwrap_or_default().to_owned();
     entries
@@ -352,11 +324,8 @@ fn write_entries(r: &ResourceType, object: &mut Value, entries: Vec<ManagedField
         }
         rendered
     };
-    object["metadata"]["managedFields"] = entries
-        .into_iter()
-        .filter(|e| !e.fields.is_empty())
-        .map(render)
-        .collect();
+    object["metadata"]["managedFields"] =
+        entries.into_iter().filter(|e| !e.fields.is_empty()).map(render).collect();
 }
 
 #[cfg(test)]
@@ -386,13 +355,7 @@ mod tests {
         let mut object = None;
         let mut last = Ok(Value::Null);
         for (name, data, force) in steps {
-            last = apply(
-                &CONFIGMAPS,
-                object.as_ref(),
-                &config(data),
-                &manager(name),
-                *force,
-            );
+            last = apply(&CONFIGMAPS, object.as_ref(), &config(data), &manager(name), *force);
             object = last.as_ref().ok().cloned().or(object);
         }
         let got = last.map(|o| o["data"].clone()).map_err(|e| e.message);
@@ -411,22 +374,11 @@ mod tests {
             note_update(&CONFIGMAPS, &old, &mut new, &writer);
             let entries = new["metadata"]["managedFields"].as_array().unwrap();
             assert_eq!(entries.last().unwrap()["time"], "later");
-            entries
-                .iter()
-                .map(|it| it["fieldsV1"]["f:data"].clone())
-                .collect()
+            entries.iter().map(|it| it["fieldsV1"]["f:data"].clone()).collect()
         };
         for (name, data, owned) in [
-            (
-                "a",
-                json!({"x": "2", "y": "1"}),
-                json!([{"f:x": {}, "f:y": {}}]),
-            ),
-            (
-                "b",
-                json!({"x": "2", "y": "1"}),
-                json!([{"f:y": {}}, {"f:x": {}}]),
-            ),
+            ("a", json!({"x": "2", "y": "1"}), json!([{"f:x": {}, "f:y": {}}])),
+            ("b", json!({"x": "2", "y": "1"}), json!([{"f:y": {}}, {"f:x": {}}])),
             ("a", json!({"x": "1"}), json!([{"f:x": {}}])),
             (
                 "a",
@@ -440,36 +392,21 @@ mod tests {
 
     #[test]
     fn managers_share_fields_and_conflict() {
+        check(&[("a", json!({ "x": "1" }), false)], &Ok(json!({ "x": "1" })));
         check(
-            &[("a", json!({ "x": "1" }), false)],
-            &Ok(json!({ "x": "1" })),
-        );
-        check(
-            &[
-                ("a", json!({ "x": "1" }), false),
-                ("b", json!({ "y": "2" }), false),
-            ],
+            &[("a", json!({ "x": "1" }), false), ("b", json!({ "y": "2" }), false)],
             &Ok(json!({ "x": "1", "y": "2" })),
         );
         check(
-            &[
-                ("a", json!({ "x": "1" }), false),
-                ("b", json!({ "x": "1" }), false),
-            ],
+            &[("a", json!({ "x": "1" }), false), ("b", json!({ "x": "1" }), false)],
             &Ok(json!({ "x": "1" })),
         );
         check(
-            &[
-                ("a", json!({ "x": "1" }), false),
-                ("b", json!({ "x": "2" }), false),
-            ],
+            &[("a", json!({ "x": "1" }), false), ("b", json!({ "x": "2" }), false)],
             &Err("Apply failed with 1 conflict: conflict with \"a\" using v1: .data.x"),
         );
         check(
-            &[
-                ("a", json!({ "x": "1" }), false),
-                ("b", json!({ "x": "2" }), true),
-            ],
+            &[("a", json!({ "x": "1" }), false), ("b", json!({ "x": "2" }), true)],
             &Ok(json!({ "x": "2" })),
         );
     }
@@ -477,10 +414,7 @@ mod tests {
     #[test]
     fn omitted_fields_are_removed_unless_co_owned() {
         check(
-            &[
-                ("a", json!({ "x": "1", "y": "1" }), false),
-                ("a", json!({ "x": "1" }), false),
-            ],
+            &[("a", json!({ "x": "1", "y": "1" }), false), ("a", json!({ "x": "1" }), false)],
             &Ok(json!({ "x": "1" })),
         );
         check(
@@ -503,14 +437,9 @@ mod tests {
 
     #[test]
     fn an_update_takes_ownership_of_what_it_changes() {
-        let applied = apply(
-            &CONFIGMAPS,
-            None,
-            &config(&json!({ "x": "1", "y": "1" })),
-            &manager("a"),
-            false,
-        )
-        .expect("applies");
+        let applied =
+            apply(&CONFIGMAPS, None, &config(&json!({ "x": "1", "y": "1" })), &manager("a"), false)
+                .expect("applies");
         let mut edited = applied.clone();
         edited["data"]["x"] = json!("2");
         note_update(&CONFIGMAPS, &applied, &mut edited, &manager("editor"));
@@ -526,56 +455,28 @@ mod tests {
             error.message,
             "Apply failed with 1 conflict: conflict with \"editor\" using v1: .data.x"
         );
-        assert_eq!(
-            error.to_status()["details"]["causes"][0]["field"],
-            ".data.x"
-        );
+        assert_eq!(error.to_status()["details"]["causes"][0]["field"], ".data.x");
     }
 
     #[test]
     fn never_applied_object_belongs_to_its_previous_writer() {
         let live = config(&json!({ "x": "1" }));
-        let error = apply(
-            &CONFIGMAPS,
-            Some(&live),
-            &config(&json!({ "x": "2" })),
-            &manager("a"),
-            false,
-        )
-        .expect_err("a conflict");
+        let error =
+            apply(&CONFIGMAPS, Some(&live), &config(&json!({ "x": "2" })), &manager("a"), false)
+                .expect_err("a conflict");
         assert!(error.message.contains("before-first-apply"), "{error}");
-        let same = apply(
-            &CONFIGMAPS,
-            Some(&live),
-            &config(&json!({ "x": "1" })),
-            &manager("a"),
-            false,
-        );
+        let same =
+            apply(&CONFIGMAPS, Some(&live), &config(&json!({ "x": "1" })), &manager("a"), false);
         assert_eq!(same.map(|o| o["data"].clone()), Ok(json!({ "x": "1" })));
     }
 
     #[test]
     fn applying_the_same_again_changes_nothing() {
-        let first = apply(
-            &CONFIGMAPS,
-            None,
-            &config(&json!({ "x": "1" })),
-            &manager("a"),
-            false,
-        )
-        .expect("applies");
-        let later = Manager {
-            time: "2026-01-01T00:00:00Z".to_owned(),
-            ..manager("a")
-        };
+        let first = apply(&CONFIGMAPS, None, &config(&json!({ "x": "1" })), &manager("a"), false)
+            .expect("applies");
+        let later = Manager { time: "2026-01-01T00:00:00Z".to_owned(), ..manager("a") };
         assert_eq!(
-            apply(
-                &CONFIGMAPS,
-                Some(&first),
-                &config(&json!({ "x": "1" })),
-                &later,
-                false
-            ),
+            apply(&CONFIGMAPS, Some(&first), &config(&json!({ "x": "1" })), &later, false),
             Ok(first)
         );
     }

@@ -36,14 +36,7 @@ pub(super) fn stated(r: &ResourceType, object: &Value) -> Fields {
 /// The same, without the subtrees of maps that are equal in `other`. A write changes little.
 pub(super) fn stated_unlike(r: &ResourceType, object: &Value, other: &Value) -> Fields {
     let mut fields = Fields::new();
-    collect(
-        r,
-        object,
-        other,
-        &mut Vec::new(),
-        &mut Vec::new(),
-        &mut fields,
-    );
+    collect(r, object, other, &mut Vec::new(), &mut Vec::new(), &mut fields);
     fields.retain(is_managed);
     fields
 }
@@ -51,9 +44,7 @@ pub(super) fn stated_unlike(r: &ResourceType, object: &Value, other: &Value) -> 
 fn is_managed(path: &Path) -> bool {
     match path.first().map(String::as_str) {
         None | Some("f:apiVersion" | "f:kind") => false,
-        Some("f:metadata") => path
-            .get(1)
-            .is_some_and(|step| !UNMANAGED.contains(&step.as_str())),
+        Some("f:metadata") => path.get(1).is_some_and(|step| !UNMANAGED.contains(&step.as_str())),
         Some(_) => true,
     }
 }
@@ -110,15 +101,8 @@ pub(super) fn step(kind: ListKind, item: &Value) -> String {
     let mut found = Map::new();
     for key in keys {
         // A port without protocol is a TCP port.
-        let default = if *key == "protocol" {
-            json!("TCP")
-        } else {
-            Value::Null
-        };
-        found.insert(
-            (*key).to_owned(),
-            item.get(*key).cloned().unwrap_or(default),
-        );
+        let default = if *key == "protocol" { json!("TCP") } else { Value::Null };
+        found.insert((*key).to_owned(), item.get(*key).cloned().unwrap_or(default));
     }
     format!("k:{}", Value::Object(found))
 }
@@ -127,10 +111,8 @@ fn matches(step: &str, item: &Value) -> bool {
     if let Some(value) = step.strip_prefix("v:") {
         return serde_json::from_str::<Value>(value).is_ok_and(|v| v == *item);
     }
-    let keys: Map<String, Value> = step
-        .strip_prefix("k:")
-        .and_then(|k| serde_json::from_str(k).ok())
-        .unwrap_or_default();
+    let keys: Map<String, Value> =
+        step.strip_prefix("k:").and_then(|k| serde_json::from_str(k).ok()).unwrap_or_default();
     keys.iter().all(|(key, want)| match item.get(key) {
         Some(have) => have == want,
         None => want.is_null() || key == "protocol" && want == "TCP",
@@ -139,11 +121,10 @@ fn matches(step: &str, item: &Value) -> bool {
 
 /// The value at a path.
 pub(super) fn get<'a>(object: &'a Value, path: &[String]) -> Option<&'a Value> {
-    path.iter()
-        .try_fold(object, |value, step| match step.strip_prefix("f:") {
-            Some(name) => value.get(name),
-            None => value.as_array()?.iter().find(|item| matches(step, item)),
-        })
+    path.iter().try_fold(object, |value, step| match step.strip_prefix("f:") {
+        Some(name) => value.get(name),
+        None => value.as_array()?.iter().find(|item| matches(step, item)),
+    })
 }
 
 /// Removes the value at a path, and any parents left empty.
@@ -228,10 +209,8 @@ fn show_step(step: &str) -> String {
     if let Some(value) = step.strip_prefix("v:") {
         return format!("[={value}]");
     }
-    let keys: Map<String, Value> = step
-        .strip_prefix("k:")
-        .and_then(|k| serde_json::from_str(k).ok())
-        .unwrap_or_default();
+    let keys: Map<String, Value> =
+        step.strip_prefix("k:").and_then(|k| serde_json::from_str(k).ok()).unwrap_or_default();
     let keys: Vec<String> = keys.iter().map(|(k, v)| format!("{k}={v}")).collect();
     format!("[{}]", keys.join(","))
 }
@@ -278,10 +257,7 @@ mod tests {
         );
         assert_eq!(decode(&tree), fields);
         assert!(fields.iter().all(|path| get(&pod, path).is_some()));
-        let image = fields
-            .iter()
-            .map(|p| show(p))
-            .find(|p| p.ends_with("image"));
+        let image = fields.iter().map(|p| show(p)).find(|p| p.ends_with("image"));
         assert_eq!(image.as_deref(), Some(".spec.containers[name=\"c\"].image"));
     }
 
@@ -291,25 +267,11 @@ mod tests {
             "metadata": { "labels": { "a": "1" } },
             "spec": { "containers": [{ "name": "c" }] },
         });
+        remove(&mut object, &["f:metadata".to_owned(), "f:labels".to_owned(), "f:a".to_owned()]);
         remove(
             &mut object,
-            &[
-                "f:metadata".to_owned(),
-                "f:labels".to_owned(),
-                "f:a".to_owned(),
-            ],
+            &["f:spec".to_owned(), "f:containers".to_owned(), "k:{\"name\":\"x\"}".to_owned()],
         );
-        remove(
-            &mut object,
-            &[
-                "f:spec".to_owned(),
-                "f:containers".to_owned(),
-                "k:{\"name\":\"x\"}".to_owned(),
-            ],
-        );
-        assert_eq!(
-            object,
-            json!({ "spec": { "containers": [{ "name": "c" }] } })
-        );
+        assert_eq!(object, json!({ "spec": { "containers": [{ "name": "c" }] } }));
     }
 }

@@ -118,17 +118,9 @@ mod tests {
             ])),
             &Err(422),
         );
-        check(
-            PatchKind::Json,
-            &ops(json!([{ "op": "remove", "path": "/nothing" }])),
-            &Err(422),
-        );
+        check(PatchKind::Json, &ops(json!([{ "op": "remove", "path": "/nothing" }])), &Err(422));
         check(PatchKind::Json, &ops(json!({ "op": "remove" })), &Err(400));
-        check(
-            PatchKind::Json,
-            &ops(json!([{ "op": "fly", "path": "/d" }])),
-            &Err(400),
-        );
+        check(PatchKind::Json, &ops(json!([{ "op": "fly", "path": "/d" }])), &Err(400));
     }
 
     #[test]
@@ -149,13 +141,7 @@ mod tests {
     #[test]
     fn custom_resources_have_no_strategic_merge() {
         assert_eq!(PatchKind::of(&PODS, STRATEGIC), Ok(PatchKind::Strategic));
-        assert_eq!(
-            PatchKind::of(&CLUSTERVERSIONS, STRATEGIC).map_err(|e| e.code),
-            Err(415)
-        );
-        assert_eq!(
-            PatchKind::of(&PODS, "application/json").map_err(|e| e.code),
-            Err(415)
-        );
+        assert_eq!(PatchKind::of(&CLUSTERVERSIONS, STRATEGIC).map_err(|e| e.code), Err(415));
+        assert_eq!(PatchKind::of(&PODS, "application/json").map_err(|e| e.code), Err(415));
     }
 }

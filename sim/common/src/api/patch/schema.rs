@@ -25,11 +25,9 @@ pub(super) fn list_kind(r: &ResourceType, path: &[&str]) -> ListKind {
         ["status", "addresses"] => ListKind::Map(&["type"]),
         ["spec", "podCIDRs"] => ListKind::Set,
         ["status", "podIPs" | "hostIPs"] | [.., "hostAliases"] => ListKind::Map(&["ip"]),
-        [
-            ..,
-            "containers" | "initContainers" | "ephemeralContainers",
-            "ports",
-        ] => ListKind::Map(&["containerPort", "protocol"]),
+        [.., "containers" | "initContainers" | "ephemeralContainers", "ports"] => {
+            ListKind::Map(&["containerPort", "protocol"])
+        }
         [
             ..,
             "containers"

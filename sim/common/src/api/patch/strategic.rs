@@ -12,11 +12,7 @@ pub(super) fn merge(r: &ResourceType, object: &mut Value, patch: &Value) -> Resu
             "error decoding patch: a strategic merge patch is a JSON object",
         ));
     };
-    Merger {
-        r,
-        path: Vec::new(),
-    }
-    .object(object, patch)
+    Merger { r, path: Vec::new() }.object(object, patch)
 }
 
 struct Merger<'a> {
@@ -53,9 +49,7 @@ impl<'a> Merger<'a> {
             }
             Some("merge") | None => {}
             Some(other) => {
-                return Err(ApiError::bad_request(format!(
-                    "unknown $patch directive {other:?}"
-                )));
+                return Err(ApiError::bad_request(format!("unknown $patch directive {other:?}")));
             }
         }
         if let Some(keep) = patch.get("$retainKeys").and_then(Value::as_array) {
@@ -63,10 +57,9 @@ impl<'a> Merger<'a> {
         }
         for (key, value) in patch {
             if let Some(field) = key.strip_prefix("$deleteFromPrimitiveList/") {
-                if let (Some(list), Some(gone)) = (
-                    map.get_mut(field).and_then(Value::as_array_mut),
-                    value.as_array(),
-                ) {
+                if let (Some(list), Some(gone)) =
+                    (map.get_mut(field).and_then(Value::as_array_mut), value.as_array())
+                {
                     list.retain(|item| !gone.contains(item));
                 }
             } else if !key.starts_with('$') {
@@ -100,10 +93,9 @@ impl<'a> Merger<'a> {
                 _ = map.remove(key);
             }
             Value::Object(patch) => self.object(map.entry(key).or_insert(Value::Null), patch)?,
-            Value::Array(items) => self.list(
-                map.entry(key).or_insert_with(|| Value::Array(Vec::new())),
-                items,
-            )?,
+            Value::Array(items) => {
+                self.list(map.entry(key).or_insert_with(|| Value::Array(Vec::new())), items)?
+            }
             Value::Bool(_) | Value::Number(_) | Value::String(_) => {
                 _ = map.insert(key.to_owned(), value.clone());
             }
@@ -115,25 +107,13 @@ impl<'a> Merger<'a> {
     fn list(&mut self, target: &mut Value, items: &'a [Value]) -> Result<(), ApiError> {
         let kind = list_kind(self.r, &self.path);
         let replaces = items.iter().any(|i| i["$patch"] == "replace");
-        let Some(list) = target
-            .as_array_mut()
-            .filter(|_| !replaces && kind != ListKind::Atomic)
+        let Some(list) = target.as_array_mut().filter(|_| !replaces && kind != ListKind::Atomic)
         else {
-            *target = items
-                .iter()
-                .filter(|i| i["$patch"] != "replace")
-                .cloned()
-                .collect();
+            *target = items.iter().filter(|i| i["$patch"] != "replace").cloned().collect();
             return Ok(());
         };
         let ListKind::Map(&[key, ..]) = kind else {
-            list.extend(
-                items
-                    .iter()
-                    .filter(|i| !list.contains(i))
-                    .cloned()
-                    .collect::<Vec<_>>(),
-            );
+            list.extend(items.iter().filter(|i| !list.contains(i)).cloned().collect::<Vec<_>>());
             return Ok(());
         };
         for item in items {
@@ -163,9 +143,7 @@ fn reorder(list: &mut [Value], order: &[Value], kind: ListKind) {
             order.iter().position(|o| o == item)
         }
     };
-    let places: Vec<usize> = (0..list.len())
-        .filter(|i| rank(&list[*i]).is_some())
-        .collect();
+    let places: Vec<usize> = (0..list.len()).filter(|i| rank(&list[*i]).is_some()).collect();
     let mut named: Vec<Value> = places.iter().map(|i| list[*i].clone()).collect();
     named.sort_by_key(|item| rank(item));
     for (place, item) in places.into_iter().zip(named) {
@@ -180,10 +158,7 @@ mod tests {
     use super::*;
     use crate::store::resources::{DEPLOYMENTS, NODES, PODS, SERVICES};
 
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "tables read better without ampersands"
-    )]
+    #[expect(clippy::needless_pass_by_value, reason = "tables read better without ampersands")]
     fn check(r: &ResourceType, current: Value, patch: Value, expect: Value) {
         let mut object = current;
         merge(r, &mut object, &patch).unwrap_or_else(|e| unreachable!("{patch}: {e}"));
@@ -257,12 +232,7 @@ mod tests {
             at("taints", json!([])),
         );
         let meta = |items: Value| json!({ "metadata": { "finalizers": items } });
-        check(
-            &NODES,
-            meta(json!(["a"])),
-            meta(json!(["a", "b"])),
-            meta(json!(["a", "b"])),
-        );
+        check(&NODES, meta(json!(["a"])), meta(json!(["a", "b"])), meta(json!(["a", "b"])));
         check(
             &NODES,
             meta(json!(["a", "b"])),
@@ -291,12 +261,7 @@ mod tests {
             json!({ "a": { "$patch": "replace", "d": 3 } }),
             json!({ "a": { "d": 3 } }),
         );
-        check(
-            &PODS,
-            json!({ "a": { "b": 1 } }),
-            json!({ "a": { "$patch": "delete" } }),
-            json!({}),
-        );
+        check(&PODS, json!({ "a": { "b": 1 } }), json!({ "a": { "$patch": "delete" } }), json!({}));
         let env = |names: &[&str]| {
             json!({
                 "spec": {

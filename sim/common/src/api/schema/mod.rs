@@ -58,13 +58,9 @@ pub(super) fn prune(r: &ResourceType, object: &mut Value, stored: Option<&Value>
         let stored = stored.and_then(|stored| stored.get(key));
         match (key.as_str(), fields.get(key.as_str())) {
             ("apiVersion" | "kind", _) => {}
-            ("metadata", _) => retain(
-                value,
-                |key| METADATA.contains(&key),
-                stored,
-                "metadata",
-                &mut unknown,
-            ),
+            ("metadata", _) => {
+                retain(value, |key| METADATA.contains(&key), stored, "metadata", &mut unknown)
+            }
             (_, Some(schema)) => schema.prune(value, stored, key, &mut unknown),
             (_, None) => {}
         }
@@ -101,11 +97,7 @@ fn retain(
 }
 
 fn below(at: &str, key: &str) -> String {
-    if at.is_empty() {
-        key.to_owned()
-    } else {
-        format!("{at}.{key}")
-    }
+    if at.is_empty() { key.to_owned() } else { format!("{at}.{key}") }
 }
 
 /// The fields whose values have the wrong type.
@@ -178,8 +170,7 @@ impl FieldSchema {
                 }
             }
             (Self::Map(schema), Value::Object(map)) => {
-                map.iter()
-                    .for_each(|(key, value)| schema.check(value, &below(at, key), causes));
+                map.iter().for_each(|(key, value)| schema.check(value, &below(at, key), causes));
             }
             (Self::List(schema), Value::Array(items)) => {
                 items.iter().enumerate().for_each(|(index, value)| {
@@ -222,11 +213,7 @@ fn node(rest: &mut &'static str) -> FieldSchema {
         if let Some(after) = rest.strip_prefix(mark) {
             *rest = after;
             let item = Box::new(node(rest));
-            return if list {
-                FieldSchema::List(item)
-            } else {
-                FieldSchema::Map(item)
-            };
+            return if list { FieldSchema::List(item) } else { FieldSchema::Map(item) };
         }
     }
     for (mark, schema) in MARKS {
@@ -294,12 +281,7 @@ mod tests {
             &CLUSTERVERSIONS,
             version.clone(),
             None,
-            &[
-                "metadata.color",
-                "more",
-                "spec.chanel",
-                "spec.overrides[0].managed",
-            ],
+            &["metadata.color", "more", "spec.chanel", "spec.overrides[0].managed"],
         );
         check(&CLUSTERVERSIONS, version.clone(), Some(&version), &[]);
         let pool = json!({
@@ -315,18 +297,9 @@ mod tests {
     fn values_have_the_type_of_their_field() {
         let check = |spec: Value, expect: &[&str]| {
             let causes = mistyped(&MACHINECONFIGPOOLS, &json!({ "spec": spec }));
-            assert_eq!(
-                causes
-                    .iter()
-                    .map(|cause| cause.field.as_str())
-                    .collect::<Vec<_>>(),
-                expect
-            );
+            assert_eq!(causes.iter().map(|cause| cause.field.as_str()).collect::<Vec<_>>(), expect);
         };
-        check(
-            json!({ "paused": true, "maxUnavailable": 2, "nodeSelector": null }),
-            &[],
-        );
+        check(json!({ "paused": true, "maxUnavailable": 2, "nodeSelector": null }), &[]);
         check(
             json!({ "paused": "true", "maxUnavailable": [], "nodeSelector": 1 }),
             &["spec.maxUnavailable", "spec.nodeSelector", "spec.paused"],

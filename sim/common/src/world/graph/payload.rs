@@ -76,10 +76,7 @@ impl ReleasePayload {
         };
         let component = |name: &'static str| {
             let own = |built_for: &str| {
-                vec![(
-                    format!("usr/bin/{name}"),
-                    format!("{version} {built_for}\n"),
-                )]
+                vec![(format!("usr/bin/{name}"), format!("{version} {built_for}\n"))]
             };
             (name, image(json!({ "name": name }), &own))
         };
@@ -107,8 +104,7 @@ fn references(
     components: &[(&'static str, Arc<StoredImage>)],
 ) -> Vec<(&'static str, String)> {
     let all = components.iter();
-    all.map(|(name, image)| (*name, format!("{repository}@{}", image.digest())))
-        .collect()
+    all.map(|(name, image)| (*name, format!("{repository}@{}", image.digest()))).collect()
 }
 
 /// The repositories whose images need a sigstore signature on a node of this minor release.
@@ -162,9 +158,7 @@ fn manifests(
         files.push(("0000_90_openshift-cluster-image-policy.yaml", policy));
     }
     let files = files.into_iter();
-    files
-        .map(|(name, text)| (format!("release-manifests/{name}"), text))
-        .collect()
+    files.map(|(name, text)| (format!("release-manifests/{name}"), text)).collect()
 }
 
 /// Like the vendor's file, it repeats a key, which a strict YAML reader refuses.

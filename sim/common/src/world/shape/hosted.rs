@@ -183,12 +183,7 @@ impl Default for HostedShape {
                     &[("shop-a", 2), ("shop-b", 1)],
                 ),
                 cluster("lab", HostedPlatform::KubeVirt, replace, &[("lab-a", 2)]),
-                cluster(
-                    "web",
-                    HostedPlatform::Aws,
-                    replace,
-                    &[("web-a", 2), ("web-b", 1)],
-                ),
+                cluster("web", HostedPlatform::Aws, replace, &[("web-a", 2), ("web-b", 1)]),
             ],
             second_management: false,
             pace: 1.0,
@@ -208,10 +203,7 @@ impl Default for HostedShape {
 impl HostedShape {
     /// One of the default clusters alone, with short durations.
     pub fn only(name: &str) -> Self {
-        let mut shape = Self {
-            pace: QUICK,
-            ..Self::default()
-        };
+        let mut shape = Self { pace: QUICK, ..Self::default() };
         shape.clusters.retain(|cluster| cluster.name == name);
         shape
     }
@@ -221,10 +213,7 @@ impl HostedShape {
         if self.clusters.is_empty() {
             self.clusters.push(HostedClusterShape::default());
         }
-        let named = self
-            .clusters
-            .iter()
-            .position(|cluster| cluster.name == name);
+        let named = self.clusters.iter().position(|cluster| cluster.name == name);
         &mut self.clusters[named.unwrap_or(0)]
     }
 }

@@ -15,12 +15,7 @@ pub struct BackupShape {
 
 impl Default for BackupShape {
     fn default() -> Self {
-        Self {
-            installed: true,
-            plugin: HypershiftPlugin::Current,
-            nightly: false,
-            faults: vec![],
-        }
+        Self { installed: true, plugin: HypershiftPlugin::Current, nightly: false, faults: vec![] }
     }
 }
 

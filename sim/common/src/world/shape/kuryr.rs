@@ -5,10 +5,7 @@ use serde::{Deserialize, Serialize};
 /// Options for a Kuryr cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "they are independent of each other"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct KuryrShape {
     /// Whether the router lacks the installer's description: the user or the network operator made
     /// it. The machines need it either way.

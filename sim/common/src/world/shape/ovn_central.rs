@@ -9,10 +9,7 @@ use crate::world::shape::ClusterShape;
 /// Kube-OVN and ovn-central on plain Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-#[expect(
-    clippy::struct_excessive_bools,
-    reason = "they are independent of each other"
-)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub struct KubeOvnShape {
     /// Kube-OVN's version, without the `v` of its tag.
     pub version: String,
@@ -105,11 +102,7 @@ const LAST_ON_DELETE: u64 = 11;
 impl KubeOvnShape {
     /// Kube-OVN on Talos Linux.
     pub fn talos() -> Self {
-        Self {
-            directory: "/var/lib/ovn".to_owned(),
-            read_only_etc: true,
-            ..Self::default()
-        }
+        Self { directory: "/var/lib/ovn".to_owned(), read_only_etc: true, ..Self::default() }
     }
 
     /// Whether the version is at least 1.`minor`.`patch`. A tag that is not a version counts as the
@@ -145,10 +138,7 @@ impl KubeOvnShape {
 
     /// Every node of a cluster of this shape with its address, control plane first.
     pub fn nodes(&self, shape: &ClusterShape) -> Vec<(String, Ipv4Addr)> {
-        let names = shape
-            .nodes_by_pool()
-            .into_iter()
-            .flat_map(|(_, nodes)| nodes);
+        let names = shape.nodes_by_pool().into_iter().flat_map(|(_, nodes)| nodes);
         names
             .zip(u32::from(self.address_base)..)
             .map(|(name, address)| (name, Ipv4Addr::from(address)))
@@ -158,11 +148,7 @@ impl KubeOvnShape {
     /// The nodes that are members of ovn-central at the start.
     pub fn member_nodes(&self, shape: &ClusterShape) -> Vec<(String, Ipv4Addr)> {
         let mut nodes = self.nodes(shape);
-        nodes.truncate(
-            self.members
-                .unwrap_or(shape.control_plane)
-                .min(shape.control_plane),
-        );
+        nodes.truncate(self.members.unwrap_or(shape.control_plane).min(shape.control_plane));
         nodes
     }
 }
@@ -180,28 +166,20 @@ mod tests {
             ("1.13.2", false),
             ("latest", false),
         ] {
-            let shape = KubeOvnShape {
-                version: version.into(),
-                ..KubeOvnShape::default()
-            };
+            let shape = KubeOvnShape { version: version.into(), ..KubeOvnShape::default() };
             assert_eq!(shape.is_on_delete(), expected, "{version}");
         }
     }
 
     #[test]
     fn nodes_have_consecutive_addresses() {
-        let shape = ClusterShape {
-            kube_ovn: Some(KubeOvnShape::default()),
-            ..ClusterShape::default()
-        }
-        .with_nodes("3+1");
+        let shape =
+            ClusterShape { kube_ovn: Some(KubeOvnShape::default()), ..ClusterShape::default() }
+                .with_nodes("3+1");
         let shape = shape.expect("a shape");
         let kube_ovn = shape.kube_ovn.clone().expect("just set");
-        let nodes: Vec<String> = kube_ovn
-            .nodes(&shape)
-            .into_iter()
-            .map(|(name, at)| format!("{name} {at}"))
-            .collect();
+        let nodes: Vec<String> =
+            kube_ovn.nodes(&shape).into_iter().map(|(name, at)| format!("{name} {at}")).collect();
         assert_eq!(
             nodes,
             [

@@ -15,11 +15,7 @@ pub struct NodeSize {
 
 impl Default for NodeSize {
     fn default() -> Self {
-        Self {
-            cpus: 8,
-            memory_gib: 31,
-            pods: 250,
-        }
+        Self { cpus: 8, memory_gib: 31, pods: 250 }
     }
 }
 
@@ -34,10 +30,7 @@ pub struct PodRequests {
 
 impl Default for PodRequests {
     fn default() -> Self {
-        Self {
-            cpu_millis: 50,
-            memory_mib: 128,
-        }
+        Self { cpu_millis: 50, memory_mib: 128 }
     }
 }
 

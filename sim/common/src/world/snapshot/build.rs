@@ -33,8 +33,7 @@ impl SnapshotFile {
         all.extend(image_mode::drafts(plan));
         all.extend(self.workload_drafts());
         all.extend(
-            self.of("PodDisruptionBudget")
-                .map(|budget| ObjectDraft::new(PDBS, budget.clone())),
+            self.of("PodDisruptionBudget").map(|budget| ObjectDraft::new(PDBS, budget.clone())),
         );
         all.extend(self.pod_drafts(plan));
         all
@@ -55,11 +54,7 @@ impl SnapshotFile {
             "VirtualMachineInstance",
             "Cluster",
         ];
-        for object in self
-            .objects
-            .iter()
-            .filter(|object| plain.contains(&text(object, "/kind")))
-        {
+        for object in self.objects.iter().filter(|object| plain.contains(&text(object, "/kind"))) {
             overlays::apply(store, object)?;
         }
         for operator in self
@@ -84,10 +79,7 @@ impl SnapshotFile {
             overlay_fields(store, version, &fields)?;
             keep_release_image(store, version)?;
         }
-        for config in self
-            .of("KubeletConfig")
-            .chain(self.of("ContainerRuntimeConfig"))
-        {
+        for config in self.of("KubeletConfig").chain(self.of("ContainerRuntimeConfig")) {
             keep_failure(store, config)?;
         }
         self.hold_back(store)?;
@@ -97,16 +89,10 @@ impl SnapshotFile {
     }
 
     fn new_namespaces(&self, plugin: NetworkPlugin) -> Vec<ObjectDraft> {
-        let platform: BTreeSet<String> = namespaces(plugin)
-            .iter()
-            .map(|draft| name(&draft.object).to_owned())
-            .collect();
-        let used: BTreeSet<&str> = self
-            .objects
-            .iter()
-            .map(json::namespace)
-            .filter(|ns| !ns.is_empty())
-            .collect();
+        let platform: BTreeSet<String> =
+            namespaces(plugin).iter().map(|draft| name(&draft.object).to_owned()).collect();
+        let used: BTreeSet<&str> =
+            self.objects.iter().map(json::namespace).filter(|ns| !ns.is_empty()).collect();
         used.into_iter()
             .filter(|ns| !platform.contains(*ns) && *ns != plugin.daemon_set().0)
             .map(namespace)
@@ -114,9 +100,7 @@ impl SnapshotFile {
     }
 
     fn machine_drafts(&self) -> Vec<ObjectDraft> {
-        let sets = self
-            .of("MachineSet")
-            .map(|set| ObjectDraft::new(MACHINESETS, set.clone()));
+        let sets = self.of("MachineSet").map(|set| ObjectDraft::new(MACHINESETS, set.clone()));
         let machines = self.of("Machine").map(|machine| {
             let mut object = machine.clone();
             object["metadata"]["finalizers"] = json!([MACHINE_FINALIZER]);
@@ -188,10 +172,8 @@ impl SnapshotFile {
         let daemons = self
             .of("DaemonSet")
             .map(|object| ObjectDraft::new(DAEMONSETS, with_daemon_spec(object)));
-        let owners: BTreeSet<(&str, &str)> = self
-            .of("Deployment")
-            .map(|owner| (json::namespace(owner), name(owner)))
-            .collect();
+        let owners: BTreeSet<(&str, &str)> =
+            self.of("Deployment").map(|owner| (json::namespace(owner), name(owner))).collect();
         let sets = self.of("ReplicaSet").map(|object| {
             let draft = ObjectDraft::new(REPLICASETS, runnable(object));
             // A replica set is named after its deployment, plus a hash.
@@ -210,18 +192,12 @@ impl SnapshotFile {
             set["kind"] = json!("ReplicaSet");
             ObjectDraft::new(REPLICASETS, set)
         });
-        deployments
-            .chain(daemons)
-            .chain(sets)
-            .chain(stateful)
-            .collect()
+        deployments.chain(daemons).chain(sets).chain(stateful).collect()
     }
 
     fn pod_drafts(&self, plan: &BuildContext<'_>) -> Vec<ObjectDraft> {
         let nodes: BTreeSet<&str> = self.of("Node").map(name).collect();
-        let running = self
-            .of("Pod")
-            .filter(|pod| nodes.contains(text(pod, "/spec/nodeName")));
+        let running = self.of("Pod").filter(|pod| nodes.contains(text(pod, "/spec/nodeName")));
         running.map(|pod| pod_draft(pod, plan)).collect()
     }
 }
@@ -250,11 +226,8 @@ fn keep_release_image(store: &Store, real: &Value) -> Result<(), ApiError> {
         return Ok(());
     }
     let release = Release::unlisted(text(real, "/status/desired/version"));
-    let accepted = ConditionValue::new(
-        "True",
-        "PayloadLoaded",
-        payload_loaded_from(&release, image),
-    );
+    let accepted =
+        ConditionValue::new("True", "PayloadLoaded", payload_loaded_from(&release, image));
     let now = store.clock().now();
     store.modify(&CLUSTERVERSIONS, None, name(real), |version| {
         version["status"]["desired"]["image"] = json!(image);
@@ -283,10 +256,7 @@ fn overlay_fields(store: &Store, object: &Value, fields: &[&str]) -> Result<(), 
         "metadata": { "name": name(object) },
     });
     for field in fields {
-        let (part, key) = field
-            .trim_start_matches('/')
-            .split_once('/')
-            .unwrap_or((field, ""));
+        let (part, key) = field.trim_start_matches('/').split_once('/').unwrap_or((field, ""));
         if let Some(value) = object.pointer(field).filter(|value| !value.is_null()) {
             known[part][key] = value.clone();
         }
@@ -357,9 +327,7 @@ fn runnable(object: &Value) -> Value {
         "availableReplicas": ready,
         "observedGeneration": 1,
     });
-    made["metadata"]
-        .as_object_mut()
-        .map(|metadata| metadata.remove("ownerReferences"));
+    made["metadata"].as_object_mut().map(|metadata| metadata.remove("ownerReferences"));
     made
 }
 
@@ -369,17 +337,11 @@ fn pod_draft(pod: &Value, plan: &BuildContext<'_>) -> ObjectDraft {
         text(pod, "/metadata/ownerReferences/0/kind"),
         text(pod, "/metadata/ownerReferences/0/name"),
     );
-    made["metadata"]
-        .as_object_mut()
-        .map(|metadata| metadata.remove("ownerReferences"));
+    made["metadata"].as_object_mut().map(|metadata| metadata.remove("ownerReferences"));
     if !made["spec"]["containers"].is_array() {
         made["spec"]["containers"] = json!([{ "name": "main" }]);
     }
-    start(
-        &mut made,
-        text(pod, "/spec/nodeName"),
-        &rfc3339(plan.now - CLUSTER_AGE),
-    );
+    start(&mut made, text(pod, "/spec/nodeName"), &rfc3339(plan.now - CLUSTER_AGE));
     if !condition_is(pod, "Ready", "True") {
         crate::world::workloads::mark_ready(&mut made, false, plan.now - TimeDelta::hours(1));
     }

@@ -98,15 +98,11 @@ impl SnapshotFile {
 
     /// Reads a snapshot, or makes one of any other dump, and checks it.
     pub fn load(path: &std::path::Path) -> Result<Self, SnapshotError> {
-        let mut snapshot =
-            crate::frozen::read_layout(path).map_err(|error| SnapshotError::Read {
-                path: path.into(),
-                error,
-            })?;
-        snapshot.check().map_err(|message| SnapshotError::Content {
-            path: path.into(),
-            message,
-        })?;
+        let mut snapshot = crate::frozen::read_layout(path)
+            .map_err(|error| SnapshotError::Read { path: path.into(), error })?;
+        snapshot
+            .check()
+            .map_err(|message| SnapshotError::Content { path: path.into(), message })?;
         snapshot.lift_operator_limits();
         snapshot.objects.retain(|it| !is_only_for_plans(it));
         Ok(snapshot)
@@ -134,9 +130,7 @@ impl SnapshotFile {
         if text.trim_start().starts_with('{') {
             return SNAPSHOT.json(text);
         }
-        if let Some(snapshot) = (text.len() > LARGE)
-            .then(|| Self::parse_in_halves(text))
-            .flatten()
+        if let Some(snapshot) = (text.len() > LARGE).then(|| Self::parse_in_halves(text)).flatten()
         {
             return Ok(snapshot);
         }
@@ -146,9 +140,8 @@ impl SnapshotFile {
     /// Parses both halves of the object list in parallel. `None` if the file is invalid or not in
     /// our layout.
     fn parse_in_halves(text: &str) -> Option<Self> {
-        let (middle, _) = text
-            .match_indices("\n- apiVersion:")
-            .find(|(at, _)| *at >= text.len() / 2)?;
+        let (middle, _) =
+            text.match_indices("\n- apiVersion:").find(|(at, _)| *at >= text.len() / 2)?;
         let (first, second) = text.split_at(middle + 1);
         first
             .lines()
@@ -174,10 +167,7 @@ impl SnapshotFile {
             ));
         }
         if !YEARS.contains(&self.taken.year()) {
-            return Err(format!(
-                "it can't have been taken at {}",
-                self.taken.to_rfc3339()
-            ));
+            return Err(format!("it can't have been taken at {}", self.taken.to_rfc3339()));
         }
         let mut seen = BTreeMap::new();
         for (index, object) in self.objects.iter().enumerate() {
@@ -189,10 +179,7 @@ impl SnapshotFile {
                 ));
             }
         }
-        let replicas = self
-            .objects
-            .iter()
-            .filter_map(|object| object["spec"]["replicas"].as_u64());
+        let replicas = self.objects.iter().filter_map(|object| object["spec"]["replicas"].as_u64());
         let replicas = replicas.fold(0, u64::saturating_add);
         if replicas > SNAPSHOT_OBJECTS as u64 {
             return Err(format!(
@@ -206,10 +193,7 @@ impl SnapshotFile {
                 "status.desired.version of its ClusterVersion is {at:?}, which is not a release"
             )
         })?;
-        let masters = self
-            .nodes_by_pool()
-            .into_iter()
-            .find(|(pool, _)| pool == "master");
+        let masters = self.nodes_by_pool().into_iter().find(|(pool, _)| pool == "master");
         if masters.is_none_or(|(_, nodes)| nodes.is_empty()) {
             return Err("its pool master has no nodes".to_owned());
         }
@@ -218,9 +202,7 @@ impl SnapshotFile {
 
     /// The objects of a kind.
     pub fn of<'a>(&'a self, kind: &'a str) -> impl Iterator<Item = &'a Value> {
-        self.objects
-            .iter()
-            .filter(move |object| object["kind"] == kind)
+        self.objects.iter().filter(move |object| object["kind"] == kind)
     }
 
     fn one(&self, kind: &str) -> Option<&Value> {
@@ -234,24 +216,16 @@ impl SnapshotFile {
         let mut nodes: Vec<&Value> = self.of("Node").collect();
         nodes.sort_by_key(|node| (text(node, "/metadata/creationTimestamp"), name(node)));
         let members = |pool: &str| {
-            let inside = nodes
-                .iter()
-                .filter(|node| pool_of(&pools, node) == Some(pool));
+            let inside = nodes.iter().filter(|node| pool_of(&pools, node) == Some(pool));
             inside.map(|node| name(node).to_owned()).collect()
         };
-        pools
-            .iter()
-            .map(|pool| (name(pool).to_owned(), members(name(pool))))
-            .collect()
+        pools.iter().map(|pool| (name(pool).to_owned(), members(name(pool)))).collect()
     }
 }
 
 /// Rejects a snapshot in a format that this build can't read.
 pub(crate) fn check_format(document: &Value) -> Result<(), String> {
-    check_header(
-        text(document, "/windlass"),
-        document["format"].as_u64().unwrap_or_default(),
-    )
+    check_header(text(document, "/windlass"), document["format"].as_u64().unwrap_or_default())
 }
 
 fn check_header(mark: &str, format: u64) -> Result<(), String> {
@@ -259,9 +233,7 @@ fn check_header(mark: &str, format: u64) -> Result<(), String> {
         return Err(format!("its field windlass is {mark:?}, not {MARK:?}"));
     }
     if format != u64::from(FORMAT) {
-        return Err(format!(
-            "it has format {format}, but this windlass supports format {FORMAT}"
-        ));
+        return Err(format!("it has format {format}, but this windlass supports format {FORMAT}"));
     }
     Ok(())
 }
@@ -324,25 +296,18 @@ fn check_object(index: usize, object: &Value) -> Result<(String, String, String)
     };
     let listed = |at: &str, path: &str| match object.pointer(at) {
         None | Some(Value::Object(_)) => Ok(()),
-        Some(_) => Err(format!(
-            "objects[{index}] ({}): {path} is not a mapping",
-            describe(object)
-        )),
+        Some(_) => Err(format!("objects[{index}] ({}): {path} is not a mapping", describe(object))),
     };
-    for (at, path) in [
-        ("/metadata/labels", "metadata.labels"),
-        ("/metadata/annotations", "metadata.annotations"),
-    ] {
+    for (at, path) in
+        [("/metadata/labels", "metadata.labels"), ("/metadata/annotations", "metadata.annotations")]
+    {
         listed(at, path)?;
     }
     listed("/spec", "spec")?;
     listed("/status", "status")?;
     // Two groups have a Network of the same name.
-    let kind = if kind == "Network" {
-        format!("{kind} {}", text(object, "/apiVersion"))
-    } else {
-        kind
-    };
+    let kind =
+        if kind == "Network" { format!("{kind} {}", text(object, "/apiVersion")) } else { kind };
     Ok((kind, namespace, name))
 }
 
@@ -357,10 +322,7 @@ mod tests {
             |number| serde_json::json!({"apiVersion": number, "text": "a\n- apiVersion: 1\n"}),
         ));
         let text = serde_saphyr::to_string(&snapshot).unwrap();
-        assert_eq!(
-            SnapshotFile::parse_in_halves(&text).unwrap().objects,
-            snapshot.objects
-        );
+        assert_eq!(SnapshotFile::parse_in_halves(&text).unwrap().objects, snapshot.objects);
         assert!(SnapshotFile::parse_in_halves(&format!("{text}unread: [pods]\n")).is_none());
     }
 }

@@ -17,9 +17,7 @@ impl SnapshotFile {
         notes.extend(self.gaps.iter().cloned());
         if !self.incomplete.is_empty() {
             let missing = self.incomplete.join(", ");
-            notes.push(format!(
-                "the dump does not have all {missing}, so a real run may differ"
-            ));
+            notes.push(format!("the dump does not have all {missing}, so a real run may differ"));
         }
         if self.graph.is_none() {
             notes.push(
@@ -44,12 +42,8 @@ impl SnapshotFile {
             .filter(|o| CapturedKind::of(o).is_none())
             .map(|o| text(o, "/kind"))
             .collect();
-        (!foreign.is_empty()).then(|| {
-            format!(
-                "kinds that are not simulated are left out: {}",
-                joined(foreign)
-            )
-        })
+        (!foreign.is_empty())
+            .then(|| format!("kinds that are not simulated are left out: {}", joined(foreign)))
     }
 
     fn version(&self) -> Vec<String> {
@@ -157,10 +151,7 @@ impl SnapshotFile {
             .collect();
         let mut notes = vec![];
         if !homeless.is_empty() {
-            notes.push(format!(
-                "nodes without a pool are left out: {}",
-                homeless.join(", ")
-            ));
+            notes.push(format!("nodes without a pool are left out: {}", homeless.join(", ")));
         }
         if !down.is_empty() {
             notes.push(format!(
@@ -202,10 +193,7 @@ impl SnapshotFile {
             }
         }
         if let Some(first) = lost.first() {
-            notes.push(format!(
-                "{} pods without a node are left out, e.g. {first}",
-                lost.len()
-            ));
+            notes.push(format!("{} pods without a node are left out, e.g. {first}", lost.len()));
         }
         for (owner, pods) in strange {
             notes.push(format!(
@@ -223,10 +211,7 @@ const MISSING: [(&str, &str); 4] = [
         "pods of Deployments are not recreated after an eviction, so a budget may block drains \
          that succeed on the real cluster",
     ),
-    (
-        "statefulsets",
-        "pods of StatefulSets are not recreated after an eviction",
-    ),
+    ("statefulsets", "pods of StatefulSets are not recreated after an eviction"),
     ("poddisruptionbudgets", "no drain waits for a budget"),
     ("pods", "nodes drain immediately"),
 ];
@@ -244,9 +229,7 @@ fn unread(what: &str) -> String {
 }
 
 fn is_usual_selector(selector: &Value, pool: &str) -> bool {
-    let values = selector
-        .pointer("/matchExpressions/0/values")
-        .and_then(Value::as_array);
+    let values = selector.pointer("/matchExpressions/0/values").and_then(Value::as_array);
     let usual = values.is_some_and(|v| {
         v.len() == 2 && v.iter().any(|r| r == "worker") && v.iter().any(|r| r == pool)
     });

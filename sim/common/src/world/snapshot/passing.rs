@@ -95,11 +95,7 @@ impl SnapshotFile {
     pub(super) fn rest_operators(&mut self) {
         for (index, passing, good) in self.passing() {
             let conditions = self.objects[index]["status"]["conditions"].as_array_mut();
-            for found in conditions
-                .into_iter()
-                .flatten()
-                .filter(|it| **it == passing)
-            {
+            for found in conditions.into_iter().flatten().filter(|it| **it == passing) {
                 found["status"] = json!(good);
                 found["reason"] = json!("AsExpected");
                 found["message"] = json!("");
@@ -109,10 +105,8 @@ impl SnapshotFile {
 
     pub(super) fn passing_note(&self) -> Option<String> {
         let passing = self.passing();
-        let states: Vec<String> = passing
-            .iter()
-            .map(|(index, found, _)| state(&self.objects[*index], found))
-            .collect();
+        let states: Vec<String> =
+            passing.iter().map(|(index, found, _)| state(&self.objects[*index], found)).collect();
         let states = states.join(", ");
         (!states.is_empty())
             .then(|| format!("the rehearsal assumes that these operators settle: {states}"))

@@ -19,11 +19,7 @@ impl SnapshotFile {
         let version = self.version_field("/status/desired/version");
         let own = self.version_field("/spec/channel");
         let generated = UpdateGraph::eus(version);
-        let is_known = generated
-            .release(version)?
-            .channels
-            .iter()
-            .any(|it| it == own);
+        let is_known = generated.release(version)?.channels.iter().any(|it| it == own);
         let version = graph::parse(version);
         (!is_known).then(|| format!("stable-{}.{}", version.major, version.minor))
     }
@@ -77,9 +73,7 @@ fn forget_update(status: &mut Value) {
 fn graph_through(previous: &str, target: &str) -> UpdateGraph {
     let mut generated = UpdateGraph::eus(target);
     let mut start = Release::unlisted(previous);
-    start.channels = generated
-        .release(target)
-        .map_or_default(|it| it.channels.clone());
+    start.channels = generated.release(target).map_or_default(|it| it.channels.clone());
     generated.releases.retain(|it| it.version != previous);
     generated.edges.retain(|it| it.from != previous);
     let mut edges = generated.edges.clone();
@@ -89,11 +83,7 @@ fn graph_through(previous: &str, target: &str) -> UpdateGraph {
     for edge in &mut edges {
         previous.clone_into(&mut edge.from);
     }
-    edges.push(Edge {
-        from: previous.to_owned(),
-        to: target.to_owned(),
-        risks: vec![],
-    });
+    edges.push(Edge { from: previous.to_owned(), to: target.to_owned(), risks: vec![] });
     generated.edges.extend(edges);
     generated.releases.push(start);
     generated.releases.sort_by_key(Release::semver);

@@ -62,17 +62,12 @@ impl SnapshotFile {
         let Some(version) = self.one("ClusterVersion") else {
             return false;
         };
-        let operator = self
-            .of("ClusterOperator")
-            .find(|it| name(it) == "machine-config");
+        let operator = self.of("ClusterOperator").find(|it| name(it) == "machine-config");
         let versions = operator.and_then(|it| it["status"]["versions"].as_array());
         let target = &version["status"]["desired"]["version"];
         let mut pools = self.of("MachineConfigPool");
         self.is_updating()
-            && versions
-                .into_iter()
-                .flatten()
-                .all(|it| it["version"] != *target)
+            && versions.into_iter().flatten().all(|it| it["version"] != *target)
             && !pools.any(|pool| name(pool) == "master" && has_new_target(pool))
     }
 
@@ -158,10 +153,7 @@ impl SnapshotFile {
 
     /// The oldest release of a paused pool, if one is behind the control plane.
     pub fn unfinished_since(&self) -> Option<String> {
-        let oldest = self
-            .held_back()
-            .into_values()
-            .min_by_key(Release::ordinal)?;
+        let oldest = self.held_back().into_values().min_by_key(Release::ordinal)?;
         Some(oldest.version)
     }
 
@@ -171,9 +163,7 @@ impl SnapshotFile {
         let mut pools: Vec<&Value> = self.of("MachineConfigPool").collect();
         pools.sort_by_key(|pool| (rank(name(pool)), name(pool)));
         let behind = |node: &&Value| {
-            let pool = pools
-                .iter()
-                .find(|pool| Some(name(pool)) == pool_of(&pools, node));
+            let pool = pools.iter().find(|pool| Some(name(pool)) == pool_of(&pools, node));
             let target = pool
                 .filter(|pool| pool["spec"]["paused"] != true)
                 .map(|pool| text(pool, "/spec/configuration/name"));

@@ -23,14 +23,9 @@ impl SnapshotFile {
     fn shape_at_rest(self, seed: u64, channel: String) -> ClusterShape {
         let pools = self.nodes_by_pool();
         let count = |pool: &str| {
-            pools
-                .iter()
-                .find(|(known, _)| known == pool)
-                .map_or(0, |(_, nodes)| nodes.len())
+            pools.iter().find(|(known, _)| known == pool).map_or(0, |(_, nodes)| nodes.len())
         };
-        let others = self
-            .of("MachineConfigPool")
-            .filter(|pool| name(pool) != "master");
+        let others = self.of("MachineConfigPool").filter(|pool| name(pool) != "master");
         let pool_shapes = others.map(|pool| PoolShape {
             name: name(pool).to_owned(),
             nodes: count(name(pool)),
@@ -58,10 +53,7 @@ impl SnapshotFile {
             installed_operators: vec![],
             not_upgradeable: self.objections(),
             overrides: false,
-            add_ons: AddOns {
-                image_mode: self.image_mode(),
-                ..AddOns::default()
-            },
+            add_ons: AddOns { image_mode: self.image_mode(), ..AddOns::default() },
             network: self.network(),
             timing: Timing::default(),
             graph: self.graph.clone(),
@@ -76,11 +68,7 @@ impl SnapshotFile {
         let is_sdn = |set: &Value| {
             (text(set, "/metadata/namespace"), name(set)) == NetworkPlugin::Sdn.daemon_set()
         };
-        if self.of("DaemonSet").any(is_sdn) {
-            NetworkPlugin::Sdn
-        } else {
-            NetworkPlugin::Ovn
-        }
+        if self.of("DaemonSet").any(is_sdn) { NetworkPlugin::Sdn } else { NetworkPlugin::Ovn }
     }
 
     /// Pools whose image is built on the cluster.
@@ -95,55 +83,34 @@ impl SnapshotFile {
         let held = SIGNERS[TO_KUBELET].secret.map(|(_, name)| name);
         let signer = self.of("Secret").find(|secret| Some(name(secret)) == held);
         let end = signer.and_then(|s| {
-            json::time(
-                s,
-                "/metadata/annotations/auth.openshift.io~1certificate-not-after",
-            )
+            json::time(s, "/metadata/annotations/auth.openshift.io~1certificate-not-after")
         });
-        end.map_or_else(
-            || ClusterShape::default().signer_days,
-            |end| (end - self.taken).num_days(),
-        )
+        end.map_or_else(|| ClusterShape::default().signer_days, |end| (end - self.taken).num_days())
     }
 
     /// The existing gates, plus a typical one for the next minor release.
     fn gates(&self, version: &str) -> Vec<AdminGate> {
         let minor = graph::ordinal(&graph::parse(version));
-        let gates = self
-            .of("ConfigMap")
-            .find(|map| name(map) == config::ADMIN_GATES.1);
-        let present = gates
-            .and_then(|map| map["data"].as_object())
-            .into_iter()
-            .flatten();
+        let gates = self.of("ConfigMap").find(|map| name(map) == config::ADMIN_GATES.1);
+        let present = gates.and_then(|map| map["data"].as_object()).into_iter().flatten();
         let gate = |(key, text): (&String, &Value)| AdminGate {
             minor,
             key: key.clone(),
             text: text.as_str().unwrap_or_default().to_owned(),
         };
-        present
-            .map(gate)
-            .chain([AdminGate::api_removals(minor + 1)])
-            .collect()
+        present.map(gate).chain([AdminGate::api_removals(minor + 1)]).collect()
     }
 
     /// Upgrade blockers reported by operators, except those that the simulated operators derive
     /// themselves.
     fn objections(&self) -> Vec<NotUpgradeableShape> {
-        let judged = [
-            "operator-lifecycle-manager",
-            "cloud-credential",
-            "kube-apiserver",
-            "machine-config",
-        ];
-        let others = self
-            .of("ClusterOperator")
-            .filter(|o| !judged.contains(&name(o)));
+        let judged =
+            ["operator-lifecycle-manager", "cloud-credential", "kube-apiserver", "machine-config"];
+        let others = self.of("ClusterOperator").filter(|o| !judged.contains(&name(o)));
         let objection = |operator: &Value| {
             let conditions = operator["status"]["conditions"].as_array()?;
-            let found = conditions
-                .iter()
-                .find(|c| c["type"] == "Upgradeable" && c["status"] == "False")?;
+            let found =
+                conditions.iter().find(|c| c["type"] == "Upgradeable" && c["status"] == "False")?;
             Some(NotUpgradeableShape {
                 operator: name(operator).to_owned(),
                 reason: text(found, "/reason").to_owned(),

@@ -29,13 +29,7 @@ pub(super) struct StoredKey<'a> {
 
 impl Default for KeyDatabase {
     fn default() -> Self {
-        Self {
-            revision: 1,
-            compacted: None,
-            alarms: BTreeSet::new(),
-            weight: 0,
-            history: vec![],
-        }
+        Self { revision: 1, compacted: None, alarms: BTreeSet::new(), weight: 0, history: vec![] }
     }
 }
 

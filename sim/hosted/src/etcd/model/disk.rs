@@ -61,11 +61,7 @@ impl MemberDisk {
     pub(super) fn found(own_url: &str, peers: &[(String, String)], token: &str) -> Self {
         let id_of = |url: &str| derive_id(format!("{url}{token}").as_bytes());
         let listed = |(name, url): &(String, String)| {
-            let peer = ListedPeer {
-                name: name.clone(),
-                peer_url: url.clone(),
-                client_url: None,
-            };
+            let peer = ListedPeer { name: name.clone(), peer_url: url.clone(), client_url: None };
             (id_of(url), peer)
         };
         let peers: BTreeMap<u64, ListedPeer> = peers.iter().map(listed).collect();
@@ -82,12 +78,7 @@ impl MemberDisk {
 
     /// A member that joins another's cluster under this id, with an empty log.
     pub(super) fn joining(id: u64, other: &Self) -> Self {
-        Self {
-            id,
-            cluster_id: other.cluster_id,
-            peers: other.peers.clone(),
-            ..Self::default()
-        }
+        Self { id, cluster_id: other.cluster_id, peers: other.peers.clone(), ..Self::default() }
     }
 
     /// Reads a data directory; `None` if it has no write-ahead log.
@@ -170,10 +161,7 @@ impl MemberDisk {
             }
             self.term = leader.term;
         } else {
-            *self = Self {
-                id: self.id,
-                ..leader.clone()
-            };
+            *self = Self { id: self.id, ..leader.clone() };
         }
     }
 }

@@ -32,19 +32,14 @@ pub(super) struct EtcdModel {
 
 impl EtcdModel {
     pub(super) fn new(namespace: &str, clock: SimClock) -> Self {
-        let raft = EtcdRaft {
-            namespace: namespace.to_owned(),
-            ..EtcdRaft::default()
-        };
+        let raft = EtcdRaft { namespace: namespace.to_owned(), ..EtcdRaft::default() };
         Self { clock, raft }
     }
 
     fn server(&self, endpoint: &EtcdEndpoint) -> Result<&ModelMember, String> {
         let name = endpoint.member.as_ref();
         let server = name.and_then(|name| self.raft.servers.get(name));
-        server
-            .filter(|s| s.serving)
-            .ok_or_else(|| TIMEOUT.to_owned())
+        server.filter(|s| s.serving).ok_or_else(|| TIMEOUT.to_owned())
     }
 
     /// The first endpoint that answers.
@@ -109,9 +104,7 @@ impl EtcdModel {
                     last = Some("unhealthy cluster".to_owned());
                 }
                 Err(why) => {
-                    errors.push(format!(
-                        "Failed to get the {subject} of endpoint {url} ({why})\n"
-                    ));
+                    errors.push(format!("Failed to get the {subject} of endpoint {url} ({why})\n"));
                     last = Some(why);
                 }
             }
@@ -225,9 +218,7 @@ impl EtcdBackend for EtcdModel {
     fn write(&mut self, member: &str, changes: Vec<KeyChange>) -> io::Result<()> {
         let proposals = changes.into_iter();
         let proposals = proposals.map(|(key, value)| RaftProposal::Set(key, value));
-        self.raft
-            .propose(member, proposals)
-            .map_err(io::Error::other)
+        self.raft.propose(member, proposals).map_err(io::Error::other)
     }
 
     fn raise_alarm(&mut self, member: &str, alarm: EtcdAlarm) -> io::Result<()> {
@@ -237,10 +228,7 @@ impl EtcdBackend for EtcdModel {
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.raft
-            .servers
-            .values_mut()
-            .try_for_each(ModelMember::flush)
+        self.raft.servers.values_mut().try_for_each(ModelMember::flush)
     }
 
     fn age(&mut self, database_bytes: u64) {

@@ -56,9 +56,7 @@ fn members(disk: &MemberDisk) -> Value {
 
 fn alarm_lines(disk: &MemberDisk) -> Vec<String> {
     let alarms = disk.database.alarms.iter();
-    alarms
-        .map(|(id, alarm)| format!("memberID:{id} alarm:{} ", alarm.name()))
-        .collect()
+    alarms.map(|(id, alarm)| format!("memberID:{id} alarm:{} ", alarm.name())).collect()
 }
 
 fn lines(all: impl IntoIterator<Item = String>) -> String {
@@ -115,10 +113,7 @@ impl ModelMember {
             return Err(format!("Active Alarm(s): {} ", alarms.join(" ")));
         }
         let line = format!("{url} is healthy: successfully committed proposal: took = 9ms\n");
-        Ok((
-            json!({ "endpoint": url, "health": true, "took": "9ms" }),
-            line,
-        ))
+        Ok((json!({ "endpoint": url, "health": true, "took": "9ms" }), line))
     }
 
     pub(super) fn hash(&self, url: &str, asked: u64) -> Printed {
@@ -150,11 +145,7 @@ impl ModelMember {
         }
         let rows = self.disk.peers.iter().map(|(id, peer)| {
             let ListedPeer { name, peer_url, .. } = peer;
-            let state = if name.is_empty() {
-                "unstarted"
-            } else {
-                "started"
-            };
+            let state = if name.is_empty() { "unstarted" } else { "started" };
             let client = peer.client_url.as_deref().unwrap_or_default();
             format!("{id:x}, {state}, {name}, {peer_url}, {client}, false")
         });
@@ -164,9 +155,8 @@ impl ModelMember {
     pub(super) fn alarms(&self) -> Printed {
         let disk = self.led()?;
         let alarms = disk.database.alarms.iter();
-        let alarms: Value = alarms
-            .map(|(id, alarm)| json!({ "memberID": id, "alarm": alarm.number() }))
-            .collect();
+        let alarms: Value =
+            alarms.map(|(id, alarm)| json!({ "memberID": id, "alarm": alarm.number() })).collect();
         let header = (self.version > EtcdVersion::V3_4).then(|| header(disk));
         let answer = sparse(json!({ "header": header, "alarms": alarms }));
         Ok((answer, lines(alarm_lines(disk))))
@@ -186,11 +176,7 @@ impl ModelMember {
         let mut entries = vec![];
         let mut rows = vec![];
         for (key, stored) in keys.iter().take(limit.unwrap_or(usize::MAX)) {
-            let value = if command.is_set("keys-only") {
-                ""
-            } else {
-                stored.value
-            };
+            let value = if command.is_set("keys-only") { "" } else { stored.value };
             entries.push(sparse(json!({
                 "key": STANDARD.encode(key),
                 "create_revision": stored.created,
@@ -243,11 +229,7 @@ impl EtcdRaft {
         if disk.removed.contains(&id) {
             return Err("etcdserver: member not found".to_owned());
         }
-        let peer = ListedPeer {
-            name: String::new(),
-            peer_url: url.to_owned(),
-            client_url: None,
-        };
+        let peer = ListedPeer { name: String::new(), peer_url: url.to_owned(), client_url: None };
         self.propose(name, [RaftProposal::Add(id, peer.clone())])?;
         let added = member(id, &peer);
         disk.peers.insert(id, peer);

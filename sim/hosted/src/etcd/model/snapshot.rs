@@ -31,18 +31,11 @@ pub(super) fn save(database: &KeyDatabase, path: &MountedPath, version: EtcdVers
         let why = if error.kind() == io::ErrorKind::StorageFull {
             path_error("write", &part, &error)
         } else {
-            format!(
-                "could not open {part} ({})",
-                path_error("open", &part, &error)
-            )
+            format!("could not open {part} ({})", path_error("open", &part, &error))
         };
         return tool_error(INTERRUPTED, why);
     }
-    let server = if version >= EtcdVersion::V3_6 {
-        "Server version 3.6.0\n"
-    } else {
-        ""
-    };
+    let server = if version >= EtcdVersion::V3_6 { "Server version 3.6.0\n" } else { "" };
     Output::success(format!("Snapshot saved at {}\n{server}", path.shown))
 }
 

@@ -178,13 +178,9 @@ impl RealEtcd {
             words.push(format!("--{flag}={value}"));
         }
         if !command.verb.is_offline() {
-            let members = command
-                .endpoints
-                .iter()
-                .map(|e| e.member.as_deref().unwrap_or_default());
-            let urls: Vec<String> = members
-                .map(|m| format!("http://{}", self.network.client(m)))
-                .collect();
+            let members = command.endpoints.iter().map(|e| e.member.as_deref().unwrap_or_default());
+            let urls: Vec<String> =
+                members.map(|m| format!("http://{}", self.network.client(m))).collect();
             words.push(format!("--endpoints={}", urls.join(",")));
         }
         if self.is_futile(command) {
@@ -216,9 +212,7 @@ impl RealEtcd {
             && command.verb != EtcdVerb::MemberRemove
             && !command.is_set("cluster");
         for endpoint in command.endpoints.iter().filter(|_| names_endpoints) {
-            let address = self
-                .network
-                .client(endpoint.member.as_deref().unwrap_or_default());
+            let address = self.network.client(endpoint.member.as_deref().unwrap_or_default());
             text = text.replace(&format!("http://{address}"), &endpoint.url);
         }
         self.network.show(text).into()
@@ -233,8 +227,7 @@ impl RealEtcd {
             thread::sleep(NEW_ID_AFTER.saturating_sub(self.added.elapsed()));
         }
         let mut tool = program(&command.tool)?;
-        tool.args(self.arguments(command)?)
-            .current_dir(self.logs.path());
+        tool.args(self.arguments(command)?).current_dir(self.logs.path());
         let output = processes::run(tool, COMMAND_LIMIT)?;
         self.settled &= !changes_members;
         if command.verb == EtcdVerb::MemberAdd {
@@ -273,10 +266,7 @@ impl EtcdBackend for RealEtcd {
             format!("--advertise-client-urls={client}"),
             format!("--listen-peer-urls={peer}"),
             format!("--initial-advertise-peer-urls={peer}"),
-            format!(
-                "--initial-cluster={}",
-                self.network.local_peers(&launch.peers)?
-            ),
+            format!("--initial-cluster={}", self.network.local_peers(&launch.peers)?),
             format!("--initial-cluster-state={state}"),
         ]);
         let member = RealMember {
@@ -323,11 +313,7 @@ impl EtcdBackend for RealEtcd {
         let operations: Vec<Value> = changes.into_iter().map(operation).collect();
         for part in operations.chunks(WRITES_PER_TRANSACTION) {
             let transaction = json!({ "success": part });
-            request(
-                self.network.client(member),
-                "/v3/kv/txn",
-                Some(&transaction),
-            )?;
+            request(self.network.client(member), "/v3/kv/txn", Some(&transaction))?;
         }
         self.written = Instant::now();
         Ok(())

@@ -29,10 +29,7 @@ fn members() -> impl Iterator<Item = (String, u8)> {
 
 impl EtcdNetwork {
     pub(super) fn claim(namespace: &str) -> io::Result<Self> {
-        Ok(Self {
-            namespace: namespace.to_owned(),
-            addresses: Addresses::claim()?,
-        })
+        Ok(Self { namespace: namespace.to_owned(), addresses: Addresses::claim()? })
     }
 
     fn address(&self, member: &str, port: u16) -> SocketAddr {

@@ -88,11 +88,7 @@ impl EtcdProcess {
                 dropped.iter().for_each(drop);
             }
         })?;
-        Ok(Self {
-            child: child.recv().map_err(io::Error::other)??,
-            log,
-            _parent: parent,
-        })
+        Ok(Self { child: child.recv().map_err(io::Error::other)??, log, _parent: parent })
     }
 
     /// The end of its log, if it has exited.

@@ -9,14 +9,8 @@ use crate::openstack::protocol::{ServiceError, ServiceRequest, ServiceResponse};
 use crate::openstack::state::{CloudKind, CloudState};
 
 /// Attributes that an update may set.
-const MUTABLE: [&str; 6] = [
-    "name",
-    "description",
-    "admin_state_up",
-    "device_id",
-    "device_owner",
-    "security_groups",
-];
+const MUTABLE: [&str; 6] =
+    ["name", "description", "admin_state_up", "device_id", "device_owner", "security_groups"];
 
 pub(super) fn update(
     state: &mut CloudState,
@@ -24,23 +18,14 @@ pub(super) fn update(
     id: &str,
     request: &ServiceRequest<'_>,
 ) -> Result<ServiceResponse, ServiceError> {
-    let changes = request.body[kind.one()]
-        .as_object()
-        .cloned()
-        .unwrap_or_default();
+    let changes = request.body[kind.one()].as_object().cloned().unwrap_or_default();
     if let Some(object) = state.get_mut(kind, id) {
-        for (key, value) in changes
-            .into_iter()
-            .filter(|(key, _)| MUTABLE.contains(&key.as_str()))
-        {
+        for (key, value) in changes.into_iter().filter(|(key, _)| MUTABLE.contains(&key.as_str())) {
             object[key] = value;
         }
     }
     state.touch(kind, id, request.now);
-    Ok(ServiceResponse::new(
-        200,
-        json!({ kind.one(): known(state, kind, id)? }),
-    ))
+    Ok(ServiceResponse::new(200, json!({ kind.one(): known(state, kind, id)? })))
 }
 
 pub(super) fn create(
@@ -84,10 +69,7 @@ pub(super) fn create(
         }
     };
     state.put(kind, None, object);
-    Ok(ServiceResponse::new(
-        201,
-        json!({ kind.one(): known(state, kind, &id)? }),
-    ))
+    Ok(ServiceResponse::new(201, json!({ kind.one(): known(state, kind, &id)? })))
 }
 
 fn subnet(
@@ -117,18 +99,10 @@ fn port(state: &CloudState, common: &Common<'_>, asked: &Value) -> Result<Value,
     let network = text(asked, "/network_id");
     let on = known(state, CloudKind::Network, network)?;
     let subnet = text(on, "/subnets/0");
-    let cidr = state
-        .get(CloudKind::Subnet, subnet)
-        .map_or("", |subnet| text(subnet, "/cidr"));
-    let used = state
-        .all(CloudKind::Port)
-        .filter(|port| super::is_on(port, subnet))
-        .count();
+    let cidr = state.get(CloudKind::Subnet, subnet).map_or("", |subnet| text(subnet, "/cidr"));
+    let used = state.all(CloudKind::Port).filter(|port| super::is_on(port, subnet)).count();
     let address = address(cidr, u32::try_from(used).unwrap_or(u32::MAX - 2) + 2);
-    let device = Device {
-        id: text(asked, "/device_id"),
-        owner: text(asked, "/device_owner"),
-    };
+    let device = Device { id: text(asked, "/device_id"), owner: text(asked, "/device_owner") };
     let groups: Vec<&str> = asked["security_groups"]
         .as_array()
         .into_iter()
@@ -162,10 +136,7 @@ fn trunk(
 
 /// The nth address of a range.
 fn address(cidr: &str, nth: u32) -> String {
-    let base = cidr
-        .split('/')
-        .next()
-        .and_then(|base| base.parse::<std::net::Ipv4Addr>().ok());
+    let base = cidr.split('/').next().and_then(|base| base.parse::<std::net::Ipv4Addr>().ok());
     base.map_or_else(String::new, |base| {
         std::net::Ipv4Addr::from(u32::from(base).wrapping_add(nth)).to_string()
     })

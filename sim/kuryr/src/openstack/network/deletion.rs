@@ -87,12 +87,8 @@ fn port(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
     let port = known(state, CloudKind::Port, id)?;
     let owner = owner_of(port);
     let is_router_port = ROUTER_PORTS.contains(&owner) || owner == GATEWAY || owner == SNAT;
-    let has_router = state
-        .get(CloudKind::Router, text(port, "/device_id"))
-        .is_some();
-    let has_address = port["fixed_ips"]
-        .as_array()
-        .is_some_and(|ips| !ips.is_empty());
+    let has_router = state.get(CloudKind::Router, text(port, "/device_id")).is_some();
+    let has_address = port["fixed_ips"].as_array().is_some_and(|ips| !ips.is_empty());
     if is_router_port && has_router && has_address {
         let message = format!(
             "Port {id} cannot be deleted directly via the port API: has device owner {owner}."
@@ -107,10 +103,7 @@ fn port(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
         } else {
             continue;
         };
-        let message = format!(
-            "Port {id} is currently {role} for trunk {}.",
-            text(trunk, "/id")
-        );
+        let message = format!("Port {id} is currently {role} for trunk {}.", text(trunk, "/id"));
         return Err(ServiceError::new(409, kind, message));
     }
     forget_port(state, id);
@@ -123,11 +116,7 @@ pub(super) fn forget_port(state: &mut CloudState, id: &str) {
 }
 
 fn is_sub_port(trunk: &Value, port: &str) -> bool {
-    trunk["sub_ports"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|sub| sub["port_id"] == port)
+    trunk["sub_ports"].as_array().into_iter().flatten().any(|sub| sub["port_id"] == port)
 }
 
 fn router(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
@@ -136,10 +125,7 @@ fn router(state: &mut CloudState, id: &str) -> Result<(), ServiceError> {
         .filter(|port| port["device_id"] == id && ROUTER_PORTS.contains(&owner_of(port)));
     let attached: Vec<&str> = attached.map(|port| text(port, "/id")).collect();
     if !attached.is_empty() {
-        let message = format!(
-            "Router {id} has ports still attached: {}",
-            attached.join(", ")
-        );
+        let message = format!("Router {id} has ports still attached: {}", attached.join(", "));
         return Err(ServiceError::new(409, "RouterInUse", message));
     }
     let gateways: Vec<String> = state
@@ -188,11 +174,7 @@ fn security_group(state: &CloudState, id: &str) -> Result<(), ServiceError> {
     let group = known(state, CloudKind::SecurityGroup, id)?;
     if group["name"] == "default" {
         let message = "Insufficient rights for removing default security group.";
-        return Err(ServiceError::new(
-            409,
-            "SecurityGroupCannotRemoveDefault",
-            message,
-        ));
+        return Err(ServiceError::new(409, "SecurityGroupCannotRemoveDefault", message));
     }
     let uses = |port: &Value| {
         port["security_groups"]
@@ -210,10 +192,7 @@ fn security_group(state: &CloudState, id: &str) -> Result<(), ServiceError> {
 }
 
 fn subnet_pool(state: &CloudState, id: &str) -> Result<(), ServiceError> {
-    if state
-        .all(CloudKind::Subnet)
-        .any(|subnet| subnet["subnetpool_id"] == id)
-    {
+    if state.all(CloudKind::Subnet).any(|subnet| subnet["subnetpool_id"] == id) {
         let message = "Unable to delete subnet pool: Subnet pool has existing allocations.";
         return Err(ServiceError::new(400, "SubnetPoolDeleteError", message));
     }
@@ -225,11 +204,7 @@ fn ports(state: &CloudState, on: impl Fn(&Value) -> bool) -> (Vec<String>, Vec<S
     let all = state.all(CloudKind::Port).filter(|port| on(port));
     let (automatic, others): (Vec<&Value>, Vec<&Value>) =
         all.partition(|port| AUTOMATIC.contains(&owner_of(port)));
-    let ids = |ports: Vec<&Value>| {
-        ports
-            .into_iter()
-            .map(|port| text(port, "/id").to_owned())
-            .collect()
-    };
+    let ids =
+        |ports: Vec<&Value>| ports.into_iter().map(|port| text(port, "/id").to_owned()).collect();
     (ids(automatic), ids(others))
 }

@@ -39,12 +39,10 @@ impl CloudState {
     }
 
     pub(in crate::openstack) fn detach_floating_ips(&mut self, port: &str) {
-        let attached = self
-            .all(CloudKind::FloatingIp)
-            .filter(|floating| floating["port_id"] == port);
-        let attached: Vec<String> = attached
-            .map(|floating| text(floating, "/id").to_owned())
-            .collect();
+        let attached =
+            self.all(CloudKind::FloatingIp).filter(|floating| floating["port_id"] == port);
+        let attached: Vec<String> =
+            attached.map(|floating| text(floating, "/id").to_owned()).collect();
         for id in attached {
             self.associate(&id, None);
         }
@@ -52,9 +50,8 @@ impl CloudState {
 
     /// Whether a router forwards a floating IP to a port on a subnet.
     pub(super) fn routes_floating_ip(&self, router: &str, subnet: &str) -> bool {
-        let attached = self
-            .all(CloudKind::FloatingIp)
-            .filter(|floating| floating["router_id"] == router);
+        let attached =
+            self.all(CloudKind::FloatingIp).filter(|floating| floating["router_id"] == router);
         attached
             .filter_map(|floating| self.get(CloudKind::Port, text(floating, "/port_id")))
             .any(|port| is_on(port, subnet))

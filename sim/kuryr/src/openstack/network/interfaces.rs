@@ -19,11 +19,8 @@ pub(super) fn add(
     let subnet_id = text(request.body, "/subnet_id").to_owned();
     if subnet_id.is_empty() {
         let port = named_port(state, request)?;
-        let subnet = text(
-            known(state, CloudKind::Port, &port)?,
-            "/fixed_ips/0/subnet_id",
-        )
-        .to_owned();
+        let subnet =
+            text(known(state, CloudKind::Port, &port)?, "/fixed_ips/0/subnet_id").to_owned();
         if let Some(port) = state.get_mut(CloudKind::Port, &port) {
             port["device_id"] = json!(router);
             port["device_owner"] = json!(ROUTER_PORTS[0]);
@@ -33,9 +30,7 @@ pub(super) fn add(
     let subnet = known(state, CloudKind::Subnet, &subnet_id)?;
     let network = text(subnet, "/network_id").to_owned();
     let gateway = text(subnet, "/gateway_ip").to_owned();
-    if state
-        .all(CloudKind::Port)
-        .any(|port| port["device_id"] == router && is_on(port, &subnet_id))
+    if state.all(CloudKind::Port).any(|port| port["device_id"] == router && is_on(port, &subnet_id))
     {
         let message =
             format!("Bad router request: Router already has a port on subnet {subnet_id}.");
@@ -51,15 +46,8 @@ pub(super) fn add(
         tags: &[],
         at: request.now,
     };
-    let device = Device {
-        id: router,
-        owner: ROUTER_PORTS[0],
-    };
-    state.put(
-        CloudKind::Port,
-        None,
-        port(&common, &network, &subnet_id, &gateway, &device, &[]),
-    );
+    let device = Device { id: router, owner: ROUTER_PORTS[0] };
+    state.put(CloudKind::Port, None, port(&common, &network, &subnet_id, &gateway, &device, &[]));
     Ok(shown(state, router, &id, &subnet_id))
 }
 
@@ -71,9 +59,8 @@ pub(super) fn remove(
     let subnet = text(request.body, "/subnet_id").to_owned();
     let port = if request.body["port_id"].is_string() {
         let port = named_port(state, request)?;
-        let is_own = state
-            .get(CloudKind::Port, &port)
-            .is_some_and(|found| is_interface(found, router));
+        let is_own =
+            state.get(CloudKind::Port, &port).is_some_and(|found| is_interface(found, router));
         if !is_own {
             let message = format!("Router {router} does not have an interface with id {port}");
             return Err(ServiceError::new(404, "RouterInterfaceNotFound", message));
@@ -99,21 +86,13 @@ pub(super) fn remove(
         )
         .to_owned()
     };
-    let on = text(
-        known(state, CloudKind::Port, &port)?,
-        "/fixed_ips/0/subnet_id",
-    )
-    .to_owned();
+    let on = text(known(state, CloudKind::Port, &port)?, "/fixed_ips/0/subnet_id").to_owned();
     if state.routes_floating_ip(router, &on) {
         let why = "as it is required by one or more floating IPs";
         let message = format!(
             "Router interface for subnet {on} on router {router} cannot be deleted, {why}."
         );
-        return Err(ServiceError::new(
-            409,
-            "RouterInterfaceInUseByFloatingIP",
-            message,
-        ));
+        return Err(ServiceError::new(409, "RouterInterfaceInUseByFloatingIP", message));
     }
     let snat = state
         .all(CloudKind::Port)
@@ -143,9 +122,8 @@ fn is_interface(port: &Value, router: &str) -> bool {
 }
 
 fn shown(state: &CloudState, router: &str, port: &str, subnet: &str) -> ServiceResponse {
-    let network = state
-        .get(CloudKind::Port, port)
-        .map_or(Value::Null, |port| port["network_id"].clone());
+    let network =
+        state.get(CloudKind::Port, port).map_or(Value::Null, |port| port["network_id"].clone());
     ServiceResponse::new(
         200,
         json!({ "id": router, "tenant_id": state.project(), "port_id": port, "network_id": network,

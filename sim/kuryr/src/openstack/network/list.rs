@@ -32,16 +32,11 @@ pub(super) fn list(
 ) -> Result<ServiceResponse, ServiceError> {
     let filters = filters(kind, request)?;
     let matching = |object: &&Value| {
-        filters
-            .iter()
-            .all(|(key, values)| holds(object, key, values))
-            && is_tagged(object, request)
+        filters.iter().all(|(key, values)| holds(object, key, values)) && is_tagged(object, request)
     };
     let mut found: Vec<&Value> = state.all(kind).filter(matching).collect();
     if let Some(marker) = request.value("marker") {
-        state
-            .get(kind, marker)
-            .ok_or_else(|| not_found(kind, marker))?;
+        state.get(kind, marker).ok_or_else(|| not_found(kind, marker))?;
         found.retain(|object| text(object, "/id") > marker);
     }
     let limit = request
@@ -81,26 +76,15 @@ fn filters<'q>(
     request: &'q ServiceRequest<'_>,
 ) -> Result<BTreeMap<&'q str, Vec<&'q str>>, ServiceError> {
     let mut filters: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for (key, value) in request
-        .query
-        .iter()
-        .filter(|(key, _)| !WORDS.contains(&key.as_str()))
-    {
+    for (key, value) in request.query.iter().filter(|(key, _)| !WORDS.contains(&key.as_str())) {
         filters.entry(key).or_default().push(value);
     }
-    let unknown: Vec<&str> = filters
-        .keys()
-        .copied()
-        .filter(|key| !is_attribute(kind, key))
-        .collect();
+    let unknown: Vec<&str> =
+        filters.keys().copied().filter(|key| !is_attribute(kind, key)).collect();
     if unknown.is_empty() {
         return Ok(filters);
     }
-    let named = unknown
-        .iter()
-        .map(|key| format!("'{key}'"))
-        .collect::<Vec<_>>()
-        .join(", ");
+    let named = unknown.iter().map(|key| format!("'{key}'")).collect::<Vec<_>>().join(", ");
     Err(ServiceError::new(
         400,
         "HTTPBadRequest",
@@ -123,14 +107,9 @@ fn is_attribute(kind: CloudKind, key: &str) -> bool {
     ];
     let own: &[&str] = match kind {
         CloudKind::Network => &["router:external", "mtu"],
-        CloudKind::Subnet => &[
-            "network_id",
-            "cidr",
-            "gateway_ip",
-            "ip_version",
-            "enable_dhcp",
-            "subnetpool_id",
-        ],
+        CloudKind::Subnet => {
+            &["network_id", "cidr", "gateway_ip", "ip_version", "enable_dhcp", "subnetpool_id"]
+        }
         CloudKind::Port => &[
             "network_id",
             "device_id",
@@ -147,12 +126,9 @@ fn is_attribute(kind: CloudKind, key: &str) -> bool {
             "floating_network_id",
         ],
         CloudKind::Trunk => &["port_id"],
-        CloudKind::SubnetPool => &[
-            "address_scope_id",
-            "ip_version",
-            "default_prefixlen",
-            "is_default",
-        ],
+        CloudKind::SubnetPool => {
+            &["address_scope_id", "ip_version", "default_prefixlen", "is_default"]
+        }
         CloudKind::Router
         | CloudKind::SecurityGroup
         | CloudKind::LoadBalancer
@@ -165,44 +141,25 @@ fn is_attribute(kind: CloudKind, key: &str) -> bool {
 fn holds(object: &Value, key: &str, values: &[&str]) -> bool {
     let is = |value: &Value| match value {
         Value::String(text) => values.contains(&text.as_str()),
-        Value::Bool(one) => values
-            .iter()
-            .any(|value| value.eq_ignore_ascii_case(&one.to_string())),
+        Value::Bool(one) => values.iter().any(|value| value.eq_ignore_ascii_case(&one.to_string())),
         Value::Number(number) => values.contains(&number.to_string().as_str()),
         Value::Null | Value::Array(_) | Value::Object(_) => false,
     };
-    object[key]
-        .as_array()
-        .map_or_else(|| is(&object[key]), |all| all.iter().any(is))
+    object[key].as_array().map_or_else(|| is(&object[key]), |all| all.iter().any(is))
 }
 
 fn is_tagged(object: &Value, request: &ServiceRequest<'_>) -> bool {
     let has = |tag: &str| {
-        object["tags"]
-            .as_array()
-            .is_some_and(|tags| tags.iter().any(|known| known == tag))
+        object["tags"].as_array().is_some_and(|tags| tags.iter().any(|known| known == tag))
     };
     let asked = |key: &'static str| {
-        request
-            .values(key)
-            .map(|tags| tags.split(',').collect::<Vec<_>>())
-            .collect::<Vec<_>>()
+        request.values(key).map(|tags| tags.split(',').collect::<Vec<_>>()).collect::<Vec<_>>()
     };
-    asked("tags")
-        .iter()
-        .all(|tags| tags.iter().all(|tag| has(tag)))
-        && asked("tags-any")
-            .iter()
-            .all(|tags| tags.iter().any(|tag| has(tag)))
-        && asked("not-tags")
-            .iter()
-            .all(|tags| !tags.iter().all(|tag| has(tag)))
-        && asked("not-tags-any")
-            .iter()
-            .all(|tags| !tags.iter().any(|tag| has(tag)))
-        && request
-            .values("fixed_ips")
-            .all(|wanted| has_address(object, wanted))
+    asked("tags").iter().all(|tags| tags.iter().all(|tag| has(tag)))
+        && asked("tags-any").iter().all(|tags| tags.iter().any(|tag| has(tag)))
+        && asked("not-tags").iter().all(|tags| !tags.iter().all(|tag| has(tag)))
+        && asked("not-tags-any").iter().all(|tags| !tags.iter().any(|tag| has(tag)))
+        && request.values("fixed_ips").all(|wanted| has_address(object, wanted))
 }
 
 /// Whether a port has an address matching `subnet_id=…` or `ip_address=…`.
@@ -210,19 +167,13 @@ fn has_address(port: &Value, wanted: &str) -> bool {
     let Some((key, value)) = wanted.split_once('=') else {
         return false;
     };
-    port["fixed_ips"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|ip| ip[key] == value)
+    port["fixed_ips"].as_array().into_iter().flatten().any(|ip| ip[key] == value)
 }
 
 fn link(request: &ServiceRequest<'_>, marker: &str, back: bool) -> String {
     let mut query = form_urlencoded::Serializer::new(String::new());
-    for (key, value) in request
-        .query
-        .iter()
-        .filter(|(key, _)| key != "marker" && key != "page_reverse")
+    for (key, value) in
+        request.query.iter().filter(|(key, _)| key != "marker" && key != "page_reverse")
     {
         query.append_pair(key, value);
     }

@@ -19,10 +19,7 @@ pub(super) fn answer(
     state: &mut CloudState,
     request: &ServiceRequest<'_>,
 ) -> Result<ServiceResponse, ServiceError> {
-    let (first, path) = request
-        .path
-        .split_first()
-        .ok_or_else(ServiceError::no_such_path)?;
+    let (first, path) = request.path.split_first().ok_or_else(ServiceError::no_such_path)?;
     if *first != "v2.0" {
         return Err(ServiceError::no_such_path());
     }
@@ -51,10 +48,7 @@ fn one(
 ) -> Result<ServiceResponse, ServiceError> {
     let object = known(state, kind, id)?;
     match *request.method {
-        Method::GET => Ok(ServiceResponse::new(
-            200,
-            json!({ kind.one(): only(object, request) }),
-        )),
+        Method::GET => Ok(ServiceResponse::new(200, json!({ kind.one(): only(object, request) }))),
         Method::PUT => creation::update(state, kind, id, request),
         Method::DELETE => deletion::delete(state, kind, id).map(|()| ServiceResponse::empty(204)),
         _ => Err(ServiceError::no_such_method()),
@@ -70,9 +64,7 @@ fn act(
 ) -> Result<ServiceResponse, ServiceError> {
     match (kind, action, request.method) {
         (_, "tags", &Method::GET) => {
-            let tags = state
-                .get(kind, id)
-                .map_or(Value::Null, |object| object["tags"].clone());
+            let tags = state.get(kind, id).map_or(Value::Null, |object| object["tags"].clone());
             Ok(ServiceResponse::new(200, json!({ "tags": tags })))
         }
         (_, "tags", &Method::PUT) => {
@@ -103,30 +95,23 @@ fn known<'s>(state: &'s CloudState, kind: CloudKind, id: &str) -> Result<&'s Val
 
 fn not_found(kind: CloudKind, id: &str) -> ServiceError {
     let (name, message) = match kind {
-        CloudKind::Network => (
-            "NetworkNotFound",
-            format!("Network {id} could not be found."),
-        ),
+        CloudKind::Network => ("NetworkNotFound", format!("Network {id} could not be found.")),
         CloudKind::Subnet => ("SubnetNotFound", format!("Subnet {id} could not be found.")),
         CloudKind::Port => ("PortNotFound", format!("Port {id} could not be found.")),
         CloudKind::Router => ("RouterNotFound", format!("Router {id} could not be found")),
         CloudKind::Trunk => ("TrunkNotFound", format!("Trunk {id} could not be found.")),
-        CloudKind::SecurityGroup => (
-            "SecurityGroupNotFound",
-            format!("Security group {id} does not exist"),
-        ),
-        CloudKind::SubnetPool => (
-            "SubnetPoolNotFound",
-            format!("Subnet pool {id} could not be found."),
-        ),
-        CloudKind::FloatingIp => (
-            "FloatingIPNotFound",
-            format!("Floating IP {id} could not be found"),
-        ),
-        CloudKind::LoadBalancer | CloudKind::Server => (
-            "HTTPNotFound",
-            "The resource could not be found.".to_owned(),
-        ),
+        CloudKind::SecurityGroup => {
+            ("SecurityGroupNotFound", format!("Security group {id} does not exist"))
+        }
+        CloudKind::SubnetPool => {
+            ("SubnetPoolNotFound", format!("Subnet pool {id} could not be found."))
+        }
+        CloudKind::FloatingIp => {
+            ("FloatingIPNotFound", format!("Floating IP {id} could not be found"))
+        }
+        CloudKind::LoadBalancer | CloudKind::Server => {
+            ("HTTPNotFound", "The resource could not be found.".to_owned())
+        }
     };
     ServiceError::new(404, name, message)
 }
@@ -147,9 +132,5 @@ fn owner_of(port: &Value) -> &str {
 }
 
 fn is_on(port: &Value, subnet: &str) -> bool {
-    port["fixed_ips"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|ip| ip["subnet_id"] == subnet)
+    port["fixed_ips"].as_array().into_iter().flatten().any(|ip| ip["subnet_id"] == subnet)
 }

@@ -143,10 +143,7 @@ pub(crate) fn trunk(common: &Common<'_>, port: &str) -> Value {
 }
 
 pub(crate) fn security_group(common: &Common<'_>) -> Value {
-    with(
-        common,
-        json!({ "security_group_rules": [], "stateful": true, "shared": false }),
-    )
+    with(common, json!({ "security_group_rules": [], "stateful": true, "shared": false }))
 }
 
 pub(crate) fn subnet_pool(common: &Common<'_>, prefixes: &[&str], length: u8) -> Value {

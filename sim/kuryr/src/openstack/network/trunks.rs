@@ -13,10 +13,7 @@ pub(super) const SUB_PORT: &str = "trunk:subport";
 
 pub(super) fn sub_ports(state: &CloudState, id: &str) -> Result<ServiceResponse, ServiceError> {
     let trunk = known(state, CloudKind::Trunk, id)?;
-    Ok(ServiceResponse::new(
-        200,
-        json!({ "sub_ports": trunk["sub_ports"] }),
-    ))
+    Ok(ServiceResponse::new(200, json!({ "sub_ports": trunk["sub_ports"] })))
 }
 
 pub(super) fn add(
@@ -24,10 +21,7 @@ pub(super) fn add(
     id: &str,
     request: &ServiceRequest<'_>,
 ) -> Result<ServiceResponse, ServiceError> {
-    let asked = request.body["sub_ports"]
-        .as_array()
-        .cloned()
-        .unwrap_or_default();
+    let asked = request.body["sub_ports"].as_array().cloned().unwrap_or_default();
     for sub in &asked {
         let port = text(sub, "/port_id");
         known(state, CloudKind::Port, port)?;
@@ -44,17 +38,13 @@ pub(super) fn add(
             port["device_owner"] = json!(SUB_PORT);
         }
     }
-    if let Some(all) = state
-        .get_mut(CloudKind::Trunk, id)
-        .and_then(|trunk| trunk["sub_ports"].as_array_mut())
+    if let Some(all) =
+        state.get_mut(CloudKind::Trunk, id).and_then(|trunk| trunk["sub_ports"].as_array_mut())
     {
         all.extend(asked);
     }
     state.touch(CloudKind::Trunk, id, request.now);
-    Ok(ServiceResponse::new(
-        200,
-        known(state, CloudKind::Trunk, id)?.clone(),
-    ))
+    Ok(ServiceResponse::new(200, known(state, CloudKind::Trunk, id)?.clone()))
 }
 
 /// Removes the given sub-ports, all or nothing.
@@ -79,23 +69,15 @@ pub(super) fn remove(
     for port in &asked {
         release(state, port);
     }
-    if let Some(all) = state
-        .get_mut(CloudKind::Trunk, id)
-        .and_then(|trunk| trunk["sub_ports"].as_array_mut())
+    if let Some(all) =
+        state.get_mut(CloudKind::Trunk, id).and_then(|trunk| trunk["sub_ports"].as_array_mut())
     {
         all.retain(|sub| !asked.contains(&text(sub, "/port_id")));
     }
     state.touch(CloudKind::Trunk, id, request.now);
-    Ok(ServiceResponse::new(
-        200,
-        known(state, CloudKind::Trunk, id)?.clone(),
-    ))
+    Ok(ServiceResponse::new(200, known(state, CloudKind::Trunk, id)?.clone()))
 }
 
 fn holds(trunk: &Value, port: &str) -> bool {
-    trunk["sub_ports"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|sub| sub["port_id"] == port)
+    trunk["sub_ports"].as_array().into_iter().flatten().any(|sub| sub["port_id"] == port)
 }

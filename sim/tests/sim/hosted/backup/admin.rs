@@ -62,11 +62,7 @@ impl<'a> SiteAdmin<'a> {
     }
 
     pub fn target(sim: &'a Sim) -> Self {
-        let store = sim
-            .target()
-            .expect("a second management cluster")
-            .store()
-            .clone();
+        let store = sim.target().expect("a second management cluster").store().clone();
         let prefix = TARGET_PATH;
         Self { sim, store, prefix }
     }
@@ -87,10 +83,7 @@ impl<'a> SiteAdmin<'a> {
     fn path(&self, r: &ResourceType, ns: &str) -> String {
         let root = if r.group.is_empty() { "api" } else { "apis" };
         let version = r.api_version();
-        format!(
-            "{}/{root}/{version}/namespaces/{ns}/{}",
-            self.prefix, r.plural
-        )
+        format!("{}/{root}/{version}/namespaces/{ns}/{}", self.prefix, r.plural)
     }
 
     pub async fn create(&self, r: &ResourceType, name: &str, mut object: Value) {
@@ -149,8 +142,7 @@ impl<'a> SiteAdmin<'a> {
 
     /// Runs a Restore and returns its status.
     pub async fn restore(&self, name: &str, spec: Value) -> Value {
-        self.create(&VELERO_RESTORES, name, json!({ "spec": spec }))
-            .await;
+        self.create(&VELERO_RESTORES, name, json!({ "spec": spec })).await;
         self.ended(&VELERO_RESTORES, name).await.0["status"].clone()
     }
 

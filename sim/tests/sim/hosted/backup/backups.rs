@@ -22,9 +22,7 @@ fn uploads(admin: &SiteAdmin<'_>, backup: &str) -> Vec<String> {
 }
 
 async fn run(admin: &SiteAdmin<'_>, name: &str, spec: Value) -> Value {
-    admin
-        .create(&VELERO_BACKUPS, name, json!({ "spec": spec }))
-        .await;
+    admin.create(&VELERO_BACKUPS, name, json!({ "spec": spec })).await;
     admin.ended(&VELERO_BACKUPS, name).await.0["status"].clone()
 }
 
@@ -36,19 +34,11 @@ async fn a_backup_uploads_each_etcd_volume_and_the_next_one_queues() {
         backups(&sim).back_up(name, "shop").expect("a Backup");
     }
     let (backup, phases) = admin.ended(&VELERO_BACKUPS, "second").await;
-    let usual = [
-        "InProgress",
-        "WaitingForPluginOperations",
-        "Finalizing",
-        "Completed",
-    ];
+    let usual = ["InProgress", "WaitingForPluginOperations", "Finalizing", "Completed"];
     assert_eq!(phases[0], "Queued");
     assert_eq!(phases[1..], usual);
     let status = &backup["status"];
-    assert_eq!(
-        status["progress"]["itemsBackedUp"],
-        status["progress"]["totalItems"]
-    );
+    assert_eq!(status["progress"]["itemsBackedUp"], status["progress"]["totalItems"]);
     assert_eq!(status["errors"], Value::Null);
     let expected = [0, 1, 2].map(|n| format!("data-etcd-{n} Completed"));
     assert_eq!(uploads(&admin, "second"), expected);
@@ -75,26 +65,14 @@ async fn the_spec_decides_what_a_backup_holds() {
     // The pod, its claim, and both namespaces.
     assert_eq!(selected["progress"]["totalItems"], 4);
     assert_eq!(uploads(&admin, "selected"), ["data-etcd-2 Completed"]);
-    let no_plane = run(
-        &admin,
-        "half",
-        json!({ "includedNamespaces": ["clusters"] }),
-    )
-    .await;
+    let no_plane = run(&admin, "half", json!({ "includedNamespaces": ["clusters"] })).await;
     assert_eq!(no_plane["phase"], "PartiallyFailed");
     for (name, spec) in [
-        (
-            "both",
-            json!({ "labelSelector": {}, "orLabelSelectors": [{}] }),
-        ),
+        ("both", json!({ "labelSelector": {}, "orLabelSelectors": [{}] })),
         ("nowhere", json!({ "storageLocation": "other" })),
         ("star", json!({ "excludedResources": ["*"] })),
     ] {
-        assert_eq!(
-            run(&admin, name, spec).await["phase"],
-            "FailedValidation",
-            "{name}"
-        );
+        assert_eq!(run(&admin, name, spec).await["phase"], "FailedValidation", "{name}");
     }
 }
 
@@ -119,11 +97,7 @@ async fn one_volume_fails_alone() {
     let admin = SiteAdmin::source(&sim);
     let backup = admin.back_up("now", "shop").await;
     assert_eq!(backup["status"]["phase"], "PartiallyFailed");
-    let expected = [
-        "data-etcd-0 Completed",
-        "data-etcd-1 Failed",
-        "data-etcd-2 Completed",
-    ];
+    let expected = ["data-etcd-0 Completed", "data-etcd-1 Failed", "data-etcd-2 Completed"];
     assert_eq!(uploads(&admin, "now"), expected);
     assert_eq!(uploads(&admin, "nightly")[1], "data-etcd-1 Completed");
 }
@@ -142,20 +116,14 @@ async fn no_backup_starts_without_its_bucket() {
 async fn f86_a_failed_backup_leaves_the_pause_and_a_good_one_lifts_it() {
     let sim = staged(86, "shop");
     let admin = SiteAdmin::source(&sim);
-    assert_eq!(
-        admin.back_up("first", "shop").await["status"]["phase"],
-        "Failed"
-    );
+    assert_eq!(admin.back_up("first", "shop").await["status"]["phase"], "Failed");
     pass(&sim, 30).await;
     for object in [admin.cluster("shop"), pool(&sim, "shop-a")] {
         assert_eq!(object["spec"]["pausedUntil"], "true");
         let by = &object["metadata"]["annotations"]["oadp.openshift.io/paused-by"];
         assert_eq!(by, "hypershift-oadp-plugin");
     }
-    assert_eq!(
-        admin.back_up("second", "shop").await["status"]["phase"],
-        "Completed"
-    );
+    assert_eq!(admin.back_up("second", "shop").await["status"]["phase"], "Completed");
     assert_eq!(admin.cluster("shop")["spec"]["pausedUntil"], Value::Null);
 }
 
@@ -163,10 +131,7 @@ async fn f86_a_failed_backup_leaves_the_pause_and_a_good_one_lifts_it() {
 async fn f87_a_backup_without_etcd_is_completed() {
     let sim = staged(87, "shop");
     let admin = SiteAdmin::source(&sim);
-    assert_eq!(
-        admin.back_up("now", "shop").await["status"]["phase"],
-        "Completed"
-    );
+    assert_eq!(admin.back_up("now", "shop").await["status"]["phase"], "Completed");
     assert_eq!(backups(&sim).stored(), ["nightly", "now"]);
     assert!(admin.list(&DATAUPLOADS, OADP).is_empty());
 }
@@ -177,9 +142,7 @@ async fn f89_a_scheduled_backup_resets_preserve_on_delete_once() {
     let admin = SiteAdmin::source(&sim);
     for expected in [Value::Null, json!(true)] {
         let preserve = json!({ "spec": { "preserveOnDelete": true } });
-        admin
-            .patch(&CLUSTERDEPLOYMENTS, SHOP, "shop", preserve)
-            .await;
+        admin.patch(&CLUSTERDEPLOYMENTS, SHOP, "shop", preserve).await;
         pass(&sim, 5).await;
         let deployment = &admin.list(&CLUSTERDEPLOYMENTS, SHOP)[0];
         assert_eq!(deployment["spec"]["preserveOnDelete"], expected);

@@ -17,10 +17,7 @@ use crate::hosted::support::{
 
 /// One hosted cluster under the operator of this minor release.
 fn under(operator: u64, cluster: &str) -> Sim {
-    managing(HostedShape {
-        newest_supported: Some(operator),
-        ..HostedShape::only(cluster)
-    })
+    managing(HostedShape { newest_supported: Some(operator), ..HostedShape::only(cluster) })
 }
 
 #[tokio::test(start_paused = true)]
@@ -65,11 +62,9 @@ async fn the_operator_restores_its_finalizer_and_a_fenced_deletion_hangs() {
 #[tokio::test(start_paused = true)]
 async fn hosts_survive_with_paused_agent_machines_and_a_safe_cluster_deployment() {
     // Whether the namespace is kept, `preserveOnDelete`, then lost hosts and deleted Agents.
-    for (keep, preserve, loses, deletes) in [
-        (false, false, true, false),
-        (false, true, false, true),
-        (true, false, false, false),
-    ] {
+    for (keep, preserve, loses, deletes) in
+        [(false, false, true, false), (false, true, false, true), (true, false, false, false)]
+    {
         let sim = under(22, "shop");
         let admin = SiteAdmin::source(&sim);
         let hosts = hosted(&sim).instances("shop").len();
@@ -134,10 +129,8 @@ async fn f109_instances_outlive_a_cluster_without_a_valid_identity() {
 #[tokio::test(start_paused = true)]
 async fn rights_in_the_control_plane_namespace_go_with_it() {
     let sim = staged(107, "web");
-    let right = Match {
-        resource: Some("machines.cluster.x-k8s.io".to_owned()),
-        ..Match::default()
-    };
+    let right =
+        Match { resource: Some("machines.cluster.x-k8s.io".to_owned()), ..Match::default() };
     hosted(&sim).grant_in_namespace("web", [right]);
     let group = "/apis/cluster.x-k8s.io/v1beta1";
     let own = format!("{group}/namespaces/{WEB}/machines");

@@ -21,9 +21,7 @@ async fn copy_to_target(sim: &Sim, cluster: &str) {
     assert!(target.get(&VELERO_BACKUPS, OADP, "move").is_none());
     target.ended(&VELERO_BACKUPS, "move").await;
     assert!(target.list(&DATAUPLOADS, OADP).is_empty());
-    let status = target
-        .restore("move", json!({ "backupName": "move" }))
-        .await;
+    let status = target.restore("move", json!({ "backupName": "move" })).await;
     assert_eq!(status["phase"], "Completed");
 }
 
@@ -124,10 +122,7 @@ async fn f101_the_source_takes_the_oidc_documents_unless_its_finalizer_is_remove
         assert_eq!(backups(&sim).has_oidc_documents("web"), strips);
         assert_eq!(backups(&sim).violations().is_empty(), strips);
         let moved = SiteAdmin::target(&sim).cluster("web");
-        assert_eq!(
-            state(&moved, "ValidAWSIdentityProvider") == "True AsExpected",
-            strips
-        );
+        assert_eq!(state(&moved, "ValidAWSIdentityProvider") == "True AsExpected", strips);
     }
 }
 
@@ -163,18 +158,13 @@ async fn the_target_gets_the_other_clusters_of_the_namespace_and_no_local_snapsh
     let sim = managing(shape);
     let target = SiteAdmin::target(&sim);
     let spec = json!({ "spec": { "includedNamespaces": ["clusters", SHOP] } });
-    SiteAdmin::source(&sim)
-        .create(&VELERO_BACKUPS, "local", spec)
-        .await;
+    SiteAdmin::source(&sim).create(&VELERO_BACKUPS, "local", spec).await;
     target.ended(&VELERO_BACKUPS, "local").await;
     let spec = json!({ "backupName": "local", "includedResources": ["hostedclusters", "pvc"] });
     assert_eq!(target.restore("all", spec).await["errors"], 3);
     let created = "restore all created HostedCluster lab of another hosted cluster, clusters/lab";
     let violations = backups(&sim).violations();
-    assert!(
-        violations.iter().any(|one| one == created),
-        "{violations:?}"
-    );
+    assert!(violations.iter().any(|one| one == created), "{violations:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -36,19 +36,13 @@ async fn a_restored_cluster_has_the_keys_of_its_backup_and_its_old_hosts() {
     etcd.put("/after", "lost").expect("a write");
     delete_around_hosts(&admin).await;
 
-    assert_eq!(
-        admin.restore("back", updating("now")).await["phase"],
-        "Completed"
-    );
+    assert_eq!(admin.restore("back", updating("now")).await["phase"], "Completed");
     assert_eq!(admin.list(&DATADOWNLOADS, OADP).len(), 3);
     admin.until_available("shop").await;
     pass(&sim, 10).await;
     for member in ["etcd-0", "etcd-1", "etcd-2"] {
         let keys = etcd.keys(member).expect("keys");
-        assert!(
-            keys.contains_key("/before") && !keys.contains_key("/after"),
-            "{member}"
-        );
+        assert!(keys.contains_key("/before") && !keys.contains_key("/after"), "{member}");
     }
     let new = admin.cluster("shop");
     assert_ne!(new["metadata"]["uid"], old["metadata"]["uid"]);
@@ -58,10 +52,7 @@ async fn a_restored_cluster_has_the_keys_of_its_backup_and_its_old_hosts() {
     assert_eq!(state(&new, "HostedClusterRestoredFromBackup"), "");
     assert_eq!(hosted(&sim).instances("shop"), hosts);
     assert_eq!(readiness(&sim, "shop"), vec!["True"; hosts.len()]);
-    assert_eq!(
-        condition(&pool(&sim, "shop-a"), "AllNodesHealthy")["status"],
-        "True"
-    );
+    assert_eq!(condition(&pool(&sim, "shop-a"), "AllNodesHealthy")["status"], "True");
     assert_eq!(hosted(&sim).ledger().rolls, []);
     assert_eq!(backups(&sim).violations(), [""; 0]);
 }
@@ -76,10 +67,7 @@ async fn on_aws_the_nodes_are_new_and_the_oidc_documents_are_gone() {
     spec["excludedResources"] = json!(["machines.cluster.x-k8s.io", "awsmachines"]);
     assert_eq!(admin.restore("back", spec).await["phase"], "Completed");
     let identity = || state(&admin.cluster("web"), "ValidAWSIdentityProvider");
-    until(&sim, "the login fails", || {
-        identity() == "False InvalidIdentityProvider"
-    })
-    .await;
+    until(&sim, "the login fails", || identity() == "False InvalidIdentityProvider").await;
     assert_eq!(backups(&sim).violations().len(), 1);
     backups(&sim).repair_oidc("web");
     admin.until_available("web").await;
@@ -97,39 +85,21 @@ async fn only_the_policy_update_overwrites_and_no_policy_replaces_a_volume() {
     let admin = SiteAdmin::source(&sim);
     let etcd = hosted(&sim).etcd().cluster("shop");
     etcd.put("/after", "kept").expect("a write");
-    set(
-        &sim,
-        "nodepools/shop-a",
-        json!({ "nodeDrainTimeout": "1m0s" }),
-    )
-    .await;
+    set(&sim, "nodepools/shop-a", json!({ "nodeDrainTimeout": "1m0s" })).await;
     let timeout = || pool(&sim, "shop-a")["spec"]["nodeDrainTimeout"].clone();
     let spec = json!({ "backupName": "nightly", "includedResources": ["nodepools"] });
     assert_eq!(admin.restore("careful", spec).await["warnings"], 1);
     assert_eq!(timeout(), "1m0s");
-    assert_eq!(
-        admin.restore("all", updating("nightly")).await["phase"],
-        "Completed"
-    );
+    assert_eq!(admin.restore("all", updating("nightly")).await["phase"], "Completed");
     assert_eq!(timeout(), Value::Null);
     assert!(admin.list(&DATADOWNLOADS, OADP).is_empty());
     assert!(etcd.keys("etcd-0").expect("keys").contains_key("/after"));
     for (name, spec) in [
         ("absent", json!({ "backupName": "weekly" })),
-        (
-            "policy",
-            json!({ "backupName": "nightly", "existingResourcePolicy": "replace" }),
-        ),
-        (
-            "nodes",
-            json!({ "backupName": "nightly", "includedResources": ["nodes"] }),
-        ),
+        ("policy", json!({ "backupName": "nightly", "existingResourcePolicy": "replace" })),
+        ("nodes", json!({ "backupName": "nightly", "includedResources": ["nodes"] })),
     ] {
-        assert_eq!(
-            admin.restore(name, spec).await["phase"],
-            "FailedValidation",
-            "{name}"
-        );
+        assert_eq!(admin.restore(name, spec).await["phase"], "FailedValidation", "{name}");
     }
 }
 
@@ -140,10 +110,7 @@ async fn a_volume_that_was_not_uploaded_fails_the_restore() {
     admin.back_up("now", "lab").await;
     admin.delete_cluster().await;
     let status = admin.restore("back", updating("now")).await;
-    assert_eq!(
-        (&status["phase"], &status["errors"]),
-        (&json!("PartiallyFailed"), &json!(1))
-    );
+    assert_eq!((&status["phase"], &status["errors"]), (&json!("PartiallyFailed"), &json!(1)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -166,13 +133,8 @@ resourceModifierRules:
         "includedNamespaces": ["clusters"],
         "resourceModifier": { "kind": "ConfigMap", "name": "rules" },
     });
-    assert_eq!(
-        admin.restore("early", spec.clone()).await["phase"],
-        "FailedValidation"
-    );
-    admin
-        .create(&CONFIGMAPS, "rules", json!({ "data": { "rules": rules } }))
-        .await;
+    assert_eq!(admin.restore("early", spec.clone()).await["phase"], "FailedValidation");
+    admin.create(&CONFIGMAPS, "rules", json!({ "data": { "rules": rules } })).await;
     assert_eq!(admin.restore("back", spec).await["errors"], 1);
     assert_eq!(admin.cluster("web")["spec"]["pausedUntil"], "true");
     let pools = admin.list(&NODEPOOLS, "clusters");
@@ -185,9 +147,7 @@ resourceModifierRules:
 async fn f88_a_restore_of_the_namespace_overwrites_another_cluster() {
     let sim = staged(88, "shop");
     let admin = SiteAdmin::source(&sim);
-    admin
-        .restore("careful", json!({ "backupName": "nightly" }))
-        .await;
+    admin.restore("careful", json!({ "backupName": "nightly" })).await;
     assert_eq!(backups(&sim).violations(), [""; 0]);
     admin.restore("all", updating("nightly")).await;
     assert_eq!(admin.cluster("lab")["spec"]["pausedUntil"], "true");

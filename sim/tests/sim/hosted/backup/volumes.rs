@@ -46,10 +46,7 @@ async fn f102_a_completed_backup_lacks_excluded_claims_and_those_without_csi() {
     assert_eq!(hosted(&sim).lost_claims("lab").len(), 4);
     let status = admin.restore("back", without_machines("now")).await;
     assert_eq!(status["phase"], "Completed");
-    assert_eq!(
-        hosted(&sim).lost_claims("lab"),
-        ["newer", "orders", "shared"]
-    );
+    assert_eq!(hosted(&sim).lost_claims("lab"), ["newer", "orders", "shared"]);
     assert!(admin.get(&PERSISTENTVOLUMECLAIMS, LAB, "shared").is_some());
 }
 
@@ -93,9 +90,7 @@ async fn f106_a_download_waits_for_a_consumer_unless_the_node_agent_ignores_that
         let admin = SiteAdmin::source(&sim);
         let agent = json!({ "restorePVC": { "ignoreDelayBinding": ignores } });
         let setting = json!({ "spec": { "configuration": { "nodeAgent": agent } } });
-        admin
-            .patch_all(&DATAPROTECTIONAPPLICATIONS, OADP, setting)
-            .await;
+        admin.patch_all(&DATAPROTECTIONAPPLICATIONS, OADP, setting).await;
         admin.delete_cluster().await;
         let status = admin.restore("back", without_machines("nightly")).await;
         let mut failed = admin.list(&DATADOWNLOADS, OADP);

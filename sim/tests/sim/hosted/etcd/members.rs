@@ -13,28 +13,15 @@ async fn writes_to_the_hosted_api_reach_every_member() {
     let admin = EtcdAdmin::new(unattended());
     admin.assert_healthy();
     let keys = admin.etcd.keys("etcd-1").unwrap();
-    assert!(
-        keys.keys()
-            .any(|key| key.starts_with("/kubernetes.io/minions/"))
-    );
+    assert!(keys.keys().any(|key| key.starts_with("/kubernetes.io/minions/")));
     let before = admin.etcd.members()[0].clone();
     let namespace = json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": "n" } });
     let path = "/hosted/clusters/shop/api/v1/namespaces";
     send(&admin.sim, http::Method::POST, path, Some(namespace)).await;
-    assert!(
-        admin
-            .values("/kubernetes.io/namespaces/n")
-            .iter()
-            .all(Option::is_some)
-    );
+    assert!(admin.values("/kubernetes.io/namespaces/n").iter().all(Option::is_some));
     let after = admin.etcd.members()[0].clone();
     assert!(after.revision > before.revision && after.hash != before.hash);
-    let old = admin
-        .json(
-            "etcd-2",
-            &format!("endpoint hashkv --rev={}", before.revision),
-        )
-        .await;
+    let old = admin.json("etcd-2", &format!("endpoint hashkv --rev={}", before.revision)).await;
     assert_eq!(old[0]["HashKV"]["hash"], before.hash);
 }
 
@@ -44,20 +31,14 @@ pub async fn replace_a_broken_member(admin: &EtcdAdmin) {
     admin.etcd.put("during", "outage").unwrap();
     admin.delete("pods", "etcd-1").await;
     admin.pass(60).await;
-    assert_eq!(
-        admin.ready(),
-        2,
-        "the pod alone comes back with its broken disk"
-    );
+    assert_eq!(admin.ready(), 2, "the pod alone comes back with its broken disk");
     let state = &admin.pod_status("etcd-1")["containerStatuses"][0]["state"];
     assert_eq!(state["waiting"]["reason"], "CrashLoopBackOff");
     assert!(admin.try_exec("etcd-1", "sync", None).await.is_err());
 
     let claim = admin.uid(&PERSISTENTVOLUMECLAIMS, "data-etcd-1");
     admin.replace("etcd-1").await;
-    admin
-        .until("all members are ready", |admin| admin.ready() == 3)
-        .await;
+    admin.until("all members are ready", |admin| admin.ready() == 3).await;
     assert_ne!(admin.uid(&PERSISTENTVOLUMECLAIMS, "data-etcd-1"), claim);
     assert_ne!(admin.etcd.members()[1].id, old);
     assert_eq!(admin.values("during")[1].as_deref(), Some("outage"));
@@ -78,51 +59,29 @@ pub async fn add_a_missing_member(admin: &EtcdAdmin) {
     let added = admin.json("etcd-0", &add).await;
     assert!(added["member"]["name"].is_null() && added["member"]["ID"].is_u64());
     admin.replace("etcd-2").await;
-    admin
-        .until("all members are ready", |admin| admin.ready() == 3)
-        .await;
+    admin.until("all members are ready", |admin| admin.ready() == 3).await;
     admin.assert_healthy();
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_missing_member_must_be_added_before_its_disk_is_replaced() {
     let state = EtcdState::MemberMissing;
-    add_a_missing_member(&EtcdAdmin::new(EtcdShape {
-        state,
-        ..unattended()
-    }))
-    .await;
+    add_a_missing_member(&EtcdAdmin::new(EtcdShape { state, ..unattended() })).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn without_a_quorum_the_survivor_gives_status_and_snapshot_but_no_list() {
     let state = EtcdState::QuorumLost;
-    let admin = EtcdAdmin::new(EtcdShape {
-        state,
-        ..EtcdShape::default()
-    });
+    let admin = EtcdAdmin::new(EtcdShape { state, ..EtcdShape::default() });
     assert_eq!(admin.ready(), 0);
-    assert!(
-        admin
-            .condition("EtcdAvailable")
-            .unwrap()
-            .starts_with("False")
-    );
+    assert!(admin.condition("EtcdAvailable").unwrap().starts_with("False"));
     let recovery = admin.condition("EtcdRecoveryActive");
     assert_eq!(recovery.as_deref(), Some("False/EtcdRecoveryJobFailed"));
     let status = &admin.json("etcd-0", "endpoint status").await[0]["Status"];
     assert_eq!(status["errors"], json!(["etcdserver: no leader"]));
     assert!(status["leader"].is_null());
-    admin
-        .run("etcd-0", &format!("etcdctl snapshot save /tmp/s {CONNECT}"))
-        .await;
-    assert_eq!(
-        admin
-            .failure("etcd-0", &format!("etcdctl member list {CONNECT}"))
-            .await
-            .0,
-        1
-    );
+    admin.run("etcd-0", &format!("etcdctl snapshot save /tmp/s {CONNECT}")).await;
+    assert_eq!(admin.failure("etcd-0", &format!("etcdctl member list {CONNECT}")).await.0, 1);
 
     admin.mount("etcd-2").await;
     let inspect = "etcdctl snapshot status /var/lib/data/member/snap/db -w json";
@@ -133,13 +92,7 @@ async fn without_a_quorum_the_survivor_gives_status_and_snapshot_but_no_list() {
     // A member that starts without a quorum serves no client.
     admin.etcd.crash("etcd-0").unwrap();
     admin.pass(30).await;
-    assert_eq!(
-        admin
-            .failure("etcd-0", &format!("etcdctl endpoint status {CONNECT}"))
-            .await
-            .0,
-        1
-    );
+    assert_eq!(admin.failure("etcd-0", &format!("etcdctl endpoint status {CONNECT}")).await.0, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -147,11 +100,7 @@ async fn deleting_a_second_member_is_a_violation() {
     let admin = EtcdAdmin::new(unattended());
     let old = admin.uid(&PODS, "etcd-0");
     admin.delete("pods", "etcd-0").await;
-    admin
-        .until("it is back", |a| {
-            a.uid(&PODS, "etcd-0") != old && a.ready() == 3
-        })
-        .await;
+    admin.until("it is back", |a| a.uid(&PODS, "etcd-0") != old && a.ready() == 3).await;
     admin.assert_healthy();
     admin.etcd.corrupt("etcd-2").unwrap();
     admin.delete("pods", "etcd-1").await;
@@ -168,9 +117,7 @@ async fn a_member_is_away_with_its_node_and_catches_up() {
         node: pod["spec"]["nodeName"].as_str().unwrap().to_owned(),
         minutes: Some(3.0),
     });
-    admin
-        .until("it is not ready", |admin| admin.ready() == 2)
-        .await;
+    admin.until("it is not ready", |admin| admin.ready() == 2).await;
     assert!(admin.etcd.keys("etcd-1").is_err());
     admin.etcd.put("during", "outage").unwrap();
     admin.until("it is back", |admin| admin.ready() == 3).await;
@@ -228,10 +175,7 @@ async fn a_member_and_its_claim_stay_on_a_node_that_is_off_until_the_pod_is_forc
 async fn a_command_gets_no_status_if_its_node_goes_off() {
     let admin = EtcdAdmin::new(EtcdShape::default());
     admin.sim.disturb(WorldFault::NodeOff {
-        when: When {
-            after_minutes: 0.5,
-            ..When::default()
-        },
+        when: When { after_minutes: 0.5, ..When::default() },
         node: format!("pod/{NS}/etcd-2"),
         minutes: None,
     });

@@ -15,11 +15,7 @@ fn real(state: EtcdState) -> Option<EtcdAdmin> {
         eprintln!("skipped, there is no real etcd: {why}");
         return None;
     }
-    Some(EtcdAdmin::new(EtcdShape {
-        state,
-        real: true,
-        ..unattended()
-    }))
+    Some(EtcdAdmin::new(EtcdShape { state, real: true, ..unattended() }))
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,12 +63,8 @@ fn outline(value: &Value) -> Value {
             Value::from(items)
         }
         Value::Object(fields) => {
-            let stable = fields
-                .iter()
-                .filter(|(key, _)| !["took", "version"].contains(&&***key));
-            stable
-                .map(|(key, value)| (key.clone(), outline(value)))
-                .collect()
+            let stable = fields.iter().filter(|(key, _)| !["took", "version"].contains(&&***key));
+            stable.map(|(key, value)| (key.clone(), outline(value))).collect()
         }
         Value::Null | Value::Bool(_) | Value::String(_) => value.clone(),
     }
@@ -82,14 +74,10 @@ fn outline(value: &Value) -> Value {
 async fn transcribe(admin: &EtcdAdmin, lines: &[&str]) -> String {
     let mut transcript = String::new();
     for line in lines {
-        let output = admin
-            .exec("etcd-0", &format!("etcdctl {line} {CONNECT} -w json"))
-            .await;
+        let output = admin.exec("etcd-0", &format!("etcdctl {line} {CONNECT} -w json")).await;
         let answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
         let errors = text(&output.stderr);
-        let errors = errors
-            .lines()
-            .filter(|e| e.starts_with("Error") || e.starts_with("Failed"));
+        let errors = errors.lines().filter(|e| e.starts_with("Error") || e.starts_with("Failed"));
         // The client and the server have the same deadline, and either may notice it first.
         let plain = |error: &str| match error.rsplit_once(" desc = ") {
             Some((_, late @ "context deadline exceeded")) if error.starts_with("Error: rpc") => {
@@ -98,13 +86,7 @@ async fn transcribe(admin: &EtcdAdmin, lines: &[&str]) -> String {
             Some(_) | None => error.to_owned(),
         };
         let errors: Vec<String> = errors.map(plain).collect();
-        writeln!(
-            transcript,
-            "{line}: {} {errors:?} {}",
-            output.code,
-            outline(&answer)
-        )
-        .unwrap();
+        writeln!(transcript, "{line}: {} {errors:?} {}", output.code, outline(&answer)).unwrap();
     }
     transcript
 }
@@ -140,21 +122,12 @@ async fn session(admin: &EtcdAdmin) -> String {
     ];
     let mut transcript = transcribe(admin, &healthy).await;
     admin.etcd.corrupt("etcd-2").unwrap();
-    let degraded = [
-        "put b x",
-        "endpoint status --cluster --command-timeout=2s",
-        &add,
-    ];
+    let degraded = ["put b x", "endpoint status --cluster --command-timeout=2s", &add];
     transcript += &transcribe(admin, &degraded).await;
     admin.etcd.raise_no_space("etcd-0").unwrap();
     transcript += &transcribe(admin, &["put c x", "alarm list", "alarm disarm", "put c x"]).await;
     admin.etcd.corrupt("etcd-1").unwrap();
-    let alone = [
-        "get b",
-        "get b --consistency=s",
-        "endpoint hashkv",
-        "snapshot save /tmp/t",
-    ];
+    let alone = ["get b", "get b --consistency=s", "endpoint hashkv", "snapshot save /tmp/t"];
     transcript + &transcribe(admin, &alone).await
 }
 
@@ -166,16 +139,10 @@ async fn the_model_answers_like_real_etcd() {
     let printed = real.run("etcd-0", "etcdctl version").await;
     let minor = printed.split_whitespace().last().unwrap();
     let version: EtcdVersion = serde_json::from_value(Value::from(minor)).unwrap();
-    let model = EtcdAdmin::new(EtcdShape {
-        version: Some(version),
-        ..unattended()
-    });
+    let model = EtcdAdmin::new(EtcdShape { version: Some(version), ..unattended() });
     let expected = session(&real).await;
     let modelled = session(&model).await;
-    let differences = expected
-        .lines()
-        .zip(modelled.lines())
-        .filter(|(one, other)| one != other);
+    let differences = expected.lines().zip(modelled.lines()).filter(|(one, other)| one != other);
     let differences: Vec<_> = differences.collect();
     assert!(differences.is_empty(), "real, then model: {differences:#?}");
 }

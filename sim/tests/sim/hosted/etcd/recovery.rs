@@ -13,14 +13,9 @@ async fn until_recovery_is(admin: &EtcdAdmin, wanted: &str) {
 async fn assert_repairs_itself(admin: &EtcdAdmin) {
     let claim = admin.uid(&PERSISTENTVOLUMECLAIMS, "data-etcd-2");
     until_recovery_is(admin, "True/AsExpected").await;
-    assert_eq!(
-        admin.get(&JOBS, "etcd-recovery").unwrap()["status"]["active"],
-        1
-    );
+    assert_eq!(admin.get(&JOBS, "etcd-recovery").unwrap()["status"]["active"], 1);
     until_recovery_is(admin, "False/AsExpected").await;
-    admin
-        .until("all members are ready", |admin| admin.ready() == 3)
-        .await;
+    admin.until("all members are ready", |admin| admin.ready() == 3).await;
     assert!(admin.get(&JOBS, "etcd-recovery").is_none());
     assert_ne!(admin.uid(&PERSISTENTVOLUMECLAIMS, "data-etcd-2"), claim);
     admin.assert_healthy();
@@ -37,10 +32,7 @@ async fn the_operator_adds_a_missing_member_once_the_pause_ends() {
     admin.pause(true).await;
     admin.etcd.remove_member("etcd-2").unwrap();
     admin.pass(600).await;
-    assert_eq!(
-        (admin.ready(), admin.condition("EtcdRecoveryActive")),
-        (2, None)
-    );
+    assert_eq!((admin.ready(), admin.condition("EtcdRecoveryActive")), (2, None));
     admin.pause(false).await;
     assert_repairs_itself(&admin).await;
 }
@@ -52,10 +44,7 @@ async fn the_job_gives_up_without_a_quorum_and_deletes_nothing() {
     let before = claims();
     admin.etcd.lose_quorum().unwrap();
     until_recovery_is(&admin, "False/EtcdRecoveryJobFailed").await;
-    assert_eq!(
-        admin.get(&JOBS, "etcd-recovery").unwrap()["status"]["failed"],
-        11
-    );
+    assert_eq!(admin.get(&JOBS, "etcd-recovery").unwrap()["status"]["failed"], 11);
     assert_eq!(claims(), before);
 }
 
@@ -69,12 +58,7 @@ async fn a_failed_job_stays_until_the_member_is_replaced_by_hand() {
     for _ in 0..2 {
         let recovery = admin.condition("EtcdRecoveryActive");
         assert_eq!(recovery.as_deref(), Some("False/EtcdRecoveryJobFailed"));
-        assert!(
-            admin
-                .condition("EtcdAvailable")
-                .unwrap()
-                .starts_with("True")
-        );
+        assert!(admin.condition("EtcdAvailable").unwrap().starts_with("True"));
         admin.pass(900).await;
     }
     admin.replace("etcd-2").await;

@@ -33,10 +33,7 @@ pub async fn restore_the_first_member_only(admin: &EtcdAdmin) {
         let restored = &members[0];
         assert_eq!((empty.keys, empty.revision), (0, 1));
         assert_eq!(empty.listed, MEMBERS);
-        assert_eq!(
-            (empty.cluster_id, empty.leader),
-            (restored.cluster_id, restored.leader)
-        );
+        assert_eq!((empty.cluster_id, empty.leader), (restored.cluster_id, restored.leader));
         assert_eq!((empty.term, empty.index), (restored.term, restored.index));
         assert_ne!(empty.hash, restored.hash);
     }
@@ -47,15 +44,11 @@ pub async fn restore_the_first_member_only(admin: &EtcdAdmin) {
 
     // A replaced member gets the leader's data, and the leader may be one of the empty members.
     let members = admin.etcd.members();
-    let leader = members
-        .iter()
-        .position(|member| member.leader == Some(member.id));
+    let leader = members.iter().position(|member| member.leader == Some(member.id));
     let leader = leader.unwrap();
     let replaced = if leader == 1 { 2 } else { 1 };
     admin.replace(MEMBERS[replaced]).await;
-    admin
-        .until("all members are ready", |admin| admin.ready() == 3)
-        .await;
+    admin.until("all members are ready", |admin| admin.ready() == 3).await;
     let kept = admin.values("kept");
     println!("{} led, and the members now have {kept:?}", MEMBERS[leader]);
     assert_eq!(kept[replaced].is_some(), leader == 0);
@@ -81,30 +74,18 @@ async fn f84_looks_healthy_with_two_empty_members() {
     assert_eq!(admin.ready(), 3);
     let members = admin.etcd.members();
     assert!(members[0].keys > members[1].keys + 10 && members[1].hash == members[2].hash);
-    assert!(
-        members
-            .iter()
-            .all(|member| member.index == members[0].index)
-    );
+    assert!(members.iter().all(|member| member.index == members[0].index));
 }
 
 pub fn assert_split(admin: &EtcdAdmin) {
     assert_eq!(admin.ready(), 3);
-    assert!(
-        admin
-            .condition("EtcdAvailable")
-            .unwrap()
-            .starts_with("True")
-    );
+    assert!(admin.condition("EtcdAvailable").unwrap().starts_with("True"));
     let members = admin.etcd.members();
     assert_eq!(members.len(), 3);
     for member in &members {
         assert_eq!(member.listed, [member.name.as_str()]);
         // The ids of every etcd that starts with the default flags.
-        assert_eq!(
-            (member.id, member.cluster_id),
-            (0x8e9e_05c5_2164_694d, 0xcdf8_1819_4e3a_8c32)
-        );
+        assert_eq!((member.id, member.cluster_id), (0x8e9e_05c5_2164_694d, 0xcdf8_1819_4e3a_8c32));
         assert!(member.keys > 10);
     }
     admin.etcd.put("once", "yes").unwrap();
@@ -125,41 +106,19 @@ async fn f100_keeps_etcd_from_starting_and_a_valid_url_splits_it() {
         assert_eq!(status["phase"], "Pending");
         let failed = &status["initContainerStatuses"][2];
         assert_eq!(failed["state"]["waiting"]["reason"], "CrashLoopBackOff");
-        let log = failed["lastState"]["terminated"]["message"]
-            .as_str()
-            .unwrap();
+        let log = failed["lastState"]["terminated"]["message"].as_str().unwrap();
         assert!(log.starts_with("<?xml"), "{log}");
         admin.pass(7).await;
     }
-    assert!(
-        admin
-            .condition("EtcdAvailable")
-            .unwrap()
-            .starts_with("False")
-    );
+    assert!(admin.condition("EtcdAvailable").unwrap().starts_with("False"));
 
-    let cluster = admin
-        .sim
-        .store()
-        .get(&HOSTEDCLUSTERS, Some("clusters"), "shop")
-        .unwrap();
+    let cluster = admin.sim.store().get(&HOSTEDCLUSTERS, Some("clusters"), "shop").unwrap();
     let url = cluster["spec"]["etcd"]["managed"]["storage"]["restoreSnapshotURL"][0].as_str();
     let expires = admin.sim.clock().now() + TimeDelta::hours(1);
-    admin
-        .sim
-        .hosted()
-        .unwrap()
-        .etcd()
-        .publish(url.unwrap(), snapshot, expires);
+    admin.sim.hosted().unwrap().etcd().publish(url.unwrap(), snapshot, expires);
     admin.pass(900).await;
     assert_split(&admin);
-    assert!(
-        admin
-            .etcd
-            .violations()
-            .iter()
-            .any(|v| v.ends_with("list different members"))
-    );
+    assert!(admin.etcd.violations().iter().any(|v| v.ends_with("list different members")));
 }
 
 /// upstream: etcd-alarm-in-snapshot
@@ -169,10 +128,7 @@ async fn an_alarm_comes_back_with_its_snapshot_and_lasts_until_it_is_disarmed() 
     admin.etcd.raise_corrupt("etcd-1").unwrap();
     let snapshot = admin.etcd.snapshot().unwrap();
     admin.restore(&snapshot, &MEMBERS, "").await;
-    assert_eq!(
-        admin.json("etcd-0", "alarm list").await["alarms"][0]["alarm"],
-        2
-    );
+    assert_eq!(admin.json("etcd-0", "alarm list").await["alarms"][0]["alarm"], 2);
     assert!(admin.etcd.put("key", "value").is_err());
     admin.json("etcd-0", "alarm disarm").await;
     admin.etcd.put("key", "value").unwrap();

@@ -36,10 +36,7 @@ pub fn shape(etcd: EtcdShape) -> ClusterShape {
 
 /// An etcd that the operator does not repair.
 pub fn unattended() -> EtcdShape {
-    EtcdShape {
-        recovery: EtcdRecovery::Disabled,
-        ..EtcdShape::default()
-    }
+    EtcdShape { recovery: EtcdRecovery::Disabled, ..EtcdShape::default() }
 }
 
 pub fn text(bytes: &[u8]) -> String {
@@ -53,11 +50,7 @@ pub fn peer_url(member: &str) -> String {
 impl EtcdAdmin {
     pub fn of(shape: ClusterShape) -> Self {
         let sim = start(shape, vec![]);
-        let etcd = sim
-            .hosted()
-            .expect("a management cluster")
-            .etcd()
-            .cluster("shop");
+        let etcd = sim.hosted().expect("a management cluster").etcd().cluster("shop");
         Self { sim, etcd }
     }
 
@@ -80,8 +73,7 @@ impl EtcdAdmin {
     }
 
     pub fn pod_status(&self, name: &str) -> Value {
-        self.get(&PODS, name)
-            .map_or_default(|pod| pod["status"].clone())
+        self.get(&PODS, name).map_or_default(|pod| pod["status"].clone())
     }
 
     pub fn ready(&self) -> u64 {
@@ -91,17 +83,10 @@ impl EtcdAdmin {
 
     /// A condition of the HostedCluster, as `Status/Reason`.
     pub fn condition(&self, kind: &str) -> Option<String> {
-        let cluster = self
-            .sim
-            .store()
-            .get(&HOSTEDCLUSTERS, Some("clusters"), "shop")?;
+        let cluster = self.sim.store().get(&HOSTEDCLUSTERS, Some("clusters"), "shop")?;
         let all = cluster["status"]["conditions"].as_array()?;
         let found = all.iter().find(|condition| condition["type"] == kind)?;
-        Some(format!(
-            "{}/{}",
-            found["status"].as_str()?,
-            found["reason"].as_str()?
-        ))
+        Some(format!("{}/{}", found["status"].as_str()?, found["reason"].as_str()?))
     }
 
     pub async fn pass(&self, seconds: u64) {
@@ -115,11 +100,7 @@ impl EtcdAdmin {
             }
             self.pass(1).await;
         }
-        assert!(
-            holds(self),
-            "waited an hour until {what}: {:#}",
-            self.pod_status("etcd-2")
-        );
+        assert!(holds(self), "waited an hour until {what}: {:#}", self.pod_status("etcd-2"));
     }
 
     /// Runs a command in a pod's first container, as `kubectl exec` does.
@@ -148,10 +129,7 @@ impl EtcdAdmin {
             stderr.read_to_end(&mut output.stderr)
         )?;
         let status = serde_json::to_value(status.await)?;
-        output.code = status["details"]["causes"][0]["message"]
-            .as_str()
-            .unwrap_or("0")
-            .parse()?;
+        output.code = status["details"]["causes"][0]["message"].as_str().unwrap_or("0").parse()?;
         Ok(output)
     }
 
@@ -170,16 +148,11 @@ impl EtcdAdmin {
     pub async fn failure(&self, pod: &str, line: &str) -> (i32, String) {
         let output = self.exec(pod, line).await;
         let errors = text(&output.stderr);
-        (
-            output.code,
-            errors.lines().last().unwrap_or_default().to_owned(),
-        )
+        (output.code, errors.lines().last().unwrap_or_default().to_owned())
     }
 
     pub async fn json(&self, pod: &str, line: &str) -> Value {
-        let printed = self
-            .run(pod, &format!("etcdctl {line} {CONNECT} -w json"))
-            .await;
+        let printed = self.run(pod, &format!("etcdctl {line} {CONNECT} -w json")).await;
         serde_json::from_str(&printed).expect("JSON")
     }
 
@@ -191,8 +164,7 @@ impl EtcdAdmin {
     /// Deletes a member's claim and pod, and waits for the new pod to start.
     pub async fn replace(&self, member: &str) {
         let old = self.uid(&PODS, member);
-        self.delete("persistentvolumeclaims", &format!("data-{member}"))
-            .await;
+        self.delete("persistentvolumeclaims", &format!("data-{member}")).await;
         self.delete("pods", member).await;
         self.until("a new pod starts", |admin| {
             admin.uid(&PODS, member) != old && admin.pod_status(member)["phase"] == "Running"
@@ -209,12 +181,7 @@ impl EtcdAdmin {
 
     pub async fn scale(&self, workload: &str, replicas: u64) {
         let path = format!("/apis/apps/v1/namespaces/{NS}/{workload}");
-        patch(
-            &self.sim,
-            &path,
-            json!({ "spec": { "replicas": replicas } }),
-        )
-        .await;
+        patch(&self.sim, &path, json!({ "spec": { "replicas": replicas } })).await;
     }
 
     /// Starts the pod `disk` on a member's volume.
@@ -235,17 +202,8 @@ impl EtcdAdmin {
                 "volumes": [{ "name": "data", "persistentVolumeClaim": claim }],
             },
         });
-        send(
-            &self.sim,
-            Method::POST,
-            &format!("/api/v1/namespaces/{NS}/pods"),
-            Some(pod),
-        )
-        .await;
-        self.until("the pod runs", |admin| {
-            admin.pod_status("disk")["phase"] == "Running"
-        })
-        .await;
+        send(&self.sim, Method::POST, &format!("/api/v1/namespaces/{NS}/pods"), Some(pod)).await;
+        self.until("the pod runs", |admin| admin.pod_status("disk")["phase"] == "Running").await;
     }
 
     /// Stops etcd, restores a snapshot on these members, empties the others, and starts all.
@@ -255,16 +213,12 @@ impl EtcdAdmin {
         self.scale("statefulsets/etcd", 0).await;
         let is_gone = |admin: &Self| MEMBERS.iter().all(|m| admin.get(&PODS, m).is_none());
         self.until("etcd has stopped", is_gone).await;
-        let peers = MEMBERS
-            .map(|member| format!("{member}={}", peer_url(member)))
-            .join(",");
+        let peers = MEMBERS.map(|member| format!("{member}={}", peer_url(member))).join(",");
         for member in MEMBERS {
             self.mount(member).await;
             self.run("disk", "mv -T /var/lib/data /var/lib/old").await;
             if restored.contains(&member) {
-                let upload = self
-                    .try_exec("disk", "dd of=/tmp/s", Some((snapshot, true)))
-                    .await;
+                let upload = self.try_exec("disk", "dd of=/tmp/s", Some((snapshot, true))).await;
                 assert_eq!(upload.expect("an upload").code, 0);
                 let url = peer_url(member);
                 let restore = format!(
@@ -274,14 +228,10 @@ impl EtcdAdmin {
                 self.run("disk", &restore).await;
             }
             self.delete("pods", "disk").await;
-            self.until("the pod is gone", |admin| {
-                admin.get(&PODS, "disk").is_none()
-            })
-            .await;
+            self.until("the pod is gone", |admin| admin.get(&PODS, "disk").is_none()).await;
         }
         self.scale("statefulsets/etcd", 3).await;
-        self.until("all members are ready", |admin| admin.ready() == 3)
-            .await;
+        self.until("all members are ready", |admin| admin.ready() == 3).await;
     }
 
     /// Each member's value of a key.

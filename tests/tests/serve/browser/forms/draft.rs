@@ -94,18 +94,9 @@ impl<'a> FormDraft<'a> {
             kind,
             button: place.button,
             form: format!("document.getElementById({})", filled[0]),
-            text: if filled[1] == true {
-                text
-            } else {
-                "by: \"ana\"".to_owned()
-            },
+            text: if filled[1] == true { text } else { "by: \"ana\"".to_owned() },
             entered: Value::Null,
-            since: stage
-                .records()
-                .iter()
-                .map(|it| it.global)
-                .max()
-                .unwrap_or(0),
+            since: stage.records().iter().map(|it| it.global).max().unwrap_or(0),
         };
         draft.entered = draft.state()[0].take();
         draft
@@ -201,22 +192,15 @@ impl<'a> FormDraft<'a> {
             cluster => self.row(cluster)["run"].as_str().unwrap().parse().unwrap(),
         };
         let expected: Vec<(RunId, &str)> = expected.iter().map(|it| (run_of(it.0), it.1)).collect();
-        let records = self
-            .records()
-            .into_iter()
-            .filter(|it| it.global > self.since);
+        let records = self.records().into_iter().filter(|it| it.global > self.since);
         let events = records.map(|it| (it.run, format!("{:?}", it.event)));
         let found: Vec<_> = events.filter(|(_, it)| it.contains(&self.text)).collect();
         let fits = |(run, event): &(RunId, String), (of, part): &(RunId, &str)| {
             run == of && event.contains(part)
         };
         assert!(
-            found
-                .iter()
-                .all(|event| expected.iter().any(|it| fits(event, it)))
-                && expected
-                    .iter()
-                    .all(|it| found.iter().any(|event| fits(event, it))),
+            found.iter().all(|event| expected.iter().any(|it| fits(event, it)))
+                && expected.iter().all(|it| found.iter().any(|event| fits(event, it))),
             "{expected:?}: {found:#?}"
         );
     }

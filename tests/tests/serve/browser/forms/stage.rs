@@ -115,11 +115,7 @@ impl<'a> FormStage<'a> {
     /// Puts that run in the place of `RUN`, and the gate in the place of `GATE`.
     pub(super) fn complete(&self, text: &str) -> String {
         let text = text.replace("GATE", synthetic::GATE);
-        if text.contains("RUN") {
-            text.replace("RUN", &format!("{:#}", self.run()))
-        } else {
-            text
-        }
+        if text.contains("RUN") { text.replace("RUN", &format!("{:#}", self.run())) } else { text }
     }
 
     pub(super) fn open(&self, path: &str) {
@@ -148,11 +144,7 @@ impl<'a> FormStage<'a> {
         try_until("the job's end", || {
             let file = self.file();
             let is_busy = file["state"] == "planning" || file["state"] == "starting";
-            if is_busy {
-                Err(file.to_string())
-            } else {
-                Ok(file)
-            }
+            if is_busy { Err(file.to_string()) } else { Ok(file) }
         })
     }
 

@@ -47,10 +47,7 @@ const PARKED: FormPlace = FormPlace {
 const GATED: FormPlace = PARKED.on(StageKind::Gated);
 const CLUSTER: FormPlace = PARKED.on(StageKind::Cluster);
 const FLEET: FormPlace = PARKED.on(StageKind::Fleet);
-const REJECTION: FormPlace = FormPlace {
-    button: "[formaction]",
-    ..GATED
-};
+const REJECTION: FormPlace = FormPlace { button: "[formaction]", ..GATED };
 const FILE_PAGE: &str = "/files/work.yaml";
 const FREEZES: FormPlace = CLUSTER.at("/runs/RUN/freezes");
 
@@ -96,8 +93,7 @@ pub(super) const ROWS: &[FormRow] = &[
             meanwhile: |it| {
                 it.colleague("approve RUN GATE");
                 let notice = "document.querySelector('.stale')?.textContent";
-                it.browser
-                    .await_true(&format!("/approved by bo@/.test({notice})"));
+                it.browser.await_true(&format!("/approved by bo@/.test({notice})"));
             },
             outcome: Refused("approved gate"),
             then: nothing,
@@ -380,8 +376,7 @@ pub(super) const ROWS: &[FormRow] = &[
             outcome: AcceptedLate("Your pause is added to that of bo@"),
             then: |it| {
                 it.left(&[("RUN", LISTED)]);
-                it.then("Unpause", CLUSTER)
-                    .is_accepted("The pause of ana remains.");
+                it.then("Unpause", CLUSTER).is_accepted("The pause of ana remains.");
                 it.browser.await_text(&it.text);
                 it.then("Unpause", CLUSTER).is_accepted("is lifted.");
             },
@@ -390,17 +385,13 @@ pub(super) const ROWS: &[FormRow] = &[
     FormRow {
         kind: "Lift",
         moves_on: FormRound {
-            place: FREEZES
-                .near("sale")
-                .after(|it| it.colleague("freeze --reason sale")),
+            place: FREEZES.near("sale").after(|it| it.colleague("freeze --reason sale")),
             meanwhile: |it| it.interrupt("RUN"),
             outcome: Accepted("ana has lifted"),
             then: |it| assert!(!it.freezes().contains("sale")),
         },
         colleague_first: FormRound {
-            place: FREEZES
-                .near("audit")
-                .after(|it| it.colleague("freeze --reason audit")),
+            place: FREEZES.near("audit").after(|it| it.colleague("freeze --reason audit")),
             meanwhile: |it| {
                 let id = it.script("return form.elements.id.value");
                 it.colleague("freeze --reason storm");
@@ -567,10 +558,7 @@ fn signs_a_note(draft: &FormDraft<'_>) {
 fn is_frozen(draft: &FormDraft<'_>) {
     let freezes = draft.freezes();
     let own = freezes.lines().find(|line| line.contains(&draft.text));
-    assert!(
-        !own.expect(&freezes).contains("until it is lifted"),
-        "{freezes}"
-    );
+    assert!(!own.expect(&freezes).contains("until it is lifted"), "{freezes}");
 }
 
 fn block_a_drain(stage: &FormStage<'_>) {
@@ -585,10 +573,7 @@ fn shows_the_blocker(draft: &FormDraft<'_>) {
     let browser = draft.browser;
     browser.await_text("Or accept it");
     let text = browser.text();
-    for part in [
-        "The rollout of pool worker is blocked: PDB shop-0/web",
-        "to fix it",
-    ] {
+    for part in ["The rollout of pool worker is blocked: PDB shop-0/web", "to fix it"] {
         assert!(text.contains(part), "{text}");
     }
     let mut named = text.lines().filter(|line| line.contains("despite-1"));
@@ -599,14 +584,9 @@ fn shows_the_blocker(draft: &FormDraft<'_>) {
 
 fn fleet_shows_no_step_on_tonight(stage: &FormStage<'_>) {
     let tonight = stage.served().get("/").body;
-    let (_, line) = tonight
-        .split_once(&format!("cluster-{}", stage.run()))
-        .unwrap();
+    let (_, line) = tonight.split_once(&format!("cluster-{}", stage.run())).unwrap();
     let (line, _) = line.split_once("</dl>").unwrap();
-    assert!(
-        !line.contains("class=\"step\"") && !line.contains("evidence"),
-        "{line}"
-    );
+    assert!(!line.contains("class=\"step\"") && !line.contains("evidence"), "{line}");
 }
 
 /// A pending cluster needs a person when its gate opens, which is after its control plane's update.
@@ -626,10 +606,7 @@ fn start_the_third_cluster(draft: &FormDraft<'_>) {
     draft.await_running("sim-3");
     let served = draft.served();
     let late = served.request("POST", &draft.complete("/runs/RUN/skip"));
-    let fields = [
-        ("chosen", pending.as_str().unwrap()),
-        ("reason", "not begun"),
-    ];
+    let fields = [("chosen", pending.as_str().unwrap()), ("reason", "not begun")];
     let late = late.bearer(served.token()).form(&fields).send().body;
     assert!(late.contains("sim-3 has changed since it was shown, and is running now"));
 }

@@ -57,11 +57,7 @@ pub async fn reject(cluster: &TestCluster, gate: &str) {
 }
 
 pub async fn pass_minutes(cluster: &TestCluster, minutes: u64) {
-    cluster
-        .sim
-        .clock()
-        .sleep(Duration::from_secs(minutes * 60))
-        .await;
+    cluster.sim.clock().sleep(Duration::from_secs(minutes * 60)).await;
 }
 
 #[track_caller]
@@ -107,10 +103,7 @@ pub fn hosted(cluster: &TestCluster) -> &Hosted {
 }
 
 pub fn resource(sim: &Sim, plural: &str) -> &'static ResourceType {
-    sim.store()
-        .resources()
-        .find(|one| one.plural == plural)
-        .unwrap()
+    sim.store().resources().find(|one| one.plural == plural).unwrap()
 }
 
 pub fn objects(sim: &Sim, plural: &str, namespace: &str) -> Vec<Arc<Value>> {
@@ -123,22 +116,16 @@ pub fn names(sim: &Sim, plural: &str, namespace: &str) -> Vec<String> {
 }
 
 pub fn object(sim: &Sim, plural: &str, namespace: &str, name: &str) -> Arc<Value> {
-    sim.store()
-        .get(resource(sim, plural), Some(namespace), name)
-        .unwrap()
+    sim.store().get(resource(sim, plural), Some(namespace), name).unwrap()
 }
 
 pub fn edit(sim: &Sim, plural: &str, namespace: &str, name: &str, change: impl FnOnce(&mut Value)) {
-    sim.store()
-        .modify(resource(sim, plural), Some(namespace), name, change)
-        .unwrap();
+    sim.store().modify(resource(sim, plural), Some(namespace), name, change).unwrap();
 }
 
 pub fn delete(sim: &Sim, plural: &str, namespace: &str, name: &str) {
     let resource = resource(sim, plural);
-    sim.store()
-        .delete(resource, Some(namespace), name, &Preconditions::default())
-        .unwrap();
+    sim.store().delete(resource, Some(namespace), name, &Preconditions::default()).unwrap();
 }
 
 pub async fn blockers(cluster: &TestCluster, input: &Value) -> String {
@@ -168,9 +155,7 @@ pub fn add_claim(cluster: &TestCluster, hosted: &str, name: &str, labels: &Value
 pub fn has_monitoring_volume(cluster: &TestCluster, name: &str) -> bool {
     let claims = resource(&cluster.sim, "persistentvolumeclaims");
     let api = hosted(cluster).api(name).unwrap();
-    !api.store()
-        .list_in(claims, "openshift-monitoring")
-        .is_empty()
+    !api.store().list_in(claims, "openshift-monitoring").is_empty()
 }
 
 /// Leaves a pool as `hosted-update` does, or with only the mark of a hold that has ended.
@@ -186,24 +171,16 @@ pub fn mark_pool(cluster: &TestCluster, pool: &str, is_held: bool) {
 /// The HostedClusters and NodePools that are paused.
 pub fn paused(sim: &Sim) -> Vec<String> {
     let all = ["hostedclusters", "nodepools"].map(|plural| objects(sim, plural, "clusters"));
-    let paused = all.iter().flatten().filter(|one| {
-        matches!(
-            one["spec"]["pausedUntil"].as_str(),
-            Some("true" | HELD_UNTIL)
-        )
-    });
-    paused
-        .map(|one| one["metadata"]["name"].as_str().unwrap().to_owned())
-        .collect()
+    let paused = all
+        .iter()
+        .flatten()
+        .filter(|one| matches!(one["spec"]["pausedUntil"].as_str(), Some("true" | HELD_UNTIL)));
+    paused.map(|one| one["metadata"]["name"].as_str().unwrap().to_owned()).collect()
 }
 
 /// The writes that went to the management clusters, without the commands in pods.
 pub fn writes(cluster: &TestCluster) -> Vec<String> {
-    cluster
-        .effects()
-        .iter()
-        .filter_map(|effect| repeatable(effect))
-        .collect()
+    cluster.effects().iter().filter_map(|effect| repeatable(effect)).collect()
 }
 
 /// For proofs: commands in pods only read, and uids differ when the timing does.

@@ -23,10 +23,7 @@ const MOST_KILLS: usize = 60;
 async fn written(sim: &Sim, more: usize) {
     let count = || {
         let records = sim.audit().records();
-        records
-            .iter()
-            .filter(|write| write.path.contains("/namespaces/clusters"))
-            .count()
+        records.iter().filter(|write| write.path.contains("/namespaces/clusters")).count()
     };
     let mut writing = sim.audit().writing();
     let wanted = count() + more;
@@ -47,14 +44,9 @@ async fn trial(seed: u64) -> Result<()> {
     let snapshot = snapshot_file(sim);
     etcd(sim).lose_quorum()?;
     let mut run = CommandRun::new(served.home(), "hosted-etcd-restore");
-    run.start
-        .push(format!("--from={}", snapshot.path().display()));
+    run.start.push(format!("--from={}", snapshot.path().display()));
     let cue = |kills| {
-        assert!(
-            kills <= MOST_KILLS,
-            "it makes no progress: {:?}",
-            run.records().last()
-        );
+        assert!(kills <= MOST_KILLS, "it makes no progress: {:?}", run.records().last());
         let mut rng = Rng::new(rng.range(0..u64::MAX));
         async move {
             written(sim, rng.range(WRITES).try_into().unwrap()).await;
@@ -66,10 +58,7 @@ async fn trial(seed: u64) -> Result<()> {
     assert_healthy(sim);
     assert_everywhere(sim, "order", Some("paid"));
     assert_eq!(changes_left(sim), [""; 0]);
-    assert_eq!(
-        MEMBERS.map(|member| run_directories(sim, member)),
-        [["data"]; 3]
-    );
+    assert_eq!(MEMBERS.map(|member| run_directories(sim, member)), [["data"]; 3]);
     assert_eq!(sim.hosted().unwrap().ledger().restarts.len(), 1);
     Ok(())
 }

@@ -29,10 +29,7 @@ async fn f81_the_operator_repairs_and_the_run_only_waits() {
     let cluster = staged(REPLACE, 81);
     start(&cluster, &replace_input("etcd-2"), &REPLACE_GATES).await;
     assert_eq!(result(&cluster)["replaced"], false);
-    assert_says(
-        &cluster.progress_log().join("\n"),
-        &["operator is repairing etcd"],
-    );
+    assert_says(&cluster.progress_log().join("\n"), &["operator is repairing etcd"]);
     assert_eq!(cluster.effects(), [""; 0]);
     assert_healthy(&cluster.sim);
 }
@@ -56,19 +53,11 @@ async fn f82_a_large_database_is_copied_without_its_volume_and_not_restored_besi
     let cluster = staged(BACKUP, 82);
     start(&cluster, &snapshot_input(), &[]).await;
     result(&cluster);
-    assert!(
-        !cluster
-            .effects()
-            .iter()
-            .any(|it| it.contains("%2Fvar%2Flib"))
-    );
+    assert!(!cluster.effects().iter().any(|it| it.contains("%2Fvar%2Flib")));
     assert_says(&cluster.effects().join("\n"), &["%2Ftmp%2F"]);
     assert_healthy(&cluster.sim);
     let blockers = blockers(&staged(RESTORE, 82), &restore_input(None)).await;
-    assert_says(
-        &blockers,
-        &["need 10.5 GiB", "data-etcd-0 has 8.0 GiB", "expand"],
-    );
+    assert_says(&blockers, &["need 10.5 GiB", "data-etcd-0 has 8.0 GiB", "expand"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -78,11 +67,7 @@ async fn f83_a_pause_that_is_none_is_made_a_real_one() {
     question(&cluster, "resume-writers");
     assert_eq!(paused_until(&cluster.sim), "true");
     cluster.approve("resume-writers").await.unwrap();
-    assert!(
-        !result(&cluster)["follow_up"]
-            .to_string()
-            .contains("end the pause")
-    );
+    assert!(!result(&cluster)["follow_up"].to_string().contains("end the pause"));
     assert_eq!(paused_until(&cluster.sim), "null");
     assert_healthy(&cluster.sim);
 }
@@ -94,10 +79,7 @@ async fn f84_empty_members_are_found_and_get_the_data() {
     let keys = etcd(&cluster.sim).keys("etcd-0").unwrap();
     assert_ne!(etcd(&cluster.sim).keys("etcd-1").unwrap(), keys);
     start(&cluster, &restore_input(None), &RESTORE_GATES).await;
-    assert_says(
-        &result(&cluster)["evidence"].to_string(),
-        &["the volume of etcd-0"],
-    );
+    assert_says(&result(&cluster)["evidence"].to_string(), &["the volume of etcd-0"]);
     assert_healthy(&cluster.sim);
     let restored = etcd(&cluster.sim).keys("etcd-1").unwrap();
     assert!(keys.keys().all(|key| restored.contains_key(key)));
@@ -124,12 +106,7 @@ async fn f100_an_expired_url_is_named_and_a_file_gets_etcd_started() {
 
     let file = snapshot_file(&cluster(BACKUP, EtcdShape::default()).sim);
     let cluster = staged(RESTORE, 100);
-    start(
-        &cluster,
-        &restore_input(file.path().to_str()),
-        &RESTORE_GATES,
-    )
-    .await;
+    start(&cluster, &restore_input(file.path().to_str()), &RESTORE_GATES).await;
     result(&cluster);
     assert_healthy(&cluster.sim);
     assert!(!format!("{:?}", cluster.history()).contains("X-Amz"));

@@ -18,9 +18,7 @@ use super::support::{
 
 /// A cluster with local volumes, a node to spare, and the key `order`.
 fn on_bare_metal(workflow: &'static str) -> TestCluster {
-    let mut shape = shape(unattended(EtcdState::Healthy))
-        .with_pools("worker=6")
-        .unwrap();
+    let mut shape = shape(unattended(EtcdState::Healthy)).with_pools("worker=6").unwrap();
     shape.health_check_minutes = None;
     managed(&mut shape).storage = VolumeReach::Node;
     let cluster = TestCluster::new(workflow, shape, Scenario::default());
@@ -43,10 +41,8 @@ fn follow(sim: &Sim, advice: &str) {
     let start = format!("oc -n {PLANE} delete ");
     let command = advice.split('`').find_map(|it| it.strip_prefix(&start));
     let words: Vec<&str> = command.expect(advice).split(' ').collect();
-    let removal = Removal {
-        grace_seconds: words.contains(&"--force").then_some(0),
-        ..Removal::default()
-    };
+    let removal =
+        Removal { grace_seconds: words.contains(&"--force").then_some(0), ..Removal::default() };
     for word in words {
         let (kind, name) = match word.strip_prefix("pvc/") {
             Some(claim) => (&PERSISTENTVOLUMECLAIMS, claim),
@@ -175,10 +171,9 @@ async fn a_webhook_that_the_hosted_cluster_serves_blocks_a_restore_but_no_replac
             "rules": [{"operations": ["CONNECT"], "apiGroups": [""], "resources": ["pods/exec"]}],
         }],
     });
-    for (workflow, input, blocks) in [
-        (RESTORE, restore_input(None), true),
-        (REPLACE, replace_input("etcd-2"), false),
-    ] {
+    for (workflow, input, blocks) in
+        [(RESTORE, restore_input(None), true), (REPLACE, replace_input("etcd-2"), false)]
+    {
         let cluster = cluster(workflow, unattended(EtcdState::Healthy));
         cluster.sim.store().create(&WEBHOOKS, hook.clone()).unwrap();
         let found = blockers(&cluster, &input).await;

@@ -18,10 +18,8 @@ fn lasting(effect: &str) -> Option<String> {
         let target = effect.split(['?', '{']).next().filter(|_| is_delete);
         return (!is_ours).then(|| target.unwrap_or(effect).to_owned());
     };
-    let words: Vec<&str> = command
-        .split(['&', ' '])
-        .filter_map(|word| word.strip_prefix("command="))
-        .collect();
+    let words: Vec<&str> =
+        command.split(['&', ' ']).filter_map(|word| word.strip_prefix("command=")).collect();
     match words[..] {
         ["mv", ..] => Some(format!("{path} {}", words.join(" "))),
         ["etcdctl", "member", "add", member, ..] => Some(format!("add {member}")),
@@ -97,10 +95,7 @@ proofs!(restore, restore(), |cluster, what| {
     let ending = format!("{:?}", cluster.ending());
     if cluster.ending() == RunOutcome::Completed || ending.contains("restored and in use") {
         assert_eq!(found, [["data"]; 3], "{what}");
-        assert!(
-            ending == "Completed" || ending.contains("/var/lib/data."),
-            "{what}"
-        );
+        assert!(ending == "Completed" || ending.contains("/var/lib/data."), "{what}");
     } else {
         assert_eq!(found, [[""; 0]; 3], "{what}: {ending}");
         assert_reverted(cluster);

@@ -16,15 +16,10 @@ fn real(workflow: &'static str) -> Option<TestCluster> {
         eprintln!("skipped: {why}");
         return None;
     }
-    let shape = EtcdShape {
-        real: true,
-        ..unattended(EtcdState::Healthy)
-    };
+    let shape = EtcdShape { real: true, ..unattended(EtcdState::Healthy) };
     let cluster = cluster(workflow, shape);
     for order in 0..20 {
-        etcd(&cluster.sim)
-            .put(&format!("/orders/{order}"), "paid")
-            .unwrap();
+        etcd(&cluster.sim).put(&format!("/orders/{order}"), "paid").unwrap();
     }
     Some(cluster)
 }
@@ -34,12 +29,7 @@ fn assert_has_every_order(cluster: &TestCluster) {
     assert_healthy(&cluster.sim);
     for member in MEMBERS {
         let keys = etcd(&cluster.sim).keys(member).unwrap();
-        assert_eq!(
-            keys.keys()
-                .filter(|key| key.starts_with("/orders/"))
-                .count(),
-            20
-        );
+        assert_eq!(keys.keys().filter(|key| key.starts_with("/orders/")).count(), 20);
     }
     assert_reverted(cluster);
 }
@@ -54,12 +44,7 @@ async fn a_snapshot_is_restored_on_all_members() {
     etcd(&cluster.sim).put("later", "lost").unwrap();
     etcd(&cluster.sim).lose_quorum().unwrap();
     let cluster = cluster.next_run(RESTORE);
-    start(
-        &cluster,
-        &restore_input(file.path().to_str()),
-        &RESTORE_GATES,
-    )
-    .await;
+    start(&cluster, &restore_input(file.path().to_str()), &RESTORE_GATES).await;
     result(&cluster);
     assert_has_every_order(&cluster);
     assert_everywhere(&cluster.sim, "later", None);
@@ -92,11 +77,6 @@ async fn a_member_that_is_missing_from_the_list_is_replaced() {
     etcd(&cluster.sim).remove_member("etcd-2").unwrap();
     start(&cluster, &replace_input("etcd-2"), &REPLACE_GATES).await;
     assert_eq!(result(&cluster)["replaced"], true);
-    assert!(
-        cluster
-            .effects()
-            .iter()
-            .any(|it| it.contains("command=add"))
-    );
+    assert!(cluster.effects().iter().any(|it| it.contains("command=add")));
     assert_has_every_order(&cluster);
 }

@@ -20,15 +20,9 @@ use super::support::{
 fn suggested(refusal: &str) -> (&'static str, Value) {
     let command = refusal.split('`').nth(1).expect(refusal);
     match command.split(' ').collect::<Vec<_>>()[..] {
-        [
-            "windlass",
-            "plan",
-            REPLACE,
-            "--cluster",
-            _,
-            "--member",
-            member,
-        ] => (REPLACE, replace_input(member)),
+        ["windlass", "plan", REPLACE, "--cluster", _, "--member", member] => {
+            (REPLACE, replace_input(member))
+        }
         ["windlass", "plan", RESTORE, "--cluster", _] => (RESTORE, restore_input(None)),
         _ => panic!("{refusal}"),
     }
@@ -37,13 +31,7 @@ fn suggested(refusal: &str) -> (&'static str, Value) {
 #[tokio::test(start_paused = true)]
 async fn the_command_in_a_refusal_makes_etcd_healthy() {
     use EtcdState::{MemberBroken, MemberMissing, QuorumLost, RestoredAlone, Split};
-    for state in [
-        MemberBroken,
-        MemberMissing,
-        QuorumLost,
-        RestoredAlone,
-        Split,
-    ] {
+    for state in [MemberBroken, MemberMissing, QuorumLost, RestoredAlone, Split] {
         let cluster = cluster(REPLACE, unattended(state));
         let (workflow, input) = suggested(&blockers(&cluster, &replace_input("etcd-0")).await);
         let cluster = cluster.next_run(workflow);
@@ -68,10 +56,7 @@ async fn a_restore_accepts_members_whose_claims_are_being_deleted() {
     delete_claim(&cluster, "etcd-2");
     start(&cluster, &restore_input(None), &RESTORE_GATES).await;
     let evidence = result(&cluster)["evidence"].to_string();
-    assert_says(
-        &evidence,
-        &["the volume of etcd-0", "etcd-2 had no usable data"],
-    );
+    assert_says(&evidence, &["the volume of etcd-0", "etcd-2 had no usable data"]);
     assert_healthy(&cluster.sim);
 }
 
@@ -85,14 +70,7 @@ async fn a_new_volume_is_made_where_its_member_can_run() {
             let cluster = TestCluster::new(RESTORE, shape, Scenario::default());
             let stuck = || Before::Fail(ActivityError::permanent("injected", "a lost node"));
             let input = restore_input(None);
-            start_with(
-                &cluster,
-                &input,
-                &RESTORE_GATES,
-                "inspect-etcd-volumes",
-                stuck,
-            )
-            .await;
+            start_with(&cluster, &input, &RESTORE_GATES, "inspect-etcd-volumes", stuck).await;
             question(&cluster, "retry-volumes");
             delete_claim(&cluster, lost);
             pass(&cluster, 60).await;

@@ -25,43 +25,27 @@ use crate::unfinished::{model, remaining, warns, way_out};
 async fn one_member_is_replaced_as_planned_and_other_clusters_stay_untouched() {
     let mut hosted = HostedShape::default();
     hosted.cluster_mut("shop").etcd = unattended(EtcdState::MemberBroken);
-    let cluster = TestCluster::new(
-        REPLACE,
-        ClusterShape::management(hosted),
-        Scenario::default(),
-    );
+    let cluster = TestCluster::new(REPLACE, ClusterShape::management(hosted), Scenario::default());
     let sim = &cluster.sim;
     let baseline = HostedBaseline::of(sim);
     let before = MEMBERS.map(|member| claim_uid(sim, member));
     etcd(sim).put("order", "paid").unwrap();
     let input = replace_input("etcd-2");
     let plan = cluster.plan(&input).await.unwrap();
-    assert_eq!(
-        (plan.gates(), plan.blockers),
-        (vec![REPLACE_GATES[0].to_owned()], vec![])
-    );
+    assert_eq!((plan.gates(), plan.blockers), (vec![REPLACE_GATES[0].to_owned()], vec![]));
     start(&cluster, &input, &[]).await;
     let asked = question(&cluster, REPLACE_GATES[0]);
-    assert_says(
-        &asked,
-        &["etcd-2 does not answer", ": leader", ": follower"],
-    );
+    assert_says(&asked, &["etcd-2 does not answer", ": leader", ": follower"]);
     assert_eq!(cluster.effects(), [""; 0]);
 
     cluster.approve(REPLACE_GATES[0]).await.unwrap();
     assert_eq!(result(&cluster)["replaced"], true);
-    let deletions: Vec<String> = cluster
-        .effects()
-        .into_iter()
-        .filter(|it| it.starts_with("delete"))
-        .collect();
+    let deletions: Vec<String> =
+        cluster.effects().into_iter().filter(|it| it.starts_with("delete")).collect();
     assert_eq!(deletions.len(), 2, "{deletions:?}");
     assert_says(
         &deletions[0],
-        &[
-            "persistentvolumeclaims/data-etcd-2",
-            before[2].as_str().unwrap(),
-        ],
+        &["persistentvolumeclaims/data-etcd-2", before[2].as_str().unwrap()],
     );
     assert_says(&deletions[1], &["pods/etcd-2", "uid"]);
     let after = MEMBERS.map(|member| claim_uid(sim, member));
@@ -77,16 +61,9 @@ async fn one_member_is_replaced_as_planned_and_other_clusters_stay_untouched() {
 async fn the_healthy_leader_can_be_replaced_with_a_warning() {
     let cluster = cluster(REPLACE, unattended(EtcdState::Healthy));
     let members = etcd(&cluster.sim).members();
-    let leader = &members
-        .iter()
-        .find(|it| it.leader == Some(it.id))
-        .unwrap()
-        .name;
+    let leader = &members.iter().find(|it| it.leader == Some(it.id)).unwrap().name;
     let input = replace_input(leader);
-    assert_says(
-        &cluster.plan(&input).await.unwrap().warnings.join("\n"),
-        &["is healthy"],
-    );
+    assert_says(&cluster.plan(&input).await.unwrap().warnings.join("\n"), &["is healthy"]);
     start(&cluster, &input, &[&format!("delete-member-{leader}")]).await;
     assert_eq!(result(&cluster)["replaced"], true);
     assert_healthy(&cluster.sim);
@@ -96,53 +73,31 @@ async fn the_healthy_leader_can_be_replaced_with_a_warning() {
 async fn the_wrong_member_and_a_single_replica_are_refused() {
     let broken = cluster(REPLACE, unattended(EtcdState::MemberBroken));
     start(&broken, &replace_input("etcd-1"), &["delete-member-etcd-1"]).await;
-    assert_says(
-        &broken.assert_failed(),
-        &["etcd-2 does not answer", "--member etcd-2"],
-    );
+    assert_says(&broken.assert_failed(), &["etcd-2 does not answer", "--member etcd-2"]);
     assert_eq!(broken.effects(), [""; 0]);
 
     let mut shape = shape(unattended(EtcdState::Healthy));
-    shape
-        .hosted
-        .as_mut()
-        .unwrap()
-        .cluster_mut("shop")
-        .single_replica = true;
+    shape.hosted.as_mut().unwrap().cluster_mut("shop").single_replica = true;
     let single = TestCluster::new(REPLACE, shape, Scenario::default());
-    assert_says(
-        &blockers(&single, &replace_input("etcd-0")).await,
-        &["only copy of the data"],
-    );
+    assert_says(&blockers(&single, &replace_input("etcd-0")).await, &["only copy of the data"]);
 }
 
 /// Catches: a deletion relies on the guard's earlier answer.
 #[tokio::test(start_paused = true)]
 async fn a_member_that_fails_right_before_a_deletion_stops_it() {
-    for (activity, gate, earlier) in [
-        ("delete-etcd-claim", "retry-delete-claim", 0),
-        ("delete-etcd-pod", "retry-delete-pod", 1),
-    ] {
+    for (activity, gate, earlier) in
+        [("delete-etcd-claim", "retry-delete-claim", 0), ("delete-etcd-pod", "retry-delete-pod", 1)]
+    {
         let cluster = cluster(REPLACE, unattended(EtcdState::Healthy));
         let handle = etcd(&cluster.sim);
         let fail = move || {
             handle.corrupt("etcd-0").unwrap();
             Before::Proceed
         };
-        start_with(
-            &cluster,
-            &replace_input("etcd-2"),
-            &REPLACE_GATES,
-            activity,
-            fail,
-        )
-        .await;
+        start_with(&cluster, &replace_input("etcd-2"), &REPLACE_GATES, activity, fail).await;
         assert_says(&question(&cluster, gate), &["etcd-0 does not answer"]);
         reject(&cluster, gate).await;
-        let deletions = cluster
-            .effects()
-            .into_iter()
-            .filter(|it| it.starts_with("delete"));
+        let deletions = cluster.effects().into_iter().filter(|it| it.starts_with("delete"));
         assert_eq!(deletions.count(), earlier);
         assert!(paused_until(&cluster.sim).is_null());
     }
@@ -161,9 +116,7 @@ async fn at_retry_gate_on_tuesday(state: EtcdState) -> TestCluster {
         "slots": [{"days": ["mon", "wed"], "from": "00:00", "until": "24:00"}],
     });
     let refusal = failing("delete-etcd-claim");
-    cluster
-        .run_with(&input, &names(&REPLACE_GATES), refusal)
-        .await;
+    cluster.run_with(&input, &names(&REPLACE_GATES), refusal).await;
     assert_eq!(etcd(&cluster.sim).members()[0].listed.len(), 3);
     pass(&cluster, 24 * 3600).await;
     assert_eq!(weekday(&cluster), "Tue");

@@ -46,16 +46,8 @@ async fn go_back(cluster: &TestCluster) -> tempfile::NamedTempFile {
     etcd(&cluster.sim).put("earlier", "1").unwrap();
     let file = snapshot_file(&cluster.sim);
     etcd(&cluster.sim).put("later", "2").unwrap();
-    start(
-        cluster,
-        &restore_input(file.path().to_str()),
-        &["restore-etcd"],
-    )
-    .await;
-    assert_says(
-        &question(cluster, "resume-writers"),
-        &["those writes are lost"],
-    );
+    start(cluster, &restore_input(file.path().to_str()), &["restore-etcd"]).await;
+    assert_says(&question(cluster, "resume-writers"), &["those writes are lost"]);
     file
 }
 
@@ -64,11 +56,7 @@ async fn go_back(cluster: &TestCluster) -> tempfile::NamedTempFile {
 async fn the_newest_volume_is_restored_and_other_clusters_stay_untouched() {
     let mut hosted = HostedShape::default();
     hosted.cluster_mut("shop").etcd = unattended(EtcdState::Healthy);
-    let cluster = TestCluster::new(
-        RESTORE,
-        ClusterShape::management(hosted),
-        Scenario::default(),
-    );
+    let cluster = TestCluster::new(RESTORE, ClusterShape::management(hosted), Scenario::default());
     let sim = &cluster.sim;
     let baseline = HostedBaseline::of(sim);
     etcd(sim).corrupt("etcd-0").unwrap();
@@ -78,10 +66,7 @@ async fn the_newest_volume_is_restored_and_other_clusters_stay_untouched() {
     pass(&cluster, 30).await;
     let input = restore_input(None);
     let plan = cluster.plan(&input).await.unwrap();
-    assert_eq!(
-        (plan.gates(), plan.blockers),
-        (names(&RESTORE_GATES), vec![])
-    );
+    assert_eq!((plan.gates(), plan.blockers), (names(&RESTORE_GATES), vec![]));
     assert_eq!(cluster.effects(), [""; 0]);
 
     start(&cluster, &input, &RESTORE_GATES).await;
@@ -98,24 +83,16 @@ async fn the_newest_volume_is_restored_and_other_clusters_stay_untouched() {
 
 #[tokio::test(start_paused = true)]
 async fn a_file_is_restored_with_the_tools_of_each_etcd_version() {
-    for (version, bumps) in [
-        (EtcdVersion::V3_4, false),
-        (EtcdVersion::V3_5, true),
-        (EtcdVersion::V3_6, true),
-    ] {
-        let shape = EtcdShape {
-            version: Some(version),
-            ..unattended(EtcdState::Healthy)
-        };
+    for (version, bumps) in
+        [(EtcdVersion::V3_4, false), (EtcdVersion::V3_5, true), (EtcdVersion::V3_6, true)]
+    {
+        let shape = EtcdShape { version: Some(version), ..unattended(EtcdState::Healthy) };
         let cluster = cluster(RESTORE, shape);
         let _file = go_back(&cluster).await;
         cluster.approve("resume-writers").await.unwrap();
         let follow_up = result(&cluster)["follow_up"].to_string();
         assert_eq!(follow_up.contains("can't bump revisions"), !bumps);
-        assert_eq!(
-            etcd(&cluster.sim).members()[0].revision > 1_000_000_000,
-            bumps
-        );
+        assert_eq!(etcd(&cluster.sim).members()[0].revision > 1_000_000_000, bumps);
         assert_healthy(&cluster.sim);
         assert_everywhere(&cluster.sim, "earlier", Some("1"));
         assert_everywhere(&cluster.sim, "later", None);
@@ -125,12 +102,7 @@ async fn a_file_is_restored_with_the_tools_of_each_etcd_version() {
 #[tokio::test(start_paused = true)]
 async fn a_single_replica_is_restored() {
     let mut shape = shape(unattended(EtcdState::Healthy));
-    shape
-        .hosted
-        .as_mut()
-        .unwrap()
-        .cluster_mut("shop")
-        .single_replica = true;
+    shape.hosted.as_mut().unwrap().cluster_mut("shop").single_replica = true;
     let cluster = TestCluster::new(RESTORE, shape, Scenario::default());
     let _file = go_back(&cluster).await;
     cluster.approve("resume-writers").await.unwrap();
@@ -145,18 +117,10 @@ async fn a_single_replica_is_restored() {
 #[tokio::test(start_paused = true)]
 async fn a_rejection_or_cancellation_at_the_last_gate_brings_the_old_data_back() {
     let gate = "resume-writers".to_owned();
-    let approve = Action::Approve {
-        gate: gate.clone(),
-        seen: None,
-        plan: None,
-        in_advance: false,
-    };
+    let approve = Action::Approve { gate: gate.clone(), seen: None, plan: None, in_advance: false };
     // The last person thinks again before a worker has acted on their approval.
-    let stories = [
-        vec![Action::Reject { gate }],
-        vec![Action::Cancel],
-        vec![approve, Action::Cancel],
-    ];
+    let stories =
+        [vec![Action::Reject { gate }], vec![Action::Cancel], vec![approve, Action::Cancel]];
     for actions in stories {
         let cluster = healthy();
         let _file = go_back(&cluster).await;
@@ -170,10 +134,7 @@ async fn a_rejection_or_cancellation_at_the_last_gate_brings_the_old_data_back()
         pass(&cluster, 300).await;
         assert_healthy(&cluster.sim);
         assert_everywhere(&cluster.sim, "later", Some("2"));
-        assert_eq!(
-            MEMBERS.map(|it| run_directories(&cluster.sim, it)),
-            [[""; 0]; 3]
-        );
+        assert_eq!(MEMBERS.map(|it| run_directories(&cluster.sim, it)), [[""; 0]; 3]);
     }
 }
 
@@ -191,10 +152,7 @@ async fn restored_data_stays_once_an_api_server_was_started_by_hand() {
         .unwrap();
     etcd(&cluster.sim).put("newest", "3").unwrap();
     reject(&cluster, "resume-writers").await;
-    assert_says(
-        &cluster.assert_failed(),
-        &["that data stays", "/var/lib/data."],
-    );
+    assert_says(&cluster.assert_failed(), &["that data stays", "/var/lib/data."]);
     assert_everywhere(&cluster.sim, "newest", Some("3"));
     assert_reverted(&cluster);
 }
@@ -211,15 +169,9 @@ async fn etcd_stays_stopped_if_the_old_data_cannot_be_put_back() {
     cluster.resume(Some(hook)).await.unwrap();
     assert!(warns(&cluster, Stop::End));
     reject(&cluster, "retry-revert-etcd-2").await;
-    assert_says(
-        &cluster.assert_failed(),
-        &["could not be undone", "windlass leftovers"],
-    );
+    assert_says(&cluster.assert_failed(), &["could not be undone", "windlass leftovers"]);
     let left = changes_left(&cluster.sim);
-    assert_says(
-        &left.join(" "),
-        &["statefulset/etcd", "kube-apiserver", "hosted-pause"],
-    );
+    assert_says(&left.join(" "), &["statefulset/etcd", "kube-apiserver", "hosted-pause"]);
     let held = cluster.state().unwrap().held;
     assert!(left.iter().all(|key| held.contains_key(key)), "{left:?}");
     assert!(held.contains_key("unfinished/etcd-data/clusters/shop/etcd-0"));
@@ -254,10 +206,7 @@ async fn a_file_that_changes_after_the_approval_is_not_restored() {
         Before::Proceed
     };
     start_with(&cluster, &input, &RESTORE_GATES, "stage-etcd-data", damage).await;
-    assert_says(
-        &question(&cluster, "retry-stage-etcd-0"),
-        &["no longer has SHA-256"],
-    );
+    assert_says(&question(&cluster, "retry-stage-etcd-0"), &["no longer has SHA-256"]);
     assert!(!cluster.effects().iter().any(|it| it.contains("command=mv")));
 
     let cluster = healthy();
@@ -279,10 +228,7 @@ async fn a_snapshot_of_another_cluster_is_refused() {
     start(&lab, &input, &[]).await;
     let input = restore_input(result(&lab)["backup"].as_str());
     let plan = healthy().plan(&input).await.unwrap();
-    assert_says(
-        &plan.blockers.join("\n"),
-        &["the snapshot is from clusters/lab"],
-    );
+    assert_says(&plan.blockers.join("\n"), &["the snapshot is from clusters/lab"]);
     assert_says(&plan.local.join("\n"), &["upload it to the cluster"]);
 }
 
@@ -299,10 +245,7 @@ async fn a_stateful_set_that_would_delete_its_volumes_is_refused() {
             set["spec"]["persistentVolumeClaimRetentionPolicy"]["whenScaled"] = json!("Delete");
         })
         .unwrap();
-    assert_says(
-        &blockers(&cluster, &restore_input(None)).await,
-        &["would delete its volumes"],
-    );
+    assert_says(&blockers(&cluster, &restore_input(None)).await, &["would delete its volumes"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -310,10 +253,7 @@ async fn a_cluster_that_was_paused_stays_paused() {
     let cluster = cluster(RESTORE, unattended(EtcdState::QuorumLost));
     pause(&cluster);
     start(&cluster, &restore_input(None), &RESTORE_GATES).await;
-    assert_says(
-        &result(&cluster)["follow_up"].to_string(),
-        &["end the pause", "hosted-restart"],
-    );
+    assert_says(&result(&cluster)["follow_up"].to_string(), &["end the pause", "hosted-restart"]);
     assert_eq!(paused_until(&cluster.sim), "true");
     assert_healthy(&cluster.sim);
 }
@@ -337,27 +277,13 @@ async fn a_repair_that_cannot_succeed_is_ended_and_not_waited_out() {
 async fn a_member_whose_claim_was_deleted_gets_a_new_one() {
     let cluster = cluster(RESTORE, unattended(EtcdState::QuorumLost));
     let stuck = || Before::Fail(ActivityError::permanent("injected", "an injected failure"));
-    start_with(
-        &cluster,
-        &restore_input(None),
-        &RESTORE_GATES,
-        "inspect-etcd-volumes",
-        stuck,
-    )
-    .await;
+    start_with(&cluster, &restore_input(None), &RESTORE_GATES, "inspect-etcd-volumes", stuck).await;
     question(&cluster, "retry-volumes");
     let any = Preconditions::default();
-    cluster
-        .sim
-        .store()
-        .delete(&PERSISTENTVOLUMECLAIMS, Some(PLANE), "data-etcd-1", &any)
-        .unwrap();
+    cluster.sim.store().delete(&PERSISTENTVOLUMECLAIMS, Some(PLANE), "data-etcd-1", &any).unwrap();
     pass(&cluster, 60).await;
     cluster.approve("retry-volumes").await.unwrap();
-    assert_says(
-        &result(&cluster)["evidence"].to_string(),
-        &["etcd-1 had no usable data"],
-    );
+    assert_says(&result(&cluster)["evidence"].to_string(), &["etcd-1 had no usable data"]);
     assert_healthy(&cluster.sim);
     assert_within_roles(&cluster, RESTORE, "shop");
 }
@@ -367,21 +293,10 @@ async fn a_member_whose_claim_was_deleted_gets_a_new_one() {
 async fn a_volume_that_is_behind_what_etcd_reported_needs_its_own_approval() {
     let cluster = cluster(RESTORE, unattended(EtcdState::QuorumLost));
     let stuck = || Before::Fail(ActivityError::permanent("injected", "an injected failure"));
-    start_with(
-        &cluster,
-        &restore_input(None),
-        &RESTORE_GATES,
-        "inspect-etcd-volumes",
-        stuck,
-    )
-    .await;
+    start_with(&cluster, &restore_input(None), &RESTORE_GATES, "inspect-etcd-volumes", stuck).await;
     let any = Preconditions::default();
     for claim in ["data-etcd-0", "data-etcd-1"] {
-        cluster
-            .sim
-            .store()
-            .delete(&PERSISTENTVOLUMECLAIMS, Some(PLANE), claim, &any)
-            .unwrap();
+        cluster.sim.store().delete(&PERSISTENTVOLUMECLAIMS, Some(PLANE), claim, &any).unwrap();
     }
     pass(&cluster, 60).await;
     cluster.approve("retry-volumes").await.unwrap();
@@ -395,19 +310,11 @@ async fn api_servers_that_people_have_started_again_keep_serving() {
     let sim = &cluster.sim;
     let file = snapshot_file(sim);
     let input = restore_input(file.path().to_str());
-    die_in(
-        &cluster,
-        "await-plane-stopped",
-        &input,
-        &names(&RESTORE_GATES),
-    )
-    .await;
+    die_in(&cluster, "await-plane-stopped", &input, &names(&RESTORE_GATES)).await;
     pass(&cluster, 600).await;
     for name in WRITERS {
         let scale = |it: &mut serde_json::Value| it["spec"]["replicas"] = json!(3);
-        sim.store()
-            .modify(&DEPLOYMENTS, Some(PLANE), name, scale)
-            .unwrap();
+        sim.store().modify(&DEPLOYMENTS, Some(PLANE), name, scale).unwrap();
     }
     pass(&cluster, 1800).await;
     etcd(sim).put("rescued", "1").unwrap();

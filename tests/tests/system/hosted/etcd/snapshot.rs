@@ -24,23 +24,14 @@ async fn a_snapshot_is_private_verified_and_taken_from_a_follower() {
     assert_says(&result["evidence"].to_string(), &[&file.sha256, key]);
     let sidecar = format!("{path}.json");
     for path in [path, &sidecar] {
-        assert_eq!(
-            std::fs::metadata(path).unwrap().permissions().mode() & 0o777,
-            0o600
-        );
+        assert_eq!(std::fs::metadata(path).unwrap().permissions().mode() & 0o777, 0o600);
     }
     let origin: Value = serde_json::from_slice(&std::fs::read(sidecar).unwrap()).unwrap();
     let members = etcd(&cluster.sim).members();
-    let source = members
-        .iter()
-        .find(|it| origin["member"] == it.name)
-        .unwrap();
+    let source = members.iter().find(|it| origin["member"] == it.name).unwrap();
     assert_ne!(source.leader, Some(source.id));
     assert_eq!(origin["revision"], source.revision);
-    assert_says(
-        &cluster.effects().join("\n"),
-        &["command=save", "command=rm"],
-    );
+    assert_says(&cluster.effects().join("\n"), &["command=save", "command=rm"]);
     let accesses = cluster.sim.audit().accesses();
     assert!(accesses.iter().all(|access| access.resource != "secrets"));
     assert_reverted(&cluster);
@@ -55,10 +46,7 @@ async fn no_snapshot_is_taken_of_members_that_may_have_the_wrong_data() {
     ] {
         let cluster = cluster(BACKUP, unattended(state));
         start(&cluster, &snapshot_input(), &[]).await;
-        assert_says(
-            &question(&cluster, "retry-snapshot"),
-            &[why, "hosted-etcd-restore"],
-        );
+        assert_says(&question(&cluster, "retry-snapshot"), &[why, "hosted-etcd-restore"]);
         assert_eq!(cluster.effects(), [""; 0]);
     }
 }

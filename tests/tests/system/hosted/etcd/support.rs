@@ -76,11 +76,7 @@ pub(super) async fn reject(cluster: &TestCluster, gate: &str) {
 }
 
 pub(super) async fn pass(cluster: &TestCluster, seconds: u64) {
-    cluster
-        .sim
-        .clock()
-        .sleep(Duration::from_secs(seconds))
-        .await;
+    cluster.sim.clock().sleep(Duration::from_secs(seconds)).await;
 }
 
 /// The result of a run that must have completed.
@@ -125,8 +121,7 @@ pub(super) fn claim_uid(sim: &Sim, member: &str) -> Value {
 pub(super) fn run_directories(sim: &Sim, member: &str) -> Vec<String> {
     let files = etcd(sim).files(member).unwrap();
     let top = files.iter().filter(|path| !path.contains('/'));
-    top.filter_map(|name| Some(name.split_once('.')?.0.to_owned()))
-        .collect()
+    top.filter_map(|name| Some(name.split_once('.')?.0.to_owned())).collect()
 }
 
 /// The temporary changes that the cluster still has, as the keys that must record them.
@@ -168,11 +163,7 @@ pub(super) fn assert_healthy(sim: &Sim) {
         assert_eq!(member.listed, MEMBERS);
         assert!(member.keys > 0, "{member:?}");
         let first = &members[0];
-        assert_eq!(
-            (member.hash, member.keys),
-            (first.hash, first.keys),
-            "{members:?}"
-        );
+        assert_eq!((member.hash, member.keys), (first.hash, first.keys), "{members:?}");
     }
     assert_eq!(etcd.violations(), [""; 0]);
 }

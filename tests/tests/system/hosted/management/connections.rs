@@ -15,10 +15,7 @@ use windlass_tests::TestCluster;
 fn two_management_clusters() -> TestCluster {
     let mut hosted = HostedShape::only("shop");
     hosted.second_management = true;
-    let shape = ClusterShape {
-        hosted: Some(hosted),
-        ..ClusterShape::default()
-    };
+    let shape = ClusterShape { hosted: Some(hosted), ..ClusterShape::default() };
     TestCluster::new("hosted-move", shape, Scenario::calm())
 }
 
@@ -46,9 +43,7 @@ async fn take(cluster: &Arc<Cluster>, user: &str, force: bool) -> Result<LeaseGu
 
 async fn label(cluster: &Cluster, value: &str) -> Result<(), ActivityError> {
     let patch = Patch::Merge(json!({"metadata": {"labels": {"writer": value}}}));
-    cluster
-        .patch::<Namespace>(None, "kube-system", &patch)
-        .await?;
+    cluster.patch::<Namespace>(None, "kube-system", &patch).await?;
     Ok(())
 }
 

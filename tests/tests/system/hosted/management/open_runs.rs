@@ -21,10 +21,8 @@ struct ManagementJournal {
 
 impl ManagementJournal {
     fn new() -> Self {
-        let shape = ClusterShape {
-            hosted: Some(HostedShape::default()),
-            ..ClusterShape::default()
-        };
+        let shape =
+            ClusterShape { hosted: Some(HostedShape::default()), ..ClusterShape::default() };
         let world = TestCluster::new("hosted-restart", shape, Scenario::calm());
         let dir = tempfile::tempdir().unwrap();
         let client = kube::Client::new(world.sim.service(), "default");
@@ -65,10 +63,7 @@ async fn an_open_run_excludes_its_hosted_cluster_and_the_management_cluster() {
 
     let again = journal.open(on("hosted-restart", "clusters/shop")).await;
     let refusal = again.unwrap_err();
-    assert!(
-        refusal.contains("(hosted-restart of clusters/shop) is open"),
-        "{refusal}"
-    );
+    assert!(refusal.contains("(hosted-restart of clusters/shop) is open"), "{refusal}");
     let update = Json::of(&json!({"wanted": "newest", "pause_days": 14})).unwrap();
     let update = WorkflowInput::read("cluster-update", &update).unwrap();
     let planner = journal.runner.planner(&journal.access).await.unwrap();
@@ -97,10 +92,7 @@ async fn only_a_repair_starts_beside_a_paused_run() {
 #[tokio::test(start_paused = true)]
 async fn a_name_that_matches_no_single_cluster_lists_the_choices() {
     let journal = ManagementJournal::new();
-    for (typed, cause) in [
-        ("", "several hosted clusters"),
-        ("shpo", "no hosted cluster shpo"),
-    ] {
+    for (typed, cause) in [("", "several hosted clusters"), ("shpo", "no hosted cluster shpo")] {
         let refusal = journal.open(on("hosted-restart", typed)).await.unwrap_err();
         assert!(refusal.contains(cause), "{refusal}");
     }

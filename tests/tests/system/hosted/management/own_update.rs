@@ -14,10 +14,8 @@ fn patch_update() -> Value {
 }
 
 fn management_cluster(hazard: Option<u8>) -> TestCluster {
-    let mut shape = ClusterShape {
-        hosted: Some(HostedShape::default()),
-        ..ClusterShape::default()
-    };
+    let mut shape =
+        ClusterShape { hosted: Some(HostedShape::default()), ..ClusterShape::default() };
     let mut scenario = Scenario::calm();
     if let Some(hazard) = hazard.and_then(hazards::numbered) {
         (hazard.apply)(&mut shape);
@@ -47,10 +45,7 @@ async fn a_healthy_management_cluster_is_updated() {
 #[tokio::test(start_paused = true)]
 async fn f94_a_single_replica_cluster_is_named() {
     let blockers = hosted_blockers(&management_cluster(Some(94))).await;
-    assert!(
-        blockers.contains("hosted cluster clusters/shop is SingleReplica"),
-        "{blockers}"
-    );
+    assert!(blockers.contains("hosted cluster clusters/shop is SingleReplica"), "{blockers}");
     assert!(!blockers.contains("clusters/web"), "{blockers}");
 }
 

@@ -14,15 +14,9 @@ use crate::hosted::update::support::accepting;
 const CONTAINER: &str = "/spec/template/spec/containers/0";
 
 fn set_target_environment(cluster: &TestCluster, variables: Value) {
-    edit(
-        target(cluster),
-        "deployments",
-        "hypershift",
-        "operator",
-        |operator| {
-            operator.pointer_mut(CONTAINER).unwrap()["env"] = variables;
-        },
-    );
+    edit(target(cluster), "deployments", "hypershift", "operator", |operator| {
+        operator.pointer_mut(CONTAINER).unwrap()["env"] = variables;
+    });
 }
 
 /// `web` is `PublicAndPrivate`, and both operators have AWS credentials.
@@ -68,12 +62,7 @@ async fn a_target_that_refuses_the_release_is_not_started() {
     let mut shape = movable(only("shop"));
     hosted_shape(&mut shape).target_newest_supported = Some(15);
     let cluster = stage(WORKFLOW, shape);
-    run(
-        &cluster,
-        &accepting(input("shop"), "target-cluster"),
-        &GATES,
-    )
-    .await;
+    run(&cluster, &accepting(input("shop"), "target-cluster"), &GATES).await;
     assert_failed(&cluster, "ValidReleaseImage is false");
     assert_went_back(&cluster, "shop").await;
 }

@@ -70,10 +70,7 @@ async fn a_paused_cluster_is_restored_and_its_pending_update_never_starts() {
         run(&cluster, &input, &[]).await;
         let gate = format!("destroy-{name}");
         let question = assert_at_gate(&cluster, &gate);
-        assert_says(
-            &question,
-            &format!("nodepool/{name}-a, hostedcluster/{name} once"),
-        );
+        assert_says(&question, &format!("nodepool/{name}-a, hostedcluster/{name} once"));
         cluster.approve(&gate).await.unwrap();
         assert_only_the_pool_is_paused(&cluster, name);
         assert_says(&writes(&cluster)[0], "delete /apis/hypershift");
@@ -102,15 +99,9 @@ async fn a_second_run_finishes_a_deletion_that_hangs_on_a_pause() {
 async fn the_wait_names_a_foreign_finalizer() {
     let cluster = stage(WORKFLOW, with_nightly(only("web")));
     let hold = |finalizers| {
-        edit(
-            &cluster.sim,
-            "hostedcontrolplanes",
-            "clusters-web",
-            "web",
-            |plane| {
-                plane["metadata"]["finalizers"] = finalizers;
-            },
-        );
+        edit(&cluster.sim, "hostedcontrolplanes", "clusters-web", "web", |plane| {
+            plane["metadata"]["finalizers"] = finalizers;
+        });
     };
     hold(json!(["example.com/audit"]));
     let owner = async {
@@ -120,10 +111,7 @@ async fn the_wait_names_a_foreign_finalizer() {
     let input = input("web", "nightly");
     tokio::join!(run(&cluster, &input, &["destroy-web"]), owner);
     assert_restored(&cluster, "web");
-    assert_says(
-        &cluster.progress_log().concat(),
-        "held by example.com/audit",
-    );
+    assert_says(&cluster.progress_log().concat(), "held by example.com/audit");
 }
 
 /// upstream: deletion-takes-roles
@@ -137,10 +125,7 @@ async fn a_role_in_the_control_planes_namespace_is_enough_only_on_agent() {
             assert_eq!(found, "");
         } else {
             assert_says(&found, "may not list persistentvolumeclaims cluster-wide");
-            assert_says(
-                &found,
-                "`windlass rbac hosted-restore --cluster clusters/lab`",
-            );
+            assert_says(&found, "`windlass rbac hosted-restore --cluster clusters/lab`");
         }
     }
 }

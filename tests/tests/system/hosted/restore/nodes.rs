@@ -64,15 +64,9 @@ async fn f110_nothing_is_unpaused_until_the_api_has_its_address_again() {
     assert_says(&question, "loadBalancerIP");
     assert_eq!(paused(&cluster.sim), ["shop", "shop-a", "shop-b"]);
 
-    edit(
-        &cluster.sim,
-        "services",
-        "clusters-shop",
-        "kube-apiserver",
-        |service| {
-            service["spec"]["loadBalancerIP"] = json!(before);
-        },
-    );
+    edit(&cluster.sim, "services", "clusters-shop", "kube-apiserver", |service| {
+        service["spec"]["loadBalancerIP"] = json!(before);
+    });
     pass_minutes(&cluster, 2).await;
     cluster.approve("retry-address").await.unwrap();
     assert_restored(&cluster, "shop");
@@ -124,9 +118,7 @@ async fn a_persons_pause_of_a_pool_outlasts_the_restore_and_a_second_try() {
     set_pause(&cluster, "nodepools", "shop-b", Some(LATER));
     let input = input("shop", "manual");
     let hook = failing("unpause-hosted-objects");
-    cluster
-        .run_with(&input, &gates(&["destroy-shop"]), hook)
-        .await;
+    cluster.run_with(&input, &gates(&["destroy-shop"]), hook).await;
     reject(&cluster, "retry-unpause").await;
 
     let cluster = cluster.next_run(WORKFLOW);
@@ -136,15 +128,8 @@ async fn a_persons_pause_of_a_pool_outlasts_the_restore_and_a_second_try() {
     for (name, until) in [("shop-a", "true"), ("shop-b", LATER)] {
         let pool = object(&cluster.sim, "nodepools", "clusters", name);
         assert_eq!(pool["spec"]["pausedUntil"], until);
-        assert!(
-            !pool["metadata"]["annotations"]
-                .to_string()
-                .contains("found-paused")
-        );
-        assert_says(
-            &result(&cluster),
-            &format!("pause of nodepool/{name} is kept"),
-        );
+        assert!(!pool["metadata"]["annotations"].to_string().contains("found-paused"));
+        assert_says(&result(&cluster), &format!("pause of nodepool/{name} is kept"));
     }
     assert_eq!(hosted(&cluster).rolls("shop"), []);
 }

@@ -22,14 +22,8 @@ async fn f111_a_machine_that_waits_for_its_volumes_says_so() {
         }
     };
     let input = input("web", PATCH);
-    let said = trial
-        .start_until(
-            &input,
-            &["pool-web-a", "pool-web-b"],
-            "!! machine web-a-",
-            detach,
-        )
-        .await;
+    let said =
+        trial.start_until(&input, &["pool-web-a", "pool-web-b"], "!! machine web-a-", detach).await;
     assert_has(&said, &["waits without a limit for the volumes of node"]);
     trial.assert_updated("web", &[PATCH], &["web-a", "web-b"]);
 }
@@ -77,16 +71,10 @@ async fn an_older_cluster_without_its_update_service_is_refused() {
         }));
     };
     let guest = inside(&trial.cluster, "shop");
-    guest
-        .modify(&CLUSTERVERSIONS, None, "version", fail)
-        .unwrap();
+    guest.modify(&CLUSTERVERSIONS, None, "version", fail).unwrap();
     assert_has(
         &trial.refused(&input("shop", PATCH)).await,
-        &[
-            "can't reach its update service",
-            "no route to host",
-            "--graph",
-        ],
+        &["can't reach its update service", "no route to host", "--graph"],
     );
 }
 
@@ -113,10 +101,7 @@ async fn a_pod_that_holds_up_the_control_plane_is_named_with_its_event() {
     (trial.start_until(&input, &[], "component kube-apiserver has ", add_pod)).await;
     assert_has(
         &trial.said(),
-        &[
-            "slow: pod kube-apiserver-stuck is in ErrImagePull",
-            "Failed: manifest unknown",
-        ],
+        &["slow: pod kube-apiserver-stuck is in ErrImagePull", "Failed: manifest unknown"],
     );
     super::super::roles::assert_within_roles(&trial.cluster, UPDATE, "shop");
 }

@@ -21,36 +21,23 @@ const LONGEST_LIFE_MILLIS: u64 = 4_000;
 fn releases_written(sim: &Sim) -> usize {
     let records = sim.audit().records();
     let applied = records.iter().filter(|record| record.code < 300);
-    applied
-        .filter(|record| record.body.to_string().contains("/spec/release/image"))
-        .count()
+    applied.filter(|record| record.body.to_string().contains("/spec/release/image")).count()
 }
 
 async fn storm(seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
-    let served = Fixture::of(only("shop"))
-        .beginning_now()
-        .speed(SPEED)
-        .served()
-        .await;
+    let served = Fixture::of(only("shop")).beginning_now().speed(SPEED).served().await;
     let sim = &served.sim;
     let service = sim.store().list(&HOSTEDCLUSTERS)[0]["spec"]["updateService"].to_string();
-    ensure!(
-        service.contains("://127.0.0.1:"),
-        "the update service is {service}"
-    );
+    ensure!(service.contains("://127.0.0.1:"), "the update service is {service}");
     let before = HostedBaseline::of(sim);
     let run = CommandRun::new(served.home(), "hosted-update --to 4.18");
     let is_request = |write: &AuditRecord| write.body.to_string().contains("/spec/release/image");
     for _ in 0..rng.range(KILLS) {
         let request = sim.audit().next_write(is_request);
-        run.kill_within(LONGEST_LIFE_MILLIS, &mut rng, request)
-            .await;
+        run.kill_within(LONGEST_LIFE_MILLIS, &mut rng, request).await;
     }
-    ensure!(
-        releases_written(sim) > 0,
-        "no worker was killed during the update"
-    );
+    ensure!(releases_written(sim) > 0, "no worker was killed during the update");
     run.finish().await;
     let violations = before.check_update(sim, "shop", &TWO_MINORS, &SHOP_POOLS);
     ensure!(violations.is_empty(), "{violations:?}");
@@ -63,9 +50,7 @@ async fn storm(seed: u64) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_is_killed_again_and_again_and_each_release_is_requested_once() -> Result<()> {
     for seed in seeds(1) {
-        storm(seed)
-            .await
-            .with_context(|| format!("WINDLASS_SEED={seed}"))?;
+        storm(seed).await.with_context(|| format!("WINDLASS_SEED={seed}"))?;
     }
     Ok(())
 }

@@ -28,10 +28,7 @@ async fn impossible_targets_are_refused_with_the_reason() {
     }
     let mut misspelled = input("shop", "4.17.11");
     misspelled["accepted_risks"] = json!(["MonitoringReset"]);
-    assert_has(
-        &blockers(&trial, &misspelled).await,
-        &["no update has a risk \"MonitoringReset\""],
-    );
+    assert_has(&blockers(&trial, &misspelled).await, &["no update has a risk \"MonitoringReset\""]);
     let mut unknown = input("shop", PATCH);
     unknown["pools"] = json!({"only": ["web-a"]});
     let error = trial.cluster.plan(&unknown).await.unwrap_err().to_string();
@@ -46,13 +43,9 @@ async fn the_operator_and_the_skew_limit_the_target() {
     let trial = HostedTrial::new(UPDATE, shape).await;
     let age = |pool: &mut Value| pool["status"]["version"] = json!("4.15.30");
     let store = trial.cluster.sim.store();
-    store
-        .modify(&NODEPOOLS, Some("clusters"), "shop-b", age)
-        .unwrap();
-    let words = [
-        "does not support 4.18.5",
-        "shop-b at 4.15.30 would be 3 minor releases behind 4.18.5",
-    ];
+    store.modify(&NODEPOOLS, Some("clusters"), "shop-b", age).unwrap();
+    let words =
+        ["does not support 4.18.5", "shop-b at 4.15.30 would be 3 minor releases behind 4.18.5"];
     assert_has(&trial.refused(&input("shop", "4.18")).await, &words);
 }
 
@@ -70,10 +63,7 @@ async fn leftovers_block_with_the_command_that_removes_them() {
         "was requested earlier, and starts by itself",
     ];
     assert_has(&blockers(&trial, &input).await, &words);
-    assert_has(
-        &blockers(&trial, &input).await,
-        &["spec.controlPlaneRelease holds"],
-    );
+    assert_has(&blockers(&trial, &input).await, &["spec.controlPlaneRelease holds"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -83,10 +73,7 @@ async fn a_run_stops_if_the_releases_differ_from_the_plan() {
     input["terms"]["planned"] = json!({"the list of releases": "[4.16.23 (image)]"});
     trial.start(&input, &[]).await;
     let image = hosted(&trial.cluster).image(PATCH).unwrap();
-    assert_has(
-        &trial.failed(),
-        &[&image, "but the plan has [4.16.23 (image)]"],
-    );
+    assert_has(&trial.failed(), &[&image, "but the plan has [4.16.23 (image)]"]);
     assert_eq!(trial.writes(), [""; 0]);
 }
 
@@ -96,11 +83,7 @@ async fn a_saved_graph_serves_a_cluster_without_a_channel() {
     target(&mut shape, "shop").channel = Some(String::new());
     let trial = HostedTrial::new(UPDATE, shape).await;
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(
-        &file,
-        trial.cluster.sim.update_document("stable-4.17").to_string(),
-    )
-    .unwrap();
+    std::fs::write(&file, trial.cluster.sim.update_document("stable-4.17").to_string()).unwrap();
     let mut input = input("shop", "4.17.11");
     input["graphs"] = json!([file.path()]);
     input["pools"] = json!({"only": ["shop-a"]});
@@ -122,21 +105,14 @@ async fn the_mirrors_of_control_plane_and_nodes_are_asked_for_the_release() {
     input["pools"] = json!({"only": ["shop-a"]});
     let mirror = sim.registries().unwrap();
     mirror.prune(PATCH, Pruned::Component);
-    let words = [
-        "for the nodes",
-        "for the control plane",
-        "lacks ovn-kubernetes",
-    ];
+    let words = ["for the nodes", "for the control plane", "lacks ovn-kubernetes"];
     assert_has(&blockers(&trial, &input).await, &words);
 
     mirror.refill(PATCH);
     trial.start(&input, &[]).await;
     trial.at_gate("pool-shop-a");
     trial.edit_shop(|shop| {
-        shop["spec"]["imageContentSources"]
-            .as_array_mut()
-            .unwrap()
-            .truncate(1);
+        shop["spec"]["imageContentSources"].as_array_mut().unwrap().truncate(1);
     });
     trial.cluster.approve("pool-shop-a").await.unwrap();
     let question = trial.at_gate("retry-mirror-before-pool-shop-a");
@@ -156,10 +132,7 @@ async fn nodes_are_not_taken_to_reach_what_the_management_cluster_does() {
 
     let image = json!({"registrySources": {"allowedRegistries": ["mirror.example.com"]}});
     trial.edit_shop(|shop| shop["spec"]["configuration"]["image"] = image);
-    assert_has(
-        &blockers(&trial, &input("shop", PATCH)).await,
-        &["for the nodes: nodes refuse"],
-    );
+    assert_has(&blockers(&trial, &input("shop", PATCH)).await, &["for the nodes: nodes refuse"]);
 }
 
 /// Older control planes copy the tag into the status.
@@ -174,18 +147,13 @@ async fn a_release_that_is_named_by_tag_is_found_in_a_saved_graph() {
     });
     let accept = |plane: &mut Value| plane["spec"]["releaseImage"] = json!(tag);
     let sim = &trial.cluster.sim;
-    sim.store()
-        .modify(&HOSTEDCONTROLPLANES, Some("clusters-shop"), "shop", accept)
-        .unwrap();
+    sim.store().modify(&HOSTEDCONTROLPLANES, Some("clusters-shop"), "shop", accept).unwrap();
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, sim.update_document("stable-4.16").to_string()).unwrap();
     let mut input = input("shop", "4.16");
     input["graphs"] = json!([file.path()]);
     let plan = trial.cluster.plan(&input).await.unwrap();
-    assert_has(
-        &plan.facts.join("\n"),
-        &[&hosted(&trial.cluster).image(PATCH).unwrap()],
-    );
+    assert_has(&plan.facts.join("\n"), &[&hosted(&trial.cluster).image(PATCH).unwrap()]);
     assert!(!plan.blockers.concat().contains("hosted-path"));
 }
 
@@ -194,17 +162,12 @@ async fn a_degraded_hosted_operator_blocks() {
     let trial = HostedTrial::new(UPDATE, only("shop")).await;
     let degrade = |operator: &mut Value| {
         let conditions = operator["status"]["conditions"].as_array_mut().unwrap();
-        let degraded = conditions
-            .iter_mut()
-            .find(|one| one["type"] == "Degraded")
-            .unwrap();
+        let degraded = conditions.iter_mut().find(|one| one["type"] == "Degraded").unwrap();
         degraded["status"] = json!("True");
         degraded["message"] = json!("no storage");
     };
     let guest = inside(&trial.cluster, "shop");
-    guest
-        .modify(&CLUSTEROPERATORS, None, "monitoring", degrade)
-        .unwrap();
+    guest.modify(&CLUSTEROPERATORS, None, "monitoring", degrade).unwrap();
     let words = ["hosted operator monitoring is degraded: no storage"];
     assert_has(&blockers(&trial, &input("shop", PATCH)).await, &words);
 }
@@ -214,10 +177,7 @@ fn the_validity_of_a_certificate_is_read_in_both_time_formats() {
     let mut params = rcgen::CertificateParams::new(["api.example.com".to_owned()]).unwrap();
     params.not_before = rcgen::date_time_ymd(2026, 2, 3);
     params.not_after = rcgen::date_time_ymd(2051, 4, 5);
-    let pem = params
-        .self_signed(&rcgen::KeyPair::generate().unwrap())
-        .unwrap()
-        .pem();
+    let pem = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
     let validity = CertificateValidity::of_pem(&pem).unwrap();
     let days = [validity.not_before, validity.not_after]
         .map(|at| at.to_datetime().date_naive().to_string());

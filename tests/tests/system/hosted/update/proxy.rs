@@ -104,10 +104,7 @@ async fn pools_that_are_not_chosen_or_are_rejected_stay_paused_for_a_later_run()
     assert_has(&warnings, &["still paused after this run: shop-a, shop-b"]);
     trial.start(&first, &[]).await;
     assert_has(&warnings, &["Velero Schedules"]);
-    assert_has(
-        &trial.completed(),
-        &[r#""follow_up":["Node pool shop-a stays paused"#],
-    );
+    assert_has(&trial.completed(), &[r#""follow_up":["Node pool shop-a stays paused"#]);
     assert_eq!(paused(&trial.cluster), SHOP_POOLS);
     assert_eq!(rolled(&trial).await, [""; 0]);
 
@@ -116,10 +113,7 @@ async fn pools_that_are_not_chosen_or_are_rejected_stay_paused_for_a_later_run()
     trial.start(&input, &["ack-hop-1", "pool-shop-b"]).await;
     trial.reject("pool-shop-a").await;
     let ending = format!("{:?}", trial.cluster.ending());
-    assert_has(
-        &ending,
-        &["Node pool shop-a stays paused", "--pools shop-a"],
-    );
+    assert_has(&ending, &["Node pool shop-a stays paused", "--pools shop-a"]);
     assert_eq!(paused(&trial.cluster), ["shop-a"]);
     assert_eq!(rolled(&trial).await, ["shop-b"]);
 
@@ -132,15 +126,9 @@ async fn pools_that_are_not_chosen_or_are_rejected_stay_paused_for_a_later_run()
 async fn a_persons_pause_after_a_hold_is_not_lifted() {
     let trial = HostedTrial::new(UPDATE, staged(103)).await;
     mark_pool(&trial.cluster, "shop-a", false);
-    edit(
-        &trial.cluster.sim,
-        "nodepools",
-        "clusters",
-        "shop-a",
-        |pool| {
-            pool["spec"]["pausedUntil"] = json!("true");
-        },
-    );
+    edit(&trial.cluster.sim, "nodepools", "clusters", "shop-a", |pool| {
+        pool["spec"]["pausedUntil"] = json!("true");
+    });
     assert_has(
         &blockers(&trial.cluster, &input("shop", PATCH)).await,
         &["shop-a is paused: behind a proxy, unpausing it rolls its nodes"],
@@ -151,15 +139,9 @@ async fn a_persons_pause_after_a_hold_is_not_lifted() {
 async fn a_held_pool_that_is_short_of_nodes_is_updated() {
     let trial = HostedTrial::new(UPDATE, staged(103)).await;
     trial.start(&without_pools(PATCH), &[]).await;
-    edit(
-        &trial.cluster.sim,
-        "nodepools",
-        "clusters",
-        "shop-b",
-        |pool| {
-            pool["spec"]["replicas"] = json!(2);
-        },
-    );
+    edit(&trial.cluster.sim, "nodepools", "clusters", "shop-b", |pool| {
+        pool["spec"]["replicas"] = json!(2);
+    });
     let trial = trial.next(UPDATE);
     let mut input = input("shop", PATCH);
     input["pools"] = json!({"only": ["shop-b"]});
@@ -173,9 +155,7 @@ async fn a_cancel_during_a_hop_leaves_the_pools_paused() {
     let trial = HostedTrial::new(UPDATE, staged(103)).await;
     let input = input("shop", PATCH);
     let cancel = async || trial.cancel().await;
-    trial
-        .start_until(&input, &SHOP_GATES, "component ", cancel)
-        .await;
+    trial.start_until(&input, &SHOP_GATES, "component ", cancel).await;
     trial.cluster.assert_failed();
     assert_eq!(paused(&trial.cluster), SHOP_POOLS);
     assert_eq!(rolled(&trial).await, [""; 0]);

@@ -65,27 +65,14 @@ pub fn without_commands(effect: &str) -> Option<String> {
 
 /// Asserts that the journal's pending reverts cover the pauses and cordons that are left.
 pub fn assert_changes_recorded(cluster: &TestCluster, what: &str) {
-    let held: Vec<String> = cluster
-        .state()
-        .map_or_default(|state| state.held.into_keys().collect());
+    let held: Vec<String> =
+        cluster.state().map_or_default(|state| state.held.into_keys().collect());
     let guest = inside(cluster, &hosted(cluster).clusters()[0].name);
     let paused = "/metadata/annotations/cluster.x-k8s.io~1paused";
     let kinds = [
-        (
-            cluster.sim.store().list(&CAPI_MACHINEHEALTHCHECKS),
-            paused,
-            "machine-health-check",
-        ),
-        (
-            guest.list(&NODEHEALTHCHECKS),
-            "/spec/pauseRequests/0",
-            "node-health-check",
-        ),
-        (
-            guest.list(&NODES),
-            "/metadata/annotations/windlass.dev~1owner",
-            "node",
-        ),
+        (cluster.sim.store().list(&CAPI_MACHINEHEALTHCHECKS), paused, "machine-health-check"),
+        (guest.list(&NODEHEALTHCHECKS), "/spec/pauseRequests/0", "node-health-check"),
+        (guest.list(&NODES), "/metadata/annotations/windlass.dev~1owner", "node"),
     ];
     for (objects, mark, kind) in kinds {
         for object in objects {
@@ -117,10 +104,7 @@ impl HostedTrial {
 
     /// Another run on the same cluster.
     pub fn next(self, workflow: &'static str) -> Self {
-        Self {
-            cluster: self.cluster.next_run(workflow),
-            before: self.before,
-        }
+        Self { cluster: self.cluster.next_run(workflow), before: self.before }
     }
 
     pub async fn start(&self, input: &Value, gates: &[&str]) {
@@ -165,11 +149,7 @@ impl HostedTrial {
         let mut said = self.cluster.progress_log();
         said.dedup();
         let last = &said[said.len().saturating_sub(4)..];
-        format!(
-            "{:?}; {}; {last:#?}",
-            self.cluster.ending(),
-            self.cluster.last_failure()
-        )
+        format!("{:?}; {}; {last:#?}", self.cluster.ending(), self.cluster.last_failure())
     }
 
     /// Returns the run's report.
@@ -212,10 +192,7 @@ impl HostedTrial {
 
     pub fn writes(&self) -> Vec<String> {
         let effects = self.cluster.effects();
-        effects
-            .iter()
-            .filter_map(|one| without_commands(one))
-            .collect()
+        effects.iter().filter_map(|one| without_commands(one)).collect()
     }
 
     pub async fn warnings(&self, input: &Value) -> String {
@@ -229,18 +206,12 @@ impl HostedTrial {
     /// Changes the HostedCluster `shop`, as another client would.
     pub fn edit_shop(&self, change: impl FnOnce(&mut Value)) {
         let store = self.cluster.sim.store();
-        store
-            .modify(&HOSTEDCLUSTERS, Some("clusters"), "shop", change)
-            .unwrap();
+        store.modify(&HOSTEDCLUSTERS, Some("clusters"), "shop", change).unwrap();
     }
 
     #[track_caller]
     pub fn assert_updated(&self, cluster: &str, hops: &[&str], pools: &[&str]) {
         self.completed();
-        assert_eq!(
-            self.before
-                .check_update(&self.cluster.sim, cluster, hops, pools),
-            []
-        );
+        assert_eq!(self.before.check_update(&self.cluster.sim, cluster, hops, pools), []);
     }
 }

@@ -59,21 +59,10 @@ async fn push(sim: &Sim, site: &Workstation, real: &RealRegistry, reference: &st
     let manifest = simulated(sim, &[SINGLE, LIST, OCI].join(","), &path);
     let parsed = json(&manifest.body);
     let layers = parsed["layers"].as_array().into_iter().flatten();
-    for blob in layers
-        .chain([&parsed["config"]])
-        .filter_map(|it| it["digest"].as_str())
-    {
-        site.write(
-            "upload",
-            simulated(sim, "", &format!("{RELEASES}/blobs/{blob}")).body,
-        );
-        let opened = real
-            .send(site, "-X POST", &format!("{RELEASES}/blobs/uploads/"))
-            .await;
-        let (_, place) = opened
-            .location
-            .split_once("/v2/")
-            .expect("it names a place");
+    for blob in layers.chain([&parsed["config"]]).filter_map(|it| it["digest"].as_str()) {
+        site.write("upload", simulated(sim, "", &format!("{RELEASES}/blobs/{blob}")).body);
+        let opened = real.send(site, "-X POST", &format!("{RELEASES}/blobs/uploads/")).await;
+        let (_, place) = opened.location.split_once("/v2/").expect("it names a place");
         let place = format!("{place}&digest={blob}");
         assert_eq!(real.send(site, "-T upload", &place).await.status, 201);
     }
@@ -114,19 +103,14 @@ async fn the_simulated_registry_answers_as_the_real_one_and_oc_reads_its_release
     let manifest = simulated(&sim, SINGLE, &format!("{RELEASES}/manifests/{child}"));
     let layer = super::layer_of(&manifest.body);
     let all = [SINGLE, LIST, OCI].join(",");
-    let mut requests = vec![
-        ("*/*", format!("blobs/{layer}")),
-        ("*/*", format!("blobs/{absent}")),
-    ];
+    let mut requests = vec![("*/*", format!("blobs/{layer}")), ("*/*", format!("blobs/{absent}"))];
     for reference in [TAG, digest(&image), child, &signed, "none", &absent] {
         let path = format!("manifests/{reference}");
         requests.extend(["*/*", SINGLE, &all].map(|accept| (accept, path.clone())));
     }
     for (accept, path) in requests {
         let path = format!("{RELEASES}/{path}");
-        let expected = real
-            .send(&site, &format!("-H Accept:{accept}"), &path)
-            .await;
+        let expected = real.send(&site, &format!("-H Accept:{accept}"), &path).await;
         let found = simulated(&sim, accept, &path);
         assert_eq!(essence(found), essence(expected), "{path} as {accept}");
     }
@@ -147,22 +131,13 @@ async fn real_gpg_takes_the_simulated_key_and_signatures() {
     };
     let sim = disconnected();
     let namespace = Some("openshift-config-managed");
-    let keys = sim
-        .store()
-        .get(&CONFIGMAPS, namespace, "release-verification")
-        .unwrap();
-    site.write(
-        "key.asc",
-        keys["data"]["verifier-public-key-redhat"].as_str().unwrap(),
-    );
-    site.run("gpg --batch --homedir . --output key.gpg --dearmor key.asc")
-        .await;
+    let keys = sim.store().get(&CONFIGMAPS, namespace, "release-verification").unwrap();
+    site.write("key.asc", keys["data"]["verifier-public-key-redhat"].as_str().unwrap());
+    site.run("gpg --batch --homedir . --output key.gpg --dearmor key.asc").await;
     assert_eq!(std::fs::read(site.path("key.gpg")).unwrap(), public_key());
     let image = sim.registries().unwrap().release("4.17.11");
     site.write("signature", signature(digest(&image)));
-    let claim = site
-        .run("gpgv --homedir . --keyring ./key.gpg --output - signature")
-        .await;
+    let claim = site.run("gpgv --homedir . --keyring ./key.gpg --output - signature").await;
     let signed = &json(claim.as_bytes())["critical"]["image"]["docker-manifest-digest"];
     assert_eq!(signed, digest(&image));
 }

@@ -70,12 +70,7 @@ impl MirrorSite {
         site.write("bin/oc", script);
         let executable = std::fs::Permissions::from_mode(0o755);
         std::fs::set_permissions(site.path("bin/oc"), executable).expect("it is ours");
-        let site = Self {
-            sim,
-            mirror,
-            _server: server,
-            workstation: site,
-        };
+        let site = Self { sim, mirror, _server: server, workstation: site };
         Some((site, source, release))
     }
 
@@ -85,18 +80,12 @@ impl MirrorSite {
         let path = std::env::var("PATH").unwrap_or_default();
         command.env("PATH", format!("{}:{path}", self.path("bin").display()));
         if journal == "inner" {
-            command.env(
-                "KUBECONFIG",
-                self.path(&format!("{WRITTEN}/sim/kubeconfig")),
-            );
+            command.env("KUBECONFIG", self.path(&format!("{WRITTEN}/sim/kubeconfig")));
             command.env("WINDLASS_SIM_REAL_OUTSIDE", "1");
         }
         command.args(["--journal", &format!("{WRITTEN}/{journal}")]);
         let mut said = File::options();
-        let said = said
-            .append(true)
-            .create(true)
-            .open(self.path(&format!("{WRITTEN}/said")));
+        let said = said.append(true).create(true).open(self.path(&format!("{WRITTEN}/said")));
         let said = said.expect("a file can be made");
         command.stdout(said.try_clone().expect("a file can be shared"));
         let child = command.stderr(said).args(line.split(' ')).spawn();
@@ -158,9 +147,7 @@ impl MirrorSite {
         let folders = folders.iter().filter(|folder| folder.exists());
         for file in folders.flat_map(|folder| files_in(folder)) {
             // Sockets have no content.
-            let bytes = file
-                .is_file()
-                .then(|| std::fs::read(&file).expect("it can be read"));
+            let bytes = file.is_file().then(|| std::fs::read(&file).expect("it can be read"));
             let text = String::from_utf8_lossy(bytes.as_deref().unwrap_or_default());
             let has_it = text.contains(password) || text.contains(&encoded_login(password));
             assert!(!has_it, "{} has the login", file.display());

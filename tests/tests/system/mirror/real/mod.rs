@@ -21,11 +21,7 @@ fn files_in(dir: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dir).expect("it is a folder");
     let paths = entries.map(|entry| entry.expect("it can be read").path());
     let below = |path: PathBuf| {
-        if path.is_dir() {
-            files_in(&path)
-        } else {
-            vec![path]
-        }
+        if path.is_dir() { files_in(&path) } else { vec![path] }
     };
     paths.flat_map(below).collect()
 }
@@ -43,31 +39,15 @@ fn layer_of(manifest: &[u8]) -> String {
 
 /// Asks the registry, not windlass. `oc` reads the release as a user would.
 async fn assert_mirrored(site: &MirrorSite, digest: &str, component: &str) {
-    let tagged = format!(
-        "{}/{RELEASES}:{}-x86_64",
-        site.mirror.host,
-        SignedRelease::VERSION
-    );
-    let info = site
-        .run(&format!("oc adm release info -o json {tagged}"))
-        .await;
-    assert_eq!(
-        serde_json::from_str::<Value>(&info).expect("it is JSON")["digest"],
-        digest
-    );
-    for name in [
-        component.to_owned(),
-        format!("{}.sig", component.replace(':', "-")),
-    ] {
+    let tagged = format!("{}/{RELEASES}:{}-x86_64", site.mirror.host, SignedRelease::VERSION);
+    let info = site.run(&format!("oc adm release info -o json {tagged}")).await;
+    assert_eq!(serde_json::from_str::<Value>(&info).expect("it is JSON")["digest"], digest);
+    for name in [component.to_owned(), format!("{}.sig", component.replace(':', "-"))] {
         let path = format!("{COMPONENTS}/manifests/{name}");
         let manifest = site.mirror.send(site, ACCEPT, &path).await;
         assert_eq!(manifest.status, 200, "{name}");
         let path = format!("{COMPONENTS}/blobs/{}", layer_of(&manifest.body));
-        assert_eq!(
-            site.mirror.send(site, "", &path).await.status,
-            200,
-            "{name}"
-        );
+        assert_eq!(site.mirror.send(site, "", &path).await.status, 200, "{name}");
     }
 }
 
@@ -83,10 +63,7 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     site.kill_at("/dev/art@", "outer", &outside).await;
     site.kill_at("/dev/release@", "outer", "resume --yes").await;
     // The components are on the disk by now.
-    let layer = on_disk(
-        &site,
-        &layer_of(&std::fs::read(on_disk(&site, &component)).unwrap()),
-    );
+    let layer = on_disk(&site, &layer_of(&std::fs::read(on_disk(&site, &component)).unwrap()));
     let whole = std::fs::read(&layer).unwrap();
     std::fs::write(&layer, &whole[..whole.len() / 2]).unwrap();
     assert!(!site.path("disk/index.json").exists());
@@ -132,8 +109,7 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     assert!(output.contains("missing or damaged"), "{output}");
     std::fs::write(&layer, &whole).unwrap();
     site.kill_at("/openshift/release:", "inner", &inside).await;
-    site.kill_at("release-images:", "inner", "resume --yes")
-        .await;
+    site.kill_at("release-images:", "inner", "resume --yes").await;
     site.succeed("inner", "resume --yes").await;
 
     assert_mirrored(&site, &digest, &component).await;
@@ -141,11 +117,7 @@ async fn a_signed_release_crosses_an_air_gap_through_kills_and_damage() {
     let store = site.sim.store();
     let map = store.get(&CONFIGMAPS, Some("openshift-config-managed"), &name);
     assert_eq!(map.unwrap()["binaryData"][format!("{name}-1")], signature);
-    assert!(
-        store
-            .get(&IMAGEDIGESTMIRRORSETS, None, "windlass-releases")
-            .is_some()
-    );
+    assert!(store.get(&IMAGEDIGESTMIRRORSETS, None, "windlass-releases").is_some());
     assert_eq!(site.sim.disruptions(), []);
     site.assert_no_login(PASSWORD, &["outer", "inner"]).await;
 }
@@ -155,16 +127,8 @@ async fn what_a_real_mirror_has_lost_blocks_the_plan_and_is_copied_again() {
     let Some((site, _source, release)) = MirrorSite::start().await else {
         return;
     };
-    let SignedRelease {
-        image,
-        digest,
-        component,
-        ..
-    } = &release;
-    let copy = start_line(&format!(
-        "--to-image {image} --registry {}",
-        site.mirror.host
-    ));
+    let SignedRelease { image, digest, component, .. } = &release;
+    let copy = start_line(&format!("--to-image {image} --registry {}", site.mirror.host));
     let plan = format!("plan cluster-update --to-image {image} {}", fixture::ACCESS);
     site.succeed("inner", &copy).await;
     let output = site.succeed("inner", &plan).await;
@@ -173,15 +137,9 @@ async fn what_a_real_mirror_has_lost_blocks_the_plan_and_is_copied_again() {
     let manifest = format!("{COMPONENTS}/manifests/{component}");
     let layer = layer_of(&site.mirror.send(&site, ACCEPT, &manifest).await.body);
     for lost in [format!("{COMPONENTS}/blobs/{layer}"), manifest] {
-        assert_eq!(
-            site.mirror.send(&site, "-X DELETE", &lost).await.status,
-            202
-        );
+        assert_eq!(site.mirror.send(&site, "-X DELETE", &lost).await.status, 202);
         let output = site.fail("inner", &plan).await;
-        assert!(
-            output.contains("pod") && output.contains(&site.mirror.host),
-            "{output}"
-        );
+        assert!(output.contains("pod") && output.contains(&site.mirror.host), "{output}");
         site.succeed("inner", &copy).await;
         assert_mirrored(&site, digest, component).await;
     }
@@ -203,10 +161,7 @@ async fn a_refused_login_or_signature_copies_nothing_and_is_not_repeated() {
 
     // The same claim, signed by a key that the release does not name.
     site.log_in("auth.json", &[&source], PASSWORD);
-    site.write(
-        "signature",
-        windlass_sim::mirror::signature(&release.digest),
-    );
+    site.write("signature", windlass_sim::mirror::signature(&release.digest));
     let output = site.fail("outer", &copy).await;
     assert!(output.contains("has no good signature"), "{output}");
     assert!(!site.path("disk").exists());

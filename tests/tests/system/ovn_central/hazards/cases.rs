@@ -71,27 +71,15 @@ const SECOND: &[&str] = &["control-plane-1"];
 const LAST: &[&str] = &["control-plane-2"];
 
 fn cut(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
-    MemberFault {
-        nodes,
-        what: |ovn, node, on| ovn.cut(node, on),
-        minutes,
-    }
+    MemberFault { nodes, what: |ovn, node, on| ovn.cut(node, on), minutes }
 }
 
 fn stands_still(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
-    MemberFault {
-        nodes,
-        what: |ovn, node, on| ovn.suspend(node, on),
-        minutes,
-    }
+    MemberFault { nodes, what: |ovn, node, on| ovn.suspend(node, on), minutes }
 }
 
 fn hangs(nodes: &'static [&'static str], minutes: Option<u64>) -> MemberFault {
-    MemberFault {
-        nodes,
-        what: |ovn, node, on| ovn.hang(node, on),
-        minutes,
-    }
+    MemberFault { nodes, what: |ovn, node, on| ovn.hang(node, on), minutes }
 }
 
 /// Another actor removed and rejoined the member.
@@ -101,11 +89,7 @@ fn rejoins(nodes: &'static [&'static str]) -> MemberFault {
             ovn.rejoin(node);
         }
     };
-    MemberFault {
-        nodes,
-        what,
-        minutes: None,
-    }
+    MemberFault { nodes, what, minutes: None }
 }
 
 const DELETES: &[&str] = &[
@@ -113,25 +97,15 @@ const DELETES: &[&str] = &[
      update to 1.15.11, 1.16.2 or later first",
 ];
 
-const SOUTHBOUND_TIMEOUT: &[&str] = &[
-    "it is not safe to remove 172.18.0.5 (southbound database)",
-    "no answer within 10 s",
-];
+const SOUTHBOUND_TIMEOUT: &[&str] =
+    &["it is not safe to remove 172.18.0.5 (southbound database)", "no answer within 10 s"];
 
 pub(crate) fn cases() -> Vec<Case> {
-    from_the_start()
-        .into_iter()
-        .chain(in_the_middle())
-        .collect()
+    from_the_start().into_iter().chain(in_the_middle()).collect()
 }
 
 fn case(hazard: u8, change: Change, shows: Onset, comes: Expected) -> Case {
-    Case {
-        hazard,
-        change,
-        shows,
-        comes,
-    }
+    Case { hazard, change, shows, comes }
 }
 
 /// Hazards that predate the run or come from their own scenario.
@@ -155,31 +129,19 @@ fn member_hazards() -> Vec<Case> {
             51,
             Replace,
             settled(),
-            Refused(&[
-                "not safe to remove 172.18.0.5",
-                "172.18.0.4",
-                "no route to host",
-            ]),
+            Refused(&["not safe to remove 172.18.0.5", "172.18.0.4", "no route to host"]),
         ),
         case(
             51,
             Remove,
             settled(),
-            Refused(&[
-                "not safe to remove 172.18.0.5",
-                "172.18.0.4",
-                "no route to host",
-            ]),
+            Refused(&["not safe to remove 172.18.0.5", "172.18.0.4", "no route to host"]),
         ),
         case(
             51,
             Add,
             settled(),
-            Refused(&[
-                "not safe to restart the members",
-                "172.18.0.4",
-                "no route to host",
-            ]),
+            Refused(&["not safe to restart the members", "172.18.0.4", "no route to host"]),
         ),
         case(
             52,
@@ -207,10 +169,7 @@ fn stale_database_hazards() -> Vec<Case> {
             53,
             Add,
             settled(),
-            Stopped(&[
-                "worker-0 has databases of an earlier membership",
-                "--move-stale",
-            ]),
+            Stopped(&["worker-0 has databases of an earlier membership", "--move-stale"]),
         ),
         case(53, ReplaceMovingStale, settled(), Passes),
     ]
@@ -222,20 +181,14 @@ fn cluster_hazards() -> Vec<Case> {
             54,
             Replace,
             AfterMinutes(1),
-            Refused(&[
-                "the members of the northbound database are unknown",
-                "no route to host",
-            ]),
+            Refused(&["the members of the northbound database are unknown", "no route to host"]),
         ),
         case(54, Replace, AfterMinutes(10), Passes),
         case(
             55,
             Replace,
             AfterMinutes(1),
-            Refused(&[
-                "no server leads with a majority",
-                "there is no leader (172.18.0.4 in term",
-            ]),
+            Refused(&["no server leads with a majority", "there is no leader (172.18.0.4 in term"]),
         ),
         case(56, Replace, settled(), Passes),
         case(
@@ -246,12 +199,7 @@ fn cluster_hazards() -> Vec<Case> {
         ),
         case(57, RemoveAt("172.18.255.250"), settled(), Passes),
         case(58, Replace, settled(), Passes),
-        case(
-            61,
-            Replace,
-            settled(),
-            Refused(&["172.18.0.4", "no answer within 10 s"]),
-        ),
+        case(61, Replace, settled(), Refused(&["172.18.0.4", "no answer within 10 s"])),
     ]
 }
 
@@ -277,12 +225,7 @@ fn in_the_middle() -> Vec<Case> {
                 1,
             ),
         ),
-        case(
-            51,
-            Replace,
-            Right("check-ovn-central", 1, stands_still(LAST, None)),
-            Passes,
-        ),
+        case(51, Replace, Right("check-ovn-central", 1, stands_still(LAST, None)), Passes),
         case(
             52,
             Remove,
@@ -315,12 +258,7 @@ fn in_the_middle() -> Vec<Case> {
             Right("kick-ovn-server", 2, hangs(SECOND, Some(3))),
             Waits(SOUTHBOUND_TIMEOUT),
         ),
-        case(
-            61,
-            Remove,
-            Right("check-ovn-central", 1, hangs(LAST, None)),
-            Passes,
-        ),
+        case(61, Remove, Right("check-ovn-central", 1, hangs(LAST, None)), Passes),
     ]
 }
 
@@ -351,9 +289,6 @@ impl Change {
 
     /// Preapproves the kick gate.
     pub(crate) fn approvals(self) -> Vec<String> {
-        vec![format!(
-            "kick-{}",
-            self.input()["node"].as_str().unwrap_or_default()
-        )]
+        vec![format!("kick-{}", self.input()["node"].as_str().unwrap_or_default())]
     }
 }

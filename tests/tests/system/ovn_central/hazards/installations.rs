@@ -30,12 +30,9 @@ fn selected_by(label: &str, selection: MemberSelection) -> KubeOvnShape {
 }
 
 async fn cluster(workflow: &'static str, kube_ovn: KubeOvnShape) -> TestCluster {
-    let shape = ClusterShape {
-        kube_ovn: Some(kube_ovn),
-        ..ClusterShape::default()
-    }
-    .with_nodes("3+2")
-    .expect("a shape");
+    let shape = ClusterShape { kube_ovn: Some(kube_ovn), ..ClusterShape::default() }
+        .with_nodes("3+2")
+        .expect("a shape");
     let test_cluster = TestCluster::new(workflow, shape, Scenario::calm());
     settle().await;
     test_cluster
@@ -63,10 +60,7 @@ async fn completed(test_cluster: &TestCluster) -> String {
     test_cluster.assert_completed();
     settle().await;
     assert_eq!(ovn(test_cluster).violations().await, Vec::<String>::new());
-    assert_eq!(
-        ovn(test_cluster).eligible_nodes(),
-        ovn(test_cluster).central_nodes()
-    );
+    assert_eq!(ovn(test_cluster).eligible_nodes(), ovn(test_cluster).central_nodes());
     let Some(RunEnd::Completed(output)) = test_cluster.state().and_then(|state| state.ended) else {
         unreachable!("it completed")
     };
@@ -118,11 +112,8 @@ async fn members_are_exchanged_without_touching_other_labels() {
                 })
             };
             let before = other_labels();
-            let gates: &[&str] = if label.starts_with("kube-ovn/") {
-                &[KICK]
-            } else {
-                &[SWITCH, KICK]
-            };
+            let gates: &[&str] =
+                if label.starts_with("kube-ovn/") { &[KICK] } else { &[SWITCH, KICK] };
             let ((), lapses) = watch_quorum(
                 ovn(&test_cluster),
                 Duration::from_secs(2),
@@ -133,10 +124,7 @@ async fn members_are_exchanged_without_touching_other_labels() {
             assert_eq!(other_labels(), before, "{label}");
             // Only the vendor's order restarts a two-member cluster.
             assert_eq!(lapses.is_empty(), add_first, "{label}: {lapses:?}");
-            assert!(
-                lapses.iter().all(|lapse| lapse.contains("1 of 2")),
-                "{label}: {lapses:?}"
-            );
+            assert!(lapses.iter().all(|lapse| lapse.contains("1 of 2")), "{label}: {lapses:?}");
         }
     }
 }
@@ -150,18 +138,11 @@ async fn a_switch_is_announced_and_approved_before_any_change() {
     ] {
         let test_cluster = cluster(
             REPLACE,
-            KubeOvnShape {
-                installer,
-                ..selected_by(CONTROL_PLANE, MemberSelection::Affinity)
-            },
+            KubeOvnShape { installer, ..selected_by(CONTROL_PLANE, MemberSelection::Affinity) },
         )
         .await;
-        let warnings = test_cluster
-            .plan(&exchange(false))
-            .await
-            .expect("a plan")
-            .warnings
-            .join("\n");
+        let warnings =
+            test_cluster.plan(&exchange(false)).await.expect("a plan").warnings.join("\n");
         start(&test_cluster, &exchange(false), &[KICK]).await;
         assert_eq!(
             (test_cluster.ending(), test_cluster.changes()),
@@ -186,23 +167,15 @@ async fn a_switch_is_announced_and_approved_before_any_change() {
 
 #[tokio::test(start_paused = true)]
 async fn a_selector_that_already_fits_is_kept() {
-    let test_cluster = cluster(
-        "ovn-central-remove",
-        selected_by(CONTROL_PLANE, MemberSelection::Selector),
-    )
-    .await;
+    let test_cluster =
+        cluster("ovn-central-remove", selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
     test_cluster
         .sim
         .store()
         .delete(&NODES, None, "control-plane-2", &Preconditions::default())
         .expect("the node");
     settle().await;
-    start(
-        &test_cluster,
-        &json!({"node": "172.18.0.5"}),
-        &["kick-172.18.0.5"],
-    )
-    .await;
+    start(&test_cluster, &json!({"node": "172.18.0.5"}), &["kick-172.18.0.5"]).await;
     completed(&test_cluster).await;
     let test_cluster = test_cluster.next_run("ovn-central-add");
     label(&test_cluster, "worker-0", CONTROL_PLANE, "");
@@ -219,11 +192,8 @@ async fn a_selector_that_already_fits_is_kept() {
 /// Catches: the replacement of the deleted pod lands on a spare node and outlives a member's pod.
 #[tokio::test(start_paused = true)]
 async fn a_hung_member_is_replaced_where_spare_nodes_are_eligible() {
-    let test_cluster = cluster(
-        REPLACE,
-        selected_by(CONTROL_PLANE, MemberSelection::Selector),
-    )
-    .await;
+    let test_cluster =
+        cluster(REPLACE, selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
     label(&test_cluster, "worker-1", CONTROL_PLANE, "");
     ovn(&test_cluster).suspend("control-plane-2", true);
     settle().await;
@@ -238,27 +208,16 @@ async fn namespace_and_directory_are_those_of_the_deployment() {
     let version = "1.11.0".to_owned();
     let test_cluster = cluster(
         REPLACE,
-        KubeOvnShape {
-            namespace,
-            version,
-            stale_files: true,
-            ..KubeOvnShape::talos()
-        },
+        KubeOvnShape { namespace, version, stale_files: true, ..KubeOvnShape::talos() },
     )
     .await;
     let mut input = exchange(false);
     input["terms"] = json!({"move_stale": true});
     let plan = format!("{:?}", test_cluster.plan(&input).await.expect("a plan"));
-    assert!(
-        !plan.contains("kube-system") && !plan.contains("/etc/origin"),
-        "{plan}"
-    );
+    assert!(!plan.contains("kube-system") && !plan.contains("/etc/origin"), "{plan}");
     start(&test_cluster, &input, &[KICK]).await;
     assert_eq!(
-        completed(&test_cluster)
-            .await
-            .matches("moved to /var/lib/ovn.windlass-")
-            .count(),
+        completed(&test_cluster).await.matches("moved to /var/lib/ovn.windlass-").count(),
         2
     );
 }
@@ -307,35 +266,18 @@ async fn unreadable_or_unsafe_placement_is_refused() {
             json!({"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}),
             "operator Gt",
         ),
-        (
-            "volumes",
-            json!([{"name": "host-config-ovn", "emptyDir": {}}]),
-            "not a fixed hostPath",
-        ),
+        ("volumes", json!([{"name": "host-config-ovn", "emptyDir": {}}]), "not a fixed hostPath"),
     ] {
         let test_cluster = cluster(REPLACE, KubeOvnShape::default()).await;
         set_in_template(&test_cluster.sim, field, value).await;
         refused(test_cluster, why).await;
     }
     for (node, key, value, why) in [
-        (
-            "worker-1",
-            "kube-ovn/role",
-            "master",
-            "worker-1 would be eligible but not a member",
-        ),
-        (
-            "worker-0",
-            "kubernetes.io/os",
-            "windows",
-            "worker-0 would be a member but not eligible",
-        ),
+        ("worker-1", "kube-ovn/role", "master", "worker-1 would be eligible but not a member"),
+        ("worker-0", "kubernetes.io/os", "windows", "worker-0 would be a member but not eligible"),
     ] {
-        let test_cluster = cluster(
-            REPLACE,
-            selected_by(CONTROL_PLANE, MemberSelection::Selector),
-        )
-        .await;
+        let test_cluster =
+            cluster(REPLACE, selected_by(CONTROL_PLANE, MemberSelection::Selector)).await;
         label(&test_cluster, node, key, value);
         refused(test_cluster, why).await;
     }
@@ -346,12 +288,7 @@ async fn unreadable_or_unsafe_placement_is_refused() {
 async fn a_run_that_relies_on_the_wrong_label_neither_kicks_nor_restarts() -> anyhow::Result<()> {
     let test_cluster = cluster(REPLACE, KubeOvnShape::default()).await;
     start(&test_cluster, &exchange(false), &[]).await;
-    set_in_template(
-        &test_cluster.sim,
-        "nodeSelector",
-        json!({CONTROL_PLANE: ""}),
-    )
-    .await;
+    set_in_template(&test_cluster.sim, "nodeSelector", json!({CONTROL_PLANE: ""})).await;
     test_cluster.approve(KICK).await?;
     assert!(
         test_cluster
@@ -362,23 +299,16 @@ async fn a_run_that_relies_on_the_wrong_label_neither_kicks_nor_restarts() -> an
 
     let harness = OvnHarness::begin("1.13.2").await?;
     harness.remove_member(&"control-plane-2".into()).await?;
-    harness
-        .sim
-        .store()
-        .modify(&NODES, None, "worker-0", |node| {
-            node["metadata"]["labels"]["kube-ovn/role"] = json!("master");
-        })?;
+    harness.sim.store().modify(&NODES, None, "worker-0", |node| {
+        node["metadata"]["labels"]["kube-ovn/role"] = json!("master");
+    })?;
     let recorded = json!({
         "node_ips": ["172.18.0.3", "172.18.0.4"],
         "was": ["172.18.0.3", "172.18.0.4", "172.18.0.5"],
     });
     let set: SetCentralMembers = serde_json::from_value(recorded)?;
     assert_eq!(
-        harness
-            .attempt(1, &set)
-            .await
-            .expect_err("a pod could land on the worker")
-            .code,
+        harness.attempt(1, &set).await.expect_err("a pod could land on the worker").code,
         "eligible-nodes"
     );
     Ok(())

@@ -35,11 +35,7 @@ impl AttemptHook for InjectFault {
         if info.activity != self.activity || self.left.fetch_sub(1, Ordering::Relaxed) != 1 {
             return Before::Proceed;
         }
-        let MemberFault {
-            nodes,
-            what,
-            minutes,
-        } = self.trouble;
+        let MemberFault { nodes, what, minutes } = self.trouble;
         for node in nodes {
             what(&self.ovn, node, true);
         }
@@ -68,23 +64,16 @@ struct HazardTrial<'a> {
 
 impl<'a> HazardTrial<'a> {
     fn set(case: &'a Case) -> Self {
-        let mut shape = ClusterShape::default()
-            .with_nodes("3+2")
-            .expect("node counts");
+        let mut shape = ClusterShape::default().with_nodes("3+2").expect("node counts");
         let hazard = hazards::numbered(case.hazard).expect("a hazard of that number");
         let of_its_own = matches!(case.shows, AfterMinutes(_));
         (hazard.apply)(&mut shape);
         let scenario = if of_its_own {
-            (hazard.scenario)()
-                .resolved(&shape)
-                .expect("nodes of this cluster")
+            (hazard.scenario)().resolved(&shape).expect("nodes of this cluster")
         } else {
             Scenario::calm()
         };
-        Self {
-            case,
-            cluster: TestCluster::new(case.change.workflow(), shape, scenario),
-        }
+        Self { case, cluster: TestCluster::new(case.change.workflow(), shape, scenario) }
     }
 
     fn ovn(&self) -> &KubeOvn {
@@ -92,11 +81,7 @@ impl<'a> HazardTrial<'a> {
     }
 
     async fn advance_minutes(&self, minutes: u64) {
-        self.cluster
-            .sim
-            .clock()
-            .sleep(Duration::from_secs(60 * minutes))
-            .await;
+        self.cluster.sim.clock().sleep(Duration::from_secs(60 * minutes)).await;
     }
 
     /// Starts the run and drives it as far as it goes.
@@ -106,13 +91,8 @@ impl<'a> HazardTrial<'a> {
             Right(activity, nth, trouble) => {
                 let ovn = self.ovn().clone();
                 let clock = self.cluster.sim.clock().clone();
-                let upset = InjectFault {
-                    activity,
-                    left: AtomicUsize::new(nth),
-                    trouble,
-                    ovn,
-                    clock,
-                };
+                let upset =
+                    InjectFault { activity, left: AtomicUsize::new(nth), trouble, ovn, clock };
                 Some(Arc::new(upset) as Arc<dyn AttemptHook>)
             }
         };
@@ -120,17 +100,11 @@ impl<'a> HazardTrial<'a> {
             // Approve the gate only after the other actor has acted.
             self.cluster.run(&self.case.change.input(), &[]).await;
             self.advance_minutes(1).await;
-            self.cluster
-                .approve(&self.case.change.approvals()[0])
-                .await
-                .expect("an open gate");
+            self.cluster.approve(&self.case.change.approvals()[0]).await.expect("an open gate");
         } else {
             let input = self.case.change.input();
             let approvals = self.case.change.approvals();
-            self.cluster
-                .start(&input, &approvals, None, hook)
-                .await
-                .expect("the worker runs");
+            self.cluster.start(&input, &approvals, None, hook).await.expect("the worker runs");
         }
         self.cluster.ending()
     }
@@ -154,20 +128,12 @@ impl<'a> HazardTrial<'a> {
     /// Deviations from the expected outcome.
     async fn deviations(&self) -> Vec<String> {
         let mut wrong = Vec::new();
-        self.advance_minutes(if let AfterMinutes(minutes) = self.case.shows {
-            minutes
-        } else {
-            5
-        })
-        .await;
+        self.advance_minutes(if let AfterMinutes(minutes) = self.case.shows { minutes } else { 5 })
+            .await;
         if let Refused(parts) = self.case.comes {
             wrong.extend(missing_text(
                 "the plan",
-                &self
-                    .cluster
-                    .blockers(&self.case.change.input())
-                    .await
-                    .expect("a plan"),
+                &self.cluster.blockers(&self.case.change.input()).await.expect("a plan"),
                 parts,
             ));
         }
@@ -211,10 +177,7 @@ impl<'a> HazardTrial<'a> {
             .into_iter()
             .find(|kick| self.case.hazard == 56 && kick.node != "control-plane-0");
         wrong.extend(misled.map(|kick| {
-            format!(
-                "the one that leads is control-plane-0, and told was {}",
-                kick.node
-            )
+            format!("the one that leads is control-plane-0, and told was {}", kick.node)
         }));
         wrong
     }
@@ -231,9 +194,7 @@ impl<'a> HazardTrial<'a> {
                 |condition: &Value| condition["type"] == "Ready" && condition["status"] == "True";
             pod["metadata"]["labels"]["app"] == "ovs"
                 && pod["metadata"]["deletionTimestamp"].is_null()
-                && pod["status"]["conditions"]
-                    .as_array()
-                    .is_some_and(|all| all.iter().any(ready))
+                && pod["status"]["conditions"].as_array().is_some_and(|all| all.iter().any(ready))
         };
         tokio::spawn(async move {
             loop {
@@ -255,11 +216,7 @@ impl<'a> HazardTrial<'a> {
             .then(|| format!("it does not ask at {gate}: {ending:?}"));
         waits
             .into_iter()
-            .chain(missing_text(
-                "the question",
-                &[self.cluster.gate_text(gate)],
-                parts,
-            ))
+            .chain(missing_text("the question", &[self.cluster.gate_text(gate)], parts))
             .collect()
     }
 
@@ -277,11 +234,7 @@ impl<'a> HazardTrial<'a> {
         let mut wrong = self.ovn().violations().await;
         let held = self.cluster.state().map_or_default(|state| state.held);
         wrong.extend(held.into_keys().map(|key| format!("{key} is still out")));
-        wrong.extend(self.kicked(if matches!(self.case.change, Add) {
-            0
-        } else {
-            2
-        }));
+        wrong.extend(self.kicked(if matches!(self.case.change, Add) { 0 } else { 2 }));
         wrong
     }
 }
@@ -295,15 +248,8 @@ fn final_message(ending: &RunOutcome) -> String {
 }
 
 fn missing_text(who: &str, texts: &[String], parts: &[&str]) -> Option<String> {
-    let expected = texts
-        .iter()
-        .any(|text| parts.iter().all(|part| text.contains(part)));
-    (!expected).then(|| {
-        format!(
-            "{who} does not say {parts:?}, but:\n  {}",
-            texts.join("\n  ")
-        )
-    })
+    let expected = texts.iter().any(|text| parts.iter().all(|part| text.contains(part)));
+    (!expected).then(|| format!("{who} does not say {parts:?}, but:\n  {}", texts.join("\n  ")))
 }
 
 /// Catches: a kick skips the guard or hits an unplanned server; ovs-ovn pods are not awaited; a pod

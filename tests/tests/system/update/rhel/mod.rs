@@ -91,10 +91,7 @@ async fn assert_finished(cluster: &TestCluster, expect: &[&str]) {
 /// Panics as soon as more workers are out of service than the pool's one.
 async fn watch_workers(sim: &Sim) {
     let is_out = |node: &Value| {
-        let mut conditions = node["status"]["conditions"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
         node["spec"]["unschedulable"] == true
             || conditions.any(|it| it["type"] == "Ready" && it["status"] != "True")
     };
@@ -179,10 +176,7 @@ async fn waves_and_rounds_keep_to_the_pools_limit_over_several_nights() {
         }
         assert_finished(&cluster, &["worker-2", "worker-0"]).await;
         let runs = cluster.sim.rhel().runs();
-        let hours: Vec<_> = runs
-            .iter()
-            .map(|it| it.began.format("%H").to_string())
-            .collect();
+        let hours: Vec<_> = runs.iter().map(|it| it.began.format("%H").to_string()).collect();
         assert_eq!(hours, ["01", "01"]);
         assert_ne!(runs[0].began.date_naive(), runs[1].began.date_naive());
     }
@@ -218,9 +212,7 @@ async fn a_patch_update_runs_the_playbook_too_and_its_plan_says_so() {
     let input = json!({"wanted": "newest", "pause_days": 14, "terms": settings});
     let plan = cluster.plan(&input).await.unwrap();
     let steps = plan.steps.iter();
-    let steps: Vec<_> = steps
-        .filter(|it| it.summary.contains("reboots again"))
-        .collect();
+    let steps: Vec<_> = steps.filter(|it| it.summary.contains("reboots again")).collect();
     assert_eq!(steps.len(), 2);
     assert!(steps[0].p50_seconds > 10 * 60);
     assert!(plan.warnings.iter().any(|it| it.contains("RPM signatures")));
@@ -255,15 +247,10 @@ async fn an_old_mark_counts_for_nothing_in_the_next_update() {
 async fn a_node_whose_kubelet_starts_early_is_cordoned_again_before_its_reboot() {
     let cluster = cluster(2, true);
     let sim = &cluster.sim;
-    sim.rhel()
-        .fail_next("worker-0", PlaybookFault::EarlyKubelet);
+    sim.rhel().fail_next("worker-0", PlaybookFault::EarlyKubelet);
     let input = eus(json!({}));
     let at_reboot = async {
-        while sim
-            .disruptions()
-            .iter()
-            .all(|it| it.cause != Cause::Playbook)
-        {
+        while sim.disruptions().iter().all(|it| it.cause != Cause::Playbook) {
             sim.clock().sleep(Duration::from_secs(20)).await;
         }
         node(sim, "worker-0")
@@ -306,12 +293,7 @@ async fn a_patch_update_that_was_stopped_still_asks_for_the_playbook_and_checks_
     let master = node(&cluster.sim, "master-0");
     let kubelet = master["status"]["nodeInfo"]["kubeletVersion"].as_str();
     let kubelet = kubelet.unwrap()[1..].split('+').next().unwrap();
-    annotate(
-        &cluster.sim,
-        "worker-0",
-        "windlass.dev/playbook-lacked",
-        kubelet,
-    );
+    annotate(&cluster.sim, "worker-0", "windlass.dev/playbook-lacked", kubelet);
     let error = reject(&cluster, "release-pool-worker").await;
     assert!(error.contains("need the playbook: worker-0"), "{error}");
 
@@ -336,15 +318,9 @@ async fn the_node_decides_whether_the_playbook_has_worked() {
     hosts.fail_next("worker-2", PlaybookFault::PostHook);
     start(&cluster, &eus(json!({}))).await;
     let text = at_gate(&cluster, "release-pool-worker");
-    assert!(
-        text.contains("worker-2.harbour.example.com lack OpenShift 4.18"),
-        "{text}"
-    );
+    assert!(text.contains("worker-2.harbour.example.com lack OpenShift 4.18"), "{text}");
     cluster.approve("release-pool-worker").await.unwrap();
-    for said in [
-        "exit code 0, and node worker-0 reports no reboot",
-        "is not ready",
-    ] {
+    for said in ["exit code 0, and node worker-0 reports no reboot", "is not ready"] {
         let text = at_gate(&cluster, "retry-playbook-worker-0");
         assert!(text.contains(said), "{text}");
         cluster.approve("retry-playbook-worker-0").await.unwrap();
@@ -355,10 +331,7 @@ async fn the_node_decides_whether_the_playbook_has_worked() {
     hosts.offer_packages("worker-2");
     cluster.approve("retry-playbook-worker-2").await.unwrap();
     let ended = format!("{:?}", cluster.state().unwrap().ended);
-    assert!(
-        ended.contains("Node worker-2 is updated, although"),
-        "{ended}"
-    );
+    assert!(ended.contains("Node worker-2 is updated, although"), "{ended}");
     assert_finished(&cluster, &["worker-0", "worker-0", "worker-0", "worker-2"]).await;
 }
 
@@ -373,10 +346,7 @@ async fn without_an_inventory_a_gate_shows_the_command_and_the_next_run_finishes
     cluster.approve(gate).await.unwrap();
     assert!(at_gate(&cluster, gate).contains("node worker-2 runs kubelet v1.29"));
     let error = reject(&cluster, gate).await;
-    assert!(
-        error.contains("need the playbook: worker-2 (kubelet v1.29"),
-        "{error}"
-    );
+    assert!(error.contains("need the playbook: worker-2 (kubelet v1.29"), "{error}");
 
     let cluster = cluster.next_run("eus-update");
     start(&cluster, &eus(json!({}))).await;
@@ -430,10 +400,7 @@ async fn a_playbook_that_fails_unseen_parks_the_run() {
     cluster.resume(None).await.unwrap();
     let ending = format!("{:?}", cluster.ending());
     assert!(ending.starts_with("Parked"), "{ending}");
-    assert!(
-        ending.contains("node worker-0 reports no reboot"),
-        "{ending}"
-    );
+    assert!(ending.contains("node worker-0 reports no reboot"), "{ending}");
     assert_eq!(playbooks(sim), ["worker-0"]);
 }
 

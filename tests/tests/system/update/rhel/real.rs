@@ -55,10 +55,7 @@ async fn harness() -> CliHarness {
     let id = version.expect("a version")["spec"]["clusterID"].to_string();
     for (name, script) in [
         ("uname", "echo Worker-0"),
-        (
-            "id",
-            "[ \"$SSH_ASKPASS_REQUIRE $SSH_ASKPASS\" = 'force false' ] && echo 0",
-        ),
+        ("id", "[ \"$SSH_ASKPASS_REQUIRE $SSH_ASKPASS\" = 'force false' ] && echo 0"),
         ("dnf", "echo 4.17.0; echo 4.18.0"),
         ("rpm", "echo 4.18.0"),
         ("oc", &format!("echo {id}")),
@@ -68,10 +65,7 @@ async fn harness() -> CliHarness {
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755)).expect("it is ours");
     }
     write(&harness.beside("vendor/playbooks/upgrade.yml"), STAND_IN);
-    for (option, name) in [
-        ("--rhel-inventory", "hosts"),
-        ("--rhel-playbooks", "vendor"),
-    ] {
+    for (option, name) in [("--rhel-inventory", "hosts"), ("--rhel-playbooks", "vendor")] {
         let path = harness.beside(name).display().to_string();
         harness.options.extend([option.to_owned(), path]);
     }
@@ -81,10 +75,7 @@ async fn harness() -> CliHarness {
 fn put_host_in(harness: &CliHarness, group: &str) {
     let host = "rhel.invalid ansible_connection=local";
     let python = "ansible_python_interpreter=\"{{ ansible_playbook_python }}\"";
-    write(
-        &harness.beside("hosts"),
-        &format!("[{group}]\n{host} {python}\n"),
-    );
+    write(&harness.beside("hosts"), &format!("[{group}]\n{host} {python}\n"));
 }
 
 fn command(harness: &CliHarness) -> Command {
@@ -92,10 +83,7 @@ fn command(harness: &CliHarness) -> Command {
     let mut command = harness.command();
     command
         .env("WINDLASS_SIM_REAL_OUTSIDE", "1")
-        .env(
-            "PATH",
-            format!("{}:{path}", harness.beside("bin").display()),
-        )
+        .env("PATH", format!("{}:{path}", harness.beside("bin").display()))
         .env("HOME", harness.beside("home"))
         .env("ANSIBLE_REMOTE_TMP", harness.beside("remote"))
         .env("LC_ALL", "C.UTF-8");
@@ -134,12 +122,7 @@ async fn a_playbook_that_outlives_its_worker_is_waited_for() {
     let mut resume = command(&harness);
     let playbook = async {
         let is_in_doubt = |event| matches!(event, Event::ActivityInDoubt { .. });
-        let has_resumed = || {
-            harness
-                .records()
-                .into_iter()
-                .any(|it| is_in_doubt(it.event))
-        };
+        let has_resumed = || harness.records().into_iter().any(|it| is_in_doubt(it.event));
         until("the next worker checks the outcome", has_resumed).await;
         // Longer than a worker waits for a node on which no playbook runs.
         let sim = harness.sim();
